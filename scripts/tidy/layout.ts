@@ -193,6 +193,11 @@ export const LAYERS: readonly Layer[] = [
     folder: 'src/gateway/http/',
     mayImport: [...CONTRACTS, 'src/protocol/', 'src/sdk/kafka/', 'src/gateway/admission/'],
   },
+  {
+    folder: 'src/gateway/admin/',
+    mayImport: [...CONTRACTS, 'src/protocol/', 'src/sdk/kafka/', 'src/sdk/consumer/', 'src/gateway/http/'],
+  },
+  { folder: 'src/broker/envelope/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/gateway/rls/', mayImport: [...CONTRACTS, 'src/gateway/admission/'] },
   { folder: 'src/gateway/resp/', mayImport: [...CONTRACTS, 'src/gateway/admission/'] },
   { folder: 'src/egress/', mayImport: ['src/base/'] },

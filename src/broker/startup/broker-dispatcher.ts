@@ -37,11 +37,11 @@ export function createBrokerDispatcher(
   settings: ResolvedSettings,
   components: BrokerComponents,
   isTimed: boolean,
+  authorizer = components.security.kafkaApiAuthorizer,
 ): RequestDispatcher {
   const { options, environment, logger } = settings
   const { metadata, registry, coordinator, transactions, markerWriter, producerIds } = components
   const { accounts, acls, delegationTokens: tokens, audit } = components.security
-  const authorizer = components.security.kafkaApiAuthorizer
   const { image } = metadata
   const topics = createTopicLookup(metadata)
   const isAutoCreateEnabled = () => options.get('auto.create.topics.enable')

@@ -1,4 +1,5 @@
 import type { HttpRoute } from '../../extensions/api/http-route.ts'
+import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
 import { apiReferenceRoutes } from '../../gateway/http/api-reference.ts'
 import { backupRoutes } from '../../gateway/http/backup-routes.ts'
 import { consoleRoutes } from '../../gateway/http/console-routes.ts'
@@ -63,6 +64,8 @@ export class BrokerHttpServer {
   #aclContext: AclRouteContext | null | undefined
   /** Null until the broker is ready. */
   #components: ServingComponents | null = null
+  /** Null while the broker is starting or shutting down. */
+  #loadAdminBackend: (() => Promise<AdminBackend>) | null = null
   readonly #auth: DeferredEndpointAuth
   #listener: HttpListener | LazyHttpListener | null = null
   #recoveryStartedMs = 0
@@ -104,6 +107,10 @@ export class BrokerHttpServer {
       ...backupRoutes(() => server.#components?.clusterSnapshots ?? null),
       ...(settings.httpRoutes ?? []),
     )
+    routes.addLazily(async () => {
+      const { adminRoutes } = await import('../../gateway/admin/routes.ts')
+      return adminRoutes(async () => server.#loadAdminBackend?.() ?? null)
+    })
     routes.addLazily(() => loadEndpoints(settings.services, 'routes'))
     routes.add(openApiRoute(routes), ...apiReferenceRoutes(), ...consoleRoutes())
     const listenerOptions = {
@@ -149,7 +156,11 @@ export class BrokerHttpServer {
    * Reports that the broker is ready for clients, registers the remaining metrics and enables the routes that
    * need a running broker.
    */
-  onReady(components: ServingComponents, listeners: readonly KafkaListener[]): void {
+  onReady(
+    components: ServingComponents,
+    listeners: readonly KafkaListener[],
+    loadAdminBackend: () => Promise<AdminBackend>,
+  ): void {
     const { coordinator, transactions, registry } = components
     const services = components.services?.hosts ?? new Map<string, RunningService>()
     const { options, clock } = this.#settings
@@ -177,6 +188,7 @@ export class BrokerHttpServer {
     const { acls, tables, audit } = components.security
     this.#aclContext = acls && { acls, roles: new RoleStore(tables, acls, this.#settings.environment), audit }
     this.#components = components
+    this.#loadAdminBackend = loadAdminBackend
     this.#auth.attach(components.security)
     if (listeners.length > 0)
       this.#records.open(this.#localBrokerAddress(registry.nodeId, listeners, components.security))
@@ -186,6 +198,7 @@ export class BrokerHttpServer {
 
   onDraining(): void {
     this.health.phase = 'draining'
+    this.#loadAdminBackend = null
     void this.#records.drain()
   }
 

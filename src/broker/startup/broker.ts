@@ -45,6 +45,7 @@ import {
 import { openCoordinators } from './coordinators.ts'
 import { GatewayListeners } from './gateway-listeners.ts'
 import { openKafkaListeners } from './kafka-listeners.ts'
+import { serveAdminBackend } from './lazy-admin-backend.ts'
 import { createLogFileSlots } from './log-file-slots.ts'
 import { startMaintenanceTasks } from './maintenance-tasks.ts'
 import { openMetadata, reconcileLogs } from './metadata-log.ts'
@@ -290,12 +291,13 @@ async function startServing(
   const tcpListeners =
     injected === undefined ? await openKafkaListeners(settings, opened, opened.dispatcher) : []
   add(opened, { listeners: injected ?? tcpListeners })
+  const loadAdminBackend = serveAdminBackend(settings, opened, tcpListeners)
   await reportUnsafeRecoveries(settings, directory.path, security.audit)
   const throttles = createReplicationThrottleRules(settings.options, metadata, registry, settings.environment)
   member?.attachPartitions(registry, directory.health, throttles)
   await member?.registerAddresses(await resolveAdvertisedEndpoints(settings, opened.listeners))
   add(opened, startMaintenanceTasks(settings, opened))
-  httpServer?.onReady(opened, tcpListeners)
+  httpServer?.onReady(opened, tcpListeners, loadAdminBackend)
   if (directory.health.failure !== null) throw directory.health.failure
   add(opened, { gateways: new GatewayListeners() })
   await opened.gateways.open(settings, security)

@@ -10,7 +10,7 @@ import { gatewayProblemResponse, type ProblemName } from './problem.ts'
  * Maps Kafka error names to HTTP problem types. Unlisted errors are transient or internal to the broker, and
  * map to `unavailable`.
  */
-const PROBLEM_BY_KAFKA_ERROR: Readonly<Record<string, ProblemName>> = {
+export const PROBLEM_BY_KAFKA_ERROR: Readonly<Record<string, ProblemName>> = {
   UNKNOWN_TOPIC_OR_PARTITION: 'unknown-topic',
   INVALID_TOPIC_EXCEPTION: 'bad-request',
   MESSAGE_TOO_LARGE: 'body-too-large',
@@ -25,11 +25,15 @@ const PROBLEM_BY_KAFKA_ERROR: Readonly<Record<string, ProblemName>> = {
  * Converts an error from the gateway's Kafka client to an RFC 9457 problem response. Rethrows anything that
  * is not a `ClientError`.
  */
-export function kafkaErrorResponse(error: unknown, extensions: object = {}): ProblemResponse {
+export function kafkaErrorResponse(
+  error: unknown,
+  extensions: object = {},
+  nameOf = problemNameOf,
+): ProblemResponse {
   if (!(error instanceof ClientError)) throw error
   if (error instanceof KafkaError && error.name.endsWith('_AUTHORIZATION_FAILED'))
     return createProblemResponse(PERMISSION_DENIED, error.message, extensions)
-  const response = gatewayProblemResponse(problemNameOf(error), error.message, extensions)
+  const response = gatewayProblemResponse(nameOf(error), error.message, extensions)
   return response.status === 503 ? { ...response, headers: { 'retry-after': '1' } } : response
 }
 

@@ -3,6 +3,10 @@ import { SERVICE_TAGS } from '../../extensions/declarations.ts'
 /** The description of each OpenAPI tag, in the order in which the API reference shows them. */
 export const OPENAPI_TAGS: Readonly<Record<string, string>> = {
   Records: 'Write records to topics and read them without a Kafka client.',
+  Topics: 'Manage topics, their partitions and their configs.',
+  Groups: 'Inspect consumer groups and their lag, and reset their offsets.',
+  'Dead letters': 'Inspect records that could not be processed, and redrive them.',
+  Cluster: 'Monitor and operate the brokers of the cluster.',
   ...Object.fromEntries(SERVICE_TAGS.map(({ name, description }) => [name, description])),
   Access: 'Manage ACLs, roles, API keys and the cluster key.',
   Backups: 'Take consistent snapshots for backups. The `millrace backup` command uses these operations.',

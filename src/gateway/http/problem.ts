@@ -13,8 +13,10 @@ export type ProblemName = keyof typeof PROBLEMS
 
 /** The HTTP status and title of each problem type. */
 const PROBLEMS = {
+  'already-exists': [409, 'Resource already exists'],
   'bad-request': [400, 'Invalid request'],
   'body-too-large': [413, 'Request body too large'],
+  conflict: [409, 'Not possible in the current state'],
   'directory-failed': [503, 'Data directory failed'],
   'cross-origin': [403, 'Cross-origin request blocked'],
   internal: [500, 'Internal broker error'],

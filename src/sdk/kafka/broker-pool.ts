@@ -11,7 +11,7 @@ import type { Connection } from './connection.ts'
 export type ConnectionChannel = 'main' | 'produce' | 'fetch' | `fetch:${number}` | `group:${string}`
 
 /** Opens a connection that is ready for requests. Rejects with a `ClientError` on failure. */
-type OpenConnection = (address: Address) => Promise<Connection>
+type OpenConnection = (address: Address, nodeId?: number) => Promise<Connection>
 
 /**
  * A pool of lazily opened broker connections, with at most one connection per broker and `ConnectionChannel`.
@@ -121,7 +121,7 @@ export class BrokerPool {
    */
   async #openAdvertised(nodeId: number, address: Address): Promise<Connection> {
     try {
-      return await this.#openUnlessClosed(address)
+      return await this.#openUnlessClosed(address, nodeId)
     } catch (error) {
       // The caller's request was not sent, so even a change is safe to retry on another broker.
       if (error instanceof TimeoutError)
@@ -142,9 +142,9 @@ export class BrokerPool {
     }
   }
 
-  async #openUnlessClosed(address: Address): Promise<Connection> {
+  async #openUnlessClosed(address: Address, nodeId?: number): Promise<Connection> {
     if (this.#isClosed) throw new ConnectionError(address, 'the client is closed', { sent: false })
-    const connection = await this.#open(address)
+    const connection = await this.#open(address, nodeId)
     if (this.#isClosed) connection.close()
     return connection
   }

@@ -15,7 +15,7 @@ import {
   throwOnError,
 } from './client-error.ts'
 import type { ClientSecurity } from './client-security.ts'
-import type { Connection, RequestFields, RequestOptions } from './connection.ts'
+import type { Connection, ConnectionOptions, RequestFields, RequestOptions } from './connection.ts'
 import { DEFAULT_RETRY_POLICY, type RetryPolicy, withRetries } from './retry.ts'
 import { type ClientAuthenticator, SaslClient } from './sasl-client.ts'
 import { StallTracker } from './stall-tracker.ts'
@@ -33,6 +33,11 @@ interface ClusterOptions extends ClientSecurity {
    * advertised one.
    */
   readonly localBroker?: Address & { readonly nodeId: number }
+  /**
+   * Opens connections in place of TCP, for a client inside a broker. `nodeId` is undefined for the bootstrap
+   * connection, which then carries every request that does not need a specific broker.
+   */
+  readonly connect?: (options: ConnectionOptions, nodeId?: number) => Promise<Connection>
   /** A custom authenticator. Takes precedence over `sasl`. */
   readonly login?: ClientAuthenticator
   /** The client ID, used in broker logs and quotas. Default: `millrace`. */
@@ -83,6 +88,7 @@ export class Cluster {
   readonly #retryPolicy: RetryPolicy
   readonly #localBroker: ClusterOptions['localBroker']
   readonly #coordinators = new Map<string, Promise<number>>()
+  readonly #isInProcess: boolean
   #controllerId = -1
   #clusterId: string | null = null
   #isClosed = false
@@ -96,8 +102,10 @@ export class Cluster {
     const { connectTimeoutMs = 10_000, requestTimeoutMs = 30_000 } = options
     const shared = { ssl, environment, clientId, connectTimeoutMs, requestTimeoutMs, stalls: this.stalls }
     const login = options.login ?? (sasl === undefined ? null : new SaslClient(sasl, environment))
-    this.#pool = new BrokerPool(options.bootstrap, options.environment, (address) =>
-      openNegotiated({ ...shared, address }, login),
+    const connect = options.connect ?? ((target: ConnectionOptions) => openNegotiated(target, login))
+    this.#isInProcess = options.connect !== undefined
+    this.#pool = new BrokerPool(options.bootstrap, options.environment, (address, nodeId) =>
+      connect({ ...shared, address }, nodeId),
     )
   }
 
@@ -131,7 +139,7 @@ export class Cluster {
     api: Name,
     body: RequestFields<Name>,
   ): Promise<IncomingResponseOf<Name>> {
-    return (await this.#pool.anyConnection()).request(api, body)
+    return (await this.anyConnection()).request(api, body)
   }
 
   /**
@@ -139,7 +147,7 @@ export class Cluster {
    * versions.
    */
   anyConnection(): Promise<Connection> {
-    return this.#pool.anyConnection()
+    return this.#isInProcess ? this.#pool.bootstrapConnection() : this.#pool.anyConnection()
   }
 
   /** Sends a request to the broker with ID `nodeId`. */
@@ -160,7 +168,7 @@ export class Cluster {
     api: Name,
     body: RequestFields<Name>,
   ): Promise<IncomingResponseOf<Name>> {
-    if (!this.nodeIds.includes(this.#controllerId)) return this.sendToAny(api, body)
+    if (this.#isInProcess || !this.nodeIds.includes(this.#controllerId)) return this.sendToAny(api, body)
     try {
       return await this.sendToNode(this.#controllerId, api, body)
     } catch (error) {
@@ -233,7 +241,7 @@ export class Cluster {
     names: readonly string[] | null,
     options: { createOnDemand?: boolean } = {},
   ): Promise<MetadataResponse['topics']> {
-    return (await this.#fetchMetadata(await this.#pool.anyConnection(), names, options.createOnDemand)).topics
+    return (await this.#fetchMetadata(await this.anyConnection(), names, options.createOnDemand)).topics
   }
 
   /**
@@ -312,7 +320,7 @@ export class Cluster {
   }
 
   async #loadTopic(name: string): Promise<TopicMetadata> {
-    const response = await this.#fetchMetadata(await this.#pool.anyConnection(), [name])
+    const response = await this.#fetchMetadata(await this.anyConnection(), [name])
     const topic = response.topics.find((entry) => entry.name === name)
     if (topic === undefined) throw new InvalidResponseError(`the broker's metadata is missing topic ${name}`)
     return toTopicMetadata(topic)
@@ -342,7 +350,7 @@ export class Cluster {
   }
 
   async #findCoordinator(key: string, keyType: number): Promise<number> {
-    const connection = await this.#pool.anyConnection()
+    const connection = await this.anyConnection()
     const isBatched = connection.versionOf('FindCoordinator') >= 4
     const response = await connection.request('FindCoordinator', {
       key: isBatched ? '' : key,

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net'
+import { AssertionError } from '../../base/assert.ts'
 import { channelBinding } from '../../base/channel-binding.ts'
 import type { Timer } from '../../base/environment.ts'
 import {
@@ -61,6 +62,21 @@ interface SaslSession {
   readonly renew: () => Promise<void>
 }
 
+/**
+ * Delivers a request frame to a broker and resolves to the response frame, which is empty for a Produce with
+ * acks=0. Frames have no size prefix, and belong to their receiver.
+ */
+export type RoundTrip = (request: Buffer, aborted: AbortSignal) => Promise<Buffer>
+
+/** The sending side of a connection. */
+interface Wire {
+  write(frame: EncodedFrame, done?: (error?: Error | null) => void): void
+  destroy(): void
+  channelBinding(): Buffer
+}
+
+const SIZE_BYTES = 4
+
 interface InFlightRequest {
   readonly correlationId: number
   readonly apiName: string
@@ -84,9 +100,8 @@ interface InFlightRequest {
  */
 export class Connection {
   readonly address: Address
-  readonly #socket: Socket
+  readonly #wire: Wire
   readonly #options: ConnectionOptions
-  readonly #reader: ResponseReader
   readonly #inFlight: InFlightRequest[] = []
   readonly #closeListeners: (() => void)[] = []
   #versions: ReadonlyMap<number, VersionRange> = new Map()
@@ -98,17 +113,10 @@ export class Connection {
   #hasServedRequest = false
   #closeError: ClientError | null = null
 
-  private constructor(socket: Socket, reader: ResponseReader, options: ConnectionOptions) {
+  private constructor(wire: Wire, options: ConnectionOptions) {
     this.address = options.address
-    this.#socket = socket
+    this.#wire = wire
     this.#options = options
-    this.#reader = reader
-    reader.onBytes = () => this.#receive()
-    reader.bufferPool = () => this.#inFlight[0]?.bufferPool ?? null
-    socket.setNoDelay(true)
-    socket.on('data', (chunk: Buffer) => reader.push(chunk))
-    socket.on('error', (error) => this.#fail(toConnectionError(options.address, error, { sent: true })))
-    socket.on('close', () => this.#fail(this.#brokerClosedError()))
   }
 
   /**
@@ -117,7 +125,43 @@ export class Connection {
    */
   static async open(options: ConnectionOptions): Promise<Connection> {
     const reader = new ResponseReader()
-    return new Connection(await openSocket(options, reader), reader, options)
+    const socket = await openSocket(options, reader)
+    const connection = new Connection(socketWire(socket), options)
+    reader.onBytes = () => connection.#receive(reader)
+    reader.bufferPool = () => connection.#inFlight[0]?.bufferPool ?? null
+    socket.setNoDelay(true)
+    socket.on('data', (chunk: Buffer) => reader.push(chunk))
+    socket.on('error', (error) => connection.#fail(toConnectionError(options.address, error, { sent: true })))
+    socket.on('close', () => connection.#fail(connection.#brokerClosedError()))
+    return connection
+  }
+
+  /** Creates a connection without a socket, which passes one request at a time to `roundTrip`. */
+  static over(roundTrip: RoundTrip, options: ConnectionOptions): Connection {
+    const closed = new AbortController()
+    let previous = Promise.resolve()
+    const write: Wire['write'] = ({ pieces }, done) => {
+      const request = Buffer.concat(pieces as Buffer[]).subarray(SIZE_BYTES)
+      previous = previous.then(async () => {
+        try {
+          closed.signal.throwIfAborted()
+          const response = await roundTrip(request, closed.signal)
+          if (response.length > 0) connection.#handleResponse(response)
+        } catch (cause) {
+          if (cause instanceof AssertionError) throw cause
+          connection.#fail(
+            new ConnectionError(options.address, (cause as Error).message, { sent: true, cause }),
+          )
+        }
+        done?.(connection.#closeError)
+      })
+    }
+    const destroy = () => closed.abort(connection.#closeError)
+    const connection: Connection = new Connection(
+      { write, destroy, channelBinding: () => Buffer.alloc(0) },
+      options,
+    )
+    return connection
   }
 
   /** The error that closed the connection, or null while it is open. */
@@ -235,7 +279,7 @@ export class Connection {
       )
       this.#sendWhenAuthenticated(options, () => {
         this.#inFlight.push(pending)
-        this.#write(frame)
+        this.#wire.write(frame)
       })
     })
   }
@@ -245,7 +289,7 @@ export class Connection {
    * connection.
    */
   get channelBinding(): Buffer {
-    return channelBinding(this.#socket)
+    return this.#wire.channelBinding()
   }
 
   /**
@@ -263,7 +307,7 @@ export class Connection {
         if (error) reject(toConnectionError(this.address, error, { sent: true }))
         else resolve()
       }
-      this.#sendWhenAuthenticated(options, () => this.#write(frame, onWritten))
+      this.#sendWhenAuthenticated(options, () => this.#wire.write(frame, onWritten))
     })
   }
 
@@ -320,17 +364,9 @@ export class Connection {
     for (const send of sends) send()
   }
 
-  #write(frame: EncodedFrame, done?: (error?: Error | null) => void): void {
-    this.#socket.cork()
-    const last = frame.pieces.length - 1
-    for (const [index, piece] of frame.pieces.entries())
-      this.#socket.write(piece as Buffer, index === last ? done : undefined)
-    this.#socket.uncork()
-  }
-
-  #receive(): void {
+  #receive(reader: ResponseReader): void {
     while (this.#closeError === null) {
-      const step = this.#reader.next()
+      const step = reader.next()
       if (step === null) return
       if (step.kind === 'invalid') this.#fail(invalidSizeError(this.address, step.size))
       else this.#handleResponse(step.frame)
@@ -380,7 +416,7 @@ export class Connection {
   #fail(error: ClientError): void {
     if (this.#closeError !== null) return
     this.#closeError = error
-    this.#socket.destroy()
+    this.#wire.destroy()
     // Move deferred requests to the in-flight list so that they fail too. The destroyed socket sends nothing.
     this.#flushDeferredSends()
     for (const pending of this.#inFlight.splice(0)) {
@@ -388,6 +424,20 @@ export class Connection {
       pending.fail(error)
     }
     for (const listener of this.#closeListeners.splice(0)) listener()
+  }
+}
+
+function socketWire(socket: Socket): Wire {
+  return {
+    write({ pieces }, done) {
+      socket.cork()
+      const last = pieces.length - 1
+      for (const [index, piece] of pieces.entries())
+        socket.write(piece as Buffer, index === last ? done : undefined)
+      socket.uncork()
+    },
+    destroy: () => socket.destroy(),
+    channelBinding: () => channelBinding(socket),
   }
 }
 

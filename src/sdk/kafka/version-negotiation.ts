@@ -1,4 +1,4 @@
-import { API_TABLE } from '../../protocol/api.ts'
+import { type AdvertisedApi, API_TABLE } from '../../protocol/api.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { ApiVersionsResponse } from '../../protocol/generated/connection.ts'
 import { Reader } from '../../protocol/reader.ts'
@@ -44,7 +44,11 @@ async function openWithVersions(options: ConnectionOptions, version: number): Pr
   }
 }
 
-async function negotiate(connection: Connection, version: number): Promise<void> {
+/** Fetches the broker's API versions and stores them in `connection`. */
+export async function negotiate(
+  connection: Connection,
+  version: number = API_TABLE.ApiVersions.versionMax,
+): Promise<void> {
   const response = await requestApiVersions(connection, version)
   if (response.errorCode === ERROR_CODES.UNSUPPORTED_VERSION && version > 0) {
     const brokerRange = toVersionRanges(response).get(API_TABLE.ApiVersions.key)
@@ -65,7 +69,10 @@ function requestApiVersions(connection: Connection, version: number): Promise<Ap
   })
 }
 
-function toVersionRanges(response: ApiVersionsResponse): Map<number, VersionRange> {
+/** Indexes a broker's advertised versions by API key. */
+export function toVersionRanges(response: {
+  readonly apiKeys: readonly AdvertisedApi[]
+}): Map<number, VersionRange> {
   return new Map(
     response.apiKeys.map(({ apiKey, minVersion, maxVersion }) => [
       apiKey,

@@ -128,7 +128,11 @@ describe('super user', () => {
       superUsers,
       isAllowedIfNoAcl: false,
     })
-    const scope: ApiKeyScope = { includes: (operation) => operation === 'read', includesAny: () => false }
+    const scope: ApiKeyScope = {
+      rules: [],
+      includes: (operation) => operation === 'read',
+      includesAny: () => false,
+    }
     expect(rules.allows(caller('admin'), 'write', 'topic', 'orders')).toBe(true)
     expect(rules.allowsAny(caller('admin'), 'write', 'topic')).toBe(true)
     expect(rules.allows(caller('admin', '::1', scope), 'write', 'topic', 'orders')).toBe(false)

@@ -5,7 +5,7 @@ import type { ScopeRule } from '../model/owner.ts'
 import { requiresExactAcl } from '../protected-topics.ts'
 
 /** The scope of an API key that has all of its owner's permissions. */
-const UNRESTRICTED: ApiKeyScope = { includes: () => true, includesAny: () => true }
+const UNRESTRICTED: ApiKeyScope = { rules: null, includes: () => true, includesAny: () => true }
 
 /**
  * Builds an API key's scope from its rules, including implied operations (`read` implies `describe`). If
@@ -25,6 +25,7 @@ export function createApiKeyScope(rules: readonly ScopeRule[] | null): ApiKeySco
         (name === null || matchesName(grant, name, requiresExactAcl(operation, type, name))),
     )
   return {
+    rules,
     includes,
     includesAny: (operation, type) => includes(operation, type, null),
   }

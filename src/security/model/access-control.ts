@@ -1,3 +1,5 @@
+import type { ScopeRule } from './owner.ts'
+
 /** Kafka's ACL operations (KIP-11). They also apply to the resources of the built-in services. */
 export const OPERATIONS = [
   'read',
@@ -67,6 +69,8 @@ export interface StoredCredential {
 
 /** The subset of a user's permissions that an API key may use. */
 export interface ApiKeyScope {
+  /** The rules from which another broker rebuilds this scope. Null if the scope includes everything. */
+  readonly rules: readonly ScopeRule[] | null
   includes(operation: Operation, type: ResourceType, name: string): boolean
   /**
    * Returns whether the scope includes the operation on at least one resource of the type, existing or not.

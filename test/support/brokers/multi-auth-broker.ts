@@ -237,7 +237,8 @@ async function writeKeySet(file: string): Promise<(user: string) => Promise<stri
       .sign(privateKey)
 }
 
-async function bootstrapUsers(): Promise<string> {
+/** Returns the `security.bootstrap.users` value for alice, bob and admin. */
+export async function bootstrapUsers(): Promise<string> {
   const users = USERS.flatMap((user) =>
     SCRAM_MECHANISMS.map(async (mechanism) => {
       const salt = randomBytes(SALT_BYTES)

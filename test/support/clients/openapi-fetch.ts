@@ -14,19 +14,21 @@ interface OpenApiDocument {
  * Returns a `fetch` that validates each response against the broker's /openapi.json. Undocumented properties
  * fail, unless the schema explicitly allows them.
  */
-export function openApiFetch(): (url: string, init?: RequestInit) => Promise<Response> {
+export function openApiFetch(
+  documentHeaders: Record<string, string> = {},
+): (url: string, init?: RequestInit) => Promise<Response> {
   let loading: Promise<(url: string, method: string, response: Response) => Promise<void>> | null = null
   return async (url, init = {}) => {
     const response = await fetch(url, init)
-    loading ??= checkerOf(new URL('/openapi.json', url))
+    loading ??= checkerOf(new URL('/openapi.json', url), documentHeaders)
     const check = await loading
     await check(url, init.method ?? 'GET', response)
     return response
   }
 }
 
-async function checkerOf(url: URL) {
-  const description = (await (await fetch(url)).json()) as OpenApiDocument
+async function checkerOf(url: URL, headers: Record<string, string>) {
+  const description = (await (await fetch(url, { headers })).json()) as OpenApiDocument
   const ajv = new Ajv2020({ strict: false, allErrors: true, validateFormats: false })
   ajv.addSchema(strictSchema(description) as object, 'api')
   const validators = new Map<string, ValidateFunction>()

@@ -1,0 +1,72 @@
+import type { Environment } from '../../base/environment.ts'
+import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
+import type { AdvertisedApi } from '../../protocol/api.ts'
+import { AuditedAuthorizer } from '../../security/audit/audited-authorizer.ts'
+import type { Authorizer, Caller } from '../../security/model/access-control.ts'
+import { dispatchAs } from '../envelope/dispatch-as.ts'
+import { EnvelopeReceiver, forwardEnvelope } from '../envelope/envelope-transfer.ts'
+import type { KafkaListener } from '../net/kafka-listener.ts'
+import type { RequestDispatcher } from '../net/request-dispatcher.ts'
+import type { BrokerComponents, ResolvedSettings, ServingComponents } from './broker-components.ts'
+import { createBrokerDispatcher } from './broker-dispatcher.ts'
+
+/** The components that exist once the Kafka listeners are open. */
+export type AdminComponents = BrokerComponents & Pick<ServingComponents, 'dispatcher' | 'listeners'>
+
+const SCOPE_AUTHORIZER: Authorizer = {
+  allows: ({ principal }, ...permission) => principal.scope?.includes(...permission) ?? true,
+  allowsAny: ({ principal }, ...permission) => principal.scope?.includesAny(...permission) ?? true,
+}
+
+/** Connects the admin API to the broker's components. */
+export class BrokerAdminBackend implements AdminBackend {
+  readonly nodeId: number
+  readonly environment: Environment
+  readonly apiKeys: readonly AdvertisedApi[]
+  readonly acceptsAnonymous: boolean
+  readonly receiver: EnvelopeReceiver
+  readonly #settings: ResolvedSettings
+  readonly #components: AdminComponents
+  readonly #listeners: readonly KafkaListener[]
+  #scopeDispatcher: RequestDispatcher | undefined
+
+  constructor(settings: ResolvedSettings, components: AdminComponents, listeners: readonly KafkaListener[]) {
+    const { options, environment } = settings
+    this.#settings = settings
+    this.#components = components
+    this.#listeners = listeners
+    this.nodeId = components.registry.nodeId
+    this.environment = environment
+    this.apiKeys = components.dispatcher.served.advertised
+    this.acceptsAnonymous = options.listeners.some(({ name }) => !options.requiresAuthentication(name))
+    this.receiver = new EnvelopeReceiver(environment, (...envelope) => this.send(this.nodeId, ...envelope))
+  }
+
+  send(nodeId: number, caller: Caller, request: Buffer, aborted: AbortSignal): Promise<Buffer> {
+    const { member, metadata, listeners } = this.#components
+    if (member !== null && nodeId !== this.nodeId)
+      return forwardEnvelope(member.peers, nodeId, caller, request, aborted)
+    const listenerName = this.#settings.options.listeners[0]!.name
+    const localHost = metadata.image.brokers.get(nodeId)?.endpoints[0]?.host ?? 'localhost'
+    const target = {
+      dispatcher: this.#dispatcherFor(caller),
+      environment: this.environment,
+      address: { listenerName, localHost, localPort: listeners[0]?.port ?? 0 },
+      budget: this.#listeners[0]?.budget,
+    }
+    return dispatchAs(target, caller, request, aborted)
+  }
+
+  /** Without an authorizer, the broker's dispatcher has no guards. An API key's scope must still apply. */
+  #dispatcherFor({ principal }: Caller): RequestDispatcher {
+    const { dispatcher, security } = this.#components
+    if (security.authorizer !== null || principal.scope === null) return dispatcher
+    this.#scopeDispatcher ??= createBrokerDispatcher(
+      this.#settings,
+      this.#components,
+      false,
+      new AuditedAuthorizer(SCOPE_AUTHORIZER, security.counters, security.audit, true),
+    )
+    return this.#scopeDispatcher
+  }
+}

@@ -1,0 +1,14 @@
+import type { Environment } from '../../base/environment.ts'
+import type { AdvertisedApi } from '../../protocol/api.ts'
+import type { Caller } from '../../security/model/access-control.ts'
+
+/** What the admin API needs from its broker. Only `send` authorizes the caller. */
+export interface AdminBackend {
+  readonly nodeId: number
+  readonly environment: Environment
+  readonly apiKeys: readonly AdvertisedApi[]
+  /** Whether at least one Kafka listener accepts unauthenticated clients. */
+  readonly acceptsAnonymous: boolean
+  /** Runs a Kafka request on a broker as `caller`. See `RoundTrip` for the frames. */
+  send(nodeId: number, caller: Caller, request: Buffer, aborted: AbortSignal): Promise<Buffer>
+}

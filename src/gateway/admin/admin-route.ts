@@ -1,0 +1,51 @@
+import { bindRoutes, type UnboundRoute } from '../../extensions/api/define-route.ts'
+import { createProblemResponse, PERMISSION_DENIED } from '../../extensions/api/http-problem.ts'
+import type { HttpRequest, HttpResponse, HttpRoute } from '../../extensions/api/http-route.ts'
+import type { Cluster } from '../../sdk/kafka/cluster.ts'
+import { ANONYMOUS } from '../../security/model/access-control.ts'
+import { gatewayProblemResponse } from '../http/problem.ts'
+import type { AdminBackend } from './admin-backend.ts'
+import { adminErrorResponse } from './admin-error-response.ts'
+import { openCallerCluster } from './caller-cluster.ts'
+
+/** The second argument of an admin route's handler. */
+export interface AdminContext {
+  /** A Kafka client that acts as the HTTP caller. It closes when the response ends or the caller disconnects. */
+  readonly cluster: Cluster
+  readonly backend: AdminBackend
+}
+
+/** Resolves to the broker's backend, or to null while the broker is starting or shutting down. */
+export type LoadBackend = () => Promise<AdminBackend | null>
+
+/** Like `bindRoutes`, for handlers that take an `AdminContext`. List the result in `routes.ts`. */
+export function adminRouteGroup<Id extends string>(
+  tag: string,
+  docs: Record<NoInfer<Id>, Pick<HttpRoute, 'summary' | 'description' | 'responses' | 'example'>>,
+  routes: Record<Id, UnboundRoute<AdminContext>>,
+): (loadBackend: LoadBackend) => readonly HttpRoute[] {
+  const served: Record<string, UnboundRoute<LoadBackend>> = {}
+  for (const [id, route] of Object.entries<UnboundRoute<AdminContext>>(routes))
+    served[id] = { ...route, handle: async (request, load) => serve(route, request, await load()) }
+  return (loadBackend) => bindRoutes<LoadBackend, string>(tag, docs, loadBackend, served)
+}
+
+async function serve(
+  route: UnboundRoute<AdminContext>,
+  request: HttpRequest,
+  backend: AdminBackend | null,
+): Promise<HttpResponse> {
+  if (backend === null)
+    return gatewayProblemResponse('not-ready', 'the broker is starting or shutting down: retry shortly')
+  if (request.principal === ANONYMOUS && !backend.acceptsAnonymous)
+    return createProblemResponse(
+      PERMISSION_DENIED,
+      'the admin API requires authentication because every Kafka listener does: add HTTP:SASL_SSL to listener.security.protocol.map',
+    )
+  try {
+    const cluster = await openCallerCluster(backend, request, route.method === 'GET' ? 'read' : 'change')
+    return await route.handle(request, { cluster, backend })
+  } catch (error) {
+    return adminErrorResponse(error)
+  }
+}

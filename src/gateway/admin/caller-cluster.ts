@@ -1,0 +1,59 @@
+import type { HttpRequest } from '../../extensions/api/http-route.ts'
+import { ConnectionError } from '../../sdk/kafka/client-error.ts'
+import { Cluster } from '../../sdk/kafka/cluster.ts'
+import { Connection, type ConnectionOptions, type RoundTrip } from '../../sdk/kafka/connection.ts'
+import { DEFAULT_RETRY_POLICY } from '../../sdk/kafka/retry.ts'
+import { negotiate, toVersionRanges } from '../../sdk/kafka/version-negotiation.ts'
+import type { AdminBackend } from './admin-backend.ts'
+
+const RETRY_TIMEOUT_MS = { read: 3_000, change: 15_000 }
+const CONNECT_TIMEOUT_MS = 2_000
+
+/** Opens a Kafka client that acts as the sender of `request`, until the response ends (ADR 57). */
+export async function openCallerCluster(
+  backend: AdminBackend,
+  request: HttpRequest,
+  purpose: keyof typeof RETRY_TIMEOUT_MS,
+): Promise<Cluster> {
+  const cluster = await Cluster.open({
+    bootstrap: [{ host: `broker ${backend.nodeId}`, port: 0 }],
+    environment: backend.environment,
+    clientId: 'millrace-admin-api',
+    retry: { ...DEFAULT_RETRY_POLICY, timeoutMs: RETRY_TIMEOUT_MS[purpose] },
+    connect: (options, nodeId = backend.nodeId) => connect(backend, request, options, nodeId),
+  })
+  if (request.aborted.aborted) cluster.close()
+  else request.aborted.addEventListener('abort', () => cluster.close(), { once: true })
+  return cluster
+}
+
+async function connect(
+  backend: AdminBackend,
+  request: HttpRequest,
+  options: ConnectionOptions,
+  nodeId: number,
+): Promise<Connection> {
+  const roundTrip: RoundTrip = async (frame, aborted) => {
+    if (request.principal.isRevoked?.() === true) throw new Error('the credentials expired or were revoked')
+    const response = await backend.send(nodeId, request, frame, aborted)
+    // A local request may involve no I/O, so a series of them would otherwise block the event loop.
+    await request.traffic?.nextSlice(response.length)
+    return response
+  }
+  const connection = Connection.over(roundTrip, options)
+  if (nodeId === backend.nodeId) {
+    connection.setVersions(toVersionRanges(backend))
+    return connection
+  }
+  // The other broker may run another release. The request also detects a hung broker before a change is sent.
+  const timer = backend.environment.setTimer(CONNECT_TIMEOUT_MS, () => connection.close())
+  try {
+    await negotiate(connection)
+    return connection
+  } catch (cause) {
+    connection.close()
+    throw new ConnectionError(options.address, `broker ${nodeId} is unreachable`, { sent: false, cause })
+  } finally {
+    timer.cancel()
+  }
+}
