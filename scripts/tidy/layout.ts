@@ -173,6 +173,7 @@ export const LAYERS: readonly Layer[] = [
       ...CONTRACTS,
       'src/gateway/admission/',
       'src/broker/cluster/',
+      'src/broker/metadata/internal-topics.ts',
       'src/protocol/',
       'src/state-machine/',
       'src/storage/',

@@ -2,6 +2,7 @@ import type { ByteBudget } from '../../base/byte-budget.ts'
 import { readByteSource, releaseSource } from '../../base/byte-source.ts'
 import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
+import type { AuditActor } from '../../security/audit/audit-event.ts'
 import type { Caller } from '../../security/model/access-control.ts'
 import type { ConnectionInfo } from '../net/handler.ts'
 import { KafkaExchange } from '../net/kafka-exchange.ts'
@@ -16,6 +17,8 @@ interface DispatchTarget {
   readonly address: Pick<ConnectionInfo, 'listenerName' | 'localHost' | 'localPort'>
   /** The request memory budget of the Kafka listeners. */
   readonly budget: ByteBudget | undefined
+  /** Limits the responses that are being read from the log into memory. */
+  readonly reading: ByteBudget
 }
 
 /**
@@ -23,7 +26,7 @@ interface DispatchTarget {
  * Rejects if the broker would have closed a client's connection.
  */
 export async function dispatchAs(
-  { dispatcher, environment, address, budget }: DispatchTarget,
+  { dispatcher, environment, address, budget, reading }: DispatchTarget,
   caller: Caller,
   request: Buffer,
   aborted: AbortSignal,
@@ -51,17 +54,23 @@ export async function dispatchAs(
     releaseSource(exchange)
     throw new Error('the broker did not complete the request: see its log')
   }
-  return (await readByteSource(exchange)).subarray(SIZE_BYTES)
+  await new Promise<void>((granted) => reading.acquire(exchange.byteLength, granted) && granted())
+  try {
+    return (await readByteSource(exchange)).subarray(SIZE_BYTES)
+  } finally {
+    reading.release(exchange.byteLength)
+  }
 }
 
 function connectionOf(
   { principal, clientHost }: Caller,
   address: DispatchTarget['address'],
   aborted: AbortSignal,
-): ConnectionInfo {
+): ConnectionInfo & AuditActor {
   return {
     ...address,
     id: 0,
+    originListener: 'HTTP',
     principal,
     clientHost,
     clientPort: 0,

@@ -21,6 +21,10 @@ export class ClientConnectionInfo implements ConnectionInfo {
   session: SessionLifetime | undefined = undefined
   clientSoftwareName = 'unknown'
   clientSoftwareVersion = 'unknown'
+  /** The client ID of the latest request. */
+  clientId: string | null = null
+  /** When the client connected, on the monotonic clock. */
+  connectedMs = 0
   closed = false
   readonly #closeCallbacks = new Set<() => void>()
   readonly #socket: Socket

@@ -135,6 +135,7 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
     this.#authenticator =
       context.login === null ? null : new SaslServerAuthenticator(this.info, context.login, () => this.end())
     this.#lastActivityMs = context.environment.monotonicMs()
+    this.info.connectedMs = this.#lastActivityMs
     this.#unreadSlot = context.unread.register(this)
     socket.on('data', (chunk: Buffer) => this.#onData(chunk))
     socket.on('end', () => {
@@ -488,6 +489,7 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
     this.#inFlightBytes += exchange.leasedBytes
     if (this.#authenticator === null || this.#authenticator.admit(exchange, frame))
       dispatcher.dispatch(exchange, frame)
+    this.info.clientId = exchange.clientId
   }
 
   #setReading(isReading: boolean): void {

@@ -217,6 +217,10 @@ export class KafkaListener {
     return this.#context.unread
   }
 
+  get connections(): Iterable<Pick<Connection, 'info' | 'isAuthenticated'>> {
+    return this.#connections
+  }
+
   get connectionCount(): number {
     return this.#connections.size
   }

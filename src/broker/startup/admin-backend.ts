@@ -1,10 +1,15 @@
+import { ByteBudget } from '../../base/byte-budget.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
 import { AuditedAuthorizer } from '../../security/audit/audited-authorizer.ts'
 import type { Authorizer, Caller } from '../../security/model/access-control.ts'
+import { ACTIVITY_REQUEST, BROKER_ACTIVITY } from '../cluster/activity-schema.ts'
 import { dispatchAs } from '../envelope/dispatch-as.ts'
 import { EnvelopeReceiver, forwardEnvelope } from '../envelope/envelope-transfer.ts'
+import { listClients } from '../metrics/connected-clients.ts'
+import { RateMeter } from '../metrics/rate-meter.ts'
+import type { ActivityQuery, BrokerActivity } from '../model/broker-activity.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
 import type { RequestDispatcher } from '../net/request-dispatcher.ts'
 import type { BrokerComponents, ResolvedSettings, ServingComponents } from './broker-components.ts'
@@ -12,6 +17,9 @@ import { createBrokerDispatcher } from './broker-dispatcher.ts'
 
 /** The components that exist once the Kafka listeners are open. */
 export type AdminComponents = BrokerComponents & Pick<ServingComponents, 'dispatcher' | 'listeners'>
+
+const ACTIVITY_TIMEOUT_MS = 2_000
+const READING_BYTES_MAX = 32 * 1024 * 1024
 
 const SCOPE_AUTHORIZER: Authorizer = {
   allows: ({ principal }, ...permission) => principal.scope?.includes(...permission) ?? true,
@@ -28,6 +36,8 @@ export class BrokerAdminBackend implements AdminBackend {
   readonly #settings: ResolvedSettings
   readonly #components: AdminComponents
   readonly #listeners: readonly KafkaListener[]
+  readonly #rates: RateMeter
+  readonly #reading = new ByteBudget(READING_BYTES_MAX)
   #scopeDispatcher: RequestDispatcher | undefined
 
   constructor(settings: ResolvedSettings, components: AdminComponents, listeners: readonly KafkaListener[]) {
@@ -39,6 +49,7 @@ export class BrokerAdminBackend implements AdminBackend {
     this.environment = environment
     this.apiKeys = components.dispatcher.served.advertised
     this.acceptsAnonymous = options.listeners.some(({ name }) => !options.requiresAuthentication(name))
+    this.#rates = new RateMeter(environment, components.registry, components.dispatcher.counters)
     this.receiver = new EnvelopeReceiver(environment, (...envelope) => this.send(this.nodeId, ...envelope))
   }
 
@@ -52,9 +63,28 @@ export class BrokerAdminBackend implements AdminBackend {
       dispatcher: this.#dispatcherFor(caller),
       environment: this.environment,
       address: { listenerName, localHost, localPort: listeners[0]?.port ?? 0 },
+      reading: this.#reading,
       budget: this.#listeners[0]?.budget,
     }
     return dispatchAs(target, caller, request, aborted)
+  }
+
+  async activity(query: ActivityQuery): Promise<ReadonlyMap<number, BrokerActivity | null>> {
+    const { member, metadata } = this.#components
+    const activityOf = async (id: number) => {
+      if (id === this.nodeId) return this.localActivity(query)
+      const reply = await member?.peers
+        .request(id, ACTIVITY_REQUEST, query, ACTIVITY_TIMEOUT_MS, ACTIVITY_REQUEST)
+        .catch(() => null)
+      return BROKER_ACTIVITY(reply) ? reply : null
+    }
+    const ids = [...new Set([this.nodeId, ...metadata.image.brokers.keys()])].sort((a, b) => a - b)
+    return new Map(await Promise.all(ids.map(async (id) => [id, await activityOf(id)] as const)))
+  }
+
+  async localActivity(query: ActivityQuery): Promise<BrokerActivity> {
+    if (query === 'rates') return { rates: await this.#rates.measure() }
+    return { clients: await listClients(this.environment, this.nodeId, this.#listeners, query) }
   }
 
   /** Without an authorizer, the broker's dispatcher has no guards. An API key's scope must still apply. */

@@ -1,4 +1,5 @@
 import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
+import { ACTIVITY_QUERY, ACTIVITY_REQUEST } from '../cluster/activity-schema.ts'
 import { ENVELOPE_REQUEST, ENVELOPE_STEP } from '../envelope/envelope-schema.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
 import type { AdminComponents, BrokerAdminBackend } from './admin-backend.ts'
@@ -24,5 +25,6 @@ export function serveAdminBackend(
   peers?.serve(ENVELOPE_REQUEST, ENVELOPE_STEP, async (step, _from, peer) =>
     (await load()).receiver.handle(step, peer),
   )
+  peers?.serve(ACTIVITY_REQUEST, ACTIVITY_QUERY, async (query) => (await load()).localActivity(query))
   return load
 }

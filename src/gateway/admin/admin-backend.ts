@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import type { ActivityQuery, BrokerActivity } from '../../broker/model/broker-activity.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
 import type { Caller } from '../../security/model/access-control.ts'
 
@@ -9,6 +10,8 @@ export interface AdminBackend {
   readonly apiKeys: readonly AdvertisedApi[]
   /** Whether at least one Kafka listener accepts unauthenticated clients. */
   readonly acceptsAnonymous: boolean
+  /** Queries every broker, in the order of their IDs. The value is null for a broker that did not respond. */
+  activity(query: ActivityQuery): Promise<ReadonlyMap<number, BrokerActivity | null>>
   /** Runs a Kafka request on a broker as `caller`. See `RoundTrip` for the frames. */
   send(nodeId: number, caller: Caller, request: Buffer, aborted: AbortSignal): Promise<Buffer>
 }

@@ -1,3 +1,4 @@
+import { ByteAccount } from '../../base/byte-account.ts'
 import type { HttpRequest } from '../../extensions/api/http-route.ts'
 import { ConnectionError } from '../../sdk/kafka/client-error.ts'
 import { Cluster } from '../../sdk/kafka/cluster.ts'
@@ -7,6 +8,8 @@ import { negotiate, toVersionRanges } from '../../sdk/kafka/version-negotiation.
 import type { AdminBackend } from './admin-backend.ts'
 
 const RETRY_TIMEOUT_MS = { read: 3_000, change: 15_000 }
+/** A response up to this size is not charged as request memory. */
+const UNCHARGED_BYTES_MAX = 64 * 1024
 const CONNECT_TIMEOUT_MS = 2_000
 
 /** Opens a Kafka client that acts as the sender of `request`, until the response ends (ADR 57). */
@@ -33,14 +36,24 @@ async function connect(
   options: ConnectionOptions,
   nodeId: number,
 ): Promise<Connection> {
+  const memory = request.traffic?.memory
+  // The handler is assumed to retain the latest response of each connection.
+  const retained = new ByteAccount(Number.POSITIVE_INFINITY, memory)
   const roundTrip: RoundTrip = async (frame, aborted) => {
     if (request.principal.isRevoked?.() === true) throw new Error('the credentials expired or were revoked')
     const response = await backend.send(nodeId, request, frame, aborted)
+    aborted.throwIfAborted()
+    retained.clear()
+    if (memory !== undefined && response.length > UNCHARGED_BYTES_MAX) {
+      if (!memory.fits(1)) throw new Error("the user's requests reached their memory limit: retry shortly")
+      retained.add(response.length)
+    }
     // A local request may involve no I/O, so a series of them would otherwise block the event loop.
     await request.traffic?.nextSlice(response.length)
     return response
   }
   const connection = Connection.over(roundTrip, options)
+  connection.onClose(() => retained.clear())
   if (nodeId === backend.nodeId) {
     connection.setVersions(toVersionRanges(backend))
     return connection

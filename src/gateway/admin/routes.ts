@@ -8,6 +8,7 @@ import type { LoadBackend } from './admin-route.ts'
 // Cluster
 
 // Monitoring
+import { activityRoutes } from './activity.ts'
 
 // Access
 
@@ -16,6 +17,7 @@ const ROUTE_GROUPS: readonly ((loadBackend: LoadBackend) => readonly HttpRoute[]
   // Records and dead letters
   // Cluster
   // Monitoring
+  activityRoutes,
   // Access
 ]
 

@@ -4,6 +4,8 @@ import type { Caller, Operation, ResourceType } from '../model/access-control.ts
 export interface AuditActor extends Caller {
   /** The listener that the client connected to, if there are several of the same kind. */
   readonly listenerName?: string
+  /** Replaces `listenerName` for a Kafka request that the broker runs for a client of another listener. */
+  readonly originListener?: string
 }
 
 /** A successful or failed authentication attempt. */
@@ -71,7 +73,7 @@ export function withoutNames(event: AuditEvent): AuditEvent {
 
 /** Returns the JSON fields of an audit record for an actor and an event. */
 export function auditFieldsOf(
-  { principal, clientHost: host, listenerName: listener }: AuditActor,
+  { principal, clientHost: host, listenerName, originListener: listener = listenerName }: AuditActor,
   event: AuditEvent,
 ): object {
   const actorFields = {

@@ -326,6 +326,86 @@ export type Compactions = {
   "partitions": (Compaction)[]
 }
 
+/** The current traffic of one broker. */
+export type BrokerRates = {
+  /** The broker ID. */
+  "broker": number
+  /** Records written per second. */
+  "records_in": number
+  /** Records fetched per second. */
+  "records_out": number
+  /** Bytes written per second. */
+  "bytes_in": number
+  /** Bytes fetched per second. */
+  "bytes_out": number
+  /** Kafka requests per second, including those of the admin API. */
+  "requests": number
+  /** Error codes in Kafka responses per second. */
+  "errors": number
+  /** The median of the Produce latency, estimated from a histogram. Null if there were no such requests. */
+  "produce_p50_ms": number | null
+  /** The 99th percentile of the Produce latency, estimated from a histogram. Null if there were no such requests. */
+  "produce_p99_ms": number | null
+}
+
+/** The current traffic of the cluster. */
+export type ClusterRates = {
+  /** Records written per second. */
+  "records_in": number
+  /** Records fetched per second. */
+  "records_out": number
+  /** Bytes written per second. */
+  "bytes_in": number
+  /** Bytes fetched per second. */
+  "bytes_out": number
+  /** Kafka requests per second, including those of the admin API. */
+  "requests": number
+  /** Error codes in Kafka responses per second. */
+  "errors": number
+  /** The median of the Produce latency, estimated from a histogram. Null if there were no such requests. */
+  "produce_p50_ms": number | null
+  /** The 99th percentile of the Produce latency, estimated from a histogram. Null if there were no such requests. */
+  "produce_p99_ms": number | null
+  /** The rates of each broker. */
+  "brokers": (BrokerRates)[]
+  /** The IDs of the brokers that did not respond, and are not included. */
+  "unreachable_brokers": (number)[]
+}
+
+/** One connection of a Kafka client. */
+export type ConnectedClient = {
+  /** The broker ID. */
+  "broker": number
+  /** The connection number, as in the log of the broker. */
+  "id": number
+  /** The authenticated user, or `ANONYMOUS`. */
+  "user": string
+  /** The `client.id` of the latest request. */
+  "client_id": string
+  /** The name and version of the client library. Empty if the client did not report them. */
+  "software": string
+  /** The IP address of the client. */
+  "host": string
+  /** The TCP port of the client. */
+  "port": number
+  /** The name of the listener. */
+  "listener": string
+  /** The time since the client connected. */
+  "age_ms": number
+}
+
+/** A page of connections. */
+export type ConnectedClientPage = {
+  /** The connections by broker, oldest first. */
+  "clients": (ConnectedClient)[]
+  /** The number of matching connections on all pages. */
+  "total": number
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+  /** The IDs of the brokers that did not respond, and are not included. */
+  "unreachable_brokers": (number)[]
+}
+
 export type EnvoyWildcard = {
   /** Among the wildcards of one level, the lowest that matches wins. */
   "order": number
@@ -2234,6 +2314,45 @@ export interface Paths {
       requestBody?: never
       responses: {
         200: { headers: { [name: string]: unknown }; content: { "application/json": Compactions } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/cluster/rates": {
+    /** Get throughput and latency */
+    get: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ClusterRates } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/cluster/clients": {
+    /** List connected Kafka clients */
+    get: {
+      parameters: { query?: {
+        /** Return only connections whose user, client ID, software or host contains this text. */
+        "search"?: string
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of connections per page. */
+        "limit"?: number
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ConnectedClientPage } }
         401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }

@@ -5,6 +5,8 @@ import { type FixtureKind, PRIVATE, YEARLY } from './resource-fixtures.ts'
  * The expected permissions of every endpoint, as docs/operations/access-control.md states them. Do not derive
  * an entry from the route's own `requires`. `$` is the name of the resource, and `%token` and the like are
  * values of its fixture.
+ *
+ * An admin route needs only an ordinary row here. `kafka-equivalents.ts` pairs it with its Kafka requests.
  */
 
 /** One request, and the permissions that it requires. */
@@ -67,6 +69,8 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /docs/swagger-ui-bundle.js', '', PUBLIC],
     ['GET /docs/swagger-ui.css', '', PUBLIC],
     ['GET /metrics', 'describe cluster'],
+    ['GET /v1/cluster/rates', 'describe cluster'],
+    ['GET /v1/cluster/clients', 'describe cluster'],
     ['GET /debug/profile/cpu?seconds=0.001', 'alter cluster'],
     ['GET /debug/profile/heap?seconds=0.001', 'alter cluster'],
     ['GET /debug/profile/heap-snapshot', 'alter cluster'],

@@ -1,0 +1,210 @@
+import { DURATION_BOUNDS_MS } from '../../base/histogram.ts'
+import type { Traffic } from '../../broker/model/broker-activity.ts'
+import { defineRoute } from '../../extensions/api/define-route.ts'
+import { jsonResponse } from '../../extensions/api/http-route.ts'
+import {
+  arrayOf,
+  COUNT_SCHEMA,
+  CURSOR_SCHEMA,
+  integer,
+  NEXT_PAGE_SCHEMA,
+  number,
+  object,
+  pageLimit,
+  string,
+} from '../../extensions/api/json-schemas.ts'
+import { type AdminContext, adminRouteGroup } from './admin-route.ts'
+
+const latency = (name: string) =>
+  ({
+    type: ['number', 'null'],
+    description: `The ${name} of the Produce latency, estimated from a histogram. Null if there were no such requests.`,
+  }) as const
+
+const RATES = {
+  records_in: number('Records written per second.'),
+  records_out: number('Records fetched per second.'),
+  bytes_in: number('Bytes written per second.'),
+  bytes_out: number('Bytes fetched per second.'),
+  requests: number('Kafka requests per second, including those of the admin API.'),
+  errors: number('Error codes in Kafka responses per second.'),
+  produce_p50_ms: latency('median'),
+  produce_p99_ms: latency('99th percentile'),
+}
+const BROKER = integer('The broker ID.')
+const UNREACHABLE = arrayOf(
+  COUNT_SCHEMA,
+  'The IDs of the brokers that did not respond, and are not included.',
+)
+
+const CLUSTER_RATES = object('ClusterRates', {
+  description: 'The current traffic of the cluster.',
+  properties: {
+    ...RATES,
+    brokers: arrayOf(
+      object('BrokerRates', {
+        description: 'The current traffic of one broker.',
+        properties: { broker: BROKER, ...RATES },
+      }),
+      'The rates of each broker.',
+    ),
+    unreachable_brokers: UNREACHABLE,
+  },
+})
+
+const CLIENT = object('ConnectedClient', {
+  description: 'One connection of a Kafka client.',
+  properties: {
+    broker: BROKER,
+    id: integer('The connection number, as in the log of the broker.'),
+    user: string('The authenticated user, or `ANONYMOUS`.'),
+    client_id: string('The `client.id` of the latest request.'),
+    software: string('The name and version of the client library. Empty if the client did not report them.'),
+    host: string('The IP address of the client.'),
+    port: integer('The TCP port of the client.'),
+    listener: string('The name of the listener.'),
+    age_ms: integer('The time since the client connected.'),
+  },
+})
+
+const CLIENT_PAGE = object('ConnectedClientPage', {
+  description: 'A page of connections.',
+  properties: {
+    clients: arrayOf(CLIENT, 'The connections by broker, oldest first.'),
+    total: integer('The number of matching connections on all pages.'),
+    next: NEXT_PAGE_SCHEMA,
+    unreachable_brokers: UNREACHABLE,
+  },
+})
+
+const EXAMPLE_RATES = {
+  records_in: 1200,
+  records_out: 2400,
+  bytes_in: 614_400,
+  bytes_out: 1_228_800,
+  requests: 85,
+  errors: 0,
+  produce_p50_ms: 1.4,
+  produce_p99_ms: 4.8,
+}
+const EXAMPLE_CLIENT = {
+  broker: 1,
+  id: 17,
+  user: 'alice',
+  client_id: 'billing',
+  software: 'librdkafka 2.8.0',
+  host: '10.0.0.7',
+  port: 51_234,
+  listener: 'SASL_SSL',
+  age_ms: 93_000,
+}
+
+const DOCS = {
+  getClusterRates: {
+    summary: 'Get throughput and latency',
+    description:
+      'Returns the rates of all brokers, averaged over up to 6 s. Internal topics and replication are excluded. If there was no call in the last 6 s, the brokers first measure for 500 ms.',
+    example: {
+      response: { ...EXAMPLE_RATES, brokers: [{ broker: 1, ...EXAMPLE_RATES }], unreachable_brokers: [] },
+    },
+  },
+  listClients: {
+    summary: 'List connected Kafka clients',
+    description: 'Returns the Kafka connections of all brokers. Names are truncated to 200 characters.',
+    example: { response: { clients: [EXAMPLE_CLIENT], total: 1, next: null, unreachable_brokers: [] } },
+  },
+}
+
+const requires = { operation: 'describe', type: 'cluster' } as const
+
+/** The routes for the cluster's rates and connected clients. */
+export const activityRoutes = adminRouteGroup('Cluster', DOCS, {
+  getClusterRates: defineRoute('GET', '/v1/cluster/rates', {
+    requires,
+    responseSchemas: { 200: CLUSTER_RATES },
+    async handle(_request, { backend }: AdminContext) {
+      const replies = await backend.activity('rates')
+      const brokers = [...replies].flatMap(([broker, reply]) =>
+        reply?.rates ? [{ broker, ...reply.rates }] : [],
+      )
+      return jsonResponse(200, {
+        ...sumRates(brokers),
+        brokers: brokers.map((rates) => ({ broker: rates.broker, ...sumRates([rates]) })),
+        unreachable_brokers: unreachable(replies),
+      })
+    },
+  }),
+  listClients: defineRoute('GET', '/v1/cluster/clients', {
+    requires,
+    query: {
+      search: string('Return only connections whose user, client ID, software or host contains this text.', {
+        default: '',
+        maxLength: 200,
+      }),
+      cursor: { ...CURSOR_SCHEMA, pattern: '^(\\d{1,10}-\\d{1,15})?$' },
+      limit: pageLimit('The maximum number of connections per page.'),
+    },
+    responseSchemas: { 200: CLIENT_PAGE },
+    async handle({ query: { search, cursor, limit } }, { backend }: AdminContext) {
+      const [afterBroker = 0, afterId = 0] = cursor.split('-').map(Number)
+      const replies = await backend.activity({ search, afterBroker, afterId, limit: limit + 1 })
+      const found = [...replies].flatMap(([broker, reply]) =>
+        (reply?.clients?.items ?? []).map(({ clientId, ageMs, ...rest }) => ({
+          broker,
+          ...rest,
+          client_id: clientId,
+          age_ms: ageMs,
+        })),
+      )
+      const last = found.length > limit ? found[limit - 1]! : null
+      return jsonResponse(200, {
+        clients: found.slice(0, limit),
+        total: sum([...replies.values()].map((reply) => reply?.clients?.total ?? 0)),
+        next: last && `${last.broker}-${last.id}`,
+        unreachable_brokers: unreachable(replies),
+      })
+    },
+  }),
+})
+
+function unreachable(replies: ReadonlyMap<number, unknown>): number[] {
+  return [...replies.keys()].filter((broker) => replies.get(broker) === null)
+}
+
+function sumRates(brokers: readonly Traffic[]) {
+  const total = (field: Exclude<keyof Traffic, 'produceDurations'>) =>
+    round(sum(brokers.map((rates) => rates[field])))
+  const buckets = Array.from({ length: DURATION_BOUNDS_MS.length + 1 }, (_, index) =>
+    sum(brokers.map((rates) => rates.produceDurations[index] ?? 0)),
+  )
+  return {
+    records_in: total('recordsIn'),
+    records_out: total('recordsOut'),
+    bytes_in: total('bytesIn'),
+    bytes_out: total('bytesOut'),
+    requests: total('requests'),
+    errors: total('errors'),
+    produce_p50_ms: quantileMs(buckets, 0.5),
+    produce_p99_ms: quantileMs(buckets, 0.99),
+  }
+}
+
+/** Interpolates within the bucket that holds the quantile, like `histogram_quantile` in Prometheus. */
+function quantileMs(buckets: readonly number[], quantile: number): number | null {
+  let rank = quantile * sum(buckets)
+  for (const [index, count] of buckets.entries()) {
+    const lower = DURATION_BOUNDS_MS[index - 1] ?? 0
+    const upper = DURATION_BOUNDS_MS[index] ?? lower
+    if (count > 0 && rank <= count) return round(lower + ((upper - lower) * rank) / count)
+    rank -= count
+  }
+  return null
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0)
+}
+
+function round(value: number): number {
+  return Math.round(value * 100) / 100
+}
