@@ -9,7 +9,7 @@ import {
   type LogDirectory,
   unregisterBroker,
 } from '../../sdk/kafka/cluster-admin.ts'
-import { listTopics } from '../../sdk/kafka/topic-admin.ts'
+import { countReplicas, listPlacements } from '../../sdk/kafka/partition-placement.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
@@ -96,32 +96,19 @@ function toJson({ brokerId, leaderCount, ...fields }: BrokerSummary): object {
 }
 
 async function fetchBrokerSummaries({ cluster }: CliSession): Promise<BrokerSummary[]> {
-  const [{ brokers }, topics, states] = await Promise.all([
+  const [{ brokers }, placements, states] = await Promise.all([
     cluster.withRetries({}, () => describeBrokers(cluster)),
-    listTopics(cluster),
+    listPlacements(cluster),
     describeBrokerStates(cluster),
   ])
   const voters = brokers.some(({ controller }) => controller)
     ? await describeMetadataVoters(cluster).catch(ignoreClientError)
     : null
-  const countsByBroker = new Map(
-    brokers.map(({ brokerId }) => [brokerId, { leaderCount: 0, replicas: 0, inSync: 0 }]),
-  )
-  for (const { leaderId, replicas, inSync } of topics.flatMap(({ partitions }) => partitions)) {
-    const leader = countsByBroker.get(leaderId)
-    if (leader !== undefined) leader.leaderCount++
-    for (const id of replicas) {
-      const counts = countsByBroker.get(id)
-      if (counts === undefined) continue
-      counts.replicas++
-      if (inSync.includes(id)) counts.inSync++
-    }
-  }
   return brokers.map((broker) => {
     const state = states.get(broker.brokerId) ?? 'active'
     return {
       ...broker,
-      ...countsByBroker.get(broker.brokerId)!,
+      ...countReplicas(placements, broker.brokerId),
       state,
       voter: voters?.includes(broker.brokerId) ?? null,
     }

@@ -1,35 +1,32 @@
 import { sleep } from '../../base/timing.ts'
-import { planRebalance } from '../../broker/metadata/rebalance-plan.ts'
 import type { BrokerState } from '../../broker/model/broker-state.ts'
+import { fetchBalanceInput } from '../../sdk/kafka/balance-input.ts'
+import {
+  cancelMovesFrom,
+  findDrainObstacles,
+  rackWarning,
+  restoreLeadership,
+  successorsOf,
+} from '../../sdk/kafka/broker-lifecycle.ts'
 import { alterBrokerState, describeBrokerStates } from '../../sdk/kafka/broker-state-admin.ts'
-import { ignoreClientError } from '../../sdk/kafka/client-error.ts'
 import {
   type BrokerDescription,
   describeBrokers,
   describeLogDirectories,
   describeMetadataVoters,
 } from '../../sdk/kafka/cluster-admin.ts'
-import { electLeaders } from '../../sdk/kafka/election-admin.ts'
-import {
-  fetchReassignmentProgress,
-  listOngoingReassignments,
-  reassign,
-} from '../../sdk/kafka/reassignments.ts'
+import { listPlacements, type Placement } from '../../sdk/kafka/partition-placement.ts'
+import { fetchReassignmentProgress, listOngoingReassignments } from '../../sdk/kafka/reassignments.ts'
+import { planRebalance } from '../../sdk/kafka/rebalance-plan.ts'
+import { formatPartitions } from '../../sdk/kafka/topic-partition.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { checkBrokerExists } from '../common/names/name-arguments.ts'
-import {
-  formatPartitions,
-  listAllPartitions,
-  type ResolvedPartition,
-  targetReplicas,
-} from '../common/names/resolve-partitions.ts'
 import { parseByteRate, parseNonNegative } from '../common/option-parsers.ts'
 import { parseWaitMs } from '../common/reassignments.ts'
-import { fetchBalanceInput } from './balance-input.ts'
 import { applyBalancePlan, waitForRebalance } from './rebalance-command.ts'
 
 const POLL_INTERVAL_MS = 500
@@ -40,8 +37,6 @@ const POLL_INTERVAL_MS = 500
 const DRAIN_STALL_MS = 5000
 /** A generous timeout for another broker to replace a leaving voter in the metadata quorum. */
 const VOTER_REPLACEMENT_MS_MAX = 30_000
-/** Racks needed to survive the loss of one rack. With fewer, one rack holds a majority of the replicas. */
-const RACKS_MIN = 3
 
 /** The options of `broker maintenance`, `broker drain` and `broker decommission`. */
 interface StateChangeOptions {
@@ -81,9 +76,7 @@ async function findSuccessors(
     findBroker(session, id),
     describeBrokerStates(session.cluster),
   ])
-  const successors = brokers
-    .filter(({ brokerId, fenced }) => brokerId !== id && !fenced && !states.has(brokerId))
-    .map(({ brokerId }) => brokerId)
+  const successors = successorsOf(id, brokers, states)
   if (successors.length === 0)
     throw new CliError(`no other active broker can take over from broker ${id}: start another broker first`)
   return { broker, successors }
@@ -92,40 +85,20 @@ async function findSuccessors(
 /** Throws CliError if a replica on the broker cannot move, so that an impossible drain changes nothing. */
 async function checkDrainable(
   session: CliSession,
-  { brokerId: id, fenced }: BrokerDescription,
+  broker: BrokerDescription,
   successors: readonly number[],
 ): Promise<void> {
+  const id = broker.brokerId
   const partitions = await replicasOn(session, id)
-  const leaderless = partitions.filter(({ leaderId }) => leaderId < 0)
-  if (fenced && leaderless.length > 0)
+  const { leaderless, stuck } = await findDrainObstacles(session.cluster, broker, successors, partitions)
+  if (leaderless.length > 0)
     throw new CliError(
-      `${partitionNames(leaderless)} cannot move without a leader, so nothing was changed: start broker ${id}, delete the topics, or recover them with 'millrace unsafe-recover'`,
+      `${formatPartitions(leaderless)} cannot move without a leader, so nothing was changed: start broker ${id}, delete the topics, or recover them with 'millrace unsafe-recover'`,
     )
-  const moves = await listOngoingReassignments(session.cluster)
-  const stuck = partitions.filter((partition) => {
-    const targets = targetReplicas(partition, moves)
-    return targets.includes(id) && successors.every((successor) => targets.includes(successor))
-  })
   if (stuck.length > 0)
     throw new CliError(
-      `no other broker can take the replicas of ${partitionNames(stuck)}, so nothing was changed: add a broker first, or lower the replication factor with 'millrace partition move'`,
+      `no other broker can take the replicas of ${formatPartitions(stuck)}, so nothing was changed: add a broker first, or lower the replication factor with 'millrace partition move'`,
     )
-}
-
-/** Warns if removing a broker leaves too few racks to survive a rack failure. */
-async function warnAboutRacks(session: CliSession, id: number): Promise<void> {
-  const { io } = session
-  const { brokers } = await findBroker(session, id)
-  const racksOf = (subset: readonly BrokerDescription[]) => new Set(subset.flatMap(({ rack }) => rack ?? []))
-  const remaining = racksOf(brokers.filter(({ brokerId }) => brokerId !== id))
-  if (racksOf(brokers).size >= RACKS_MIN && remaining.size < RACKS_MIN)
-    io.log(
-      `warning: without broker ${id}, only racks ${[...remaining].join(' and ')} remain, and the loss of one rack can stop the cluster`,
-    )
-}
-
-function partitionNames(partitions: readonly ResolvedPartition[]): string {
-  return formatPartitions(partitions.map(({ topic, index }) => ({ topic, partition: index })))
 }
 
 /**
@@ -164,17 +137,17 @@ async function brokerMaintenance(
     )
   if (options.disable === true) {
     await reactivateBroker(session, id, 'is out of maintenance mode and can lead partitions again')
-    return restoreLeadership(session, id)
+    return restoreLeadership(session.cluster, id, await listPlacements(session.cluster))
   }
   await findSuccessors(session, id)
   await alterBrokerState(session.cluster, id, 'maintenance')
   const unreplicated = (await replicasOn(session, id)).filter(({ replicas }) => replicas.length === 1)
   if (unreplicated.length > 0)
     output.info(
-      `broker ${id} remains the leader of partitions that have no other replica: ${partitionNames(unreplicated)}`,
+      `broker ${id} remains the leader of partitions that have no other replica: ${formatPartitions(unreplicated)}`,
     )
-  const listLedPartitions = async (): Promise<readonly ResolvedPartition[]> =>
-    (await listAllPartitions(session, true)).filter(({ leaderId }) => leaderId === id)
+  const listLedPartitions = async (): Promise<readonly Placement[]> =>
+    (await listPlacements(session.cluster)).filter(({ leaderId }) => leaderId === id)
   if (waitMs !== null)
     await waitWithUndoHint(session, id, () =>
       waitUntilEmpty(session, waitMs, 'transferring leadership', listLedPartitions),
@@ -202,13 +175,7 @@ async function brokerDrain(
       id,
       'is active again and keeps its remaining replicas; it is no longer being drained',
     )
-    const leaving = (await listOngoingReassignments(cluster)).filter(({ removing }) => removing.includes(id))
-    if (leaving.length > 0)
-      await reassign(
-        cluster,
-        leaving.map((move) => ({ ...move, replicas: null })),
-      )
-    return
+    return cancelMovesFrom(cluster, id)
   }
   if (brokerState === 'leaving' && !(await isMember(session, id)))
     return output.status(
@@ -218,7 +185,8 @@ async function brokerDrain(
   const { broker, successors } = await findSuccessors(session, id)
   const { fenced } = broker
   await checkDrainable(session, broker, successors)
-  if (!json) await warnAboutRacks(session, id)
+  const warning = json ? null : rackWarning(id, (await findBroker(session, id)).brokers)
+  if (warning !== null) session.io.log(`warning: ${warning}`)
   if (options.dryRun === true) return printDrainEstimate(session, id, fenced)
   await alterBrokerState(cluster, id, brokerState)
   if (waitMs !== null)
@@ -256,18 +224,6 @@ async function isMember({ cluster }: CliSession, id: number): Promise<boolean> {
   return brokers.some(({ brokerId }) => brokerId === id)
 }
 
-/**
- * Runs a preferred leader election for the partitions that prefer this broker. Failures are ignored, because
- * automatic leader rebalancing retries later.
- */
-async function restoreLeadership(session: CliSession, id: number): Promise<void> {
-  const partitions = (await listAllPartitions(session, true))
-    .filter(({ replicas, leaderId }) => replicas[0] === id && leaderId !== id)
-    .map(({ topic, index }) => ({ topic, partition: index }))
-  if (partitions.length === 0) return
-  await electLeaders(session.cluster, partitions, 'preferred').catch(ignoreClientError)
-}
-
 async function reactivateBroker(session: CliSession, id: number, message: string): Promise<void> {
   const { output } = session
   await findBroker(session, id)
@@ -275,8 +231,8 @@ async function reactivateBroker(session: CliSession, id: number, message: string
   return output.status({ broker: id, state: 'active' }, `broker ${id} ${message}`)
 }
 
-async function replicasOn(session: CliSession, id: number): Promise<readonly ResolvedPartition[]> {
-  return (await listAllPartitions(session, true)).filter(({ replicas }) => replicas.includes(id))
+async function replicasOn(session: CliSession, id: number): Promise<readonly Placement[]> {
+  return (await listPlacements(session.cluster)).filter(({ replicas }) => replicas.includes(id))
 }
 
 /** Prints how many replicas and bytes a drain would move off a broker. */
@@ -292,7 +248,7 @@ async function printDrainEstimate(session: CliSession, id: number, isFenced: boo
 }
 
 /** Explains why partitions are still on a broker, so that the user can decide whether to keep waiting. */
-function explainRemaining(partitions: readonly ResolvedPartition[], hasNoReassignments: boolean): string {
+function explainRemaining(partitions: readonly Placement[], hasNoReassignments: boolean): string {
   if (partitions.every(({ leaderId }) => leaderId < 0))
     return "These partitions cannot move because they have no leader: run 'millrace cluster health'"
   if (hasNoReassignments)
@@ -311,7 +267,7 @@ async function waitUntilEmpty(
   { io, cluster }: CliSession,
   waitMs: number,
   label: string,
-  listRemaining: () => Promise<readonly ResolvedPartition[]>,
+  listRemaining: () => Promise<readonly Placement[]>,
   drainingId: number | null = null,
 ): Promise<void> {
   const { environment } = io
@@ -330,7 +286,7 @@ async function waitUntilEmpty(
       const partitions = await listRemaining()
       if (partitions.length === 0) return
       total = Math.max(total, partitions.length)
-      const names = partitionNames(partitions)
+      const names = formatPartitions(partitions)
       const moves =
         drainingId === null
           ? []
@@ -370,7 +326,10 @@ async function brokerAdd(session: CliSession, id: number, options: AddOptions): 
   if (!(await isMember(session, id)))
     throw new CliError(`broker ${id} has not joined the cluster: start it with --join first`, EXIT_NOT_FOUND)
   if (shouldApply) await alterBrokerState(session.cluster, id, null)
-  const { brokers, partitions } = await fetchBalanceInput(session)
+  const { brokers, partitions } = await fetchBalanceInput(
+    session.cluster,
+    await listPlacements(session.cluster),
+  )
   const candidates = brokers.map((broker) => (broker.id === id ? { ...broker, isEligible: true } : broker))
   const plan = planRebalance(candidates, partitions, id)
   if (plan.length === 0)

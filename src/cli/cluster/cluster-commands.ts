@@ -1,8 +1,13 @@
 import { describeCluster } from '../../sdk/kafka/cluster-admin.ts'
-import { describeFeatures, type FeatureDescription } from '../../sdk/kafka/feature-admin.ts'
+import {
+  describeFeatureState,
+  describeFeatures,
+  FEATURE_FINALIZED,
+  type FeatureDescription,
+} from '../../sdk/kafka/feature-admin.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { addClusterFeaturesCommand, describeFeatureState, FEATURE_FINALIZED } from './features-command.ts'
+import { addClusterFeaturesCommand } from './features-command.ts'
 import { addClusterHealthCommand } from './health-command.ts'
 import { addClusterLogDirsCommand } from './log-dirs-command.ts'
 import { addClusterRebalanceCommand } from './rebalance-command.ts'

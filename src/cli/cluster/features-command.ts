@@ -1,11 +1,14 @@
 import { describeBrokers } from '../../sdk/kafka/cluster-admin.ts'
 import { alterConfigs, describeConfigs } from '../../sdk/kafka/config-admin.ts'
-import { describeFeatures, type FeatureDescription, upgradeFeatures } from '../../sdk/kafka/feature-admin.ts'
+import {
+  describeFeatureState,
+  describeFeatures,
+  type FeatureDescription,
+  finalizeFeatures,
+} from '../../sdk/kafka/feature-admin.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 
-/** The displayed state of a feature that is already at the highest level that any broker supports. */
-export const FEATURE_FINALIZED = 'finalized'
 const AUTO_ACTIVATION_CONFIG = 'features.auto.activation'
 
 interface FeaturesOptions {
@@ -38,15 +41,7 @@ async function clusterFeatures(
     )
   }
   const { brokers } = await describeBrokers(cluster)
-  let features = await describeFeatures(cluster, brokers)
-  const upgradable = features.filter(({ level, supportedLevel }) => supportedLevel > level)
-  if (upgrade && upgradable.length > 0) {
-    await upgradeFeatures(
-      cluster,
-      new Map(upgradable.map(({ feature, supportedLevel }) => [feature, supportedLevel])),
-    )
-    features = await describeFeatures(cluster, brokers)
-  }
+  const features = await (upgrade ? finalizeFeatures : describeFeatures)(cluster, brokers)
   if (json) {
     for (const feature of features) await output.json(featureToJson(feature))
     return
@@ -68,21 +63,6 @@ async function clusterFeatures(
 /** Converts a feature's levels to `--json` output. */
 export function featureToJson({ feature, level, supportedLevel, brokers }: FeatureDescription): object {
   return { feature, level, supportedLevel, brokers }
-}
-
-/**
- * Describes a feature's rolling upgrade state: finalized, ready to finalize, or blocked by brokers on an
- * older release.
- */
-export function describeFeatureState({ level, supportedLevel, brokers }: FeatureDescription): string {
-  const highest = Math.max(...brokers.map(({ max }) => max))
-  if (highest <= level) return FEATURE_FINALIZED
-  if (supportedLevel === highest)
-    return `all brokers support level ${highest}; you can roll back to the previous release until it is finalized`
-  const outdated = brokers.filter(({ max }) => max < highest).map(({ broker }) => broker)
-  const subject =
-    outdated.length === 1 ? `broker ${outdated[0]} runs` : `brokers ${outdated.join(' and ')} run`
-  return `${subject} an older release that does not support level ${highest}`
 }
 
 /** Registers the `cluster features` command. */

@@ -4,18 +4,21 @@ import { ClientError } from '../../sdk/kafka/client-error.ts'
 import {
   type ClusterHealth,
   checkClusterHealth,
+  isHealthy,
+  liveBrokerCount,
   type UnwritableDisk,
 } from '../../sdk/kafka/cluster-health.ts'
-import type { TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import { describeFeatureState } from '../../sdk/kafka/feature-admin.ts'
+import { placementsOf } from '../../sdk/kafka/partition-placement.ts'
+import { formatPartitions, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
 import { CliError, EXIT_FAILED, EXIT_OK, EXIT_UNREACHABLE } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { openCluster } from '../common/connection/cli-session.ts'
 import type { Io } from '../common/io/io.ts'
-import { formatPartitions } from '../common/names/resolve-partitions.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { parseDurationOption } from '../common/time-arguments.ts'
-import { describeFeatureState, featureToJson } from './features-command.ts'
+import { featureToJson } from './features-command.ts'
 
 const POLL_INTERVAL_MS = 250
 
@@ -60,7 +63,7 @@ async function fetchHealth(io: Io): Promise<ClusterHealth | Error> {
   try {
     const cluster = await openCluster(io)
     try {
-      return await checkClusterHealth(cluster)
+      return await checkClusterHealth(cluster, (await cluster.describeTopics(null)).flatMap(placementsOf))
     } finally {
       cluster.close()
     }
@@ -69,31 +72,6 @@ async function fetchHealth(io: Io): Promise<ClusterHealth | Error> {
     if (error instanceof CliError && error.exitCode === EXIT_UNREACHABLE) return error
     throw error
   }
-}
-
-/**
- * Returns whether the cluster has a controller, at least `brokersMin` live brokers and no broker, disk or
- * replication issue. It then has the full fault tolerance of its replication factors.
- */
-function isHealthy(health: ClusterHealth, brokersMin: number): boolean {
-  const { hasController, unreachable, fenced, duplicateAddresses, isolated, disks } = health
-  const { leaderless, offline, underReplicated } = health
-  const issues = [
-    unreachable,
-    fenced,
-    duplicateAddresses,
-    isolated,
-    disks,
-    leaderless,
-    offline,
-    underReplicated,
-  ]
-  const isComplete = hasController && liveBrokerCount(health) >= brokersMin
-  return isComplete && health.problems.length === 0 && issues.every((result) => result.length === 0)
-}
-
-function liveBrokerCount({ brokers, fenced, unreachable }: ClusterHealth): number {
-  return brokers - fenced.length - unreachable.length
 }
 
 async function printHealth(

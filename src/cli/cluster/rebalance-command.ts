@@ -1,6 +1,8 @@
-import { planRebalance, type RebalanceMove } from '../../broker/metadata/rebalance-plan.ts'
+import { fetchBalanceInput } from '../../sdk/kafka/balance-input.ts'
 import { ignoreClientError } from '../../sdk/kafka/client-error.ts'
 import { electLeaders } from '../../sdk/kafka/election-admin.ts'
+import { listPlacements } from '../../sdk/kafka/partition-placement.ts'
+import { planRebalance, type RebalanceMove } from '../../sdk/kafka/rebalance-plan.ts'
 import { clearReplicationThrottle, setReplicationThrottle } from '../../sdk/kafka/replication-throttle.ts'
 import { listTopics } from '../../sdk/kafka/topic-admin.ts'
 import { EXIT_OK, usageError } from '../common/cli-error.ts'
@@ -9,7 +11,6 @@ import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
 import { parseByteRate } from '../common/option-parsers.ts'
 import { cancelReassignments, parseWaitMs, startReassignments, waitForPlan } from '../common/reassignments.ts'
-import { fetchBalanceInput } from './balance-input.ts'
 
 /** The options of `cluster rebalance`. */
 interface RebalanceOptions {
@@ -34,7 +35,10 @@ async function clusterRebalance(session: CliSession, options: RebalanceOptions):
     await clearReplicationThrottle(session.cluster, topics)
     return exitCode
   }
-  const { brokers, partitions } = await fetchBalanceInput(session)
+  const { brokers, partitions } = await fetchBalanceInput(
+    session.cluster,
+    await listPlacements(session.cluster),
+  )
   const plan = planRebalance(brokers, partitions)
   if (plan.length === 0) output.info('the cluster is already balanced')
   const exitCode = await applyBalancePlan(session, plan, shouldApply, options.throttle)

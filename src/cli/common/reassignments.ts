@@ -7,12 +7,12 @@ import {
   reassign,
 } from '../../sdk/kafka/reassignments.ts'
 import { clearReplicationThrottle } from '../../sdk/kafka/replication-throttle.ts'
-import { partitionKey, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import { formatPartitions, partitionKey, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
 import { CliError, EXIT_OK } from './cli-error.ts'
 import { type CliSession, printError } from './connection/cli-session.ts'
 import type { Column } from './io/output.ts'
 import { ProgressBar } from './io/progress-bar.ts'
-import { formatPartitions, listAllPartitions } from './names/resolve-partitions.ts'
+import { listAllPartitions } from './names/resolve-partitions.ts'
 import { parseDurationOption } from './time-arguments.ts'
 
 const POLL_INTERVAL_MS = 500

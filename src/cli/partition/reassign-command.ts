@@ -2,16 +2,11 @@ import { ReplicaPlacement } from '../../broker/metadata/replica-placement.ts'
 import { describeBrokers } from '../../sdk/kafka/cluster-admin.ts'
 import { listOngoingReassignments, reassign } from '../../sdk/kafka/reassignments.ts'
 import { clearReplicationThrottle, setReplicationThrottle } from '../../sdk/kafka/replication-throttle.ts'
-import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
+import { formatPartitions, partitionKey } from '../../sdk/kafka/topic-partition.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { type CliSession, printError } from '../common/connection/cli-session.ts'
-import {
-  formatPartitions,
-  listAllPartitions,
-  resolvePartitions,
-  targetReplicas,
-} from '../common/names/resolve-partitions.ts'
+import { listAllPartitions, resolvePartitions, targetReplicas } from '../common/names/resolve-partitions.ts'
 import { collectIntegers, parseByteRate } from '../common/option-parsers.ts'
 import {
   cancelReassignments,

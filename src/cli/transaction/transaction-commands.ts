@@ -1,9 +1,9 @@
 import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import {
   abortHangingTransaction,
+  abortTransaction,
   describeProducers,
   describeTransaction,
-  fenceProducer,
   listTransactions,
 } from '../../sdk/kafka/transaction-admin.ts'
 import { usageError } from '../common/cli-error.ts'
@@ -152,9 +152,7 @@ async function transactionAbort(
 }
 
 async function abortById({ output, cluster }: CliSession, transactionalId: string): Promise<void> {
-  const { state } = await describeTransaction(cluster, transactionalId)
-  const isOpen = state === 'Ongoing'
-  if (isOpen) await fenceProducer(cluster, transactionalId)
+  const { state, isOpen } = await abortTransaction(cluster, transactionalId)
   await output.status(
     { transaction: transactionalId, state, aborted: isOpen },
     isOpen

@@ -3,7 +3,7 @@ import type { DescribeClusterResponse } from '../../protocol/generated/metadata.
 import { throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 import type { Connection } from './connection.ts'
-import type { TopicPartition } from './topic-partition.ts'
+import { indexesByTopic, type TopicPartition } from './topic-partition.ts'
 
 /** The first DescribeCluster version that can include fenced brokers. */
 const FENCED_SINCE = 2
@@ -115,17 +115,19 @@ export interface LogDirectory {
 
 /**
  * Describes the log directories of one broker, or of all brokers if `brokerId` is null.
+ * @param partitions the logs to include. Default: all.
  * @throws KafkaError if a directory is offline
  */
 export async function describeLogDirectories(
   cluster: Cluster,
   brokerId: number | null = null,
+  partitions: readonly TopicPartition[] | null = null,
 ): Promise<LogDirectory[]> {
   const nodeIds = brokerId === null ? [...cluster.nodeIds].sort((a, b) => a - b) : [brokerId]
   const responses = await Promise.all(
     nodeIds.map((nodeId) =>
       cluster.withRetries({}, async () => {
-        const body = { topics: null }
+        const body = { topics: partitions && indexesByTopic(partitions) }
         const response = await cluster.sendToNode(nodeId, 'DescribeLogDirs', body)
         throwOnError(response.errorCode, `describe the log directories of broker ${nodeId}`)
         return response.results.map((result) => {
@@ -158,17 +160,20 @@ function toLogDirectory(brokerId: number, result: DescribeLogDirsResponse['resul
 }
 
 /**
- * Returns the broker IDs of the voters in the metadata quorum (KIP-595).
- * @throws KafkaError if the request fails
+ * Returns the broker IDs of the leader and the voters of the metadata quorum (KIP-595). Does not retry.
+ * @throws KafkaError if the quorum has no leader
  */
-export function describeMetadataVoters(cluster: Cluster): Promise<readonly number[]> {
-  return cluster.withRetries({}, async () => {
-    const topics = [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }]
-    const response = await cluster.sendToController('DescribeQuorum', { topics })
-    const quorum = response.topics[0]?.partitions[0]
-    throwOnError(quorum?.errorCode ?? response.errorCode, 'describe the metadata quorum')
-    return quorum?.currentVoters.map(({ replicaId }) => replicaId) ?? []
-  })
+export async function describeMetadataQuorum(cluster: Cluster) {
+  const topics = [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }]
+  const response = await cluster.sendToController('DescribeQuorum', { topics })
+  const quorum = response.topics[0]?.partitions[0]
+  throwOnError(quorum?.errorCode ?? response.errorCode, 'describe the metadata quorum')
+  return { leaderId: quorum?.leaderId, voters: quorum?.currentVoters.map(({ replicaId }) => replicaId) ?? [] }
+}
+
+/** Returns the broker IDs of the voters in the metadata quorum. Retries while the quorum has no leader. */
+export async function describeMetadataVoters(cluster: Cluster): Promise<readonly number[]> {
+  return (await cluster.withRetries({}, () => describeMetadataQuorum(cluster))).voters
 }
 
 /**

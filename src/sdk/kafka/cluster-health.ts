@@ -1,4 +1,5 @@
 import { groupBy } from '../../base/collections.ts'
+import { withTimeout } from '../../base/timing.ts'
 import type { BrokerState } from '../../broker/model/broker-state.ts'
 import { HEALTH_CONFIG, type HealthProblem, type HealthReport } from '../../broker/model/health-report.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
@@ -9,6 +10,7 @@ import type { Cluster } from './cluster.ts'
 import { type BrokerDescription, describeBrokers } from './cluster-admin.ts'
 import { describeConfigs } from './config-admin.ts'
 import { describeFeatures, type FeatureDescription } from './feature-admin.ts'
+import type { Placement } from './partition-placement.ts'
 import { listOngoingReassignments } from './reassignments.ts'
 import { partitionKey, type TopicPartition } from './topic-partition.ts'
 
@@ -58,21 +60,24 @@ export interface ClusterHealth {
 }
 
 /**
- * Checks a cluster's health. Fetches the metadata from any broker, then checks that each unfenced broker
- * responds and has writable disks.
+ * Checks the replication of `partitions`, and that each unfenced broker responds and has writable disks.
+ * @param probeMs the time after which a broker counts as unreachable. Default: the client's timeouts.
  */
-export async function checkClusterHealth(cluster: Cluster): Promise<ClusterHealth> {
+export async function checkClusterHealth(
+  cluster: Cluster,
+  partitions: readonly Placement[],
+  probeMs?: number,
+): Promise<ClusterHealth> {
   const { brokers } = await describeBrokers(cluster)
-  const topics = (await cluster.describeTopics(null)).filter(({ errorCode }) => errorCode === 0)
-  const partitions = topics.flatMap(({ name, partitions: list }) =>
-    list.map((partition) => ({ ...partition, topic: name ?? '', partition: partition.partitionIndex })),
-  )
   const toTopicPartition = ({ topic, partition }: TopicPartition): TopicPartition => ({ topic, partition })
   const unfenced = brokers.filter(({ fenced }) => !fenced).map(({ brokerId }) => brokerId)
   const views = new Map<number, string>()
   await Promise.all(
     unfenced.map(async (brokerId) => {
-      const view = await fetchMembershipView(cluster, brokerId)
+      const probe = fetchMembershipView(cluster, brokerId)
+      const view = await (probeMs === undefined
+        ? probe
+        : withTimeout(cluster.environment, probeMs, probe, null))
       if (view !== null) views.set(brokerId, view)
     }),
   )
@@ -89,12 +94,14 @@ export async function checkClusterHealth(cluster: Cluster): Promise<ClusterHealt
   const disks = await Promise.all([...views.keys()].map((brokerId) => findUnwritableDisks(cluster, brokerId)))
   const responding = unfenced.filter((brokerId) => views.has(brokerId))
   const reports = await Promise.all(responding.map((brokerId) => fetchHealthReport(cluster, brokerId)))
-  const features = await describeFeatures(cluster, brokers)
-  const hasOfflineReplica = ({ offlineReplicas }: { readonly offlineReplicas: readonly number[] }): boolean =>
-    offlineReplicas.some((id) => views.has(id))
+  const features = await describeFeatures(
+    cluster,
+    brokers.filter(({ brokerId }) => views.has(brokerId)),
+  )
+  const hasOfflineReplica = ({ offline }: Placement): boolean => offline.some((id) => views.has(id))
   return {
     brokers: brokers.length,
-    topics: topics.length,
+    topics: partitions.filter(({ partition }) => partition === 0).length,
     partitions: partitions.length,
     hasController:
       brokers.some(({ controller }) => controller) &&
@@ -107,9 +114,10 @@ export async function checkClusterHealth(cluster: Cluster): Promise<ClusterHealt
     leaderless: partitions.filter(({ leaderId }) => leaderId < 0).map(toTopicPartition),
     offline: partitions.filter(hasOfflineReplica).map(toTopicPartition),
     underReplicated: partitions
-      .filter(({ topic, partition, isrNodes, replicaNodes, offlineReplicas }) => {
-        const adding = addingCounts.get(partitionKey(topic, partition)) ?? 0
-        return isrNodes.length < replicaNodes.length - adding && !hasOfflineReplica({ offlineReplicas })
+      .filter((entry) => {
+        const missing = entry.replicas.length - entry.inSync.length
+        if (missing <= 0 || hasOfflineReplica(entry)) return false
+        return missing > (addingCounts.get(partitionKey(entry.topic, entry.partition)) ?? 0)
       })
       .map(toTopicPartition),
     problems: responding.flatMap((brokerId, index) =>
@@ -171,4 +179,29 @@ function findDivergentBrokers(views: ReadonlyMap<number, string>): number[] {
   for (const view of views.values()) counts.set(view, (counts.get(view) ?? 0) + 1)
   const [commonView] = [...counts].sort(([, a], [, b]) => b - a)[0] ?? []
   return [...views].filter(([, view]) => view !== commonView).map(([brokerId]) => brokerId)
+}
+
+/**
+ * Returns whether the cluster has a controller, at least `brokersMin` live brokers and no broker, disk or
+ * replication issue. It then has the full fault tolerance of its replication factors.
+ */
+export function isHealthy(health: ClusterHealth, brokersMin: number): boolean {
+  const { hasController, unreachable, fenced, duplicateAddresses, isolated, disks } = health
+  const { leaderless, offline, underReplicated } = health
+  const issues = [
+    unreachable,
+    fenced,
+    duplicateAddresses,
+    isolated,
+    disks,
+    leaderless,
+    offline,
+    underReplicated,
+  ]
+  const isComplete = hasController && liveBrokerCount(health) >= brokersMin
+  return isComplete && health.problems.length === 0 && issues.every((result) => result.length === 0)
+}
+
+export function liveBrokerCount({ brokers, fenced, unreachable }: ClusterHealth): number {
+  return brokers - fenced.length - unreachable.length
 }

@@ -68,3 +68,30 @@ export async function upgradeFeatures(cluster: Cluster, levels: ReadonlyMap<stri
   const response = await cluster.sendToController('UpdateFeatures', { featureUpdates })
   throwOnError(response.errorCode, 'upgrade features', response.errorMessage)
 }
+
+/** Finalizes the highest levels that all brokers support, and returns the features afterwards. */
+export const finalizeFeatures: typeof describeFeatures = async (cluster, brokers) => {
+  const features = await describeFeatures(cluster, brokers)
+  const upgradable = features.filter(({ level, supportedLevel }) => supportedLevel > level)
+  if (upgradable.length === 0) return features
+  await upgradeFeatures(cluster, new Map(upgradable.map((each) => [each.feature, each.supportedLevel])))
+  return describeFeatures(cluster, brokers)
+}
+
+/** The displayed state of a feature that is already at the highest level that any broker supports. */
+export const FEATURE_FINALIZED = 'finalized'
+
+/**
+ * Describes a feature's rolling upgrade state: finalized, ready to finalize, or blocked by brokers on an
+ * older release.
+ */
+export function describeFeatureState({ level, supportedLevel, brokers }: FeatureDescription): string {
+  const highest = Math.max(...brokers.map(({ max }) => max))
+  if (highest <= level) return FEATURE_FINALIZED
+  if (supportedLevel === highest)
+    return `all brokers support level ${highest}; you can roll back to the previous release until it is finalized`
+  const outdated = brokers.filter(({ max }) => max < highest).map(({ broker }) => broker)
+  const subject =
+    outdated.length === 1 ? `broker ${outdated[0]} runs` : `brokers ${outdated.join(' and ')} run`
+  return `${subject} an older release that does not support level ${highest}`
+}

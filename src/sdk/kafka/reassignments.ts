@@ -84,9 +84,15 @@ async function sendReassignments(
   })
 }
 
-/** Lists all partition reassignments that are in progress. */
-export function listOngoingReassignments(cluster: Cluster): Promise<OngoingReassignment[]> {
-  const request = { timeoutMs: TIMEOUT_MS, topics: null }
+/** Lists the reassignments that are in progress for `selected`. Default: all partitions. */
+export function listOngoingReassignments(
+  cluster: Cluster,
+  selected?: readonly TopicPartition[],
+): Promise<OngoingReassignment[]> {
+  const topics =
+    selected &&
+    indexesByTopic(selected).map(({ topic, partitions }) => ({ name: topic, partitionIndexes: partitions }))
+  const request = { timeoutMs: TIMEOUT_MS, topics: topics ?? null }
   return cluster.withRetries({}, async () => {
     const response = await cluster.sendToController('ListPartitionReassignments', request)
     throwOnError(response.errorCode, 'list partition reassignments', response.errorMessage)

@@ -45,3 +45,14 @@ export function flattenTopics(topics: readonly { topic: string; partitions: numb
 export interface PartitionOffset extends TopicPartition {
   readonly offset: number
 }
+
+/** Maximum number of partitions to name in one message. */
+const LISTED_NAMES_MAX = 5
+
+/** Formats partitions for a message: the first five by name, then the number of remaining partitions. */
+export function formatPartitions(partitions: readonly TopicPartition[]): string {
+  const names = partitions.slice(0, LISTED_NAMES_MAX).map(({ topic, partition }) => `${topic} [${partition}]`)
+  const more =
+    partitions.length > LISTED_NAMES_MAX ? `, and ${partitions.length - LISTED_NAMES_MAX} more` : ''
+  return `${names.join(', ')}${more}`
+}

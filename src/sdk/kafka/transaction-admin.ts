@@ -5,7 +5,7 @@ import { findTopic } from './topic-admin.ts'
 import { flattenTopics, type TopicPartition } from './topic-partition.ts'
 
 /** An entry of a ListTransactions response, with the broker ID of its coordinator. */
-interface TransactionListing {
+export interface TransactionListing {
   readonly transactionalId: string
   readonly producerId: number
   readonly state: string
@@ -20,6 +20,11 @@ interface TransactionDescription extends TransactionListing {
   readonly partitions: readonly TopicPartition[]
 }
 
+interface TransactionFilter {
+  readonly states?: readonly string[]
+  readonly openLongerThanMs?: number
+}
+
 const FENCING_TIMEOUT_MS = 60_000
 const DURATION_FILTER_SINCE = 1
 
@@ -29,39 +34,44 @@ const DURATION_FILTER_SINCE = 1
  */
 export async function listTransactions(
   cluster: Cluster,
-  filter: { states?: readonly string[]; openLongerThanMs?: number } = {},
+  filter: TransactionFilter = {},
 ): Promise<TransactionListing[]> {
   const responses = await Promise.all(
     cluster.nodeIds.map((coordinatorId) =>
-      cluster.withRetries({}, async () => {
-        const connection = await cluster.connection(coordinatorId, 'main')
-        if (
-          filter.openLongerThanMs !== undefined &&
-          connection.versionOf('ListTransactions') < DURATION_FILTER_SINCE
-        )
-          throw new InvalidOperationError(
-            `broker ${coordinatorId} is too old to filter transactions by duration`,
-          )
-        const response = await connection.request('ListTransactions', {
-          stateFilters: [...(filter.states ?? [])],
-          durationFilter: filter.openLongerThanMs ?? -1,
-        })
-        throwOnError(response.errorCode, 'list transactions')
-        const [unknownState] = response.unknownStateFilters
-        if (unknownState !== undefined)
-          throw new InvalidOperationError(
-            `broker ${coordinatorId} does not recognize transaction state '${unknownState}'`,
-          )
-        return response.transactionStates.map(({ transactionalId, producerId, transactionState }) => ({
-          transactionalId,
-          producerId,
-          state: transactionState,
-          coordinatorId,
-        }))
-      }),
+      cluster.withRetries({}, () => listTransactionsOn(cluster, coordinatorId, filter)),
     ),
   )
   return responses.flat().sort((a, b) => (a.transactionalId < b.transactionalId ? -1 : 1))
+}
+
+/** Lists the transactional IDs of one coordinator. Does not retry. */
+export async function listTransactionsOn(
+  cluster: Cluster,
+  coordinatorId: number,
+  filter: TransactionFilter,
+): Promise<TransactionListing[]> {
+  const connection = await cluster.connection(coordinatorId, 'main')
+  if (
+    filter.openLongerThanMs !== undefined &&
+    connection.versionOf('ListTransactions') < DURATION_FILTER_SINCE
+  )
+    throw new InvalidOperationError(`broker ${coordinatorId} is too old to filter transactions by duration`)
+  const response = await connection.request('ListTransactions', {
+    stateFilters: [...(filter.states ?? [])],
+    durationFilter: filter.openLongerThanMs ?? -1,
+  })
+  throwOnError(response.errorCode, 'list transactions')
+  const [unknownState] = response.unknownStateFilters
+  if (unknownState !== undefined)
+    throw new InvalidOperationError(
+      `broker ${coordinatorId} does not recognize transaction state '${unknownState}'`,
+    )
+  return response.transactionStates.map(({ transactionalId, producerId, transactionState }) => ({
+    transactionalId,
+    producerId,
+    state: transactionState,
+    coordinatorId,
+  }))
 }
 
 /**
@@ -100,8 +110,16 @@ export async function describeTransaction(
  * Fences a transactional ID's producer by bumping its epoch, which aborts any open transaction (KIP-664,
  * fenceProducers). Creates the ID if it does not exist.
  */
-export async function fenceProducer(cluster: Cluster, transactionalId: string): Promise<void> {
+async function fenceProducer(cluster: Cluster, transactionalId: string): Promise<void> {
   await initTransactionalId(cluster, transactionalId, FENCING_TIMEOUT_MS, 'fence the producer of transaction')
+}
+
+/** Aborts the open transaction of an ID, if it has one, by fencing its producer. Returns the previous state. */
+export async function abortTransaction(cluster: Cluster, transactionalId: string) {
+  const { state } = await describeTransaction(cluster, transactionalId)
+  const isOpen = state === 'Ongoing'
+  if (isOpen) await fenceProducer(cluster, transactionalId)
+  return { state, isOpen }
 }
 
 /** Gets the next producer epoch of a transactional ID. `operation` precedes the ID in an error message. */

@@ -1,3 +1,4 @@
+import { LOW_SPACE_BYTES_MAX } from '../../base/disk-space.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { PeriodicTask } from '../../base/timing.ts'
@@ -14,8 +15,6 @@ const CRITICAL_GRACE_MS = 3000
 /** Free space must rise 10% above a threshold to clear it, which prevents flapping. */
 const HYSTERESIS_FACTOR = 1.1
 const GIB = 1024 ** 3
-/** Caps the low-disk-space threshold, because a percentage of a large disk would be needlessly high. */
-export const LOW_SPACE_BYTES_MAX = 20 * GIB
 const CRITICAL_SPACE_BYTES_MAX = 10 * GIB
 const RESERVE_BYTES_MAX = 64 * 1024 * 1024
 /** The size of the reserve file as a fraction of the file system. */

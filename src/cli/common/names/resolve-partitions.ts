@@ -8,9 +8,6 @@ import type { StartPosition, TopicPartition } from '../../../sdk/kafka/topic-par
 import { CliError, EXIT_NOT_FOUND, usageError } from '../cli-error.ts'
 import type { CliSession } from '../connection/cli-session.ts'
 
-/** Maximum number of partitions to name in one message. */
-const LISTED_NAMES_MAX = 5
-
 /** A partition's metadata together with its topic name. */
 export type ResolvedPartition = TopicMetadata['partitions'][number] & { readonly topic: string }
 
@@ -54,14 +51,6 @@ export function targetReplicas(
 ): readonly number[] {
   const move = moves.find((entry) => entry.topic === topic && entry.partition === index)
   return move === undefined ? replicas : replicas.filter((id) => !move.removing.includes(id))
-}
-
-/** Formats partitions for a message: the first five by name, then the number of remaining partitions. */
-export function formatPartitions(partitions: readonly TopicPartition[]): string {
-  const names = partitions.slice(0, LISTED_NAMES_MAX).map(({ topic, partition }) => `${topic} [${partition}]`)
-  const more =
-    partitions.length > LISTED_NAMES_MAX ? `, and ${partitions.length - LISTED_NAMES_MAX} more` : ''
-  return `${names.join(', ')}${more}`
 }
 
 /** Returns the partitions of one topic. Throws KafkaError if the topic does not exist. */

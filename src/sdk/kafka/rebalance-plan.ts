@@ -1,3 +1,5 @@
+import type { TimeSlice } from '../../base/time-slice.ts'
+
 /** A broker as input to the rebalance planner. */
 export interface RebalanceBroker {
   readonly id: number
@@ -77,10 +79,27 @@ export function planRebalance(
   targetBrokerId: number | null = null,
 ): RebalanceMove[] {
   const plan = new RebalancePlanner(brokers, partitions, targetBrokerId)
-  while (plan.spreadOneReplica()) {}
-  while (plan.moveOneReplica()) {}
-  while (plan.moveOneLeader()) {}
+  for (const _ of plan.steps()) {
+  }
   return plan.moves()
+}
+
+/** Like `planRebalance`, but yields to the event loop, and stops after `stepsMax` replica or leader moves. */
+export async function planRebalanceTimeSliced(
+  timeSlice: TimeSlice,
+  stepsMax: number,
+  ...input: ConstructorParameters<typeof RebalancePlanner>
+): Promise<{ readonly moves: RebalanceMove[]; readonly isComplete: boolean }> {
+  await timeSlice.next()
+  const plan = new RebalancePlanner(...input)
+  const steps = plan.steps()
+  let isComplete = false
+  for (let count = 0; count < stepsMax && !isComplete; count++) {
+    if (timeSlice.isExpired) await timeSlice.next()
+    isComplete = steps.next().done === true
+  }
+  await timeSlice.next()
+  return { moves: plan.moves(), isComplete }
 }
 
 /**
@@ -150,6 +169,13 @@ class RebalancePlanner {
     return sum
   }
 
+  /** Improves the plan by one move per iteration. */
+  *steps(): Generator<void> {
+    while (this.spreadOneReplica()) yield
+    while (this.moveOneReplica()) yield
+    while (this.moveOneLeader()) yield
+  }
+
   moves(): RebalanceMove[] {
     return this.#placed.flatMap(({ partition: { topic, partition, replicas: before, bytes }, replicas }) => {
       if (replicas.every((id, position) => id === before[position])) return []
@@ -206,12 +232,13 @@ class RebalancePlanner {
     for (const placed of this.#placed) {
       const leader = this.#loads.get(placed.replicas[0]!)
       if (placed.partition.isFixed || leader === undefined) continue
-      const next = placed.replicas
-        .flatMap((id) =>
-          this.#targetBrokerId === null || id === this.#targetBrokerId ? (this.#loads.get(id) ?? []) : [],
-        )
-        .find(({ leaders }) => leaders <= leader.leaders - 2)
-      if (next === undefined) continue
+      const nextId = placed.replicas.find(
+        (id) =>
+          id === (this.#targetBrokerId ?? id) &&
+          (this.#loads.get(id) ?? leader).leaders <= leader.leaders - 2,
+      )
+      if (nextId === undefined) continue
+      const next = this.#loads.get(nextId)!
       leader.leaders--
       next.leaders++
       placed.replicas = [next.id, ...placed.replicas.filter((id) => id !== next.id)]
