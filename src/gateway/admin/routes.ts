@@ -5,10 +5,10 @@ import type { LoadBackend } from './admin-route.ts'
 
 // Records and dead letters
 
-// Cluster
-
 // Monitoring
 import { activityRoutes } from './activity.ts'
+// Cluster
+import { clusterRoutes } from './cluster/routes.ts'
 
 // Access
 
@@ -16,6 +16,7 @@ const ROUTE_GROUPS: readonly ((loadBackend: LoadBackend) => readonly HttpRoute[]
   // Topics and consumer groups
   // Records and dead letters
   // Cluster
+  clusterRoutes,
   // Monitoring
   activityRoutes,
   // Access

@@ -58,7 +58,7 @@ async function fetchBrokerFeatures(cluster: Cluster, broker: number) {
  * Finalizes feature levels atomically.
  * @throws ClientError if a broker does not support a requested level
  */
-export async function upgradeFeatures(cluster: Cluster, levels: ReadonlyMap<string, number>): Promise<void> {
+async function upgradeFeatures(cluster: Cluster, levels: ReadonlyMap<string, number>): Promise<void> {
   const featureUpdates = Array.from(levels, ([feature, maxVersionLevel]) => ({
     feature,
     maxVersionLevel,

@@ -326,6 +326,366 @@ export type Compactions = {
   "partitions": (Compaction)[]
 }
 
+export type HealthFinding = {
+  /** A stable name for scripts, such as `broker-down` or `under-replicated`. */
+  "kind": string
+  /** An `info` finding does not make the cluster unhealthy. */
+  "severity": "error" | "warning" | "info"
+  /** What the check found. */
+  "message": string
+  /** What an operator should do. */
+  "next_step": string
+  /** The ID of the affected broker, or null if there is no single one. */
+  "broker": number | null
+}
+
+/** The result of a cluster health check. */
+export type ClusterHealth = {
+  /** True if the cluster has the full fault tolerance of its replication factors. */
+  "healthy": boolean
+  /** The number of brokers, including those that are down. */
+  "brokers": number
+  /** The number of brokers that responded. */
+  "live_brokers": number
+  /** The number of topics that you may describe, including internal topics. */
+  "topics": number
+  /** The number of partitions of those topics. */
+  "partitions": number
+  /** The problems and the operations in progress, the most severe first. */
+  "findings": (HealthFinding)[]
+}
+
+export type BrokerDisk = {
+  /** The data directory. */
+  "path": string
+  /** The size of the volume, or null if it is unknown. */
+  "total_bytes": number | null
+  /** The free disk space, or null if it is unknown. */
+  "usable_bytes": number | null
+  /** True after an I/O error has made the directory unusable. */
+  "failed": boolean
+}
+
+export type ClusterBroker = {
+  /** The broker ID. */
+  "id": number
+  /** The host name for Kafka clients. */
+  "host": string
+  /** The port for Kafka clients. */
+  "port": number
+  /** The value of `broker.rack`, or null if it is not set. */
+  "rack": string | null
+  /** False if the broker is fenced or did not respond. */
+  "online": boolean
+  /** In `maintenance`, other brokers take over as leaders. `draining` moves all replicas to other brokers. `leaving` decommissions the broker: it is drained, and unregistered once it has stopped. */
+  "state": "active" | "maintenance" | "draining" | "leaving"
+  /** Whether the broker leads the metadata quorum. */
+  "controller": boolean
+  /** Whether the broker votes in the metadata quorum. Null if there is no controller. */
+  "voter": boolean | null
+  /** The number of partitions that the broker leads. */
+  "leaders": number
+  /** The number of replicas on the broker. */
+  "replicas": number
+  /** The number of those replicas that are in sync. */
+  "in_sync": number
+  /** The data directories. Empty if the broker is down. */
+  "disks": (BrokerDisk)[]
+}
+
+/** The brokers of the cluster. */
+export type ClusterBrokers = {
+  /** The cluster ID. */
+  "cluster_id": string
+  /** The brokers, sorted by ID. */
+  "brokers": (ClusterBroker)[]
+}
+
+/** The work that is needed to drain a broker. */
+export type DrainPreview = {
+  /** The number of replicas on the broker. */
+  "replicas": number
+  /** The size of those replicas, or null if the broker is down. */
+  "bytes": number | null
+  /** Why the drain is impossible and what to do, or null if it is possible. */
+  "blocked_reason": string | null
+  /** A risk of the drain, such as too few remaining racks, or null. */
+  "warning": string | null
+}
+
+/** The administrative state of a broker. */
+export type BrokerStateChange = {
+  /** In `maintenance`, other brokers take over as leaders. `draining` moves all replicas to other brokers. `leaving` decommissions the broker: it is drained, and unregistered once it has stopped. */
+  "state": "active" | "maintenance" | "draining" | "leaving"
+}
+
+/** The broker that was removed. */
+export type UnregisteredBroker = {
+  /** The broker ID. */
+  "id": number
+}
+
+export type PartitionPlacement = {
+  /** The topic name. */
+  "topic": string
+  /** The partition number. */
+  "partition": number
+  /** The brokers with a replica, the preferred leader first. Includes `adding` and `removing`. */
+  "replicas": (number)[]
+  /** The brokers to which a reassignment is copying the partition. */
+  "adding": (number)[]
+  /** The brokers that lose their replica when the reassignment completes. */
+  "removing": (number)[]
+  /** The ID of the leader, or null if there is none. */
+  "leader": number | null
+  /** The brokers whose replica is in sync. */
+  "in_sync": (number)[]
+  /** The brokers that are down or cannot use their replica. */
+  "offline": (number)[]
+}
+
+/** One page of partitions. */
+export type PartitionPlacements = {
+  /** The partitions, sorted by topic and number. */
+  "partitions": (PartitionPlacement)[]
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
+export type Reassignment = {
+  /** The topic name. */
+  "topic": string
+  /** The partition number. */
+  "partition": number
+  /** The brokers with a replica, the preferred leader first. Includes `adding` and `removing`. */
+  "replicas": (number)[]
+  /** The brokers to which a reassignment is copying the partition. */
+  "adding": (number)[]
+  /** The brokers that lose their replica when the reassignment completes. */
+  "removing": (number)[]
+  /** The copied fraction of the slowest new replica, from 0 to 1. Null if a broker did not respond in time. */
+  "progress": number | null
+}
+
+/** One page of reassignments. */
+export type Reassignments = {
+  /** The reassignments, sorted by topic and partition. */
+  "reassignments": (Reassignment)[]
+  /** The number of reassignments on all pages. */
+  "total": number
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
+export type ReassignmentTarget = {
+  /** The topic name. */
+  "topic": string
+  /** The partition number. */
+  "partition": number
+  /** The brokers that should hold a replica, the preferred leader first. */
+  "replicas": (number)[]
+}
+
+export type ReassignmentRequest = {
+  /** The new replicas of each partition. */
+  "reassignments": (ReassignmentTarget)[]
+}
+
+/** The result of a change to several partitions. Each partition succeeds or fails on its own. */
+export type PartitionChanges = {
+  /** The number of partitions for which the change was accepted. */
+  "changed": number
+  /** The number of partitions for which the change failed. */
+  "failed": number
+  /** The first 100 error messages. Each names its partition. */
+  "errors": (string)[]
+}
+
+export type SelectedPartition = {
+  /** The topic name. */
+  "topic": string
+  /** The partition number. */
+  "partition": number
+}
+
+export type PartitionSelection = {
+  /** The partitions to change. Default: all. */
+  "partitions"?: (SelectedPartition)[]
+}
+
+export type RebalanceRequest = {
+  /** Return the plan without starting it. */
+  "dry_run"?: boolean
+  /** Move replicas and leaders only to this active broker, for example after it has joined. */
+  "broker"?: number
+}
+
+export type RebalanceMove = {
+  /** The topic name. */
+  "topic": string
+  /** The partition number. */
+  "partition": number
+  /** The brokers that should hold a replica, the preferred leader first. */
+  "replicas": (number)[]
+  /** The brokers that hold a replica now. */
+  "before": (number)[]
+  /** The number of bytes to copy. */
+  "bytes": number
+}
+
+/** A rebalance plan, and the result of starting it. */
+export type Rebalance = {
+  /** The planned moves. Empty if the cluster is balanced. */
+  "moves": (RebalanceMove)[]
+  /** The number of bytes to copy. */
+  "bytes": number
+  /** False if the plan reached its size limit. Rebalance again when its moves have finished. */
+  "complete": boolean
+  /** The number of partitions for which the change was accepted. */
+  "changed": number
+  /** The number of partitions for which the change failed. */
+  "failed": number
+  /** The first 100 error messages. Each names its partition. */
+  "errors": (string)[]
+}
+
+/** The throttle of the broker that handled the request. */
+export type ReplicationThrottle = {
+  /** The rate at which each broker sends data to replicas that are catching up, in addition to new writes. */
+  "bytes_per_second": number
+}
+
+export type ReplicationThrottleRequest = {
+  /** The rate at which each broker sends data to replicas that are catching up, in addition to new writes. */
+  "bytes_per_second"?: number
+}
+
+export type Feature = {
+  /** The feature name. */
+  "name": string
+  /** The finalized level. */
+  "level": number
+  /** The highest level that all responding brokers support. */
+  "supported_level": number
+  /** `finalized`, or a description of the progress of the rolling upgrade. */
+  "status": string
+}
+
+/** The feature levels of the cluster. */
+export type Features = {
+  /** The features, sorted by name. */
+  "features": (Feature)[]
+}
+
+export type TransactionSummary = {
+  /** The transactional ID. */
+  "id": string
+  /** Kafka's name for the state of the latest transaction, such as `Ongoing` or `CompleteCommit`. */
+  "state": string
+  /** The producer ID. */
+  "producer_id": number
+  /** The ID of the broker that coordinates the transaction. */
+  "coordinator": number
+}
+
+/** One page of transactional IDs. */
+export type Transactions = {
+  /** The transactions, sorted by ID. */
+  "transactions": (TransactionSummary)[]
+  /** The brokers that did not respond. Their transactions are missing. */
+  "unavailable_brokers": (number)[]
+  /** The number of matches on all pages. */
+  "total": number
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
+export type TransactionPartition = {
+  /** The topic name. */
+  "topic": string
+  /** The partition number. */
+  "partition": number
+}
+
+/** The state of a transactional ID. */
+export type Transaction = {
+  /** The transactional ID. */
+  "id": string
+  /** Kafka's name for the state of the latest transaction, such as `Ongoing` or `CompleteCommit`. */
+  "state": string
+  /** The producer ID. */
+  "producer_id": number
+  /** The ID of the broker that coordinates the transaction. */
+  "coordinator": number
+  /** The producer epoch. */
+  "producer_epoch": number
+  /** The time after which the coordinator aborts an open transaction, in milliseconds. */
+  "timeout_ms": number
+  /** When the transaction started, in milliseconds since the Unix epoch, or null. */
+  "started_at_ms": number | null
+  /** The partitions of the open transaction, if you may describe their topics. */
+  "partitions": (TransactionPartition)[]
+}
+
+/** The result of an abort. */
+export type TransactionAbort = {
+  /** False if no transaction was open. */
+  "aborted": boolean
+}
+
+export type HangingTransaction = {
+  /** The topic name. */
+  "topic": string
+  /** The partition number. */
+  "partition": number
+  /** The first offset of the transaction. */
+  "start_offset": number
+}
+
+/** A user, a client ID, both, or an IP address. */
+export type QuotaEntity = {
+  /** The user. An empty string selects the default for every user. */
+  "user"?: string
+  /** The client ID. An empty string selects the default for every client ID. */
+  "client_id"?: string
+  /** The IP address. An empty string selects the default for every IP address. */
+  "ip"?: string
+}
+
+/** The limits. In a change, null removes a limit. */
+export type QuotaValues = {
+  /** Produced bytes per second, on each broker. */
+  "producer_byte_rate"?: number | null
+  /** Consumed bytes per second, on each broker. */
+  "consumer_byte_rate"?: number | null
+  /** Produced bytes per second, on all brokers combined. */
+  "cluster_producer_byte_rate"?: number | null
+  /** Consumed bytes per second, on all brokers combined. */
+  "cluster_consumer_byte_rate"?: number | null
+  /** The share of a broker's request handling time, in percent. */
+  "request_percentage"?: number | null
+  /** Created or deleted partitions per second. */
+  "controller_mutation_rate"?: number | null
+  /** New connections per second. This is the only quota for an IP address. */
+  "connection_creation_rate"?: number | null
+}
+
+/** Quota values, and the clients that they apply to. */
+export type ClientQuota = {
+  "entity": QuotaEntity
+  "values": QuotaValues
+}
+
+/** One page of quotas. */
+export type ClientQuotas = {
+  /** The quotas, sorted by entity. */
+  "quotas": (ClientQuota)[]
+  /** The number of matches on all pages. */
+  "total": number
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
 /** The current traffic of one broker. */
 export type BrokerRates = {
   /** The broker ID. */
@@ -2322,6 +2682,392 @@ export interface Paths {
     put?: never
     post?: never
     delete?: never
+  }
+  "/v1/cluster/health": {
+    /** Check cluster health */
+    get: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ClusterHealth } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/cluster/brokers": {
+    /** List brokers */
+    get: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ClusterBrokers } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/cluster/brokers/{id}/drain": {
+    /** Preview a drain */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The broker ID. */
+        "id": number
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": DrainPreview } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/cluster/brokers/{id}/state": {
+    get?: never
+    /** Drain a broker or change its state */
+    put: {
+      parameters: { query?: never; header?: never; path: {
+        /** The broker ID. */
+        "id": number
+      }; cookie?: never }
+      requestBody: { content: { "application/json": BrokerStateChange } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": BrokerStateChange } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    post?: never
+    delete?: never
+  }
+  "/v1/cluster/brokers/{id}": {
+    get?: never
+    put?: never
+    post?: never
+    /** Unregister a broker */
+    delete: {
+      parameters: { query?: never; header?: never; path: {
+        /** The broker ID. */
+        "id": number
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": UnregisteredBroker } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+  }
+  "/v1/cluster/partitions": {
+    /** List leaders and replicas */
+    get: {
+      parameters: { query?: {
+        /** Return only topics whose names start with this prefix. */
+        "prefix"?: string
+        /** Include internal topics. */
+        "internal"?: boolean
+        /** Return only partitions that have no leader or a replica that is out of sync. */
+        "unhealthy"?: boolean
+        /** Return only partitions with a replica on this broker. */
+        "broker"?: number
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of partitions per page. */
+        "limit"?: number
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": PartitionPlacements } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/cluster/reassignments": {
+    /** List reassignments */
+    get: {
+      parameters: { query?: {
+        /** Return only partitions with a replica on this broker. */
+        "broker"?: number
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of partitions per page. */
+        "limit"?: number
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Reassignments } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    /** Reassign partitions */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": ReassignmentRequest } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": PartitionChanges } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/cluster/reassignments/cancel": {
+    get?: never
+    put?: never
+    /** Cancel reassignments */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": PartitionSelection } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": PartitionChanges } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/cluster/elections": {
+    get?: never
+    put?: never
+    /** Elect preferred leaders */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": PartitionSelection } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": PartitionChanges } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/cluster/rebalance": {
+    get?: never
+    put?: never
+    /** Rebalance the cluster */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": RebalanceRequest } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Rebalance } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/cluster/throttle": {
+    /** Get the replication throttle */
+    get: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ReplicationThrottle } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    /** Set the replication throttle */
+    put: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": ReplicationThrottleRequest } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ReplicationThrottle } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    post?: never
+    delete?: never
+  }
+  "/v1/cluster/features": {
+    /** List feature levels */
+    get: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Features } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/cluster/features/upgrade": {
+    get?: never
+    put?: never
+    /** Finalize feature levels */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Features } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/transactions": {
+    /** List transactions */
+    get: {
+      parameters: { query?: {
+        /** Return only transactional IDs whose names contain this text, ignoring case. */
+        "search"?: string
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of transactional IDs per page. */
+        "limit"?: number
+        /** Return only transactions that have been open for longer than this, in milliseconds. */
+        "open_for_ms"?: number
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Transactions } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/transactions/{id}": {
+    /** Describe a transaction */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The transactional ID. */
+        "id": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Transaction } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/transactions/{id}/abort": {
+    get?: never
+    put?: never
+    /** Abort a transaction */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The transactional ID. */
+        "id": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": TransactionAbort } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/hanging-transactions/abort": {
+    get?: never
+    put?: never
+    /** Abort a hanging transaction */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": HangingTransaction } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": TransactionAbort } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/quotas": {
+    /** List client quotas */
+    get: {
+      parameters: { query?: {
+        /** Return only quota entities whose names contain this text, ignoring case. */
+        "search"?: string
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of quota entities per page. */
+        "limit"?: number
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ClientQuotas } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    /** Set client quotas */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": ClientQuota } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ClientQuota } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    /** Delete client quotas */
+    delete: {
+      parameters: { query?: {
+        /** The user. An empty string selects the default for every user. */
+        "user"?: string
+        /** The client ID. An empty string selects the default for every client ID. */
+        "client_id"?: string
+        /** The IP address. An empty string selects the default for every IP address. */
+        "ip"?: string
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ClientQuota } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
   }
   "/v1/cluster/rates": {
     /** Get throughput and latency */

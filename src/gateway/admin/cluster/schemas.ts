@@ -1,0 +1,23 @@
+import { arrayOf, COUNT_SCHEMA, nonNegativeInteger, string } from '../../../extensions/api/json-schemas.ts'
+import type { Operation } from '../../../security/model/access-control.ts'
+
+const INT32 = { maximum: 2 ** 31 - 1 } as const
+
+export const PARTITION = {
+  topic: string('The topic name.', { minLength: 1, maxLength: 249 }),
+  partition: nonNegativeInteger('The partition number.', INT32),
+}
+
+/** Returns the fields of a route whose Kafka requests need this permission on the cluster, and audit it. */
+export const onCluster = (operation: Operation) =>
+  ({ requires: { operation, type: 'cluster' }, isSelfAuditing: true }) as const
+
+export const brokerId = (description: string) => nonNegativeInteger(description, INT32)
+
+export const brokerIds = (description: string) =>
+  arrayOf({ ...COUNT_SCHEMA, ...INT32 }, description, { maxItems: 1000 })
+
+/** Returns the schema of a value that may be null. */
+export function nullable<const Type extends string>(type: Type, description: string) {
+  return { type: [type, 'null'], description } as const
+}

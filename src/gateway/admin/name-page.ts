@@ -1,0 +1,54 @@
+import type { Environment } from '../../base/environment.ts'
+import { PageCollector } from '../../base/page-collector.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
+import type { QueryOf } from '../../extensions/api/define-route.ts'
+import {
+  CURSOR_SCHEMA,
+  NEXT_PAGE_SCHEMA,
+  nonNegativeInteger,
+  pageLimit,
+  string,
+} from '../../extensions/api/json-schemas.ts'
+
+const NAMES_PER_CLOCK_CHECK = 64
+
+/** Returns the schemas of the query parameters that `selectPage` takes. */
+export function searchQuery(pluralNoun: string) {
+  return {
+    search: string(`Return only ${pluralNoun} whose names contain this text, ignoring case.`, {
+      default: '',
+      maxLength: 1_000,
+    }),
+    cursor: CURSOR_SCHEMA,
+    limit: pageLimit(`The maximum number of ${pluralNoun} per page.`),
+  }
+}
+
+/** The schemas of the response fields that `selectPage` provides. */
+export const PAGE_FIELDS = {
+  total: nonNegativeInteger('The number of matches on all pages.'),
+  next: NEXT_PAGE_SCHEMA,
+}
+
+/** Returns one page of the values that match a search and `accepts`, sorted by name. Runs in time slices. */
+export async function selectPage<Item>(
+  environment: Environment,
+  byName: ReadonlyMap<string, Item>,
+  { search, cursor, limit }: QueryOf<ReturnType<typeof searchQuery>>,
+  accepts: (item: Item) => boolean = () => true,
+) {
+  const collector = new PageCollector({ prefix: '', after: cursor, limit: limit + 1 })
+  const timeSlice = new TimeSlice(environment)
+  const text = search.toLowerCase()
+  let total = 0
+  let visitedCount = 0
+  for (const [name, item] of byName) {
+    if (++visitedCount % NAMES_PER_CLOCK_CHECK === 0 && timeSlice.isExpired) await timeSlice.next()
+    if ((text !== '' && !name.toLowerCase().includes(text)) || !accepts(item)) continue
+    total++
+    collector.add(name)
+  }
+  const names = collector.sortedNames()
+  const items: Item[] = names.slice(0, limit).flatMap((name) => byName.get(name) ?? [])
+  return { items, total, next: names.length > limit ? names[limit - 1]! : null }
+}
