@@ -337,7 +337,11 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:crypto'],
   },
   {
-    files: ['src/gateway/http/idempotency.ts', 'src/security/api-keys/api-keys.ts'],
+    files: [
+      'src/gateway/admin/groups/group-reader.ts',
+      'src/gateway/http/idempotency.ts',
+      'src/security/api-keys/api-keys.ts',
+    ],
     modules: ['node:crypto'],
   },
   {

@@ -33,6 +33,8 @@ const START = objectOf({
   kind: oneOf('start'),
   id: COUNT,
   user: nullOr(TEXT),
+  /** `broker` if the sender acts for itself. A user named BROKER must not get its permissions. */
+  actor: oneOf('client', 'broker'),
   clientHost: TEXT,
   scope: nullOr(objectOf({ rules: nullOr(listOf(RULE, 10_000)) })),
   size: COUNT,

@@ -1,7 +1,7 @@
 import { AssertionError } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import { createApiKeyScope } from '../../security/api-keys/key-scope.ts'
-import { ANONYMOUS, type Caller } from '../../security/model/access-control.ts'
+import { ANONYMOUS, BROKER_PRINCIPAL, type Caller } from '../../security/model/access-control.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import { PeerRequestRejection, type RequesterConnection } from '../peers/peer-requests.ts'
 import {
@@ -33,7 +33,8 @@ export async function forwardEnvelope(
   const cancel = () => void send({ kind: 'cancel', id, chunk: EMPTY }).catch(() => {})
   const user = principal === ANONYMOUS ? null : principal.name
   const scope = principal.scope && { rules: principal.scope.rules }
-  const start = { kind: 'start', user, clientHost, scope, size: request.length } as const
+  const actor = principal === BROKER_PRINCIPAL ? 'broker' : 'client'
+  const start = { kind: 'start', user, actor, clientHost, scope, size: request.length } as const
   let response: Buffer | undefined
   aborted.addEventListener('abort', cancel)
   try {
@@ -97,10 +98,10 @@ export class EnvelopeReceiver {
     }
   }
 
-  #start({ id, user, clientHost, scope, size }: EnvelopeStart, peer: RequesterConnection): Transfer {
+  #start({ id, user, actor, clientHost, scope, size }: EnvelopeStart, peer: RequesterConnection): Transfer {
     this.#hold(size)
-    const principal =
-      user === null ? ANONYMOUS : { name: user, scope: scope && createApiKeyScope(scope.rules) }
+    const client = user === null ? ANONYMOUS : { name: user, scope: scope && createApiKeyScope(scope.rules) }
+    const principal = actor === 'broker' ? BROKER_PRINCIPAL : client
     const ended = new AbortController()
     const transfer = { caller: { principal, clientHost }, ended, frame: Buffer.alloc(size), position: 0 }
     const transfers = this.#transfers.get(peer) ?? new Map<number, Transfer>()

@@ -53,6 +53,10 @@ export class BrokerAdminBackend implements AdminBackend {
     this.receiver = new EnvelopeReceiver(environment, (...envelope) => this.send(this.nodeId, ...envelope))
   }
 
+  get topics(): AdminBackend['topics'] {
+    return this.#components.metadata.image.topics
+  }
+
   send(nodeId: number, caller: Caller, request: Buffer, aborted: AbortSignal): Promise<Buffer> {
     const { member, metadata, listeners } = this.#components
     if (member !== null && nodeId !== this.nodeId)

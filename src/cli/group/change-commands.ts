@@ -1,10 +1,11 @@
 import { deleteOffsets, fetchCommittedOffsets } from '../../sdk/kafka/committed-offsets.ts'
 import { deleteGroup, describeGroup } from '../../sdk/kafka/group-admin.ts'
+import { isPartitionSelected } from '../../sdk/kafka/topic-partition.ts'
 import { CliError, EXIT_NOT_FOUND } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { forEachName } from '../common/names/name-arguments.ts'
-import { isPartitionSelected, parseTopicSelections } from '../common/names/name-selection.ts'
+import { parseTopicSelections } from '../common/names/name-selection.ts'
 import { collectStrings, parseNonNegative } from '../common/option-parsers.ts'
 import { addGroupResetCommand } from './reset-offsets-command.ts'
 

@@ -1,4 +1,4 @@
-import { describeGroup, type GroupDescription, listGroups } from '../../sdk/kafka/group-admin.ts'
+import { describeGroup, type GroupDescription, listGroups, totalLag } from '../../sdk/kafka/group-admin.ts'
 import { groupByTopic } from '../../sdk/kafka/topic-partition.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -132,10 +132,6 @@ function formatTopicTable({ output }: CliSession, groups: readonly GroupDescript
     { title: 'PARTITIONS', numeric: true, value: (row) => row.partitions.length },
     { title: 'LAG', numeric: true, value: (row) => totalLag(row.partitions) },
   ])
-}
-
-function totalLag(progress: GroupDescription['progress']): number {
-  return progress.reduce((sum, { lag }) => sum + (lag ?? 0), 0)
 }
 
 function groupToJson({ groupId, ...rest }: GroupDescription): object {

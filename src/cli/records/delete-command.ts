@@ -1,11 +1,8 @@
-import { unknownPartitionMessage } from '../../sdk/kafka/client-error.ts'
-import { deleteRecords } from '../../sdk/kafka/partition-admin.ts'
-import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
+import { deleteRecordsBefore } from '../../sdk/kafka/partition-admin.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { POSITION_HELP } from '../common/help-text.ts'
-import { listTopicPartitions, offsetsAt } from '../common/names/resolve-partitions.ts'
 import { parseNonNegative } from '../common/option-parsers.ts'
 import { parsePosition } from '../common/time-arguments.ts'
 
@@ -28,28 +25,11 @@ async function recordsDelete(
   const before = parsePosition(options.before, io.environment.wallMs(), '--before')
   if (before.kind === 'earliest')
     throw usageError('--before beginning would delete no records: specify end, an offset or a time')
-  const allPartitions = await listTopicPartitions(cluster, topic)
-  const partitions = allPartitions.filter(({ partition }) => partition === (options.partition ?? partition))
-  if (options.partition !== undefined && partitions.length === 0)
-    throw usageError(unknownPartitionMessage(topic, allPartitions.length, options.partition))
-  const [starts, targets, ends] = await Promise.all([
-    offsetsAt(cluster, partitions, { kind: 'earliest' }),
-    offsetsAt(cluster, partitions, before),
-    offsetsAt(cluster, partitions, { kind: 'latest' }),
-  ])
-  const plan = partitions.map(({ partition }) => {
-    const key = partitionKey(topic, partition)
-    const start = starts.get(key)!
-    const end = ends.get(key)!
-    return { partition, start, newStart: Math.min(end, Math.max(start, targets.get(key)!)), end }
-  })
-  const deletions = plan.filter(({ start, newStart }) => newStart > start)
-  if (options.execute === true)
-    await deleteRecords(
-      cluster,
-      deletions.map(({ partition, newStart }) => ({ topic, partition, offset: newStart })),
-    )
   const executed = options.execute === true
+  const plan = await deleteRecordsBefore(cluster, topic, before, {
+    partition: options.partition,
+    validateOnly: !executed,
+  })
   await output.list(plan, {
     toJson: (entry) => ({ topic, ...entry, executed }),
     columns: [

@@ -8,6 +8,11 @@ export function formatNumber(value: number | bigint | string): string {
   return EXACT.format(value as number)
 }
 
+/** Formats an optional number. Tables and stats show a dash for the result null. */
+export function ifKnown(value: number | undefined, format: (value: number) => string): string | null {
+  return value === undefined ? null : format(value)
+}
+
 /** Rounds a rate or an estimate to three digits, such as "12.3K". */
 export function formatCompact(value: number): string {
   return COMPACT.format(value)

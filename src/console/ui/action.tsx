@@ -19,6 +19,8 @@ export interface Form<Values> {
 interface ActionProps<Values, Result> {
   /** The text of the button that opens the dialog, and of its submit button. */
   readonly label: string
+  /** Replaces `label` on the submit button. */
+  readonly submitLabel?: string
   /** The heading of the dialog. Default: `label`. */
   readonly title?: string
   /** Explains the effect of the change. */
@@ -126,7 +128,7 @@ function ActionForm<Values extends object, Result>(props: ActionProps<Values, Re
           disabled={!isConfirmed}
           aria-busy={state.isPending}
         >
-          {props.label}
+          {props.submitLabel ?? props.label}
         </button>
       </div>
     </form>

@@ -10,6 +10,11 @@ export interface AdminBackend {
   readonly apiKeys: readonly AdvertisedApi[]
   /** Whether at least one Kafka listener accepts unauthenticated clients. */
   readonly acceptsAnonymous: boolean
+  /** All topics in this broker's metadata image, by name. */
+  readonly topics: ReadonlyMap<
+    string,
+    { readonly name: string; readonly internal: boolean; readonly configs: ReadonlyMap<string, string> }
+  >
   /** Queries every broker, in the order of their IDs. The value is null for a broker that did not respond. */
   activity(query: ActivityQuery): Promise<ReadonlyMap<number, BrokerActivity | null>>
   /** Runs a Kafka request on a broker as `caller`. See `RoundTrip` for the frames. */

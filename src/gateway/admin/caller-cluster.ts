@@ -12,10 +12,12 @@ const RETRY_TIMEOUT_MS = { read: 3_000, change: 15_000 }
 const UNCHARGED_BYTES_MAX = 64 * 1024
 const CONNECT_TIMEOUT_MS = 2_000
 
+type Sender = Pick<HttpRequest, 'principal' | 'clientHost' | 'aborted' | 'traffic'>
+
 /** Opens a Kafka client that acts as the sender of `request`, until the response ends (ADR 57). */
 export async function openCallerCluster(
   backend: AdminBackend,
-  request: HttpRequest,
+  request: Sender,
   purpose: keyof typeof RETRY_TIMEOUT_MS,
 ): Promise<Cluster> {
   const cluster = await Cluster.open({
@@ -32,7 +34,7 @@ export async function openCallerCluster(
 
 async function connect(
   backend: AdminBackend,
-  request: HttpRequest,
+  request: Sender,
   options: ConnectionOptions,
   nodeId: number,
 ): Promise<Connection> {

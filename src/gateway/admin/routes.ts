@@ -1,7 +1,8 @@
 import type { HttpRoute } from '../../extensions/api/http-route.ts'
 import type { LoadBackend } from './admin-route.ts'
-
-// Topics and consumer groups
+import { configRoutes } from './config-routes.ts'
+import { groupRoutes } from './groups/group-routes.ts'
+import { topicRoutes } from './topics/topic-routes.ts'
 
 // Records and dead letters
 
@@ -14,6 +15,9 @@ import { clusterRoutes } from './cluster/routes.ts'
 
 const ROUTE_GROUPS: readonly ((loadBackend: LoadBackend) => readonly HttpRoute[])[] = [
   // Topics and consumer groups
+  topicRoutes,
+  configRoutes,
+  groupRoutes,
   // Records and dead letters
   // Cluster
   clusterRoutes,

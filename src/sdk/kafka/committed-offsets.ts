@@ -27,7 +27,8 @@ const NON_MEMBER_COMMITTER: Committer = { memberId: '', generation: -1, instance
 const COMMIT_BY_NAME_VERSION_MAX = 9
 /** The last OffsetCommit version with a retention time field. */
 const COMMIT_RETENTION_VERSION_MAX = 4
-const FETCH_BY_NAME_VERSION_MAX = 9
+/** The last OffsetFetch version that identifies topics by name. */
+export const FETCH_BY_NAME_VERSION_MAX = 9
 const REQUIRE_STABLE_SINCE = 7
 const BATCHED_FETCH_SINCE = 8
 

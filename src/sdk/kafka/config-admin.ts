@@ -1,4 +1,5 @@
 import { type ApiError, ERROR_CODES } from '../../protocol/error-codes.ts'
+import type { DescribeConfigsResponseResultConfig } from '../../protocol/generated/index.ts'
 import { missingEntryError, throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 
@@ -49,6 +50,9 @@ const OPERATION_DELETE = 1
 const OPERATION_APPEND = 2
 const OPERATION_SUBTRACT = 3
 
+/** The names of Kafka's config types, by protocol code. */
+const TYPES = ['unknown', 'boolean', 'string', 'int', 'short', 'long', 'double', 'list', 'class', 'password']
+
 const ORIGINS: Readonly<Record<number, ConfigOrigin>> = {
   1: 'topic',
   2: 'broker',
@@ -77,7 +81,36 @@ export async function fetchConfigs(
   resource: ConfigResource,
   names: readonly string[] | null,
 ) {
-  const body = { resources: [{ ...resourceFields(resource), configurationKeys: names && [...names] }] }
+  const configs = await requestConfigs(cluster, resource, names, false)
+  return configs.map((config) => toConfigEntry(resource, config))
+}
+
+/** Returns all configs of a resource, each with its type, its documentation and the value that it inherits. */
+export async function explainConfigs(cluster: Cluster, resource: ConfigResource) {
+  return (await requestConfigs(cluster, resource, null, true)).map((config) => {
+    const entry = toConfigEntry(resource, config)
+    const fallback = config.synonyms.find(({ source }) => source !== config.configSource)
+    const inherited = entry.own ? (fallback?.value ?? null) : entry.value
+    return {
+      ...entry,
+      inherited,
+      type: TYPES[config.configType] ?? 'unknown',
+      documentation: config.documentation ?? '',
+    }
+  })
+}
+
+async function requestConfigs(
+  cluster: Cluster,
+  resource: ConfigResource,
+  names: readonly string[] | null,
+  isDetailed: boolean,
+) {
+  const body = {
+    resources: [{ ...resourceFields(resource), configurationKeys: names && [...names] }],
+    includeSynonyms: isDetailed,
+    includeDocumentation: isDetailed,
+  }
   const result = await cluster.withRetries({}, async () => {
     const nodeId = targetBrokerId(resource)
     const response = await (nodeId === null
@@ -86,10 +119,15 @@ export async function fetchConfigs(
     return response.results[0]
   })
   checkResult(result, resource, 'read')
-  return result!.configs.map(({ name, value, configSource, readOnly, isSensitive }) => {
-    const origin = ORIGINS[configSource] ?? 'unknown'
-    return { name, value, origin, own: isSetOnResource(resource, origin), readOnly, sensitive: isSensitive }
-  })
+  return result!.configs
+}
+
+function toConfigEntry(
+  resource: ConfigResource,
+  { name, value, configSource, readOnly, isSensitive }: DescribeConfigsResponseResultConfig,
+): ConfigEntry {
+  const origin = ORIGINS[configSource] ?? 'unknown'
+  return { name, value, origin, own: isSetOnResource(resource, origin), readOnly, sensitive: isSensitive }
 }
 
 /**

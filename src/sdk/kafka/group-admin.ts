@@ -6,7 +6,7 @@ import type { Cluster } from './cluster.ts'
 import { fetchCommittedOffsets } from './committed-offsets.ts'
 import { CONSUMER_PROTOCOL, decodeAssignment } from './consumer-protocol.ts'
 import { resolveOffsets } from './offset-lookup.ts'
-import { partitionKey, type TopicPartition } from './topic-partition.ts'
+import { type PartitionOffset, partitionKey, type TopicPartition } from './topic-partition.ts'
 
 /**
  * An entry of a ListGroups response. `type` is `classic`, `consumer`, `share` or `streams`, or empty if the
@@ -32,7 +32,7 @@ interface MemberDescription {
  * A group's committed offset and lag in one partition. `end` and `lag` are null if the partition is
  * unavailable.
  */
-interface PartitionLag extends TopicPartition {
+export interface PartitionLag extends TopicPartition {
   readonly committed: number | null
   readonly end: number | null
   readonly lag: number | null
@@ -76,9 +76,14 @@ export async function listGroups(cluster: Cluster): Promise<GroupListing[]> {
  * @throws KafkaError such as GROUP_ID_NOT_FOUND
  */
 export async function describeGroup(cluster: Cluster, groupId: string): Promise<GroupDescription> {
-  const group =
-    (await describeConsumerGroup(cluster, groupId)) ?? (await describeClassicGroup(cluster, groupId))
-  return { ...group, progress: await fetchGroupLag(cluster, groupId, group.members) }
+  const group = await describeMembership(cluster, groupId)
+  const partitions = groupPartitions(group.members, await fetchCommittedOffsets(cluster, groupId))
+  return { ...group, progress: withLag(partitions, await fetchEndOffsets(cluster, partitions)) }
+}
+
+/** Like `describeGroup`, but without offsets and lag. */
+export async function describeMembership(cluster: Cluster, groupId: string): Promise<GroupMembership> {
+  return (await describeConsumerGroup(cluster, groupId)) ?? describeClassicGroup(cluster, groupId)
 }
 
 /**
@@ -144,7 +149,8 @@ async function describeClassicGroup(cluster: Cluster, groupId: string): Promise<
   })
 }
 
-function fromClassicGroup(group: DescribeGroupsResponseGroup): GroupMembership {
+/** Converts an entry of a DescribeGroups response. A malformed assignment counts as empty. */
+export function fromClassicGroup(group: DescribeGroupsResponseGroup): GroupMembership {
   return {
     groupId: group.groupId,
     state: group.groupState,
@@ -155,41 +161,55 @@ function fromClassicGroup(group: DescribeGroupsResponseGroup): GroupMembership {
       instanceId: groupInstanceId,
       clientId,
       clientHost,
-      assignment: group.protocolType === CONSUMER_PROTOCOL ? decodeAssignment(memberAssignment) : [],
+      assignment: group.protocolType === CONSUMER_PROTOCOL ? assignmentOrEmpty(memberAssignment) : [],
     })),
   }
 }
 
-/**
- * Returns a group's lag in each partition that is assigned or has a committed offset, sorted by topic and
- * partition.
- */
-async function fetchGroupLag(
-  cluster: Cluster,
-  groupId: string,
-  members: readonly MemberDescription[],
-): Promise<PartitionLag[]> {
-  const committed = new Map<string, number>()
-  const partitions = new Map<string, TopicPartition>()
-  const owners = new Map<string, string>()
-  for (const { topic, partition, offset } of await fetchCommittedOffsets(cluster, groupId)) {
-    committed.set(partitionKey(topic, partition), offset)
-    partitions.set(partitionKey(topic, partition), { topic, partition })
+function assignmentOrEmpty(bytes: Buffer): TopicPartition[] {
+  try {
+    return decodeAssignment(bytes)
+  } catch (error) {
+    return ignoreClientError(error) ?? []
   }
-  for (const { memberId, assignment } of members)
-    for (const { topic, partition } of assignment) {
-      owners.set(partitionKey(topic, partition), memberId)
-      partitions.set(partitionKey(topic, partition), { topic, partition })
-    }
-  const endOffsets = await fetchEndOffsets(cluster, [...partitions.values()])
-  return [...partitions]
-    .map(([key, { topic, partition }]) => {
-      const offset = committed.get(key) ?? null
-      const end = endOffsets.get(key) ?? null
-      const lag = offset === null || end === null ? null : Math.max(0, end - offset)
-      return { topic, partition, committed: offset, end, lag, memberId: owners.get(key) ?? null }
-    })
-    .sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1))
+}
+
+/**
+ * Returns the partitions that are assigned to a group or have a committed offset, sorted by topic and
+ * partition. `withLag` fills in `end` and `lag`.
+ */
+export function groupPartitions(
+  members: readonly MemberDescription[],
+  offsets: readonly PartitionOffset[],
+): PartitionLag[] {
+  const partitions = new Map<string, PartitionLag>()
+  const add = ({ topic, partition }: TopicPartition, offset: number | null, memberId: string | null) => {
+    const key = partitionKey(topic, partition)
+    const committed = offset ?? partitions.get(key)?.committed ?? null
+    partitions.set(key, { topic, partition, committed, end: null, lag: null, memberId })
+  }
+  for (const entry of offsets) add(entry, entry.offset, null)
+  for (const { memberId, assignment } of members) for (const entry of assignment) add(entry, null, memberId)
+  return [...partitions.values()].sort((a, b) =>
+    a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,
+  )
+}
+
+/** Computes the lag of a group's partitions from end offsets, which are keyed by `partitionKey`. */
+export function withLag(
+  partitions: readonly PartitionLag[],
+  endOffsets: ReadonlyMap<string, number>,
+): PartitionLag[] {
+  return partitions.map((entry) => {
+    const end = endOffsets.get(partitionKey(entry.topic, entry.partition)) ?? null
+    const lag = entry.committed === null || end === null ? null : Math.max(0, end - entry.committed)
+    return { ...entry, end, lag }
+  })
+}
+
+/** Returns the sum of the lags that are known. */
+export function totalLag(partitions: readonly Pick<PartitionLag, 'lag'>[]): number {
+  return partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0)
 }
 
 /**

@@ -4,7 +4,13 @@ import {
 } from '../../protocol/generated/produce-fetch.ts'
 import { missingEntryError, throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
-import { groupByTopic, partitionKey, type StartPosition, type TopicPartition } from './topic-partition.ts'
+import {
+  groupByTopic,
+  type PartitionOffset,
+  partitionKey,
+  type StartPosition,
+  type TopicPartition,
+} from './topic-partition.ts'
 
 const LATEST = -1
 const EARLIEST = -2
@@ -55,6 +61,23 @@ export function resolveOffsetRanges(
     return resolveOffsets(cluster, queries, isolation)
   }
   return Promise.all([resolve({ kind: 'earliest' }), resolve({ kind: 'latest' })])
+}
+
+/** Returns the earliest or latest offsets that one broker can provide. Does not retry the other partitions. */
+export async function listOffsetsOnBroker(
+  cluster: Cluster,
+  nodeId: number,
+  partitions: readonly TopicPartition[],
+  kind: 'earliest' | 'latest',
+): Promise<PartitionOffset[]> {
+  const timestamp = timestampOf({ kind })
+  const queries = partitions.map(({ topic, partition }) => ({ topic, partition, timestamp }))
+  const { topics } = await sendListOffsets(cluster, nodeId, queries, 0)
+  return topics.flatMap(({ name, partitions }) =>
+    partitions
+      .filter(({ errorCode }) => errorCode === 0)
+      .map(({ partitionIndex, offset }) => ({ topic: name, partition: partitionIndex, offset })),
+  )
 }
 
 function shiftOf(start: StartPosition): number {

@@ -1,7 +1,14 @@
-import { missingEntryError, throwOnError } from './client-error.ts'
+import {
+  InvalidOperationError,
+  missingEntryError,
+  throwOnError,
+  unknownPartitionMessage,
+} from './client-error.ts'
 import type { Cluster } from './cluster.ts'
+import { resolveOffsetRanges, resolveOffsets } from './offset-lookup.ts'
 import { sendAtMostOnce } from './send-at-most-once.ts'
-import { groupByTopic, type PartitionOffset } from './topic-partition.ts'
+import { findTopic } from './topic-admin.ts'
+import { groupByTopic, type PartitionOffset, partitionKey, type StartPosition } from './topic-partition.ts'
 
 const TIMEOUT_MS = 30_000
 
@@ -26,6 +33,39 @@ export async function addPartitions(
     name,
   })
   cluster.invalidateTopic(name)
+}
+
+/**
+ * Permanently deletes the records before a position, in one partition of a topic or in all. Returns the old
+ * and the new offset range of each partition. `validateOnly` performs a dry run.
+ */
+export async function deleteRecordsBefore(
+  cluster: Cluster,
+  topic: string,
+  before: StartPosition,
+  options: { partition?: number | undefined; validateOnly: boolean },
+) {
+  const { partitions } = await findTopic(cluster, topic)
+  const queries = partitions
+    .filter(({ index }) => index === (options.partition ?? index))
+    .map(({ index }) => ({ topic, partition: index, start: before }))
+  if (options.partition !== undefined && queries.length === 0)
+    throw new InvalidOperationError(unknownPartitionMessage(topic, partitions.length, options.partition))
+  const [targets, [starts, ends]] = await Promise.all([
+    resolveOffsets(cluster, queries),
+    resolveOffsetRanges(cluster, queries),
+  ])
+  const plan = queries.map(({ partition }) => {
+    const key = partitionKey(topic, partition)
+    const start = starts.get(key)!
+    const end = ends.get(key)!
+    return { partition, start, newStart: Math.min(end, Math.max(start, targets.get(key)!)), end }
+  })
+  const deletions = plan
+    .filter(({ start, newStart }) => newStart > start)
+    .map(({ partition, newStart }) => ({ topic, partition, offset: newStart }))
+  if (!options.validateOnly) await deleteRecords(cluster, deletions)
+  return plan
 }
 
 /**

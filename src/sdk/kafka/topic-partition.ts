@@ -56,3 +56,23 @@ export function formatPartitions(partitions: readonly TopicPartition[]): string 
     partitions.length > LISTED_NAMES_MAX ? `, and ${partitions.length - LISTED_NAMES_MAX} more` : ''
   return `${names.join(', ')}${more}`
 }
+
+/** A topic and its selected partitions. `partitions` is null if the whole topic is selected. */
+export interface TopicSelection {
+  readonly topic: string
+  readonly partitions: readonly number[] | null
+}
+
+/** Returns whether the selections include a partition. Null selects every partition. */
+export function isPartitionSelected(
+  selections: readonly TopicSelection[] | null,
+  topic: string,
+  partition: number,
+): boolean {
+  if (selections === null) return true
+  return selections.some(
+    (selection) =>
+      selection.topic === topic &&
+      (selection.partitions === null || selection.partitions.includes(partition)),
+  )
+}

@@ -1,11 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { isPartitionSelected } from '../../../sdk/kafka/topic-partition.ts'
 import { formatOffsetFile, parseOffsetFile } from '../../group/offset-file.ts'
-import {
-  isPartitionSelected,
-  matchingNames,
-  parseTopicSelection,
-  parseTopicSelections,
-} from './name-selection.ts'
+import { matchingNames, parseTopicSelection, parseTopicSelections } from './name-selection.ts'
 
 describe('name matching by regular expression', () => {
   it('returns the names that fully match any pattern', () => {

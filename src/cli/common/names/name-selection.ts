@@ -1,3 +1,4 @@
+import type { TopicSelection } from '../../../sdk/kafka/topic-partition.ts'
 import { CliError, EXIT_NOT_FOUND, messageOf, usageError } from '../cli-error.ts'
 
 /**
@@ -21,12 +22,6 @@ function compileAnchored(text: string): RegExp {
   } catch (error) {
     throw usageError(messageOf(error))
   }
-}
-
-/** A topic and its selected partitions. `partitions` is null if the whole topic is selected. */
-export interface TopicSelection {
-  readonly topic: string
-  readonly partitions: readonly number[] | null
 }
 
 /**
@@ -61,18 +56,4 @@ export function parseTopicSelections(
     topic,
     partitions: [...(partitions ?? []), partition],
   }))
-}
-
-/** Returns whether the selections include a partition. Null selects every partition. */
-export function isPartitionSelected(
-  selections: readonly TopicSelection[] | null,
-  topic: string,
-  partition: number,
-): boolean {
-  if (selections === null) return true
-  return selections.some(
-    (selection) =>
-      selection.topic === topic &&
-      (selection.partitions === null || selection.partitions.includes(partition)),
-  )
 }

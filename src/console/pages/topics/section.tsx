@@ -1,10 +1,13 @@
 import { Layers } from 'lucide'
 import type { Section } from '../../lib/section.ts'
-import { Page } from '../../ui/layout.tsx'
+import { findTopics } from './topic-field.tsx'
+import { TopicList } from './topic-list.tsx'
+import { TopicPage } from './topic-page.tsx'
 
 export const TOPICS_SECTION: Section = {
   path: 'topics',
   label: 'Topics',
   icon: Layers,
-  View: () => <Page title="Topics">{null}</Page>,
+  View: ({ segments: [topic] }) => (topic ? <TopicPage topic={topic} /> : <TopicList />),
+  search: findTopics,
 }

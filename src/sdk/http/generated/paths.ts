@@ -326,6 +326,354 @@ export type Compactions = {
   "partitions": (Compaction)[]
 }
 
+/** A topic and its layout. */
+export type TopicSummary = {
+  /** The topic name. */
+  "name": string
+  /** Whether the broker uses the topic for its own state. */
+  "internal": boolean
+  /** The number of partitions. */
+  "partition_count": number
+  /** The number of replicas of the first partition. */
+  "replication_factor": number
+  /** The end offset minus the start offset, which also counts compacted records and transaction markers. Omitted if a partition is unavailable. */
+  "record_count"?: number
+  /** The size of one replica. Omitted if a partition is unavailable, or if you may not describe the cluster. */
+  "size_bytes"?: number
+  /** The number of partitions without a leader. */
+  "offline_count"?: number
+  /** The number of partitions with an out-of-sync replica. */
+  "under_replicated_count"?: number
+  /** The number of groups that consume the topic. */
+  "group_count"?: number
+  /** The largest lag of a group in the topic, in records. */
+  "largest_lag"?: number
+}
+
+/** One page of topics. */
+export type TopicPage = {
+  /** The topics, sorted by name. */
+  "topics": (TopicSummary)[]
+  /** The number of matches on all pages. */
+  "total": number
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
+/** A topic to create. */
+export type NewTopic = {
+  /** Up to 249 letters, digits, dots, hyphens and underscores. */
+  "name": string
+  /** The number of partitions. Default: `num.partitions`. */
+  "partition_count"?: number
+  /** The number of replicas. Default: `default.replication.factor`. */
+  "replication_factor"?: number
+  /** The configs to set, by name. All values are strings. */
+  "configs"?: {
+    [name: string]: string
+  }
+}
+
+/** A partition. The optional fields are omitted while it is unavailable. */
+export type TopicPartition = {
+  /** The partition number, starting at 0. */
+  "partition": number
+  /** The broker IDs of the replicas. */
+  "replicas": (number)[]
+  /** The broker IDs of the in-sync replicas. */
+  "in_sync": (number)[]
+  /** The broker ID of the leader. */
+  "leader"?: number
+  /** The first offset. */
+  "start_offset"?: number
+  /** The high watermark: the offset after the last replicated record. */
+  "end_offset"?: number
+  /** The end offset minus the start offset, which also counts compacted records and transaction markers. Omitted if a partition is unavailable. */
+  "record_count"?: number
+  /** The size of one replica. Omitted if a partition is unavailable, or if you may not describe the cluster. */
+  "size_bytes"?: number
+}
+
+/** A topic with one page of its partitions. */
+export type Topic = {
+  /** The topic name. */
+  "name": string
+  /** Whether the broker uses the topic for its own state. */
+  "internal": boolean
+  /** The number of partitions. */
+  "partition_count": number
+  /** The number of replicas of the first partition. */
+  "replication_factor": number
+  /** The number of partitions without a leader. */
+  "offline_count": number
+  /** The number of partitions with an out-of-sync replica. */
+  "under_replicated_count": number
+  /** The topic ID, which changes if the topic is recreated. */
+  "id": string
+  /** The partitions, in order. */
+  "partitions": (TopicPartition)[]
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+  /** The end offset minus the start offset, which also counts compacted records and transaction markers. Omitted if a partition is unavailable. */
+  "record_count"?: number
+  /** The size of one replica. Omitted if a partition is unavailable, or if you may not describe the cluster. */
+  "size_bytes"?: number
+}
+
+/** The topic was deleted. */
+export type TopicDeleted = {
+  /** Always true. */
+  "deleted": boolean
+}
+
+/** The new partition count of a topic. */
+export type PartitionCount = {
+  /** The total, including the existing partitions. */
+  "partition_count": number
+}
+
+/** The records to delete. */
+export type RecordDeletion = {
+  /** The position of the first record to keep. `latest` keeps none. */
+  "before": "latest" | "offset" | "time"
+  /** The offset, for the position `offset`. */
+  "offset"?: number
+  /** An RFC 3339 time, for the position `time`: the first record at or after it. */
+  "time"?: string
+  /** Delete only from this partition. Default: all partitions. */
+  "partition"?: number
+  /** Count the records without deleting them. */
+  "dry_run"?: boolean
+}
+
+/** The records that were deleted, or that would be without `dry_run`. */
+export type DeletedRecords = {
+  /** The total distance by which the start offsets advance. */
+  "record_count": number
+}
+
+/** One config of a resource. */
+export type Config = {
+  /** The config name. */
+  "name": string
+  /** The effective value. Null if it is sensitive or not set. */
+  "value": string | null
+  /** The value that applies if the resource does not override it. */
+  "default": string | null
+  /** The origin of the value: `topic`, `group`, `broker`, `all brokers`, `broker file` or `default`. */
+  "source": string
+  /** Whether the value is set on the resource itself. */
+  "overridden": boolean
+  /** Whether a change requires a restart of the broker. */
+  "read_only": boolean
+  /** Whether the value is a secret. */
+  "sensitive": boolean
+  /** The Kafka config type, such as `boolean`, `long` or `list`. */
+  "type": string
+  /** The purpose of the config. */
+  "documentation": string
+}
+
+/** All configs of a resource. */
+export type ConfigList = {
+  /** The configs, sorted by name. */
+  "configs": (Config)[]
+}
+
+/** Changes to the configs of one resource. */
+export type ConfigChanges = {
+  /** The configs to set, by name. All values are strings. */
+  "set"?: {
+    [name: string]: string
+  }
+  /** The configs to reset to their defaults. */
+  "unset"?: (string)[]
+}
+
+/** The changes were applied. */
+export type ConfigsChanged = {
+  /** The names of the configs that were set or reset. */
+  "changed": (string)[]
+}
+
+/** A consumer group. */
+export type GroupSummary = {
+  /** The group ID. */
+  "id": string
+  /** The name of the group in URLs. It equals `id`, unless the ID is very long or is not a valid path segment. */
+  "key": string
+  /** The Kafka group state: `Stable`, `Empty`, `PreparingRebalance` or `CompletingRebalance`. */
+  "state": string
+  /** The number of members. */
+  "member_count"?: number
+  /** The number of partitions that are assigned or have a committed offset. */
+  "partition_count"?: number
+  /** The first 20 topics of those partitions. */
+  "topics"?: (string)[]
+  /** The number of records after the committed offsets, in available partitions. Omitted if unknown. */
+  "lag"?: number
+  /** The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown. */
+  "lag_ms"?: number
+}
+
+/** One page of consumer groups. */
+export type GroupPage = {
+  /** The groups. */
+  "groups": (GroupSummary)[]
+  /** False if a broker failed to list its groups. */
+  "complete": boolean
+  /** The number of matches on all pages. */
+  "total": number
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
+/** The partitions of one topic that a member consumes. */
+export type AssignedTopic = {
+  /** The topic name. */
+  "topic": string
+  /** The partition numbers. */
+  "partitions": (number)[]
+}
+
+/** A consumer in a group. */
+export type GroupMember = {
+  /** The member ID. */
+  "id": string
+  /** The `group.instance.id` of a static member. */
+  "instance_id": string | null
+  /** The client ID. */
+  "client_id": string
+  /** The IP address of the client. */
+  "host": string
+  /** The assigned partitions, by topic. */
+  "assignment": (AssignedTopic)[]
+  /** The total lag of the assigned partitions. */
+  "lag": number
+}
+
+/** The progress of a group in one partition. */
+export type GroupPartition = {
+  /** The topic name. */
+  "topic": string
+  /** The partition number, starting at 0. */
+  "partition": number
+  /** The committed offset. Omitted if there is none. */
+  "committed_offset"?: number
+  /** The high watermark. Omitted if the partition is unavailable. */
+  "end_offset"?: number
+  /** The member that consumes the partition. Omitted if there is none. */
+  "member_id"?: string
+  /** The number of records after the committed offsets, in available partitions. Omitted if unknown. */
+  "lag"?: number
+  /** The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown. */
+  "lag_ms"?: number
+}
+
+/** A consumer group with its members and lag. */
+export type Group = {
+  /** The group ID. */
+  "id": string
+  /** The name of the group in URLs. It equals `id`, unless the ID is very long or is not a valid path segment. */
+  "key": string
+  /** The Kafka group state: `Stable`, `Empty`, `PreparingRebalance` or `CompletingRebalance`. */
+  "state": string
+  /** The number of members. */
+  "member_count": number
+  /** The number of partitions that are assigned or have a committed offset. */
+  "partition_count": number
+  /** The first 20 topics of those partitions. */
+  "topics": (string)[]
+  /** The assignment strategy. Empty unless the group is stable. */
+  "assignor": string
+  /** The members. */
+  "members": (GroupMember)[]
+  /** The partitions. If there are more than 1000, those that lag most. */
+  "partitions": (GroupPartition)[]
+  /** The number of records after the committed offsets, in available partitions. Omitted if unknown. */
+  "lag"?: number
+  /** The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown. */
+  "lag_ms"?: number
+}
+
+/** The group was deleted. */
+export type GroupDeleted = {
+  /** Always true. */
+  "deleted": boolean
+}
+
+/** An offset in one partition. */
+export type PartitionOffset = {
+  /** The topic name. */
+  "topic": string
+  /** The partition number, starting at 0. */
+  "partition": number
+  /** The offset. */
+  "offset": number
+}
+
+/** Some or all partitions of a topic. */
+export type TopicSelection = {
+  /** The topic name. */
+  "topic": string
+  /** The partition numbers. Default: all. */
+  "partitions"?: (number)[]
+}
+
+/** The new position of a group. */
+export type OffsetReset = {
+  /** The position. The last four require the field of the same name. */
+  "to": "earliest" | "latest" | "committed" | "offset" | "time" | "group" | "offsets"
+  /** A signed number to add to the position `earliest`, `latest` or `committed`. */
+  "shift"?: number
+  /** The offset, for the position `offset`. */
+  "offset"?: number
+  /** An RFC 3339 time, for the position `time`: the first record at or after it. */
+  "time"?: string
+  /** The ID of the group whose offsets to copy. */
+  "group"?: string
+  /** The offsets to commit. */
+  "offsets"?: (PartitionOffset)[]
+  /** The partitions to reset. Default: those in `group` or `offsets`, or else all topics with committed offsets. */
+  "topics"?: (TopicSelection)[]
+  /** Return the new offsets without committing them. The group may be active. */
+  "dry_run"?: boolean
+}
+
+/** The old and the new offset in one partition. */
+export type PlannedOffset = {
+  /** The topic name. */
+  "topic": string
+  /** The partition number, starting at 0. */
+  "partition": number
+  /** The new offset. */
+  "new_offset": number
+  /** The lag at the new offset. */
+  "lag": number
+  /** The committed offset. Omitted if there is none. */
+  "committed_offset"?: number
+}
+
+/** The new offsets of the group. */
+export type OffsetResetPlan = {
+  /** The number of members that must leave before the reset can succeed. */
+  "member_count": number
+  /** The selected partitions. */
+  "partitions": (PlannedOffset)[]
+}
+
+/** The committed offsets to delete. */
+export type OffsetDeletion = {
+  /** The topics and their partitions. */
+  "topics": (TopicSelection)[]
+}
+
+/** The offsets were deleted. */
+export type OffsetsDeleted = {
+  /** The number of selected partitions. */
+  "partition_count": number
+}
+
 export type HealthFinding = {
   /** A stable name for scripts, such as `broker-down` or `under-replicated`. */
   "kind": string
@@ -2681,6 +3029,253 @@ export interface Paths {
     }
     put?: never
     post?: never
+    delete?: never
+  }
+  "/v1/topics": {
+    /** List topics */
+    get: {
+      parameters: { query?: {
+        /** Return only topics whose names contain this text, ignoring case. */
+        "search"?: string
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of topics per page. */
+        "limit"?: number
+        /** Include internal topics. */
+        "internal"?: boolean
+        /** Include the optional fields of each topic, which takes longer. */
+        "details"?: boolean
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": TopicPage } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    /** Create a topic */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": NewTopic } }
+      responses: {
+        201: { headers: { [name: string]: unknown }; content: { "application/json": TopicSummary } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/topics/{topic}": {
+    /** Describe a topic */
+    get: {
+      parameters: { query?: {
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of partitions per page. */
+        "limit"?: number
+      }; header?: never; path: {
+        /** The topic name. */
+        "topic": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Topic } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    /** Delete a topic */
+    delete: {
+      parameters: { query?: never; header?: never; path: {
+        /** The topic name. */
+        "topic": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": TopicDeleted } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+  }
+  "/v1/topics/{topic}/partitions": {
+    get?: never
+    put?: never
+    /** Add partitions to a topic */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The topic name. */
+        "topic": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": PartitionCount } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": PartitionCount } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/topics/{topic}/delete-records": {
+    get?: never
+    put?: never
+    /** Delete old records */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The topic name. */
+        "topic": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": RecordDeletion } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": DeletedRecords } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/configs/{type}/{name}": {
+    /** List the configs of a topic, broker or group */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The resource type. */
+        "type": "topic" | "broker" | "group"
+        /** The topic name, group key or broker ID. The broker `all` holds the cluster-wide defaults. */
+        "name": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ConfigList } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    /** Change the configs of a topic, broker or group */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The resource type. */
+        "type": "topic" | "broker" | "group"
+        /** The topic name, group key or broker ID. The broker `all` holds the cluster-wide defaults. */
+        "name": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": ConfigChanges } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ConfigsChanged } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/groups": {
+    /** List consumer groups */
+    get: {
+      parameters: { query?: {
+        /** Return only groups whose names contain this text, ignoring case. */
+        "search"?: string
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of groups per page. */
+        "limit"?: number
+        /** Return only the groups that consume this topic, and their lag in it. */
+        "topic"?: string
+        /** With `lag`, return a single page of the groups that lag most. */
+        "sort"?: "name" | "lag"
+        /** Include the optional fields of each group, which takes longer. */
+        "details"?: boolean
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": GroupPage } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/groups/{group}": {
+    /** Describe a consumer group */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The percent-encoded group ID, or its `key` from the list of groups. */
+        "group": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Group } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    /** Delete a consumer group */
+    delete: {
+      parameters: { query?: never; header?: never; path: {
+        /** The percent-encoded group ID, or its `key` from the list of groups. */
+        "group": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": GroupDeleted } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+  }
+  "/v1/groups/{group}/reset-offsets": {
+    get?: never
+    put?: never
+    /** Reset the offsets of a group */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The percent-encoded group ID, or its `key` from the list of groups. */
+        "group": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": OffsetReset } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": OffsetResetPlan } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/groups/{group}/delete-offsets": {
+    get?: never
+    put?: never
+    /** Delete committed offsets */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The percent-encoded group ID, or its `key` from the list of groups. */
+        "group": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": OffsetDeletion } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": OffsetsDeleted } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
     delete?: never
   }
   "/v1/cluster/health": {

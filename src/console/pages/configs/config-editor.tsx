@@ -1,0 +1,191 @@
+import type { Config, ConfigChanges } from '../../../sdk/http/client.ts'
+import { api } from '../../lib/api.ts'
+import { cliCommand } from '../../lib/cli-command.ts'
+import type { Permission } from '../../lib/permissions.ts'
+import { parameter } from '../../lib/router.ts'
+import { useQuery } from '../../lib/use-query.ts'
+import { Action } from '../../ui/action.tsx'
+import { CheckField, SelectField, TextField } from '../../ui/fields.tsx'
+import { Properties } from '../../ui/layout.tsx'
+import { Badge, Loaded } from '../../ui/status.tsx'
+import { EmptyList, Filter, Table } from '../../ui/table.tsx'
+import { explainValue, toBaseUnit, unitHint } from './config-units.ts'
+
+interface Resource {
+  readonly type: 'topic' | 'broker' | 'group'
+  /** The topic name, broker ID or group ID. */
+  readonly name: string
+  /** The name in API paths. Default: `name`. */
+  readonly pathName?: string
+}
+
+interface ConfigProps extends Resource {
+  readonly config: Config
+}
+
+/** Lists the configs of a topic, broker or group, changed ones first, with buttons to edit and reset them. */
+export function ConfigEditor(resource: Resource) {
+  const path = { type: resource.type, name: resource.pathName ?? resource.name }
+  const query = useQuery(
+    [path],
+    (signal) => api.GET('/v1/configs/{type}/{name}', { params: { path }, signal }),
+    { refreshMs: 10_000 },
+  )
+  const filter = parameter('filter').toLowerCase()
+  const rank = (config: Config) =>
+    config.overridden ? 0 : config.source !== 'default' ? 1 : config.read_only ? 3 : 2
+  return (
+    <>
+      <Filter label="Filter configs by name" />
+      <Loaded query={query}>
+        {({ configs }) => (
+          <Table
+            label="Configs"
+            rows={configs.filter(({ name }) => name.includes(filter)).sort((a, b) => rank(a) - rank(b))}
+            rowKey={({ name }) => name}
+            empty={<EmptyList title="No configs are set" />}
+            details={(config) => (
+              <Properties
+                of={{
+                  Description: config.documentation,
+                  Type: config.type,
+                  Value: config.value,
+                  Default: config.overridden && <Value config={config} value={config.default} />,
+                }}
+              />
+            )}
+            columns={[
+              {
+                header: 'Name',
+                cell: ({ name, overridden }) => (overridden ? <strong>{name}</strong> : name),
+              },
+              {
+                header: 'Value',
+                kind: 'fill',
+                cell: (config) => <Value config={config} value={config.value} />,
+              },
+              {
+                header: 'Source',
+                cell: ({ source }) =>
+                  source === 'default' ? (
+                    <span class="muted">default</span>
+                  ) : (
+                    <Badge tone="info">{source}</Badge>
+                  ),
+              },
+              {
+                header: 'Actions',
+                kind: 'actions',
+                cell: (config) => (
+                  <>
+                    {(config.overridden || isClusterWide(resource, config)) && (
+                      <ResetConfig {...resource} config={config} />
+                    )}
+                    <EditConfig {...resource} config={config} />
+                  </>
+                ),
+              },
+            ]}
+          />
+        )}
+      </Loaded>
+    </>
+  )
+}
+
+function Value({ config, value }: { readonly config: Config; readonly value: string | null }) {
+  if (!value) return <span class="muted">{config.sensitive ? 'hidden' : 'not set'}</span>
+  const explained = explainValue(config.name, value)
+  return explained === null ? (
+    <span>{value}</span>
+  ) : (
+    <span>
+      {explained} <span class="muted">({value})</span>
+    </span>
+  )
+}
+
+function isClusterWide({ type }: Resource, { source }: Config): boolean {
+  return type === 'broker' && source === 'all brokers'
+}
+
+function permissionFor({ type, name }: Resource): Permission {
+  return type === 'broker' ? ['alter-configs', 'cluster'] : ['alter-configs', type, name]
+}
+
+function change({ type, name, pathName = name }: Resource, isForAll: boolean, body: ConfigChanges) {
+  return api.POST('/v1/configs/{type}/{name}', {
+    params: { path: { type, name: isForAll ? 'all' : pathName } },
+    body,
+  })
+}
+
+function EditConfig({ config, ...resource }: ConfigProps) {
+  const { name, sensitive } = config
+  return (
+    <Action
+      label="Edit"
+      submitLabel="Save"
+      title={`Edit ${name}`}
+      description={config.documentation}
+      permission={permissionFor(resource)}
+      disabledReason={
+        config.read_only ? 'Set this option in the configuration file, and restart the broker.' : null
+      }
+      initial={{ value: config.value ?? '', isForAll: isClusterWide(resource, config) }}
+      fields={({ bind }) => (
+        <>
+          {config.type === 'boolean' ? (
+            <SelectField label="Value" options={['true', 'false']} {...bind('value')} />
+          ) : (
+            <TextField
+              label="Value"
+              type={sensitive ? 'password' : 'text'}
+              hint={unitHint(name)}
+              {...bind('value')}
+            />
+          )}
+          {resource.type === 'broker' && !config.overridden && (
+            <CheckField label="Apply to all brokers" {...bind('isForAll')} />
+          )}
+        </>
+      )}
+      command={({ value, isForAll }) =>
+        cliCommand('config set', [
+          resource.type,
+          isForAll ? 'all' : resource.name,
+          `${name}=${sensitive ? 'SECRET' : toBaseUnit(name, value)}`,
+        ])
+      }
+      submit={({ value, isForAll }) =>
+        change(resource, isForAll, { set: { [name]: toBaseUnit(name, value) } })
+      }
+      success="Config saved"
+    />
+  )
+}
+
+function ResetConfig({ config, ...resource }: ConfigProps) {
+  const isForAll = isClusterWide(resource, config)
+  return (
+    <Action
+      label="Reset"
+      title={`Reset ${config.name}`}
+      description={
+        isForAll ? (
+          'Removes the cluster-wide value from all brokers.'
+        ) : (
+          <>
+            Restores the default: <Value config={config} value={config.default} />
+          </>
+        )
+      }
+      permission={permissionFor(resource)}
+      command={() =>
+        cliCommand('config unset', [resource.type, isForAll ? 'all' : resource.name, config.name])
+      }
+      submit={() => change(resource, isForAll, { unset: [config.name] })}
+      success="Config reset"
+    />
+  )
+}

@@ -1,0 +1,74 @@
+import type { Group, GroupPartition, GroupSummary } from '../../../sdk/http/client.ts'
+import { api } from '../../lib/api.ts'
+import { cliCommand } from '../../lib/cli-command.ts'
+import { formatCount } from '../../lib/format.ts'
+import { navigate, route } from '../../lib/router.ts'
+import { Action } from '../../ui/action.tsx'
+import { groupName, partitionName } from './labels.ts'
+
+const CONSEQUENCE = 'A consumer then starts from the position in its auto.offset.reset setting.'
+
+/** Returns the text that confirms a deletion: the group ID if there is only one and it is easy to type. */
+function confirmationOf(groups: readonly GroupSummary[]): string {
+  const { id } = groups[0]!
+  return groups.length === 1 && /^[!-~]{1,80}$/.test(id) ? id : formatCount(groups.length, 'group')
+}
+
+/** The button that deletes one or more groups without members. */
+export function DeleteGroups({ groups }: { readonly groups: readonly GroupSummary[] }) {
+  const active = groups.find(({ state }) => state !== 'Empty')
+  const ids = groups.map(({ id }) => id)
+  return (
+    <Action
+      label={groups.length === 1 ? 'Delete group' : 'Delete groups'}
+      variant="danger"
+      description={`Deletes ${groups.map(groupName).join(', ')}, with all committed offsets. ${CONSEQUENCE}`}
+      permission={['delete', 'group', ids[0]!]}
+      disabledReason={active && `Stop the consumers of ${groupName(active)} first.`}
+      confirmText={confirmationOf(groups)}
+      command={() => cliCommand('group delete', ids)}
+      submit={async () => {
+        for (const { key } of groups)
+          await api.DELETE('/v1/groups/{group}', { params: { path: { group: key } } })
+      }}
+      success={`${formatCount(groups.length, 'group')} deleted`}
+      onDone={() => {
+        const [section, key] = route.value.segments
+        if (section === 'groups' && key) navigate(['groups'])
+      }}
+    />
+  )
+}
+
+/** The button that deletes a group's committed offsets in some partitions. */
+export function DeleteOffsets({
+  group,
+  partitions,
+}: {
+  readonly group: Group
+  readonly partitions: readonly GroupPartition[]
+}) {
+  const assigned = partitions.find(({ member_id }) => member_id !== undefined)
+  return (
+    <Action
+      label="Delete offsets"
+      variant="danger"
+      description={`Deletes the committed offsets of ${partitions.map(partitionName).join(', ')}. ${CONSEQUENCE}`}
+      permission={['delete', 'group', group.id]}
+      disabledReason={assigned && `Stop the consumers of ${assigned.topic} first.`}
+      confirmText={confirmationOf([group])}
+      command={() =>
+        cliCommand('group delete-offsets', [group.id], {
+          topic: partitions.map(({ topic, partition }) => `${topic}:${partition}`),
+        })
+      }
+      submit={() =>
+        api.POST('/v1/groups/{group}/delete-offsets', {
+          params: { path: { group: group.key } },
+          body: { topics: partitions.map(({ topic, partition }) => ({ topic, partitions: [partition] })) },
+        })
+      }
+      success="Offsets deleted"
+    />
+  )
+}

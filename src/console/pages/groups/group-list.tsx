@@ -1,0 +1,88 @@
+import type { GroupSummary } from '../../../sdk/http/client.ts'
+import { api } from '../../lib/api.ts'
+import { formatCount, formatDuration, formatNumber, ifKnown } from '../../lib/format.ts'
+import { href, parameter, setParameters } from '../../lib/router.ts'
+import { useDetailedList } from '../../lib/use-detailed-list.ts'
+import { Segmented } from '../../ui/fields.tsx'
+import { Badge, Loaded, Notice } from '../../ui/status.tsx'
+import { type Column, EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { Code } from '../../ui/values.tsx'
+import { DeleteGroups } from './group-actions.tsx'
+import { groupName } from './labels.ts'
+
+const COLUMNS: readonly Column<GroupSummary>[] = [
+  { header: 'Group', cell: (group) => <a href={href(['groups', group.key])}>{groupName(group)}</a> },
+  { header: 'State', cell: (group) => <GroupState group={group} /> },
+  {
+    header: 'Topics',
+    kind: 'fill',
+    cell: ({ topics }) =>
+      topics?.map((topic, index) => [
+        index > 0 && ', ',
+        <a key={topic} href={href(['topics', topic])}>
+          {topic}
+        </a>,
+      ]),
+  },
+  { header: 'Members', kind: 'number', cell: (group) => group.member_count },
+  { header: 'Lag', kind: 'number', cell: ({ lag }) => ifKnown(lag, formatNumber) },
+  { header: 'Behind by', kind: 'number', cell: ({ lag_ms }) => (lag_ms ? formatDuration(lag_ms) : null) },
+]
+
+/** Lists all consumer groups with their lag, or those of one topic. */
+export function GroupList({ topic = '' }) {
+  const { filter: search, ...page } = listParameters()
+  const sort = parameter('sort') === 'lag' ? 'lag' : 'name'
+  const query = useDetailedList([search, topic, sort, page], (details, signal) =>
+    api.GET('/v1/groups', {
+      params: { query: { search, sort, details, ...page, ...(topic && { topic }) } },
+      signal,
+    }),
+  )
+  return (
+    <>
+      <div class="row">
+        <Filter label="Filter by group ID" />
+        <Segmented
+          label="Groups"
+          options={{ name: 'All', lag: 'Largest lags' }}
+          value={sort}
+          onChange={(sort) => setParameters({ sort, cursor: '' })}
+        />
+        {query.data && <span class="muted small row-end">{formatCount(query.data.total, 'group')}</span>}
+      </div>
+      {query.data?.complete === false && (
+        <Notice tone="warning">A group coordinator is unavailable, so some groups may be missing.</Notice>
+      )}
+      <Loaded query={query}>
+        {({ groups }) => (
+          <Table
+            label="Consumer groups"
+            rows={groups}
+            rowKey={({ key }) => key}
+            columns={COLUMNS}
+            bulkActions={(rows) => <DeleteGroups groups={rows} />}
+            empty={
+              sort === 'lag' ? (
+                <EmptyList title="No group lags" />
+              ) : (
+                <EmptyList title={topic ? 'No group consumes this topic' : 'No consumer groups yet'}>
+                  <p>A group appears when a consumer connects with a group ID.</p>
+                  <Code label="command" text={`millrace consume ${topic || 'orders'} --group my-group`} />
+                </EmptyList>
+              )
+            }
+          />
+        )}
+      </Loaded>
+      <Pager next={query.data?.next} />
+    </>
+  )
+}
+
+/** A badge with a group's state in plain words. */
+export function GroupState({ group: { state, lag } }: { readonly group: GroupSummary }) {
+  if (state === 'Stable') return <Badge tone="good">Stable</Badge>
+  if (state === 'Empty') return <Badge tone={lag ? 'warning' : 'neutral'}>No members</Badge>
+  return <Badge tone="info">{state.endsWith('Rebalance') ? 'Rebalancing' : state}</Badge>
+}

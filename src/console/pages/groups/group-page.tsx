@@ -1,0 +1,146 @@
+import type { Group } from '../../../sdk/http/client.ts'
+import { api } from '../../lib/api.ts'
+import { formatCompact, formatDuration, formatNumber, ifKnown } from '../../lib/format.ts'
+import { href } from '../../lib/router.ts'
+import { useQuery } from '../../lib/use-query.ts'
+import { Chart, useHistory } from '../../ui/chart.tsx'
+import { Card, Page, Properties, Stat, Stats, Tabs } from '../../ui/layout.tsx'
+import { Badge, Empty, Loaded } from '../../ui/status.tsx'
+import { Table } from '../../ui/table.tsx'
+import { ConfigEditor } from '../configs/config-editor.tsx'
+import { DeleteGroups, DeleteOffsets } from './group-actions.tsx'
+import { GroupState } from './group-list.tsx'
+import { groupName, partitionName } from './labels.ts'
+import { LagDiagnosis, nextRecordUrl, trendOf } from './lag-diagnosis.tsx'
+import { ResetOffsets } from './reset-offsets.tsx'
+
+const formatRate = (rate: number) => `${formatCompact(rate)}/s`
+
+/** The page of one consumer group. */
+export function GroupPage({ groupKey }: { readonly groupKey: string }) {
+  const query = useQuery([groupKey], (signal) =>
+    api.GET('/v1/groups/{group}', { params: { path: { group: groupKey } }, signal }),
+  )
+  const { data } = query
+  const history = useHistory(data)
+  const trend = trendOf(history)
+  return (
+    <Page
+      title={data ? groupName(data) : groupKey}
+      parents={[['Consumer groups', href(['groups'])]]}
+      status={data && <GroupState group={data} />}
+      actions={
+        data && (
+          <>
+            <ResetOffsets group={data} />
+            <DeleteGroups groups={[data]} />
+          </>
+        )
+      }
+    >
+      <Loaded query={query}>
+        {(group) => (
+          <>
+            <LagDiagnosis group={group} trend={trend} />
+            <Stats>
+              <Stat label="Lag in records" value={ifKnown(group.lag, formatNumber)} />
+              <Stat label="Behind by" value={ifKnown(group.lag_ms, formatDuration)} />
+              <Stat label="Produced" value={ifKnown(trend?.producedPerSecond, formatRate)} />
+              <Stat label="Consumed" value={ifKnown(trend?.consumedPerSecond, formatRate)} />
+              <Stat label="Members" value={group.member_count} />
+            </Stats>
+            <Card title="Lag since you opened this page">
+              <Chart
+                label="Lag"
+                points={history}
+                series={[{ label: 'Records', tone: 'info', value: ({ sample }) => sample.lag ?? null }]}
+                format={formatCompact}
+              />
+            </Card>
+            <Tabs
+              tabs={{
+                Partitions: <Partitions group={group} />,
+                Members: <Members group={group} />,
+                Configuration: <ConfigEditor type="group" name={group.id} pathName={group.key} />,
+              }}
+            />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+function Partitions({ group }: { readonly group: Group }) {
+  const clientIds = new Map(group.members.map(({ id, client_id }) => [id, client_id || id]))
+  return (
+    <>
+      {group.partition_count > group.partitions.length && (
+        <p class="muted">
+          Showing the {formatNumber(group.partitions.length)} largest lags of{' '}
+          {formatNumber(group.partition_count)} partitions.
+        </p>
+      )}
+      <Table
+        label="Partitions"
+        rows={group.partitions}
+        rowKey={partitionName}
+        empty={<Empty title="No assigned partitions or committed offsets" />}
+        bulkActions={(rows) => (
+          <>
+            <ResetOffsets group={group} partitions={rows} />
+            <DeleteOffsets group={group} partitions={rows} />
+          </>
+        )}
+        columns={[
+          { header: 'Topic', cell: ({ topic }) => <a href={href(['topics', topic])}>{topic}</a> },
+          { header: 'Partition', kind: 'number', cell: ({ partition }) => partition },
+          { header: 'Consumer', kind: 'fill', cell: ({ member_id = '' }) => clientIds.get(member_id) },
+          { header: 'Committed', kind: 'number', cell: (row) => ifKnown(row.committed_offset, formatNumber) },
+          { header: 'End offset', kind: 'number', cell: (row) => ifKnown(row.end_offset, formatNumber) },
+          { header: 'Lag', kind: 'number', cell: ({ lag }) => ifKnown(lag, formatNumber) },
+          {
+            header: 'Behind by',
+            kind: 'number',
+            cell: ({ lag_ms }) => (lag_ms ? formatDuration(lag_ms) : null),
+          },
+          {
+            header: 'Actions',
+            kind: 'actions',
+            cell: (row) =>
+              row.lag && row.lag_ms !== 0 ? <a href={nextRecordUrl(row)}>Next record</a> : null,
+          },
+        ]}
+      />
+    </>
+  )
+}
+
+function Members({ group }: { readonly group: Group }) {
+  const assignmentOf = ({ assignment }: Group['members'][number]) =>
+    assignment.map(({ topic, partitions }) => `${topic} [${partitions.join(', ')}]`).join(', ')
+  return (
+    <Table
+      label="Members"
+      rows={group.members}
+      rowKey={({ id }) => id}
+      empty={<Empty title="No consumer is connected" />}
+      details={(member) => (
+        <Properties
+          of={{
+            'Member ID': member.id,
+            'Instance ID': member.instance_id,
+            Assignor: group.assignor,
+            Partitions: assignmentOf(member),
+          }}
+        />
+      )}
+      columns={[
+        { header: 'Client ID', cell: ({ client_id }) => client_id || null },
+        { header: 'Host', cell: ({ host }) => host },
+        { header: 'Partitions', kind: 'fill', cell: (member) => assignmentOf(member) || <Badge>idle</Badge> },
+        { header: 'Lag', kind: 'number', cell: ({ lag }) => formatNumber(lag) },
+      ]}
+    />
+  )
+}

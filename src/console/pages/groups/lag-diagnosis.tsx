@@ -1,0 +1,129 @@
+import type { Group, GroupPartition } from '../../../sdk/http/client.ts'
+import { formatCompact, formatCount, formatDuration } from '../../lib/format.ts'
+import { href } from '../../lib/router.ts'
+import { Notice, type Tone } from '../../ui/status.tsx'
+import { partitionName } from './labels.ts'
+
+const TREND_SAMPLES = 20
+/** A lag or pause below this is normal, because Kafka clients commit every 5 s by default. */
+const COMMIT_DELAY_MS = 8_000
+
+type Trend = ReturnType<typeof trendOf>
+type Diagnosis = readonly [tone: Tone, title: string, advice: string, culprit?: GroupPartition]
+
+/** Returns the URL of the first record of a partition that the group has not committed. */
+export function nextRecordUrl({ topic, partition, committed_offset = 0 }: GroupPartition): string {
+  return href(['topics', topic, 'records', partition, committed_offset])
+}
+
+/** Compares the recent samples of a group since its last change of state. Returns null if there is only one. */
+export function trendOf(history: readonly { readonly timeMs: number; readonly sample: Group }[]) {
+  const last = history.at(-1)
+  const recent = history
+    .slice(history.findLastIndex(({ sample }) => sample.state !== last?.sample.state) + 1)
+    .slice(-TREND_SAMPLES)
+  const [first] = recent
+  if (first === undefined || last === undefined || first.timeMs >= last.timeMs) return null
+  const spanMs = last.timeMs - first.timeMs
+  const earlier = new Map(first.sample.partitions.map((row) => [partitionName(row), row]))
+  const growth = (row: GroupPartition, field: 'end_offset' | 'committed_offset') =>
+    Math.max(0, (row[field] ?? 0) - (earlier.get(partitionName(row))?.[field] ?? Number.POSITIVE_INFINITY))
+  const { partitions } = last.sample
+  const rate = (field: Parameters<typeof growth>[1]) =>
+    (partitions.reduce((sum, row) => sum + growth(row, field), 0) * 1000) / spanMs
+  const stuck = partitions.filter(
+    (row) =>
+      row.lag &&
+      growth(row, 'committed_offset') === 0 &&
+      (row.lag_ms === undefined ? earlier.get(partitionName(row))?.lag : row.lag_ms > COMMIT_DELAY_MS),
+  )
+  return { spanMs, stuck, producedPerSecond: rate('end_offset'), consumedPerSecond: rate('committed_offset') }
+}
+
+/** Explains whether and why a group lags, and what to do next. */
+export function LagDiagnosis({ group, trend }: { readonly group: Group; readonly trend: Trend }) {
+  const [tone, title, advice, culprit] = diagnoseState(group) ?? diagnoseTrend(group, trend)
+  return (
+    <Notice
+      tone={tone}
+      title={title}
+      actions={
+        culprit && (
+          <a class="button" href={nextRecordUrl(culprit)}>
+            View the next record
+          </a>
+        )
+      }
+    >
+      {advice}
+    </Notice>
+  )
+}
+
+function diagnoseState({ state, partitions, lag, lag_ms }: Group): Diagnosis | null {
+  const offline = partitions.find((row) => row.end_offset === undefined)
+  if (offline)
+    return [
+      'warning',
+      `${partitionName(offline)} is unavailable`,
+      'Its lag is unknown. Check the brokers on the Cluster page.',
+    ]
+  if (state.endsWith('Rebalance'))
+    return [
+      'warning',
+      'The group is rebalancing',
+      'Consumption can pause until all members have rejoined. If this repeats, check for consumers that restart or exceed max.poll.interval.ms.',
+    ]
+  if (state === 'Empty')
+    return lag && lag_ms !== 0
+      ? [
+          'warning',
+          'No consumer is running',
+          `The group has ${formatCount(lag, 'record')} to process. Start a consumer with this group ID, or reset the offsets to skip the backlog.`,
+        ]
+      : ['neutral', 'The group is idle', 'It has no members and no records to process.']
+  if (lag === undefined)
+    return ['info', 'No offsets are committed yet', 'The lag is unknown until a member commits.']
+  if (lag === 0 || (lag_ms !== undefined && lag_ms <= COMMIT_DELAY_MS))
+    return ['good', 'The group is keeping up', 'Records are processed as they arrive.']
+  const orphan = partitions.find((row) => row.lag && row.member_id === undefined)
+  if (orphan === undefined) return null
+  return [
+    'warning',
+    `No member consumes ${partitionName(orphan)}`,
+    'Subscribe a consumer to the topic. If the group no longer needs it, select its partitions below and delete their offsets.',
+  ]
+}
+
+function diagnoseTrend({ lag = 0, members, partition_count }: Group, trend: Trend): Diagnosis {
+  if (trend === null || trend.spanMs < COMMIT_DELAY_MS)
+    return [
+      'info',
+      `The group is ${formatCount(lag, 'record')} behind`,
+      'Measuring its progress for a few seconds to find the cause…',
+    ]
+  const { stuck, spanMs, producedPerSecond, consumedPerSecond } = trend
+  const [worst] = stuck.toSorted((a, b) => b.lag! - a.lag!)
+  if (worst) {
+    const others =
+      stuck.length > 1 ? ` The same applies to ${formatCount(stuck.length - 1, 'other partition')}.` : ''
+    const advice = `Its consumer has not advanced for at least ${formatDuration(spanMs)}, and may be failing on the next record.${others} Check the consumer's log, or stop it and reset the offset to skip the record.`
+    return ['warning', `${partitionName(worst)} is stuck at offset ${worst.committed_offset}`, advice, worst]
+  }
+  const gain = consumedPerSecond - producedPerSecond
+  if (gain > 0)
+    return [
+      'info',
+      'The group is catching up',
+      `At this rate, it needs about ${formatDuration((lag / gain) * 1000)}.`,
+    ]
+  const remedy =
+    members.length < partition_count
+      ? `Run more consumers (up to ${partition_count})`
+      : 'Add partitions and consumers'
+  return [
+    'warning',
+    'Consumers are slower than producers',
+    `The lag grows by ${formatCompact(Math.abs(gain))} records per second. ${remedy}, or make processing faster.`,
+  ]
+}

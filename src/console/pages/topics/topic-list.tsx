@@ -1,0 +1,90 @@
+import type { TopicSummary } from '../../../sdk/http/client.ts'
+import { api } from '../../lib/api.ts'
+import { formatBytes, formatCount, formatNumber, ifKnown } from '../../lib/format.ts'
+import { href, parameter, setParameters } from '../../lib/router.ts'
+import { useDetailedList } from '../../lib/use-detailed-list.ts'
+import { CheckField } from '../../ui/fields.tsx'
+import { Page } from '../../ui/layout.tsx'
+import { Badge, Loaded } from '../../ui/status.tsx'
+import { type Column, EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { CreateTopic, DeleteTopics } from './topic-actions.tsx'
+
+const COLUMNS: readonly Column<TopicSummary>[] = [
+  {
+    header: 'Name',
+    kind: 'fill',
+    cell: (topic) => (
+      <>
+        <a href={href(['topics', topic.name])}>{topic.name}</a> <TopicBadges topic={topic} />
+      </>
+    ),
+  },
+  { header: 'Partitions', kind: 'number', cell: (topic) => formatNumber(topic.partition_count) },
+  { header: 'Replicas', kind: 'number', cell: (topic) => topic.replication_factor },
+  { header: 'Records', kind: 'number', cell: (topic) => ifKnown(topic.record_count, formatNumber) },
+  { header: 'Size', kind: 'number', cell: (topic) => ifKnown(topic.size_bytes, formatBytes) },
+  {
+    header: 'Consumers',
+    kind: 'number',
+    cell: ({ name, group_count }) =>
+      group_count ? (
+        <a href={href(['topics', name], { tab: 'consumer-groups' })}>{formatCount(group_count, 'group')}</a>
+      ) : null,
+  },
+  { header: 'Largest lag', kind: 'number', cell: (topic) => ifKnown(topic.largest_lag, formatNumber) },
+]
+
+/** The page that lists all topics. */
+export function TopicList() {
+  const { filter: search, ...page } = listParameters()
+  const internal = parameter('internal') === 'true'
+  const query = useDetailedList([search, internal, page], (details, signal) =>
+    api.GET('/v1/topics', { params: { query: { search, internal, details, ...page } }, signal }),
+  )
+  return (
+    <Page
+      title="Topics"
+      description="The logs that producers write to and consumers read from."
+      actions={<CreateTopic />}
+    >
+      <div class="row">
+        <Filter label="Filter by name" />
+        <CheckField
+          label="Show internal topics"
+          value={internal}
+          onChange={(isOn) => setParameters({ internal: isOn ? 'true' : '', cursor: '' })}
+        />
+        {query.data && <span class="muted small row-end">{formatCount(query.data.total, 'topic')}</span>}
+      </div>
+      <Loaded query={query}>
+        {({ topics }) => (
+          <Table
+            label="Topics"
+            rows={topics}
+            rowKey={({ name }) => name}
+            columns={COLUMNS}
+            bulkActions={(rows) => <DeleteTopics names={rows.map(({ name }) => name)} />}
+            empty={
+              <EmptyList title="No topics yet">
+                <p>Create a topic, then write a record from its page or with any Kafka client.</p>
+              </EmptyList>
+            }
+          />
+        )}
+      </Loaded>
+      <Pager next={query.data?.next} />
+    </Page>
+  )
+}
+
+/** Marks a topic that is internal or has unhealthy partitions. */
+export function TopicBadges({ topic }: { readonly topic: TopicSummary }) {
+  const { internal, offline_count = 0, under_replicated_count = 0 } = topic
+  return (
+    <>
+      {internal && <Badge>internal</Badge>}{' '}
+      {offline_count > 0 && <Badge tone="bad">{offline_count} offline</Badge>}{' '}
+      {under_replicated_count > 0 && <Badge tone="warning">{under_replicated_count} under-replicated</Badge>}
+    </>
+  )
+}

@@ -1,0 +1,96 @@
+import type { TopicPartition } from '../../../sdk/http/client.ts'
+import { api } from '../../lib/api.ts'
+import { formatBytes, formatNumber, ifKnown } from '../../lib/format.ts'
+import { href, parameter } from '../../lib/router.ts'
+import { useQuery } from '../../lib/use-query.ts'
+import { Page, Stat, Stats, Tabs } from '../../ui/layout.tsx'
+import { Badge, Loaded } from '../../ui/status.tsx'
+import { type Column, Pager, Table } from '../../ui/table.tsx'
+import { ConfigEditor } from '../configs/config-editor.tsx'
+import { GroupList } from '../groups/group-list.tsx'
+import { AddPartitions, DeleteRecords, DeleteTopics } from './topic-actions.tsx'
+import { TopicBadges } from './topic-list.tsx'
+
+const PARTITION_COLUMNS: readonly Column<TopicPartition>[] = [
+  { header: 'Partition', cell: ({ partition }) => partition },
+  {
+    header: 'Leader',
+    cell: ({ leader }) =>
+      leader === undefined ? (
+        <Badge tone="bad">no leader</Badge>
+      ) : (
+        <a href={href(['cluster', 'brokers', leader])}>Broker {leader}</a>
+      ),
+  },
+  {
+    header: 'Replicas',
+    kind: 'fill',
+    cell: ({ replicas, in_sync }) => (
+      <div class="row">
+        {replicas.map((id) => (
+          <Badge key={id} tone={in_sync.includes(id) ? 'neutral' : 'warning'}>
+            {in_sync.includes(id) ? id : `${id} out of sync`}
+          </Badge>
+        ))}
+      </div>
+    ),
+  },
+  { header: 'Start offset', kind: 'number', cell: (row) => ifKnown(row.start_offset, formatNumber) },
+  { header: 'End offset', kind: 'number', cell: (row) => ifKnown(row.end_offset, formatNumber) },
+  { header: 'Records', kind: 'number', cell: (row) => ifKnown(row.record_count, formatNumber) },
+  { header: 'Size', kind: 'number', cell: (row) => ifKnown(row.size_bytes, formatBytes) },
+]
+
+/** The page of one topic. */
+export function TopicPage({ topic }: { readonly topic: string }) {
+  const isPartitionsTab = parameter('tab') === 'partitions'
+  const cursor = isPartitionsTab ? parameter('cursor') : ''
+  const query = useQuery([topic, cursor], (signal) =>
+    api.GET('/v1/topics/{topic}', { params: { path: { topic }, query: { cursor } }, signal }),
+  )
+  const { data } = query
+  return (
+    <Page
+      title={topic}
+      parents={[['Topics', href(['topics'])]]}
+      status={data && <TopicBadges topic={data} />}
+      actions={
+        data?.internal === false && (
+          <>
+            <AddPartitions topic={topic} count={data.partition_count} />
+            <DeleteRecords topic={topic} count={data.partition_count} />
+            <DeleteTopics names={[topic]} />
+          </>
+        )
+      }
+    >
+      <Loaded query={query}>
+        {({ partitions, ...summary }) => (
+          <>
+            <Stats>
+              <Stat label="Records" value={ifKnown(summary.record_count, formatNumber)} />
+              <Stat label="Size" value={ifKnown(summary.size_bytes, formatBytes)} />
+              <Stat label="Partitions" value={formatNumber(summary.partition_count)} />
+              <Stat label="Replication factor" value={summary.replication_factor} />
+            </Stats>
+            <Tabs
+              tabs={{
+                Partitions: (
+                  <Table
+                    label="Partitions"
+                    rows={partitions}
+                    rowKey={({ partition }) => partition}
+                    columns={PARTITION_COLUMNS}
+                  />
+                ),
+                'Consumer groups': <GroupList topic={topic} />,
+                Configuration: <ConfigEditor type="topic" name={topic} />,
+              }}
+            />
+          </>
+        )}
+      </Loaded>
+      {isPartitionsTab && <Pager next={data?.next} />}
+    </Page>
+  )
+}

@@ -1,0 +1,160 @@
+import { createHash } from 'node:crypto'
+import { chunksOf, groupBy } from '../../../base/collections.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
+import { defaultOffsetFetchRequestGroup } from '../../../protocol/generated/offsets.ts'
+import {
+  batchBaseTimestamp,
+  batchHasDeleteHorizon,
+  batchHasLogAppendTime,
+  batchIsControl,
+  batchMaxTimestamp,
+  batchNextOffset,
+} from '../../../protocol/record-batch.ts'
+import type { Cluster } from '../../../sdk/kafka/cluster.ts'
+import { FETCH_BY_NAME_VERSION_MAX } from '../../../sdk/kafka/committed-offsets.ts'
+import {
+  fromClassicGroup,
+  type GroupDescription,
+  groupPartitions,
+  type PartitionLag,
+  withLag,
+} from '../../../sdk/kafka/group-admin.ts'
+import { partitionKey } from '../../../sdk/kafka/topic-partition.ts'
+import { PartitionReader } from '../topics/partition-reader.ts'
+
+const GROUPS_PER_REQUEST = 50
+const PLAIN_ID_LENGTH_MAX = 200
+const HASH_SUFFIX = /~[0-9a-f]{32}$/
+/** The budget of one response for reading the timestamps of unconsumed records. */
+const AGE_FETCHES_MAX = 64
+const AGE_BYTES_MAX = 4 * 1024 * 1024
+
+/** A group and the broker that coordinates it. */
+export interface ListedGroup {
+  readonly groupId: string
+  readonly state: string
+  readonly nodeId: number
+}
+
+/**
+ * Returns the name of a group in URLs and cursors, which is normally its ID. A URL cannot hold the path
+ * segment `..` or 32 KiB of text, so such an ID is shortened and gets a hash.
+ */
+export function groupKey(id: string): string {
+  if (id.length <= PLAIN_ID_LENGTH_MAX && !'..'.startsWith(id) && !HASH_SUFFIX.test(id)) return id
+  const start = id.slice(0, PLAIN_ID_LENGTH_MAX).replace(/\p{Surrogate}$/u, '')
+  return `${start}~${createHash('sha256').update(id).digest('hex').slice(0, 32)}`
+}
+
+/** Converts a result of `groupKey` back to the group ID. Returns any other text unchanged. */
+export async function resolveGroupKey(cluster: Cluster, key: string): Promise<string> {
+  if (!HASH_SUFFIX.test(key)) return key
+  const { groups } = await listAvailableGroups(new PartitionReader(cluster))
+  return groups.get(key)?.groupId ?? key
+}
+
+/** Lists the groups of all brokers that respond, by `groupKey`. */
+export async function listAvailableGroups(reader: PartitionReader) {
+  const { cluster } = reader
+  // Refreshes the list of brokers.
+  await cluster.withRetries({}, () => cluster.describeTopics([]))
+  const groups = new Map<string, ListedGroup>()
+  const timeSlice = new TimeSlice(cluster.environment)
+  let isComplete = true
+  for (const nodeId of cluster.nodeIds) {
+    const response = await reader.tryBroker(nodeId, () => cluster.sendToNode(nodeId, 'ListGroups', {}))
+    isComplete &&= response?.errorCode === 0
+    for (const chunk of chunksOf(response?.groups ?? [], GROUPS_PER_REQUEST)) {
+      if (timeSlice.isExpired) await timeSlice.next()
+      for (const { groupId, groupState } of chunk)
+        groups.set(groupKey(groupId), { groupId, state: groupState, nodeId })
+    }
+  }
+  return { groups, isComplete }
+}
+
+/** Yields the members and lag of groups, using batched requests. Skips groups that are unavailable. */
+export async function* describeAvailableGroups(
+  reader: PartitionReader,
+  groups: Iterable<ListedGroup>,
+): AsyncGenerator<GroupDescription> {
+  for (const [nodeId, coordinated] of groupBy(groups, (group) => group.nodeId))
+    for (const chunk of chunksOf(coordinated, GROUPS_PER_REQUEST)) {
+      const ids = chunk.map(({ groupId }) => groupId)
+      const described =
+        (await reader.tryBroker(nodeId, () => describeOnBroker(reader.cluster, nodeId, ids))) ?? []
+      const partitions = described.flatMap(({ progress }) => progress)
+      const ends = await reader.offsets(partitions, 'latest')
+      for (const group of described) yield { ...group, progress: withLag(group.progress, ends) }
+    }
+}
+
+async function describeOnBroker(
+  cluster: Cluster,
+  nodeId: number,
+  ids: string[],
+): Promise<GroupDescription[]> {
+  const described = await cluster.sendToNode(nodeId, 'DescribeGroups', { groups: ids })
+  const groups = ids.map((groupId) => ({ ...defaultOffsetFetchRequestGroup(), groupId, topics: null }))
+  const fetched = await cluster.sendToNode(
+    nodeId,
+    'OffsetFetch',
+    { groups },
+    { versionMax: FETCH_BY_NAME_VERSION_MAX },
+  )
+  return described.groups.flatMap((entry) => {
+    const committed = fetched.groups.find(({ groupId }) => groupId === entry.groupId)
+    if (entry.errorCode !== 0 || committed?.errorCode !== 0) return []
+    const offsets = committed.topics
+      .flatMap(({ name, partitions }) =>
+        partitions.map((each) => ({
+          topic: name,
+          partition: each.partitionIndex,
+          offset: each.committedOffset,
+        })),
+      )
+      .filter(({ offset }) => offset >= 0)
+    const group = fromClassicGroup(entry)
+    return { ...group, progress: groupPartitions(group.members, offsets) }
+  })
+}
+
+/**
+ * Measures lag as time: the age of the record batch at each committed offset, in milliseconds. Takes the
+ * partitions of one or more groups, and spends its budget on the largest lags of each group first.
+ */
+export async function measureLagAges(
+  reader: PartitionReader,
+  groups: readonly (readonly PartitionLag[])[],
+  mayRead: (topic: string) => boolean,
+): Promise<Map<PartitionLag, number>> {
+  const sample = groups
+    .flatMap((partitions) =>
+      partitions
+        .filter(({ lag, topic }) => lag && mayRead(topic))
+        .sort((a, b) => b.lag! - a.lag!)
+        .slice(0, AGE_FETCHES_MAX)
+        .map((entry, rank) => ({ entry, rank })),
+    )
+    .sort((a, b) => a.rank - b.rank)
+    .slice(0, AGE_FETCHES_MAX)
+    .map(({ entry }) => entry)
+  const starts = await reader.offsets(sample, 'earliest')
+  const ages = new Map<PartitionLag, number>()
+  let fetchedBytes = 0
+  for (const entry of sample) {
+    const { topic, partition } = entry
+    const offset = Math.max(entry.committed!, starts.get(partitionKey(topic, partition)) ?? 0)
+    const batch = await reader.batchAt({ topic, partition, offset })
+    if (batch === null) continue
+    const hasBaseTimestamp = !batchHasLogAppendTime(batch, 0) && !batchHasDeleteHorizon(batch, 0)
+    const timestampMs = hasBaseTimestamp ? batchBaseTimestamp(batch, 0) : batchMaxTimestamp(batch, 0)
+    // Many consumers never commit past a final transaction marker.
+    if (batchIsControl(batch, 0) && batchNextOffset(batch, 0) >= entry.end!) ages.set(entry, 0)
+    else if (timestampMs >= 0)
+      ages.set(entry, Math.max(1, Math.round(reader.cluster.environment.wallMs() - timestampMs)))
+    fetchedBytes += batch.length
+    if (fetchedBytes >= AGE_BYTES_MAX) break
+  }
+  return ages
+}

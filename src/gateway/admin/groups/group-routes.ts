@@ -1,0 +1,182 @@
+import { defineRoute } from '../../../extensions/api/define-route.ts'
+import { jsonResponse } from '../../../extensions/api/http-route.ts'
+import type { Validated } from '../../../extensions/api/json-schemas.ts'
+import type { Cluster } from '../../../sdk/kafka/cluster.ts'
+import { deleteOffsets } from '../../../sdk/kafka/committed-offsets.ts'
+import { deleteGroup } from '../../../sdk/kafka/group-admin.ts'
+import {
+  applyOffsetReset,
+  countMembers,
+  expandSelections,
+  planOffsetReset,
+  type ResetTarget,
+} from '../../../sdk/kafka/offset-reset.ts'
+import type { TopicSelection } from '../../../sdk/kafka/topic-partition.ts'
+import { httpProblemError } from '../../http/problem.ts'
+import { type AdminContext, adminRouteGroup } from '../admin-route.ts'
+import { positionOf, rejectUnusedFields, requireField } from '../topics/log-position.ts'
+import { resolveGroupKey } from './group-reader.ts'
+import {
+  GROUP,
+  GROUP_DELETED,
+  GROUP_LIST_QUERY,
+  GROUP_PAGE,
+  GROUP_PARAMETERS,
+  OFFSET_DELETION,
+  OFFSET_RESET,
+  OFFSET_RESET_PLAN,
+  OFFSETS_DELETED,
+} from './group-schemas.ts'
+import { groupPage, groupView } from './group-views.ts'
+
+type ResetBody = Validated<typeof OFFSET_RESET>
+
+const parameters = { group: 'billing' }
+const LAG = { lag: 2, lag_ms: 1_500 }
+const BILLING = {
+  id: 'billing',
+  key: 'billing',
+  state: 'Empty',
+  member_count: 0,
+  partition_count: 1,
+  topics: ['orders'],
+  ...LAG,
+}
+const PARTITION = { topic: 'orders', partition: 0, committed_offset: 40 }
+
+const DOCS = {
+  listGroups: {
+    summary: 'List consumer groups',
+    description:
+      'Returns the groups that you may describe. With `topic` or `sort=lag`, the selection comes from a cache that lasts about 5 s per 1,000 groups and offsets. The details are always current.',
+    example: {
+      parameters: { details: true },
+      response: { groups: [BILLING], complete: true, total: 1, next: null },
+    },
+  },
+  getGroup: {
+    summary: 'Describe a consumer group',
+    description:
+      'Returns the members, and the lag in the topics that you may describe. Requires `describe` on the group.',
+    example: {
+      parameters,
+      response: {
+        ...BILLING,
+        assignor: '',
+        members: [],
+        partitions: [{ ...PARTITION, end_offset: 42, ...LAG }],
+      },
+    },
+  },
+  resetOffsets: {
+    summary: 'Reset the offsets of a group',
+    description:
+      'Commits new offsets, clamped to the range of each partition. Fails with status 409 if the group has members. Creates a missing group if the request selects partitions. Requires `read` on the group and its topics, or `describe` for a dry run.',
+    example: {
+      parameters,
+      request: { to: 'latest', dry_run: true },
+      response: { member_count: 0, partitions: [{ ...PARTITION, new_offset: 42, lag: 0 }] },
+    },
+  },
+  deleteOffsets: {
+    summary: 'Delete committed offsets',
+    description:
+      'Fails with status 409 if a member subscribes to one of the topics. Requires `delete` on the group and `read` on the topics.',
+    example: { parameters, request: { topics: [{ topic: 'orders' }] }, response: { partition_count: 1 } },
+  },
+  deleteGroup: {
+    summary: 'Delete a consumer group',
+    description:
+      'Deletes the group and its committed offsets. Fails with status 409 if it has members. Requires `delete` on the group.',
+    example: { parameters, response: { deleted: true } },
+  },
+}
+
+/** The path may hold a key instead of the group ID, so only the Kafka requests can check permissions. */
+const OF_GROUP = { requires: 'authentication', parameters: GROUP_PARAMETERS } as const
+
+/** The routes that manage consumer groups and their offsets. */
+export const groupRoutes = adminRouteGroup('Groups', DOCS, {
+  listGroups: defineRoute('GET', '/v1/groups', {
+    requires: 'authentication',
+    query: GROUP_LIST_QUERY,
+    responseSchemas: { 200: GROUP_PAGE },
+    handle: async (request, context: AdminContext) => jsonResponse(200, await groupPage(request, context)),
+  }),
+  getGroup: defineRoute('GET', '/v1/groups/:group', {
+    ...OF_GROUP,
+    responseSchemas: { 200: GROUP },
+    async handle({ parameters, isVisible }, { cluster }: AdminContext) {
+      const groupId = await resolveGroupKey(cluster, parameters.group)
+      return jsonResponse(200, await groupView(cluster, groupId, isVisible))
+    },
+  }),
+  resetOffsets: defineRoute('POST', '/v1/groups/:group/reset-offsets', {
+    ...OF_GROUP,
+    body: OFFSET_RESET,
+    responseSchemas: { 200: OFFSET_RESET_PLAN },
+    async handle({ parameters, body }, { cluster }: AdminContext) {
+      const groupId = await resolveGroupKey(cluster, parameters.group)
+      return jsonResponse(200, await resetOffsets(cluster, groupId, body))
+    },
+  }),
+  deleteOffsets: defineRoute('POST', '/v1/groups/:group/delete-offsets', {
+    ...OF_GROUP,
+    body: OFFSET_DELETION,
+    responseSchemas: { 200: OFFSETS_DELETED },
+    async handle({ parameters, body }, { cluster }: AdminContext) {
+      const groupId = await resolveGroupKey(cluster, parameters.group)
+      const partitions = await expandSelections(cluster, body.topics.map(toSelection))
+      await deleteOffsets(cluster, groupId, partitions)
+      return jsonResponse(200, { partition_count: partitions.length })
+    },
+  }),
+  deleteGroup: defineRoute('DELETE', '/v1/groups/:group', {
+    ...OF_GROUP,
+    responseSchemas: { 200: GROUP_DELETED },
+    async handle({ parameters }, { cluster }: AdminContext) {
+      await deleteGroup(cluster, await resolveGroupKey(cluster, parameters.group))
+      return jsonResponse(200, { deleted: true })
+    },
+  }),
+})
+
+async function resetOffsets(cluster: Cluster, groupId: string, body: ResetBody) {
+  const reset = { groupId, target: targetOf(body), selections: body.topics?.map(toSelection) ?? null }
+  const memberCount = await countMembers(cluster, reset)
+  const plan = await planOffsetReset(cluster, reset)
+  if (!body.dry_run) {
+    if (memberCount > 0)
+      throw httpProblemError(
+        'conflict',
+        'cannot reset offsets while the group has active members: stop its consumers first',
+      )
+    if (plan.length === 0)
+      throw httpProblemError(
+        'conflict',
+        'found no committed offsets to reset or copy: select other topics or another position',
+      )
+    await applyOffsetReset(cluster, groupId, plan)
+  }
+  const partitions = plan.map(({ topic, partition, before, after, end }) => ({
+    topic,
+    partition,
+    committed_offset: before ?? undefined,
+    new_offset: after,
+    lag: end - after,
+  }))
+  return { member_count: memberCount, partitions }
+}
+
+function targetOf(body: ResetBody): ResetTarget {
+  const kind = body.to
+  rejectUnusedFields(kind, body)
+  if (kind === 'committed') return { kind, shift: requireField(body, 'shift') }
+  if (kind === 'group') return { kind, groupId: requireField(body, 'group') }
+  if (kind === 'offsets') return { kind, offsets: requireField(body, 'offsets') }
+  return positionOf(kind, body)
+}
+
+function toSelection({ topic, partitions }: NonNullable<ResetBody['topics']>[number]): TopicSelection {
+  return { topic, partitions: partitions ?? null }
+}

@@ -1,0 +1,187 @@
+import {
+  arrayOf,
+  boolean,
+  enumOf,
+  exactObject,
+  integer,
+  nullableString,
+  object,
+  string,
+  withOptional,
+} from '../../../extensions/api/json-schemas.ts'
+import { PARTITION_PARAMETERS } from '../../http/record-schemas.ts'
+import { PAGE_FIELDS, searchQuery } from '../name-page.ts'
+import { POSITION_FIELDS } from '../topics/log-position.ts'
+
+/** The maximum length of a list of partitions in a request, and in the description of a group. */
+export const PARTITIONS_MAX = 1_000
+/** The maximum number of topic names in the summary of a group. */
+export const TOPICS_MAX = 20
+
+const { topic, partition } = PARTITION_PARAMETERS
+const LIST_SIZE = { minItems: 1, maxItems: PARTITIONS_MAX }
+const committed_offset = integer('The committed offset. Omitted if there is none.')
+
+export const GROUP_PARAMETERS = {
+  group: string('The percent-encoded group ID, or its `key` from the list of groups.', {
+    minLength: 1,
+    maxLength: 8_000,
+  }),
+}
+
+export const GROUP_LIST_QUERY = {
+  ...searchQuery('groups'),
+  topic: { ...topic, description: 'Return only the groups that consume this topic, and their lag in it.' },
+  sort: enumOf(['name', 'lag'], 'With `lag`, return a single page of the groups that lag most.', {
+    default: 'name',
+  }),
+  details: boolean('Include the optional fields of each group, which takes longer.', { default: false }),
+}
+
+const IDENTITY = {
+  id: string('The group ID.'),
+  key: string(
+    'The name of the group in URLs. It equals `id`, unless the ID is very long or is not a valid path segment.',
+  ),
+  state: string('The Kafka group state: `Stable`, `Empty`, `PreparingRebalance` or `CompletingRebalance`.'),
+}
+const MEMBERSHIP = {
+  member_count: integer('The number of members.'),
+  partition_count: integer('The number of partitions that are assigned or have a committed offset.'),
+  topics: arrayOf({ type: 'string' }, `The first ${TOPICS_MAX} topics of those partitions.`),
+}
+const LAG = {
+  lag: integer(
+    'The number of records after the committed offsets, in available partitions. Omitted if unknown.',
+  ),
+  lag_ms: integer(
+    'The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown.',
+  ),
+}
+
+export const GROUP_PAGE = object('GroupPage', {
+  description: 'One page of consumer groups.',
+  properties: {
+    groups: arrayOf(
+      object('GroupSummary', {
+        description: 'A consumer group.',
+        ...withOptional({ ...MEMBERSHIP, ...LAG }, IDENTITY),
+      }),
+      'The groups.',
+    ),
+    complete: boolean('False if a broker failed to list its groups.'),
+    ...PAGE_FIELDS,
+  },
+})
+
+const ASSIGNMENT = object('AssignedTopic', {
+  description: 'The partitions of one topic that a member consumes.',
+  properties: {
+    topic: string('The topic name.'),
+    partitions: arrayOf({ type: 'integer' }, 'The partition numbers.'),
+  },
+})
+
+const MEMBER = object('GroupMember', {
+  description: 'A consumer in a group.',
+  properties: {
+    id: string('The member ID.'),
+    instance_id: nullableString('The `group.instance.id` of a static member.'),
+    client_id: string('The client ID.'),
+    host: string('The IP address of the client.'),
+    assignment: arrayOf(ASSIGNMENT, 'The assigned partitions, by topic.'),
+    lag: integer('The total lag of the assigned partitions.'),
+  },
+})
+
+const PARTITION = object('GroupPartition', {
+  description: 'The progress of a group in one partition.',
+  ...withOptional(
+    {
+      committed_offset,
+      end_offset: integer('The high watermark. Omitted if the partition is unavailable.'),
+      member_id: string('The member that consumes the partition. Omitted if there is none.'),
+      ...LAG,
+    },
+    PARTITION_PARAMETERS,
+  ),
+})
+
+export const GROUP = object('Group', {
+  description: 'A consumer group with its members and lag.',
+  ...withOptional(LAG, {
+    ...IDENTITY,
+    ...MEMBERSHIP,
+    assignor: string('The assignment strategy. Empty unless the group is stable.'),
+    members: arrayOf(MEMBER, 'The members.'),
+    partitions: arrayOf(
+      PARTITION,
+      `The partitions. If there are more than ${PARTITIONS_MAX}, those that lag most.`,
+    ),
+  }),
+})
+
+const SELECTION = exactObject('TopicSelection', {
+  description: 'Some or all partitions of a topic.',
+  properties: { topic, partitions: arrayOf(partition, 'The partition numbers. Default: all.', LIST_SIZE) },
+  required: ['topic'],
+})
+
+const OFFSET = exactObject('PartitionOffset', {
+  description: 'An offset in one partition.',
+  properties: { topic, partition, offset: { ...POSITION_FIELDS.offset, description: 'The offset.' } },
+})
+
+export const OFFSET_RESET = exactObject('OffsetReset', {
+  description: 'The new position of a group.',
+  properties: {
+    to: enumOf(
+      ['earliest', 'latest', 'committed', 'offset', 'time', 'group', 'offsets'],
+      'The position. The last four require the field of the same name.',
+    ),
+    shift: integer('A signed number to add to the position `earliest`, `latest` or `committed`.'),
+    ...POSITION_FIELDS,
+    group: { ...GROUP_PARAMETERS.group, description: 'The ID of the group whose offsets to copy.' },
+    offsets: arrayOf(OFFSET, 'The offsets to commit.', LIST_SIZE),
+    topics: arrayOf(
+      SELECTION,
+      'The partitions to reset. Default: those in `group` or `offsets`, or else all topics with committed offsets.',
+      LIST_SIZE,
+    ),
+    dry_run: boolean('Return the new offsets without committing them. The group may be active.', {
+      default: false,
+    }),
+  },
+  required: ['to'],
+})
+
+const PLANNED_OFFSET = object('PlannedOffset', {
+  description: 'The old and the new offset in one partition.',
+  ...withOptional(
+    { committed_offset },
+    { topic, partition, new_offset: integer('The new offset.'), lag: integer('The lag at the new offset.') },
+  ),
+})
+
+export const OFFSET_RESET_PLAN = object('OffsetResetPlan', {
+  description: 'The new offsets of the group.',
+  properties: {
+    member_count: integer('The number of members that must leave before the reset can succeed.'),
+    partitions: arrayOf(PLANNED_OFFSET, 'The selected partitions.'),
+  },
+})
+
+export const OFFSET_DELETION = exactObject('OffsetDeletion', {
+  description: 'The committed offsets to delete.',
+  properties: { topics: arrayOf(SELECTION, 'The topics and their partitions.', LIST_SIZE) },
+})
+
+export const OFFSETS_DELETED = object('OffsetsDeleted', {
+  description: 'The offsets were deleted.',
+  properties: { partition_count: integer('The number of selected partitions.') },
+})
+
+export const GROUP_DELETED = object('GroupDeleted', {
+  description: 'The group was deleted.',
+  properties: { deleted: boolean('Always true.') },
+})

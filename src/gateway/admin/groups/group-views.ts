@@ -1,0 +1,134 @@
+import { groupBy, partitionPoint } from '../../../base/collections.ts'
+import type { NoParameters, RequestOf } from '../../../extensions/api/define-route.ts'
+import type { Cluster } from '../../../sdk/kafka/cluster.ts'
+import { fetchCommittedOffsets } from '../../../sdk/kafka/committed-offsets.ts'
+import {
+  describeMembership,
+  type GroupDescription,
+  groupPartitions,
+  type PartitionLag,
+  totalLag,
+  withLag,
+} from '../../../sdk/kafka/group-admin.ts'
+import { indexesByTopic } from '../../../sdk/kafka/topic-partition.ts'
+import type { PermissionCheck } from '../../../security/model/permissions.ts'
+import type { AdminBackend } from '../admin-backend.ts'
+import type { AdminContext } from '../admin-route.ts'
+import { selectPage } from '../name-page.ts'
+import { PartitionReader } from '../topics/partition-reader.ts'
+import {
+  describeAvailableGroups,
+  groupKey,
+  type ListedGroup,
+  listAvailableGroups,
+  measureLagAges,
+} from './group-reader.ts'
+import { type GROUP_LIST_QUERY, PARTITIONS_MAX, TOPICS_MAX } from './group-schemas.ts'
+import { surveyLags } from './lag-survey.ts'
+
+type ListRequest = RequestOf<NoParameters, typeof GROUP_LIST_QUERY>
+type Ages = ReadonlyMap<PartitionLag, number>
+
+/** Returns one page of groups. Only the groups on the page are described. */
+export async function groupPage(request: ListRequest, { cluster, backend }: AdminContext) {
+  const { query, isVisible } = request
+  const reader = new PartitionReader(cluster)
+  const needsSurvey = query.topic !== undefined || query.sort === 'lag'
+  const { items, ...page } = await (needsSurvey
+    ? selectSurveyed(request, backend)
+    : selectListed(request, reader))
+  const wanted = items.filter(({ groupId }) => query.details && isVisible('describe', 'group', groupId))
+  const described = new Map<string, GroupDescription>()
+  for await (const group of describeAvailableGroups(reader, wanted)) {
+    const progress = group.progress.filter(
+      ({ topic }) => topic === (query.topic ?? topic) && isVisible('describe', 'topic', topic),
+    )
+    described.set(group.groupId, { ...group, progress })
+  }
+  const partitions = Array.from(described.values(), ({ progress }) => progress)
+  const ages = await measureLagAges(reader, partitions, (topic) => isVisible('read', 'topic', topic))
+  const groups = items.map((item) => {
+    const group = described.get(item.groupId)
+    return group === undefined ? identityOf(item) : summaryOf(group, ages)
+  })
+  return { groups, ...page }
+}
+
+async function selectListed({ query }: ListRequest, reader: PartitionReader) {
+  const { groups, isComplete } = await listAvailableGroups(reader)
+  return { ...(await selectPage(reader.cluster.environment, groups, query)), complete: isComplete }
+}
+
+async function selectSurveyed({ query, isVisible }: ListRequest, backend: AdminBackend) {
+  const { groups, isComplete } = await surveyLags(backend)
+  const largest: (ListedGroup & { readonly lag: number })[] = []
+  const page = await selectPage(backend.environment, groups, query, (group) => {
+    const lags = group.lags.filter(
+      ({ topic }) => topic === (query.topic ?? topic) && isVisible('describe', 'topic', topic),
+    )
+    if (lags.length === 0 || !isVisible('describe', 'group', group.groupId)) return false
+    if (query.sort === 'name') return true
+    const lag = totalLag(lags)
+    const rank = partitionPoint(largest, (other) => other.lag >= lag)
+    if (lag > 0 && rank < query.limit) largest.splice(rank, 0, { ...group, lag })
+    if (largest.length > query.limit) largest.pop()
+    return lag > 0
+  })
+  return { ...page, ...(query.sort === 'lag' && { items: largest, next: null }), complete: isComplete }
+}
+
+/** Returns a group's members and lag. Does not wait for open transactions or unavailable partitions. */
+export async function groupView(cluster: Cluster, groupId: string, isVisible: PermissionCheck) {
+  const reader = new PartitionReader(cluster)
+  const group = await describeMembership(cluster, groupId)
+  const offsets = await fetchCommittedOffsets(cluster, groupId, null, false)
+  const visible = groupPartitions(group.members, offsets).filter(({ topic }) =>
+    isVisible('describe', 'topic', topic),
+  )
+  const progress = withLag(visible, await reader.offsets(visible, 'latest'))
+  const ages = await measureLagAges(reader, [progress], (topic) => isVisible('read', 'topic', topic))
+  const byMember = groupBy(progress, ({ memberId }) => memberId)
+  const shown =
+    progress.length > PARTITIONS_MAX ? progress.toSorted((a, b) => (b.lag ?? 0) - (a.lag ?? 0)) : progress
+  return {
+    ...summaryOf({ ...group, progress }, ages),
+    assignor: group.assignor,
+    members: group.members.map((member) => ({
+      id: member.memberId,
+      instance_id: member.instanceId,
+      client_id: member.clientId,
+      host: member.clientHost.replace(/^\//, ''),
+      assignment: indexesByTopic(member.assignment),
+      lag: totalLag(byMember.get(member.memberId) ?? []),
+    })),
+    partitions: shown.slice(0, PARTITIONS_MAX).map((entry) => ({
+      topic: entry.topic,
+      partition: entry.partition,
+      committed_offset: entry.committed ?? undefined,
+      end_offset: entry.end ?? undefined,
+      member_id: entry.memberId ?? undefined,
+      ...lagOf([entry], ages),
+    })),
+  }
+}
+
+function identityOf({ groupId, state }: Omit<ListedGroup, 'nodeId'>) {
+  return { id: groupId, key: groupKey(groupId), state }
+}
+
+function summaryOf(group: GroupDescription, ages: Ages) {
+  const { members, progress } = group
+  return {
+    ...identityOf(group),
+    member_count: members.length,
+    partition_count: progress.length,
+    topics: [...new Set(progress.map(({ topic }) => topic))].slice(0, TOPICS_MAX),
+    ...lagOf(progress, ages),
+  }
+}
+
+function lagOf(partitions: readonly PartitionLag[], ages: Ages) {
+  const lag = partitions.some((entry) => entry.lag !== null) ? totalLag(partitions) : undefined
+  const measured = partitions.flatMap((entry) => ages.get(entry) ?? [])
+  return { lag, lag_ms: lag === 0 || measured.length > 0 ? Math.max(0, ...measured) : undefined }
+}

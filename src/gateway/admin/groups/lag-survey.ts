@@ -1,0 +1,74 @@
+import { getOrCreate } from '../../../base/collections.ts'
+import { withTimeout } from '../../../base/timing.ts'
+import { totalLag } from '../../../sdk/kafka/group-admin.ts'
+import { groupByTopic } from '../../../sdk/kafka/topic-partition.ts'
+import { BROKER_PRINCIPAL } from '../../../security/model/access-control.ts'
+import type { AdminBackend } from '../admin-backend.ts'
+import { openCallerCluster } from '../caller-cluster.ts'
+import { PartitionReader } from '../topics/partition-reader.ts'
+import { describeAvailableGroups, groupKey, type ListedGroup, listAvailableGroups } from './group-reader.ts'
+
+/** A survey is reused for this long per group and offset, so surveys take a bounded share of the CPU. */
+const LIFETIME_MS_PER_ENTRY = 5
+/** A survey of up to this many groups and offsets is cheap enough to repeat for each request. */
+const UNCACHED_ENTRIES_MAX = 200
+/** How long a request waits for a new survey if it has an alternative. */
+export const SURVEY_WAIT_MS = 300
+
+interface TopicLag {
+  readonly groupId: string
+  readonly topic: string
+  readonly lag: number
+}
+
+type Survey = Awaited<ReturnType<typeof runSurvey>>
+
+const surveys = new WeakMap<AdminBackend, { last?: Survey; running?: Promise<Survey> | undefined }>()
+
+/**
+ * Returns the recent lag of every group in every topic. Kafka has no request for this, so the broker reads all
+ * offsets with its own permissions and shares the result. The caller must filter it with `isVisible`.
+ */
+export async function surveyLags(backend: AdminBackend): Promise<Survey> {
+  const { environment } = backend
+  const state = surveys.get(backend) ?? {}
+  surveys.set(backend, state)
+  if (state.last !== undefined && environment.monotonicMs() < state.last.expiresAtMs) return state.last
+  const refresh = async () => {
+    const done = new AbortController()
+    try {
+      state.last = await runSurvey(backend, done.signal)
+      return state.last
+    } finally {
+      done.abort()
+      state.running = undefined
+    }
+  }
+  state.running ??= refresh()
+  return state.last === undefined
+    ? state.running
+    : withTimeout(environment, SURVEY_WAIT_MS, state.running, state.last)
+}
+
+async function runSurvey(backend: AdminBackend, aborted: AbortSignal) {
+  const caller = { principal: BROKER_PRINCIPAL, clientHost: '127.0.0.1', aborted }
+  const reader = new PartitionReader(await openCallerCluster(backend, caller, 'read'))
+  const listed = await listAvailableGroups(reader)
+  const groups = new Map<string, ListedGroup & { readonly lags: readonly TopicLag[] }>()
+  const byTopic = new Map<string, TopicLag[]>()
+  let entryCount = listed.groups.size
+  for await (const { groupId, progress } of describeAvailableGroups(reader, listed.groups.values())) {
+    const lags = Array.from(groupByTopic(progress), ([topic, partitions]) => ({
+      groupId,
+      topic,
+      lag: totalLag(partitions),
+    }))
+    const key = groupKey(groupId)
+    groups.set(key, { ...listed.groups.get(key)!, lags })
+    for (const entry of lags) getOrCreate(byTopic, entry.topic, () => []).push(entry)
+    entryCount += progress.length
+  }
+  const expiresAtMs =
+    backend.environment.monotonicMs() + (entryCount - UNCACHED_ENTRIES_MAX) * LIFETIME_MS_PER_ENTRY
+  return { groups, byTopic, isComplete: listed.isComplete, expiresAtMs }
+}

@@ -1,0 +1,110 @@
+import { chunksOf, groupBy } from '../../../base/collections.ts'
+import { sleep, withTimeout } from '../../../base/timing.ts'
+import { ignoreClientError } from '../../../sdk/kafka/client-error.ts'
+import type { Cluster } from '../../../sdk/kafka/cluster.ts'
+import { fetchOutcomes, fetchRequest } from '../../../sdk/kafka/fetch-request.ts'
+import { listOffsetsOnBroker } from '../../../sdk/kafka/offset-lookup.ts'
+import { type TopicMetadata, toTopicMetadata } from '../../../sdk/kafka/topic-metadata.ts'
+import {
+  indexesByTopic,
+  type PartitionOffset,
+  partitionKey,
+  type TopicPartition,
+} from '../../../sdk/kafka/topic-partition.ts'
+
+/** The number of topics or partitions per Kafka request, which bounds how long it blocks the event loop. */
+const CHUNK_SIZE = 200
+const BROKER_TIMEOUT_MS = 2_000
+/** A Fetch returns its first batch even if that exceeds the limits (KIP-74). */
+const ONE_BATCH = { maxWaitMs: 0, minBytes: 0, maxBytes: 1, partitionBytesMax: 1, isolationLevel: 0 } as const
+
+/**
+ * Reads offsets and sizes for one response, keyed by `partitionKey`. Omits unavailable partitions instead of
+ * retrying, and skips a broker after its first failure.
+ */
+export class PartitionReader {
+  readonly cluster: Cluster
+  readonly #topics = new Map<string, TopicMetadata>()
+  readonly #failedNodeIds = new Set<number>()
+
+  constructor(cluster: Cluster, topics: readonly TopicMetadata[] = []) {
+    this.cluster = cluster
+    for (const topic of topics) this.#topics.set(topic.name, topic)
+  }
+
+  /** Returns the result of a request to one broker, or null if the broker fails or is too slow. */
+  async tryBroker<Result>(nodeId: number, send: () => Promise<Result>): Promise<Result | null> {
+    if (nodeId < 0 || this.#failedNodeIds.has(nodeId)) return null
+    const { environment } = this.cluster
+    await sleep(environment, 0)
+    const result = await withTimeout(environment, BROKER_TIMEOUT_MS, send().catch(ignoreClientError), null)
+    if (result === null) this.#failedNodeIds.add(nodeId)
+    return result
+  }
+
+  /** Returns the metadata of those topics that exist and that the caller may describe. */
+  async topics(names: readonly string[]): Promise<TopicMetadata[]> {
+    for (const chunk of chunksOf(
+      names.filter((name) => !this.#topics.has(name)),
+      CHUNK_SIZE,
+    ))
+      for (const topic of await this.cluster.withRetries({}, () => this.cluster.describeTopics(chunk)))
+        if (topic.errorCode === 0) this.#topics.set(topic.name!, toTopicMetadata(topic))
+    return names.flatMap((name) => this.#topics.get(name) ?? [])
+  }
+
+  offsets(partitions: readonly TopicPartition[], kind: 'earliest' | 'latest'): Promise<Map<string, number>> {
+    return this.#fromLeaders(partitions, async (nodeId, chunk) => {
+      const offsets = await listOffsetsOnBroker(this.cluster, nodeId, chunk, kind)
+      return offsets.map(({ topic, partition, offset }) => [partitionKey(topic, partition), offset])
+    })
+  }
+
+  /** Returns the size of each leader's log in bytes. Requires permission to describe the cluster. */
+  sizes(partitions: readonly TopicPartition[]): Promise<Map<string, number>> {
+    return this.#fromLeaders(partitions, async (nodeId, chunk) => {
+      const { results } = await this.cluster.sendToNode(nodeId, 'DescribeLogDirs', {
+        topics: indexesByTopic(chunk),
+      })
+      return results
+        .flatMap(({ topics }) => topics)
+        .flatMap(({ name, partitions }) =>
+          partitions.map((log) => [partitionKey(name, log.partitionIndex), log.partitionSize] as const),
+        )
+    })
+  }
+
+  /** Returns the record batch at an offset, or null if it is unavailable. */
+  async batchAt(position: PartitionOffset): Promise<Buffer | null> {
+    const [topic] = await this.topics([position.topic])
+    if (topic === undefined) return null
+    const entries = [{ ...position, topicId: topic.id }]
+    const nodeId = this.#leaderOf(position)
+    const response = await this.tryBroker(nodeId, () =>
+      this.cluster.sendToNode(nodeId, 'Fetch', fetchRequest(entries, ONE_BATCH)),
+    )
+    const [outcome] = response === null ? [] : fetchOutcomes(entries, response, 0).values()
+    return outcome?.bytes.length ? outcome.bytes : null
+  }
+
+  #leaderOf({ topic, partition }: TopicPartition): number {
+    return this.#topics.get(topic)?.partitions[partition]?.leaderId ?? -1
+  }
+
+  async #fromLeaders(
+    partitions: readonly TopicPartition[],
+    read: (nodeId: number, chunk: readonly TopicPartition[]) => Promise<(readonly [string, number])[]>,
+  ): Promise<Map<string, number>> {
+    await this.topics([...new Set(partitions.map(({ topic }) => topic))])
+    const values = new Map<string, number>()
+    const byLeader = groupBy(partitions, (entry) => this.#leaderOf(entry))
+    await Promise.all(
+      Array.from(byLeader, async ([nodeId, led]) => {
+        for (const chunk of chunksOf(led, CHUNK_SIZE))
+          for (const [key, value] of (await this.tryBroker(nodeId, () => read(nodeId, chunk))) ?? [])
+            values.set(key, value)
+      }),
+    )
+    return values
+  }
+}

@@ -1,0 +1,127 @@
+import { sumBy } from '../../../base/collections.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
+import { withTimeout } from '../../../base/timing.ts'
+import { uuidToString } from '../../../base/uuid.ts'
+import type { NoParameters, RequestOf } from '../../../extensions/api/define-route.ts'
+import { ignoreClientError } from '../../../sdk/kafka/client-error.ts'
+import { findTopic } from '../../../sdk/kafka/topic-admin.ts'
+import type { TopicMetadata } from '../../../sdk/kafka/topic-metadata.ts'
+import { partitionKey } from '../../../sdk/kafka/topic-partition.ts'
+import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
+import type { PermissionCheck } from '../../../security/model/permissions.ts'
+import type { TOPIC_PARAMETERS } from '../../http/record-schemas.ts'
+import type { AdminContext } from '../admin-route.ts'
+import { SURVEY_WAIT_MS, surveyLags } from '../groups/lag-survey.ts'
+import { selectPage } from '../name-page.ts'
+import { PartitionReader } from './partition-reader.ts'
+import type { PARTITION_QUERY, TOPIC_LIST_QUERY } from './topic-schemas.ts'
+
+/** Returns one page of topics. Names come from the metadata image, since Metadata requests have no paging. */
+export async function topicPage(
+  { query, isVisible }: RequestOf<NoParameters, typeof TOPIC_LIST_QUERY>,
+  { cluster, backend }: AdminContext,
+) {
+  const { items, ...page } = await selectPage(
+    backend.environment,
+    backend.topics,
+    query,
+    ({ name, internal }) => (query.internal || !internal) && isVisible('describe', 'topic', name),
+  )
+  const reader = new PartitionReader(cluster)
+  const found = await reader.topics(items.map(({ name }) => name))
+  if (!query.details) return { topics: found.map(layoutOf), ...page }
+  const partitionsOf = await readUsage(reader, found, isVisible)
+  const survey = await withTimeout(
+    backend.environment,
+    SURVEY_WAIT_MS,
+    surveyLags(backend).catch(ignoreClientError),
+    null,
+  )
+  const timeSlice = new TimeSlice(backend.environment)
+  const topics = []
+  for (const topic of found) {
+    const lags = (survey?.byTopic.get(topic.name) ?? []).filter(({ groupId }) =>
+      isVisible('describe', 'group', groupId),
+    )
+    topics.push({
+      ...summaryOf(topic, partitionsOf(topic)),
+      ...(survey && { group_count: lags.length }),
+      ...(lags.length > 0 && { largest_lag: lags.reduce((largest, { lag }) => Math.max(largest, lag), 0) }),
+    })
+    if (timeSlice.isExpired) await timeSlice.next()
+  }
+  return { topics, ...page }
+}
+
+/** Returns a topic's totals and one page of its partitions. */
+export async function topicView(
+  { parameters, query, isVisible }: RequestOf<typeof TOPIC_PARAMETERS, typeof PARTITION_QUERY>,
+  { cluster }: AdminContext,
+) {
+  const topic = await findTopic(cluster, parameters.topic)
+  const partitionsOf = await readUsage(new PartitionReader(cluster, [topic]), [topic], isVisible)
+  const partitions = partitionsOf(topic)
+  const start = Number(query.cursor)
+  const end = start + query.limit
+  return {
+    ...summaryOf(topic, partitions),
+    id: uuidToString(topic.id),
+    partitions: partitions.slice(start, end),
+    next: end < partitions.length ? String(end) : null,
+  }
+}
+
+/** Reads the offsets and sizes of topics. Resolves to a function that describes the partitions of each. */
+async function readUsage(
+  reader: PartitionReader,
+  topics: readonly TopicMetadata[],
+  isVisible: PermissionCheck,
+) {
+  const all = topics.flatMap(({ name, partitions }) =>
+    partitions.map(({ index }) => ({ topic: name, partition: index })),
+  )
+  const starts = await reader.offsets(all, 'earliest')
+  const ends = await reader.offsets(all, 'latest')
+  const sizes = await reader.sizes(isVisible('describe', 'cluster', CLUSTER_RESOURCE_NAME) ? all : [])
+  return ({ name, partitions }: TopicMetadata) =>
+    partitions.map(({ index, leaderId, replicas, inSync }) => {
+      const key = partitionKey(name, index)
+      const start = starts.get(key)
+      const end = ends.get(key)
+      return {
+        partition: index,
+        leader: leaderId < 0 ? undefined : leaderId,
+        replicas,
+        in_sync: inSync,
+        start_offset: start,
+        end_offset: end,
+        record_count: start === undefined || end === undefined ? undefined : end - start,
+        size_bytes: sizes.get(key),
+      }
+    })
+}
+
+function layoutOf({ name, internal, partitions }: TopicMetadata) {
+  return {
+    name,
+    internal,
+    partition_count: partitions.length,
+    replication_factor: partitions[0]?.replicas.length ?? 0,
+  }
+}
+
+function summaryOf(
+  topic: TopicMetadata,
+  usage: readonly Record<'record_count' | 'size_bytes', number | undefined>[],
+) {
+  const total = (field: keyof (typeof usage)[number]) =>
+    usage.some((entry) => entry[field] === undefined) ? undefined : sumBy(usage, (entry) => entry[field]!)
+  return {
+    ...layoutOf(topic),
+    record_count: total('record_count'),
+    size_bytes: total('size_bytes'),
+    offline_count: topic.partitions.filter(({ leaderId }) => leaderId < 0).length,
+    under_replicated_count: topic.partitions.filter(({ replicas, inSync }) => inSync.length < replicas.length)
+      .length,
+  }
+}
