@@ -13,3 +13,8 @@ export function partitionOfKey(key: string, partitionCount: number): number {
   const hash = javaStringHash(key)
   return (hash === -(2 ** 31) ? 0 : Math.abs(hash)) % partitionCount
 }
+
+/** Returns one key for each of up to 10 partitions. Consecutive digits have consecutive hashes. */
+export function keyPerPartition(partitionCount: number): readonly string[] {
+  return Array.from({ length: partitionCount }, (_, index) => String(index))
+}

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { BUILT_IN_SERVICES } from '../../src/broker/service-host/hosted-services.ts'
+import { createClient } from '../../src/sdk/http/client.ts'
 import { MemoryBroker } from '../support/brokers/memory-broker.ts'
 import { MARKUP, useBrowser } from '../support/browser/console-page.ts'
 
@@ -24,6 +25,14 @@ test('acquires, renews and releases a lock, and shows a hostile owner as text', 
   await ui.audit('locks')
   await ui.click('nightly')
   await ui.act('Renew')
+  const body = { owner: 'next-in-line', wait_ms: 120_000, ttl_ms: 120_000 }
+  const granted = createClient(broker.httpUrl).PUT('/v1/locks/{name}', {
+    params: { path: { name: 'nightly' } },
+    body,
+  })
+  await ui.see('next-in-line', ui.page.getByRole('table', { name: 'Waiters' }))
   await ui.act('Release')
+  await granted
+  await ui.act('Release', {}, ui.row('next-in-line'))
   await ui.see('This lock is free')
 })

@@ -1,4 +1,4 @@
-import { partitionOfKey } from '../../state-machine/partition-of-key.ts'
+import { keyPerPartition, partitionOfKey } from '../../state-machine/partition-of-key.ts'
 import { COUNTER_NAME } from './counter-increment.ts'
 
 /**
@@ -17,10 +17,7 @@ export const INVALID_COUNTER_NAME_MESSAGE =
  */
 export const COUNTER_PARTITION_COUNT = 4
 /** One routing key for each partition of the counter service. */
-export const COUNTER_MACHINE_KEYS: readonly string[] = Array.from(
-  { length: COUNTER_PARTITION_COUNT },
-  (_, index) => String(index),
-)
+export const COUNTER_MACHINE_KEYS = keyPerPartition(COUNTER_PARTITION_COUNT)
 
 /**
  * Returns the routing key of the state machine that owns a counter. Each counter has a single owner, so an

@@ -3,7 +3,7 @@ import { compareStrings, type PageRequest } from '../../base/page-collector.ts'
 import { sleep } from '../../base/timing.ts'
 import type { LockTokenRange } from '../../broker/model/fencing-token.ts'
 import type { Principal } from '../../security/model/access-control.ts'
-import { partitionOfKey } from '../../state-machine/partition-of-key.ts'
+import { keyPerPartition, partitionOfKey } from '../../state-machine/partition-of-key.ts'
 import { isRejected, type Rejected } from '../../state-machine/pending-requests.ts'
 import type { CommandOrigin, RoutePort } from '../../state-machine/service/define-service.ts'
 import { ProblemError, recheckAccess } from '../api/http-problem.ts'
@@ -18,9 +18,7 @@ import { LockWithdrawalQueue } from './worker/abandoned-request-queue.ts'
  */
 const LOCK_PARTITION_COUNT = lockManifest.partitionCount
 /** One routing key for each partition of the lock service, for queries that span all partitions. */
-const MACHINE_KEYS: readonly string[] = Array.from({ length: LOCK_PARTITION_COUNT }, (_, index) =>
-  String(index),
-)
+const MACHINE_KEYS = keyPerPartition(LOCK_PARTITION_COUNT)
 
 /** The delay before a lock request is retried while its state machine is unavailable. */
 const RETRY_DELAY_MS = 100

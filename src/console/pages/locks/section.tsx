@@ -76,7 +76,7 @@ function LockPage({ name }: { readonly name: string }) {
   return (
     <Page title={name} parents={[['Locks', href(['locks'])]]} actions={<AcquireLock name={name} />}>
       <Loaded query={query}>
-        {({ holders, waiting }) => (
+        {({ holders, waiting, waiters = [] }) => (
           <>
             <Stats>
               <Stat label="Holders" value={holders.length} />
@@ -104,6 +104,18 @@ function LockPage({ name }: { readonly name: string }) {
                     kind: 'actions',
                     cell: ({ token }) => <HolderActions name={name} token={token} />,
                   },
+                ]}
+              />
+            </Card>
+            <Card title="Waiters">
+              <Table
+                label="Waiters"
+                rows={[...waiters.entries()]}
+                rowKey={([index]) => index}
+                columns={[
+                  { header: 'Position', cell: ([index]) => index + 1 },
+                  { header: 'Owner', cell: ([, { owner }]) => owner || null },
+                  { header: 'Data', kind: 'fill', cell: ([, { data }]) => data || null },
                 ]}
               />
             </Card>

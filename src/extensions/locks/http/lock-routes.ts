@@ -168,8 +168,8 @@ async function* holderEvents(
 }
 
 /** Converts a lock's state to its JSON form in HTTP responses. */
-function lockResponseBody({ name, holders, waiting }: LockState) {
-  return { name, holders: holders.map(holderBody), waiting }
+function lockResponseBody({ name, holders, waiting, waiters }: LockState) {
+  return { name, holders: holders.map(holderBody), waiting, ...(waiters && { waiters }) }
 }
 
 function holderBody({ token, owner, data, limit, ttlMs, delayMs, expiresInMs }: ActiveGrant) {

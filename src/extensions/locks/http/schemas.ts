@@ -111,7 +111,15 @@ export const LOCK_SCHEMA = object('Lock', {
       'The current holders of the lock, oldest first. Empty if the lock is free.',
     ),
     waiting: nonNegativeInteger('The number of requests waiting for the lock.'),
+    waiters: arrayOf(
+      object('LockWaiter', {
+        description: 'A request that waits for a lock.',
+        properties: { owner: OWNER_SCHEMA, data: DATA_SCHEMA },
+      }),
+      'The first 100 waiting requests, in queue order. Present only when you get one lock that has waiters.',
+    ),
   },
+  required: ['name', 'holders', 'waiting'],
 })
 
 /** The response body for listing held locks. */

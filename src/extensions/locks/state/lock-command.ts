@@ -40,6 +40,8 @@ export interface LockState {
   readonly holders: readonly ActiveGrant[]
   /** The number of requests waiting for the lock. */
   readonly waiting: number
+  /** The first waiting requests, in queue order. Set only by a `get` query, if there are any. */
+  readonly waiters?: readonly Pick<AcquireRequest, 'owner' | 'data'>[]
 }
 
 /** A command for the state machine that owns a lock. */

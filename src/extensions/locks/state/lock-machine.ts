@@ -28,6 +28,7 @@ import { type LockWaiter, LockWaitQueues } from './wait-queues.ts'
 
 /** The maximum number of requests that can wait for one lock. The queue is searched linearly. */
 export const LOCK_WAITERS_MAX = 1_000
+const LISTED_WAITERS_MAX = 100
 /**
  * The longest that an acquire or watch request waits for a reply. Bounded because requests forwarded between
  * brokers time out.
@@ -115,7 +116,11 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
 
   query(query: LockQuery, context: ServiceContext): LockReply {
     const state = (name: string) => this.#state(name, context)
-    if (query.kind === 'get') return { kind: 'lock', lock: state(query.name) }
+    if (query.kind === 'get') {
+      const first = this.#waitQueues.waitersOf(query.name).slice(0, LISTED_WAITERS_MAX)
+      const waiters = first.map(({ request: { owner, data } }) => ({ owner, data }))
+      return { kind: 'lock', lock: { ...state(query.name), ...(waiters.length > 0 && { waiters }) } }
+    }
     if (query.kind === 'tokens') {
       const holders = this.#grants.holdersOf(query.name)
       const newest = holders.at(-1)?.token ?? this.#grants.lastToken

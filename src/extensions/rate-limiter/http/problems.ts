@@ -19,10 +19,12 @@ export const limiterProblem = defineProblems({
   'too-many-limits': { status: 409, title: 'Too many rate limits' },
 })
 
+export function limiterUnavailableProblem(rejection: Rejected) {
+  return limiterProblem('not-ready', `${limiterUnavailableMessage(rejection)}; try again`)
+}
+
 /** Returns the rate limiter's reply, or ends the HTTP request with 503 if the rate limiter is unavailable. */
-export const unwrap = replyUnwrapper((rejection) =>
-  limiterProblem('not-ready', `${limiterUnavailableMessage(rejection)}; try again`),
-)
+export const unwrap = replyUnwrapper(limiterUnavailableProblem)
 
 /** Returns the `domain` query parameter, or ends the HTTP request with 400 if it is invalid. */
 export function validDomain({ query: { domain = 'default' } }: HttpRequest): string {

@@ -15,6 +15,12 @@ export const LIMITER_ROUTE_DOCS = {
       'Returns the definition and statistics of a rate limit. The `ETag` covers the definition only.',
     example: { parameters: EXAMPLE_NAME, response: { ...EXAMPLE_RULE, counts: EXAMPLE_COUNTS } },
   },
+  listLimitDomains: {
+    summary: 'List rate limit domains',
+    description:
+      'Returns a page of the domains (namespaces) that have rate limits. Lists only domains on which the caller has the `describe` permission.',
+    example: { response: { domains: ['billing', 'default'], next: null } },
+  },
   putLimit: {
     summary: 'Create or replace a rate limit',
     description:

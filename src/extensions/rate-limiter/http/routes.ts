@@ -1,7 +1,9 @@
 import type { Operation } from '../../../security/model/access-control.ts'
 import { ownershipFields } from '../../../security/model/owner.ts'
+import { keyPerPartition } from '../../../state-machine/partition-of-key.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
-import { defineCrudRoutes } from '../../../state-machine/service/crud-routes.ts'
+import { trimPage } from '../../../state-machine/service/authorized-page.ts'
+import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/crud-routes.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import { parseVersionCondition, preconditionFailedResponse } from '../../api/conditional-requests.ts'
 import { bindRoutes, defineRoute, resourceAccess } from '../../api/define-route.ts'
@@ -9,13 +11,15 @@ import { failWith, type ProblemResponse } from '../../api/http-problem.ts'
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../api/http-route.ts'
 import { eventStreamResponse, type ServerSentEvent } from '../../api/server-sent-events.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'
+import { rateLimiterManifest } from '../manifest.ts'
 import { limitOwnerPermissions, parseLimitRule, ruleVersion } from '../rules/limit-rule.ts'
 import type { LimiterCommand, LimiterReply, LimitState } from '../state/limiter-machine.ts'
 import { limitCheckRoute } from './check-route.ts'
-import { limiterProblem, unwrap, validDomain } from './problems.ts'
+import { limiterProblem, limiterUnavailableProblem, unwrap, validDomain } from './problems.ts'
 import { LIMITER_ROUTE_DOCS } from './route-docs.ts'
 import {
   LIMIT_DEFINITION_SCHEMA,
+  LIMIT_DOMAIN_PAGE_SCHEMA,
   LIMIT_DOMAIN_QUERY,
   LIMIT_LIST_SCHEMA,
   LIMIT_NAME_PARAMETER,
@@ -31,7 +35,7 @@ type Port = RoutePort<LimiterCommand, LimiterReply>
 /** Returns the HTTP routes that manage and check rate limits. See docs/guides/rate-limiting.md. */
 export function limiterRoutes(port: Port, limits: LimitChecker): readonly HttpRoute[] {
   const { get: getLimit, put: putLimit, delete: deleteLimit } = crud
-  const routes = { listLimits, getLimit, putLimit, deleteLimit, getTopKeys, watchLimits }
+  const routes = { listLimits, getLimit, putLimit, deleteLimit, getTopKeys, watchLimits, listLimitDomains }
   return [...bindRoutes('Limits', LIMITER_ROUTE_DOCS, port, routes), limitCheckRoute(limits)]
 }
 
@@ -45,6 +49,24 @@ const listLimits = defineRoute('GET', '/v1/limits', {
     const reply = await submit(port, request, { kind: 'list', name: null })
     return jsonResponse(200, { limits: statesOf(reply).map(stateBody) })
   },
+})
+
+const listLimitDomains = defineListRoute('/v1/limit-domains', {
+  plural: 'domains',
+  resourceType: 'limit',
+  schema: LIMIT_DOMAIN_PAGE_SCHEMA,
+  async read(port: Port, requested) {
+    const page = { ...requested, limit: requested.limit + 1 }
+    const keys = keyPerPartition(rateLimiterManifest.partitionCount)
+    const replies = (await port.isUnused())
+      ? []
+      : await Promise.all(keys.map((domain) => port.submit(domain, { kind: 'domains', domain, page }, null)))
+    const names = replies.map(unwrap).flatMap((reply) => ('domains' in reply ? reply.domains : []))
+    return trimPage(names.sort(), requested.limit, (name) => name)
+  },
+  nameOf: (name) => name,
+  toJson: (name) => name,
+  unavailable: limiterUnavailableProblem,
 })
 
 const crud = defineCrudRoutes('/v1/limits/:name', {

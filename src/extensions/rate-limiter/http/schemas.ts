@@ -6,6 +6,7 @@ import {
   eventStream,
   exactObject,
   integer,
+  NEXT_PAGE_SCHEMA,
   nonNegativeInteger,
   nullableString,
   number,
@@ -395,3 +396,8 @@ export const LIMIT_EXCEEDED_SCHEMA = {
   }),
   contentMediaType: 'application/problem+json',
 } as const
+
+export const LIMIT_DOMAIN_PAGE_SCHEMA = object('LimitDomainPage', {
+  description: 'One page of rate limit domains.',
+  properties: { domains: arrayOf({ type: 'string' }, 'The domain names, sorted.'), next: NEXT_PAGE_SCHEMA },
+})

@@ -1,4 +1,5 @@
 import { getOrCreate } from '../../../base/collections.ts'
+import { PageCollector, type PageRequest } from '../../../base/page-collector.ts'
 import type { StoredRow } from '../../../base/rate/keyed-limit.ts'
 import { SteadyClock } from '../../../base/rate/steady-clock.ts'
 import type { Owner } from '../../../security/model/owner.ts'
@@ -45,6 +46,8 @@ export type LimiterCommand = { readonly domain: string } & (
   | { readonly kind: 'delete'; readonly name: string; readonly condition?: VersionCondition }
   /** Returns the named limit, or all limits if `name` is null. */
   | { readonly kind: 'list'; readonly name: string | null }
+  /** Lists the domains that are in the same partition as `domain`. */
+  | { readonly kind: 'domains'; readonly page: PageRequest }
   | { readonly kind: 'top'; readonly name: string; readonly by: keyof KeyTotals }
   /** Returns all limits after one second. `requestId` is set on the timer command that sends the reply. */
   | { readonly kind: 'watch'; readonly requestId?: number }
@@ -113,6 +116,7 @@ export type LimiterReply =
   | { readonly limits: readonly LimitState[] }
   /** Reply to `check`. `nowMs` is the time of evaluation. */
   | { readonly results: readonly CheckResult[]; readonly nowMs: number }
+  | { readonly domains: readonly string[] }
   | { readonly capacityError: string }
   /** Reply to `set` if the limit cannot be changed for a few seconds. */
   | { readonly busy: string }
@@ -195,6 +199,11 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         return { events: [], effects: this.#eventBuffer.drain(context) }
       case 'list':
         return replyWith(requestId, { limits: this.#describeLimits(domain, command.name, context) })
+      case 'domains': {
+        const names = new PageCollector(command.page)
+        for (const [name] of this.#domains.entries()) names.add(name)
+        return replyWith(requestId, { domains: names.sortedNames() })
+      }
       case 'watch': {
         if (command.requestId !== undefined)
           return replyWith(command.requestId, { limits: this.#describeLimits(domain, null, context) })

@@ -1319,6 +1319,14 @@ export type TopKeys = {
   "keys": (TopKey)[]
 }
 
+/** One page of rate limit domains. */
+export type LimitDomainPage = {
+  /** The domain names, sorted. */
+  "domains": (string)[]
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
 export type CheckLevel = {
   "name": string
   /** What to rate-limit by, such as a user ID or an IP address. Checks without a key share one quota. */
@@ -1756,6 +1764,14 @@ export type LockHolder = {
   "expires_in_ms": number
 }
 
+/** A request that waits for a lock. */
+export type LockWaiter = {
+  /** The name of the lock holder, visible to other clients. */
+  "owner": string
+  /** Extra information about the lock holder for other clients, such as its address. */
+  "data": string
+}
+
 /** A lock and its current holders. */
 export type Lock = {
   /** The lock name: up to 200 letters, digits, dots, colons, hyphens and underscores. */
@@ -1764,6 +1780,8 @@ export type Lock = {
   "holders": (LockHolder)[]
   /** The number of requests waiting for the lock. */
   "waiting": number
+  /** The first 100 waiting requests, in queue order. Present only when you get one lock that has waiters. */
+  "waiters"?: (LockWaiter)[]
 }
 
 /** A page of held locks. */
@@ -3837,6 +3855,29 @@ export interface Paths {
       requestBody?: never
       responses: {
         200: { headers: { [name: string]: unknown }; content: { "text/event-stream": string } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/limit-domains": {
+    /** List rate limit domains */
+    get: {
+      parameters: { query?: {
+        /** Return only domains whose names start with this prefix. */
+        "prefix"?: string
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of domains per page. */
+        "limit"?: number
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": LimitDomainPage } }
         401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }

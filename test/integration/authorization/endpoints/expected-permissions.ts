@@ -122,6 +122,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
   ),
   ...on(
     'limit',
+    ['GET /v1/limit-domains', '', listOf('limit')],
     ['GET /v1/limits?domain=$', 'describe limit $'],
     ['GET /v1/limits/api?domain=$', 'describe limit $'],
     ['GET /v1/limits/watch?domain=$', 'describe limit $'],

@@ -1,0 +1,212 @@
+import { api } from '../../lib/api.ts'
+import { formatCompact, formatCount, formatNumber } from '../../lib/format.ts'
+import { href } from '../../lib/router.ts'
+import { useQuery } from '../../lib/use-query.ts'
+import { Chart, useHistory } from '../../ui/chart.tsx'
+import { Card, Page, Stat, Stats } from '../../ui/layout.tsx'
+import { Bar, Empty, Loaded, Notice } from '../../ui/status.tsx'
+import { Table } from '../../ui/table.tsx'
+import { Time } from '../../ui/values.tsx'
+import { AddToCounter, ClearCounters, EditSettings, useSettings } from './counter-actions.tsx'
+
+const WINDOWS = { '1m': 'Last minute', '1h': 'Last hour', '1d': 'Last day', '30d': 'Last 30 days' }
+
+interface CounterRef {
+  readonly namespace: string
+  readonly name: string
+}
+
+/** The value, time windows and sketches of one counter. */
+export function CounterPage(path: CounterRef) {
+  const { namespace, name } = path
+  const query = useQuery(
+    [],
+    (signal) => api.GET('/v1/counters/{namespace}/{name}', { params: { path }, signal }),
+    { refreshMs: 1_000 },
+  )
+  const uniques = useQuery(query.data ? [] : null, (signal) =>
+    api.GET('/v1/counters/{namespace}/{name}/uniques', { params: { path }, signal }),
+  )
+  const history = useHistory(query.data)
+  const points = history.slice(1).map(({ timeMs, sample }, index) => {
+    const last = history[index]!
+    const change = Number(BigInt(sample.value) - BigInt(last.sample.value))
+    return { timeMs, rate: change / Math.max(1, (timeMs - last.timeMs) / 1_000) }
+  })
+  return (
+    <Page
+      title={name}
+      parents={[
+        ['Counters', href(['counters'])],
+        [namespace, href(['counters', namespace])],
+      ]}
+      actions={
+        <>
+          <AddToCounter {...path} />
+          <ClearCounters namespace={namespace} names={[name]} />
+        </>
+      }
+    >
+      <Loaded query={query}>
+        {({ value, as_of_offset, blocked_reason }) => (
+          <>
+            {blocked_reason && (
+              <Notice tone="warning" title="Counting is paused">
+                {blocked_reason}
+              </Notice>
+            )}
+            <Stats>
+              <Stat
+                label="Value"
+                value={formatNumber(value)}
+                note={
+                  as_of_offset && (
+                    <>
+                      Counts the records of <a href={href(['topics', namespace])}>{namespace}</a>
+                    </>
+                  )
+                }
+              />
+              <Stat
+                label="Unique elements"
+                value={uniques.data && formatNumber(uniques.data.uniques)}
+                note="Estimated with HyperLogLog"
+              />
+            </Stats>
+            <div class="columns">
+              <Card title="Change per second">
+                <Chart
+                  label="Rate of change"
+                  points={points}
+                  format={(rate) => `${formatCompact(rate)}/s`}
+                  series={[{ label: 'Change', tone: 'info', value: ({ rate }) => rate }]}
+                />
+              </Card>
+              <TimeWindows {...path} />
+            </div>
+            <div class="columns">
+              <TopItems {...path} />
+              <Quantiles {...path} />
+            </div>
+          </>
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+function TimeWindows(path: CounterRef) {
+  const saved = useSettings(path.namespace).data
+  // Requesting a window would start to track it, which uses the broker's memory.
+  const query = useQuery(saved?.settings.windows ? [] : null, async (signal) => {
+    const rows = Object.entries(WINDOWS).map(async ([window, label]) => {
+      const request = { params: { path, query: { window } }, signal }
+      const sum = await api.GET('/v1/counters/{namespace}/{name}', request)
+      const distinct = await api.GET('/v1/counters/{namespace}/{name}/uniques', request)
+      return { label, ...sum.data.window!, uniques: distinct.data.window!.uniques }
+    })
+    return { data: await Promise.all(rows) }
+  })
+  return (
+    <Card title="Time windows">
+      {saved && !saved.settings.windows ? (
+        <Empty title="Time windows are off">
+          <p>Turn them on to see the totals of the last minute, hour and day.</p>
+          <EditSettings {...saved} />
+        </Empty>
+      ) : (
+        <Loaded query={query}>
+          {(rows) => (
+            <Table
+              label="Time windows"
+              rows={rows}
+              rowKey={({ label }) => label}
+              columns={[
+                { header: 'Window', cell: ({ label }) => label },
+                { header: 'Data since', cell: ({ since_ms }) => <Time value={since_ms} isRelative /> },
+                { header: 'Added', kind: 'number', cell: ({ value }) => formatNumber(value) },
+                { header: 'Unique', kind: 'number', cell: ({ uniques }) => formatNumber(uniques) },
+              ]}
+            />
+          )}
+        </Loaded>
+      )}
+    </Card>
+  )
+}
+
+function TopItems(path: CounterRef) {
+  const query = useQuery([], (signal) =>
+    api.GET('/v1/counters/{namespace}/{name}/top', { params: { path, query: { k: 10 } }, signal }),
+  )
+  return (
+    <Card title="Top items" description="The most frequent items (top-k)">
+      <Loaded query={query}>
+        {({ top }) => (
+          <BarTable
+            label="Items"
+            headers={['Item', 'Count']}
+            rows={top.map(({ item, count }) => [item, count])}
+          />
+        )}
+      </Loaded>
+    </Card>
+  )
+}
+
+function Quantiles(path: CounterRef) {
+  const query = useQuery([], (signal) =>
+    api.GET('/v1/counters/{namespace}/{name}/quantiles', {
+      params: { path, query: { q: '0.25,0.5,0.75,0.9,0.99,0.999' } },
+      signal,
+    }),
+  )
+  return (
+    <Card
+      title="Quantiles"
+      description={`Of ${formatCount(query.data?.count ?? 0, 'measurement')}, accurate to 1%`}
+    >
+      <Loaded query={query}>
+        {({ quantiles }) => (
+          <BarTable
+            label="Measurements"
+            headers={['Quantile', 'Value']}
+            rows={quantiles.flatMap(({ q, value }) =>
+              value === null ? [] : [[`p${formatNumber(q * 100)}`, Number(value.toPrecision(3))]],
+            )}
+          />
+        )}
+      </Loaded>
+    </Card>
+  )
+}
+
+interface BarTableProps {
+  readonly label: string
+  readonly headers: readonly [string, string]
+  readonly rows: readonly (readonly [string, number])[]
+}
+
+function BarTable({ label, headers, rows }: BarTableProps) {
+  const largest = Math.max(...rows.map(([, value]) => value))
+  return (
+    <Table
+      label={label}
+      rows={rows}
+      rowKey={([name]) => name}
+      columns={[
+        { header: headers[0], cell: ([name]) => name },
+        {
+          header: headers[1],
+          kind: 'number',
+          cell: ([, value]) => (Number.isInteger(value) ? formatNumber(value) : value),
+        },
+        {
+          header: 'Relative size',
+          kind: 'fill',
+          cell: ([name, value]) => <Bar label={name} fraction={value / largest} />,
+        },
+      ]}
+    />
+  )
+}

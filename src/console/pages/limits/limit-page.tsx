@@ -1,0 +1,189 @@
+import { useMemo } from 'preact/hooks'
+import type { LimitWithCounts } from '../../../sdk/http/client.ts'
+import { API_URL, api } from '../../lib/api.ts'
+import { shellQuote } from '../../lib/cli-command.ts'
+import { formatCompact, formatNumber } from '../../lib/format.ts'
+import { href, parameter, setParameters } from '../../lib/router.ts'
+import { useQuery } from '../../lib/use-query.ts'
+import { Chart, useHistory } from '../../ui/chart.tsx'
+import { Segmented } from '../../ui/fields.tsx'
+import { Card, Page, Properties, Stat, Stats } from '../../ui/layout.tsx'
+import { Badge, Empty, Loaded, Notice } from '../../ui/status.tsx'
+import { Table } from '../../ui/table.tsx'
+import { Code } from '../../ui/values.tsx'
+import { DeleteLimit, KeyActions, type LimitRef, TestLimit } from './limit-actions.tsx'
+import { ALGORITHMS, formatPairs, SaveLimit } from './limit-form.tsx'
+
+/** The polling interval of the rate limit charts. */
+export const LIVE = { refreshMs: 1_000 }
+const TOP_KEY_COUNT = 20
+
+export function formatAllowance({ limit, window }: LimitWithCounts): string {
+  return `${formatNumber(limit)} ${window === undefined ? 'at a time' : `per ${window}`}`
+}
+
+export function LimitBadges({ limit }: { readonly limit: LimitWithCounts }) {
+  return limit.shadow ? <Badge tone="warning">Shadow mode</Badge> : null
+}
+
+/** The statistics, busiest keys and definition of one rate limit. */
+export function LimitPage(props: LimitRef) {
+  const { name, domain } = props
+  const query = useQuery(
+    [name, domain],
+    async (signal) => {
+      const { data, response } = await api.GET('/v1/limits/{name}', {
+        params: { path: { name }, query: { domain } },
+        signal,
+      })
+      return { data: { limit: data, version: response.headers.get('etag')! } }
+    },
+    LIVE,
+  )
+  const saved = query.data
+  return (
+    <Page
+      title={name}
+      parents={[['Rate limits', href(['limits'], { domain })]]}
+      status={saved && <LimitBadges limit={saved.limit} />}
+      actions={
+        saved && (
+          <>
+            <TestLimit {...props} limit={saved.limit.limit} />
+            <SaveLimit domain={domain} saved={saved} />
+            <DeleteLimit {...props} version={saved.version} />
+          </>
+        )
+      }
+    >
+      <Loaded query={query}>
+        {({ limit }) => (
+          <>
+            {limit.blocked_reason && (
+              <Notice tone="warning" title="Events are paused">
+                {limit.blocked_reason}
+              </Notice>
+            )}
+            <Stats>
+              <Stat label="Limit per key" value={formatAllowance(limit)} />
+              <Stat label="Allowed" value={formatNumber(limit.counts.allowed)} />
+              <Stat
+                label={limit.shadow ? 'Would be denied' : 'Denied'}
+                value={formatNumber(limit.shadow ? limit.counts.shadow : limit.counts.rejected)}
+              />
+              <Stat label="Tracked keys" value={formatNumber(limit.counts.keys)} />
+            </Stats>
+            <ChecksChart of={limit} />
+            <div class="columns">
+              <TopKeys {...props} />
+              <Definition limit={limit} domain={domain} />
+            </div>
+          </>
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+/** A live chart of allowed and denied checks, from successive readings of one or several rate limits. */
+export function ChecksChart({ of }: { readonly of: LimitWithCounts | LimitWithCounts[] }) {
+  const sum = (count: 'allowed' | 'rejected') =>
+    [of].flat().reduce((total, { counts }) => total + counts[count], 0)
+  const history = useHistory(useMemo(() => ({ allowed: sum('allowed'), rejected: sum('rejected') }), [of]))
+  const points = history.slice(1).map(({ timeMs, sample }, index) => {
+    const last = history[index]!
+    // The counts restart at zero after a failover.
+    const rate = (count: keyof typeof sample) =>
+      (Math.max(0, sample[count] - last.sample[count]) * 1_000) /
+      Math.max(timeMs - last.timeMs, LIVE.refreshMs)
+    return { timeMs, rate }
+  })
+  return (
+    <Card title="Checks per second">
+      <Chart
+        label="Allowed and denied checks"
+        points={points}
+        format={(rate) => `${formatCompact(rate)}/s`}
+        series={[
+          { label: 'Allowed', tone: 'info', value: ({ rate }) => rate('allowed') },
+          { label: 'Denied', tone: 'bad', value: ({ rate }) => rate('rejected') },
+        ]}
+      />
+    </Card>
+  )
+}
+
+function TopKeys({ name, domain }: LimitRef) {
+  const by = parameter('by') === 'rejected' ? 'rejected' : 'used'
+  const query = useQuery([name, domain, by], (signal) =>
+    api.GET('/v1/limits/{name}/top', { params: { path: { name }, query: { domain, by } }, signal }),
+  )
+  return (
+    <Card
+      title="Top keys"
+      description="In the last one to two minutes"
+      actions={
+        <Segmented
+          label="Order"
+          options={{ used: 'Most allowed', rejected: 'Most denied' }}
+          value={by}
+          onChange={(by) => setParameters({ by })}
+        />
+      }
+    >
+      <Loaded query={query}>
+        {({ keys }) => (
+          <Table
+            label="Top keys"
+            rows={keys.slice(0, TOP_KEY_COUNT)}
+            rowKey={({ key }) => key}
+            empty={
+              <Empty title="No recent checks">
+                <p>Use Send test checks to see the limit work.</p>
+              </Empty>
+            }
+            columns={[
+              { header: 'Key', kind: 'fill', cell: ({ key }) => key || null },
+              { header: 'Allowed', kind: 'number', cell: ({ used }) => formatNumber(used) },
+              { header: 'Denied', kind: 'number', cell: ({ rejected }) => formatNumber(rejected) },
+              {
+                header: 'Actions',
+                kind: 'actions',
+                cell: ({ key }) => <KeyActions name={name} domain={domain} limitKey={key} />,
+              },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  )
+}
+
+function Definition({ limit, domain }: { readonly limit: LimitWithCounts; readonly domain: string }) {
+  const check = shellQuote(JSON.stringify({ name: limit.name, key: 'alice' }))
+  return (
+    <Card title="Definition">
+      <Properties
+        of={{
+          Domain: domain,
+          Algorithm: ALGORITHMS[limit.algorithm ?? 'token_bucket'].label,
+          Burst: limit.burst,
+          Lease: limit.lease,
+          'Time zone': limit.zone,
+          Matches: formatPairs(limit.match),
+          Replaces: limit.replaces?.join(', '),
+          'Priority shares': formatPairs(limit.shares),
+          Consistency: limit.mode ?? 'strict',
+          'If unavailable': limit.on_error ?? 'allow',
+          'Events topic': limit.events && <a href={href(['topics', limit.events])}>{limit.events}</a>,
+          Owner: limit.owner,
+        }}
+      />
+      <h3>Check it from your application</h3>
+      <Code
+        label="example request"
+        text={`curl --json ${check} ${shellQuote(`${API_URL}/v1/limit-checks?domain=${domain}`)}`}
+      />
+    </Card>
+  )
+}

@@ -1,0 +1,63 @@
+import { beforeEach, expect, onTestFinished, test } from 'vitest'
+import { BUILT_IN_SERVICES } from '../../src/broker/service-host/hosted-services.ts'
+import { createClient } from '../../src/sdk/http/client.ts'
+import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { MARKUP, useBrowser } from '../support/browser/console-page.ts'
+import { runCli } from '../support/clients/run-cli.ts'
+
+const open = useBrowser()
+let broker: MemoryBroker
+beforeEach(async () => {
+  broker = await MemoryBroker.withServices(...BUILT_IN_SERVICES)
+  onTestFinished(() => broker.stop())
+})
+
+test('creates a rate limit, sees it deny, resets and blocks a key, and deletes the limit', async () => {
+  const ui = await open(broker.httpUrl, 'limits')
+  await ui.see('No rate limits yet')
+  await ui.act('Create rate limit', { Name: 'login', Requests: '3', Per: '1d' })
+  const expectChecks = async (outcome: string) => {
+    await ui.act('Send test checks', { Key: MARKUP })
+    await ui.see(outcome)
+    await ui.click('Done')
+  }
+  await expectChecks('3 allowed, 2 denied')
+  await ui.act('Reset', {}, ui.row(MARKUP))
+  await ui.act('Block', {}, ui.row(MARKUP))
+  await expectChecks('0 allowed, 5 denied')
+  await ui.act('Reset', {}, ui.row(MARKUP))
+  await expectChecks('3 allowed, 2 denied')
+  await ui.audit('limit')
+  await ui.click('Rate limits')
+  await ui.see('3 per 1d', ui.row('login'))
+  await ui.audit('limits')
+  await ui.click('login')
+  await ui.act('Delete', { 'Type login to confirm': 'login' })
+  await ui.see('No rate limits yet')
+})
+
+test('lists all domains, and an edit keeps the other options, as does its CLI command', async () => {
+  const client = createClient(broker.httpUrl)
+  const paramsOf = (domain: string) => ({ path: { name: 'api' }, query: { domain } })
+  const body = {
+    limit: 9,
+    window: '1h',
+    burst: 4,
+    match: { path: '/a=b' },
+    shares: { low: 0.5 },
+    on_error: 'deny',
+  } as const
+  for (const domain of 'abcd') await client.PUT('/v1/limits/{name}', { params: paramsOf(domain), body })
+  const firstPage = await client.GET('/v1/limit-domains', { params: { query: { limit: 3 } } })
+  expect(firstPage.data).toEqual({ domains: ['a', 'b', 'c'], next: 'c' })
+  const ui = await open(broker.httpUrl, 'limits')
+  await ui.fill({ Domain: 'd' }, ui.page)
+  await ui.click('api')
+  const command = await ui.act('Edit', { Requests: '20' })
+  await runCli(broker.port, `${command.replace('millrace ', '')} --domain e --http ${broker.httpUrl}`)
+  for (const domain of 'de')
+    expect((await client.GET('/v1/limits/{name}', { params: paramsOf(domain) })).data).toMatchObject({
+      ...body,
+      limit: 20,
+    })
+})
