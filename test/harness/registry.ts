@@ -154,6 +154,11 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
     load: () => import('../scale/backup-harness.ts'),
     short: ['--gigabytes 0.02 --seconds 0.5 --pairs 1'],
   },
+  'scale-console': {
+    summary: 'measure the load time of the web console, and its cost to producers',
+    load: () => import('../scale/console-harness.ts'),
+    short: ['--count 10 --pages /topics --seconds 0.2 --pairs 1 --untimed'],
+  },
   'scale-memory': {
     summary: "compare the services' memory estimates with the measured heap",
     load: () => import('../scale/service-memory-harness.ts'),

@@ -73,7 +73,11 @@ function plotOptions<Point>({ series, format, isBars, isBytes }: ChartProps<Poin
     (name: string, alpha = '') =>
     () =>
       getComputedStyle(document.body).getPropertyValue(`--${name}`) + alpha
-  const axis = { stroke: color('neutral'), font: '12px system-ui, sans-serif', ticks: { show: false } }
+  const axis = {
+    stroke: color('neutral'),
+    font: `12px ${getComputedStyle(document.body).fontFamily}`,
+    ticks: { show: false },
+  }
   const timeLabel = (timeMs: number, stepMs: number) =>
     stepMs >= DAY_MS
       ? formatTime(timeMs).slice(5, 10)

@@ -27,12 +27,6 @@ export function CounterPage(path: CounterRef) {
   const uniques = useQuery(query.data ? [] : null, (signal) =>
     api.GET('/v1/counters/{namespace}/{name}/uniques', { params: { path }, signal }),
   )
-  const history = useHistory(query.data)
-  const points = history.slice(1).map(({ timeMs, sample }, index) => {
-    const last = history[index]!
-    const change = Number(BigInt(sample.value) - BigInt(last.sample.value))
-    return { timeMs, rate: change / Math.max(1, (timeMs - last.timeMs) / 1_000) }
-  })
   return (
     <Page
       title={name}
@@ -74,14 +68,7 @@ export function CounterPage(path: CounterRef) {
               />
             </Stats>
             <div class="columns">
-              <Card title="Change per second">
-                <Chart
-                  label="Rate of change"
-                  points={points}
-                  format={(rate) => `${formatCompact(rate)}/s`}
-                  series={[{ label: 'Change', tone: 'info', value: ({ rate }) => rate }]}
-                />
-              </Card>
+              <RateChart counter={query.data} />
               <TimeWindows {...path} />
             </div>
             <div class="columns">
@@ -92,6 +79,25 @@ export function CounterPage(path: CounterRef) {
         )}
       </Loaded>
     </Page>
+  )
+}
+
+function RateChart({ counter }: { readonly counter: { readonly value: string } | undefined }) {
+  const history = useHistory(counter)
+  const points = history.slice(1).map(({ timeMs, sample }, index) => {
+    const last = history[index]!
+    const change = Number(BigInt(sample.value) - BigInt(last.sample.value))
+    return { timeMs, rate: change / Math.max(1, (timeMs - last.timeMs) / 1_000) }
+  })
+  return (
+    <Card title="Change per second">
+      <Chart
+        label="Rate of change"
+        points={points}
+        format={(rate) => `${formatCompact(rate)}/s`}
+        series={[{ label: 'Change', tone: 'info', value: ({ rate }) => rate }]}
+      />
+    </Card>
   )
 }
 

@@ -42,6 +42,7 @@ const ALGORITHM_LABELS = Object.fromEntries(
   Object.entries(ALGORITHMS).map(([name, { label }]) => [name, label]),
 ) as Record<Algorithm, string>
 
+/** Formats an object as one `name=value` line per field. */
 export function formatPairs(pairs: object = {}): string {
   return Object.entries(pairs)
     .map((pair) => pair.join('='))
