@@ -1,20 +1,18 @@
-import { isDeadLetter, parseDeadLetterInfo } from '../../sdk/consumer/dead-letter.ts'
+import { parseDeadLetterInfo } from '../../sdk/consumer/dead-letter.ts'
+import {
+  describeDeadLetterPartitions,
+  isDeadLetterTopic,
+  summarizeDeadLetters,
+} from '../../sdk/consumer/dead-letter-topic.ts'
 import { recordToJson } from '../../sdk/kafka/json-record.ts'
 import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
 import { listTopics } from '../../sdk/kafka/topic-admin.ts'
-import { groupByTopic } from '../../sdk/kafka/topic-partition.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { listTopicPartitions } from '../common/names/resolve-partitions.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
-import { describeDeadLetterPartitions, readNewestRecords } from './dead-letter-reader.ts'
 import { addRedriveCommand } from './redrive-command.ts'
-
-/** Matches conventional dead-letter topic names: orders.dlq, orders-dlq, orders.DLT, orders-dlt. */
-const DLQ_NAME_PATTERN = /[.-](?:dlq|dlt)$/i
-/** The number of newest records per partition that `dlq list` inspects. */
-const SAMPLE_SIZE = 20
+import { unlimitedScanner } from './unlimited-scanner.ts'
 
 interface ShowOptions {
   readonly count: number
@@ -24,23 +22,19 @@ interface ShowOptions {
  * Implements `dlq list`: lists dead-letter topics with their record counts and most common failure reason.
  */
 async function dlqList({ output, cluster }: CliSession): Promise<void> {
-  const topics = (await listTopics(cluster)).filter(({ internal }) => !internal)
-  const partitions = topics.flatMap(({ name, partitions: list }) =>
-    list.filter(({ leaderId }) => leaderId >= 0).map(({ index }) => ({ topic: name, partition: index })),
-  )
-  const newest = groupByTopic(await readNewestRecords(cluster, partitions, SAMPLE_SIZE))
+  const scan = unlimitedScanner(cluster)
   const summaries = []
-  for (const { name, partitions: list } of topics) {
-    const samples = newest.get(name) ?? []
-    if (!DLQ_NAME_PATTERN.test(name) && !isDeadLetter(samples.at(-1)?.headers ?? [])) continue
-    const ranges = await describeDeadLetterPartitions(cluster, name, list.length, false)
-    const records = ranges.reduce((sum, { start, end }) => sum + end - start, 0)
-    const pending = ranges.reduce(
-      (sum, { start, end, redriven }) => sum + redriven.countPending(start, end),
-      0,
-    )
-    const newestAt = samples.length === 0 ? null : formatTimestamp(samples.at(-1)!.timestampMs)
-    summaries.push({ topic: name, records, pending, newest: newestAt, reasons: countReasons(samples) })
+  for (const { name: topic, internal } of await listTopics(cluster)) {
+    if (internal || !(await isDeadLetterTopic(scan, topic))) continue
+    const partitions = await describeDeadLetterPartitions(cluster, topic, 'current')
+    const { records, pending, newestMs, reasons } = await summarizeDeadLetters(scan, topic, partitions)
+    summaries.push({
+      topic,
+      records,
+      pending,
+      newest: newestMs === null ? null : formatTimestamp(newestMs),
+      reasons,
+    })
   }
   await output.list(summaries, {
     empty: 'no dead-letter topics found',
@@ -54,25 +48,21 @@ async function dlqList({ output, cluster }: CliSession): Promise<void> {
   })
 }
 
-/** Counts the failure reasons in the headers of dead-lettered records, most frequent first. */
-function countReasons(samples: readonly ConsumedRecord[]): { reason: string; count: number }[] {
-  const counts = new Map<string, number>()
-  for (const { headers } of samples) {
-    const reason = parseDeadLetterInfo(headers)?.reason ?? null
-    if (reason !== null) counts.set(reason, (counts.get(reason) ?? 0) + 1)
-  }
-  return [...counts].map(([reason, count]) => ({ reason, count })).sort((a, b) => b.count - a.count)
-}
-
 /**
  * Implements `dlq show`: prints the newest records of a dead-letter topic with their source and failure
  * reason.
  */
 async function dlqShow(session: CliSession, topic: string, { count }: ShowOptions): Promise<void> {
   const { output, cluster } = session
-  const partitions = await listTopicPartitions(cluster, topic)
-  const records = (await readNewestRecords(cluster, partitions, count)).slice(-count)
-  await output.list(records, {
+  const { records, unavailable, skipped } = await unlimitedScanner(cluster)({
+    topic,
+    direction: 'backward',
+    recordsMax: count,
+  })
+  for (const partition of unavailable) session.io.log(`skipped ${topic} [${partition}]: it has no leader`)
+  for (const { partition, offset, reason } of skipped)
+    session.io.log(`skipped ${topic} [${partition}] at offset ${offset}: ${reason}`)
+  await output.list(records.toReversed(), {
     empty: `no records in ${topic}`,
     toJson: (record) => ({ ...recordToJson(record, false), origin: parseDeadLetterInfo(record.headers) }),
     columns: [

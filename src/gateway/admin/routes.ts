@@ -1,15 +1,16 @@
 import type { HttpRoute } from '../../extensions/api/http-route.ts'
-import type { LoadBackend } from './admin-route.ts'
-import { configRoutes } from './config-routes.ts'
-import { groupRoutes } from './groups/group-routes.ts'
-import { topicRoutes } from './topics/topic-routes.ts'
-
-// Records and dead letters
-
 // Monitoring
 import { activityRoutes } from './activity.ts'
+import type { LoadBackend } from './admin-route.ts'
 // Cluster
 import { clusterRoutes } from './cluster/routes.ts'
+import { configRoutes } from './config-routes.ts'
+import { groupRoutes } from './groups/group-routes.ts'
+// Records and dead letters
+import { deadLetterRoutes } from './records/dead-letter-routes.ts'
+import { delayTopicRoutes } from './records/delay-topic-routes.ts'
+import { recordSearchRoutes } from './records/search-routes.ts'
+import { topicRoutes } from './topics/topic-routes.ts'
 
 // Access
 
@@ -19,6 +20,9 @@ const ROUTE_GROUPS: readonly ((loadBackend: LoadBackend) => readonly HttpRoute[]
   configRoutes,
   groupRoutes,
   // Records and dead letters
+  recordSearchRoutes,
+  deadLetterRoutes,
+  delayTopicRoutes,
   // Cluster
   clusterRoutes,
   // Monitoring

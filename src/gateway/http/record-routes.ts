@@ -13,7 +13,7 @@ import {
   WATCH_TOPIC_QUERY,
 } from './record-schemas.ts'
 
-const EXAMPLE_RECORD = {
+export const EXAMPLE_RECORD = {
   topic: 'orders',
   partition: 0,
   offset: 0,

@@ -149,7 +149,8 @@ const STORED_CONTENT = {
   ],
 } as const
 
-const RECORD = object('StoredRecord', {
+/** The schema of a record in a response. */
+export const RECORD = object('StoredRecord', {
   description: 'A stored record. You can pass it unchanged to `writeRecords`.',
   properties: {
     topic: { type: 'string' },

@@ -1,3 +1,8 @@
+import { DELIVER_AFTER, DELIVER_AT, SCHEDULE_ID } from '../../extensions/formats/delay-headers.ts'
+import {
+  WEBHOOK_CALLS_TOPIC,
+  WEBHOOK_ENDPOINT_HEADER,
+} from '../../extensions/formats/scheduled-webhook-records.ts'
 import type { ConsumedRecord, OutgoingRecord, RecordHeader } from '../kafka/record.ts'
 import {
   headerNumber,
@@ -147,6 +152,26 @@ function readSpringInteger(headers: readonly RecordHeader[], name: string): numb
   return bytes?.length === 8 ? Number(bytes.readBigInt64BE()) : null
 }
 
+/** Returns whether the failure reason of a dead letter contains `text`. Every record matches empty text. */
+export function hasReason({ headers }: ConsumedRecord, text = ''): boolean {
+  return text === '' || parseDeadLetterInfo(headers)?.reason?.includes(text) === true
+}
+
+/** Returns what failed to process a dead letter, with the name of the webhook, group, schedule or topic. */
+export function deadLetterSource({ topic, headers }: ConsumedRecord) {
+  const info = parseDeadLetterInfo(headers)
+  const webhook = headerText(headers, WEBHOOK_ENDPOINT_HEADER)
+  if (webhook !== null && info?.group === `webhook ${webhook}`)
+    return { kind: 'webhook', name: webhook } as const
+  if (info?.group) return { kind: 'consumer', name: info.group } as const
+  const schedule = headerText(headers, SCHEDULE_ID)
+  if (info?.topic === null && schedule !== null) return { kind: 'schedule', name: schedule } as const
+  // The delayed records service sets neither a group nor an error class.
+  if (info?.topic && info.error === null && topic === `${info.topic}.dlq`)
+    return { kind: 'delayed', name: info.topic } as const
+  return null
+}
+
 /** A record to produce, with its destination topic. */
 interface AddressedRecord {
   readonly topic: string
@@ -163,17 +188,22 @@ export function toRedriveRecord(
   targetTopic: string | null,
 ): AddressedRecord | null {
   const info = parseDeadLetterInfo(deadLetter.headers)
+  const isDelayed = deadLetterSource(deadLetter)?.kind === 'delayed'
+  // A delayed record is already due, and its schedule ID could replace a newer pending record.
+  const dropped = [REDRIVE_COUNT_HEADER, ...(isDelayed ? [SCHEDULE_ID, DELIVER_AT, DELIVER_AFTER] : [])]
   const headers = [
     ...deadLetter.headers.filter(
       ({ key }) =>
-        key !== REDRIVE_COUNT_HEADER && !FAILURE_HEADER_PREFIXES.some((prefix) => key.startsWith(prefix)),
+        !dropped.includes(key) && !FAILURE_HEADER_PREFIXES.some((prefix) => key.startsWith(prefix)),
     ),
     textHeader(REDRIVE_COUNT_HEADER, (info?.redrives ?? 0) + 1),
   ]
   const { key, value } = deadLetter
   const retryTopic = headerText(deadLetter.headers, RETRY_TOPIC_HEADER)
   if (targetTopic !== null) return { topic: targetTopic, record: { key, value, headers } }
-  if (info === null || info.topic === null) return null
+  if (info === null || info.topic === null || info.topic === WEBHOOK_CALLS_TOPIC) return null
+  // The dead letter of an oversized delayed record only points to the original.
+  if (isDelayed && key === null && value === null) return null
   const { topic, partition, offset } = info
   if (retryTopic === null || partition === null || offset === null)
     return { topic, record: { key, value, headers } }

@@ -1,6 +1,6 @@
 import type { TimeSlice } from '../../base/time-slice.ts'
 import { AbortedTransactionFilter } from '../../protocol/aborted-transaction-filter.ts'
-import { EVENT_LOOP_LIMITS, loadCodecIfNeeded } from '../../protocol/compression.ts'
+import { type DecompressionLimits, loadCodecIfNeeded } from '../../protocol/compression.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import {
   batchBaseOffset,
@@ -35,6 +35,7 @@ export interface ScanContext {
   readonly isForward: boolean
   readonly recordsMax: number
   readonly matches: RecordPredicate | null
+  readonly limits: DecompressionLimits
   readonly timeSlice: TimeSlice
   readonly skipped: SkippedRange[]
   /** The bytes fetched, plus the bytes that decompression added. */
@@ -70,6 +71,8 @@ export class PartitionScan {
   #fetchBytes = FETCH_BYTES_MIN
   /** How many offsets the next backward fetch covers. A fetch of one offset always succeeds. */
   #span = 1
+  /** Whether a backward scan is crossing offsets that compaction has removed. */
+  #isInGap = false
 
   /** Scans the offsets between `from` and `stop`. The higher of the two is exclusive. */
   constructor(context: ScanContext, partition: number, from: number, stop: number) {
@@ -112,6 +115,8 @@ export class PartitionScan {
   async advance(): Promise<boolean> {
     const context = this.#context
     if (this.#batches.length === 0 && !(await this.#fetchBatches())) return false
+    // The next page would restart with small steps, so finish crossing a gap. The steps grow exponentially.
+    while (this.#isInGap && this.#fetchedTo > this.#stop) if (!(await this.#fetchBatches())) return false
     const bytesEnd = context.scannedBytes + FETCH_BYTES_MAX
     while (this.#batches.length > 0 && !this.hasMatch && context.scannedBytes < bytesEnd)
       await this.#scanBatch(this.#batches.pop()!)
@@ -127,7 +132,8 @@ export class PartitionScan {
     this.#context.scannedBytes += fetched.bytes.length
     const { batches, first, reached, usedBytes } = splitBatches(fetched, from, end)
     if (reached === from) return false
-    this.#fetchBytes = Math.min(FETCH_BYTES_MAX, GROWTH * Math.max(usedBytes, this.#fetchBytes))
+    if (usedBytes > 0 && !this.#isInGap)
+      this.#fetchBytes = Math.min(FETCH_BYTES_MAX, GROWTH * Math.max(usedBytes, this.#fetchBytes))
     if (isForward) {
       this.#batches = batches.reverse()
       this.#fetchedTo = reached
@@ -135,6 +141,8 @@ export class PartitionScan {
       // The fetch ended early. Its batches cannot be used before the newer ones.
       this.#span = Math.min(end - reached, Math.ceil((end - from) / 2))
     } else {
+      this.#isInGap = usedBytes === 0
+      if (this.#isInGap) this.#decodedTo = from
       this.#batches = batches
       this.#fetchedTo = Math.max(this.#stop, first)
       this.#span = Math.ceil(
@@ -179,9 +187,9 @@ export class PartitionScan {
     const from = Math.max(batchBaseOffset(batch, 0), Math.min(this.#decodedTo, this.#stop))
     const end = Math.min(batchNextOffset(batch, 0), Math.max(this.#decodedTo, this.#stop))
     this.#decodedTo = isForward ? end : from
-    const cursor = await openBatch(batch)
+    const cursor = await openBatch(batch, context.limits)
     if (typeof cursor === 'string') {
-      context.scannedBytes += EVENT_LOOP_LIMITS.bytesMax
+      context.scannedBytes += context.limits.bytesMax
       context.skipped.push({ partition, offset: from, end, reason: cursor })
       return
     }
@@ -243,13 +251,11 @@ function splitBatches({ topic, partition, bytes, aborted }: FetchOutcome, from: 
 }
 
 /** Decompresses a batch within limits that stop decompression bombs. Returns the reason if that fails. */
-async function openBatch(batch: Buffer): Promise<RecordCursor | string> {
+async function openBatch(batch: Buffer, limits: DecompressionLimits): Promise<RecordCursor | string> {
   if (!isBatchCrcValid(batch, 0)) return 'the batch is corrupt (CRC mismatch)'
   await loadCodecIfNeeded(batchCompression(batch, 0))
-  const plain = needsAsyncDecompression(batch)
-    ? await decompressBatchAsync(batch, 0, EVENT_LOOP_LIMITS)
-    : batch
+  const plain = needsAsyncDecompression(batch) ? await decompressBatchAsync(batch, 0, limits) : batch
   if (plain instanceof Error) return plain.message
-  const cursor = new RecordCursor(plain, 0, EVENT_LOOP_LIMITS)
+  const cursor = new RecordCursor(plain, 0, limits)
   return cursor.decompressionError?.message ?? cursor
 }

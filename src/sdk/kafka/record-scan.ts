@@ -1,5 +1,6 @@
 import { TimeSlice } from '../../base/time-slice.ts'
-import { InvalidOperationError } from './client-error.ts'
+import { type DecompressionLimits, EVENT_LOOP_LIMITS } from '../../protocol/compression.ts'
+import { InvalidOperationError, ignoreClientError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 import { resolveOffsetRanges, resolveOffsets } from './offset-lookup.ts'
 import { PartitionScan, type ScanContext, type SkippedRange } from './partition-scan.ts'
@@ -31,9 +32,9 @@ export interface ScanOptions {
   readonly bytesMax?: number
   /** The soft limit of the duration. Default: 1 s. */
   readonly durationMsMax?: number
+  /** Batches beyond these limits are skipped. Default: limits that are safe inside a broker. */
+  readonly limits?: DecompressionLimits
   readonly aborted?: AbortSignal
-  /** Awaited after each step with the bytes that it scanned. Resolve to false to end the page. */
-  readonly charge?: (bytes: number) => Promise<boolean>
 }
 
 /** One page of a scan. It has exactly the matching records between `previous` and `next`. */
@@ -52,9 +53,12 @@ export interface ScanPage {
   readonly scannedBytes: number
   readonly scannedRecordCount: number
   readonly skipped: readonly SkippedRange[]
-  /** The partitions that were omitted because they have no leader. */
+  /** The partitions that were omitted because they have no reachable leader. */
   readonly unavailable: readonly number[]
 }
+
+/** `scanRecords` for one cluster, with the caller's limits applied. */
+export type Scanner = (options: ScanOptions) => Promise<ScanPage>
 
 const READ_COMMITTED = 1
 
@@ -65,7 +69,7 @@ const READ_COMMITTED = 1
  * @throws ClientError if the topic or partition does not exist or cannot be read
  */
 export async function scanRecords(cluster: Cluster, options: ScanOptions): Promise<ScanPage> {
-  const { topic, recordsMax, matches = null } = options
+  const { topic, recordsMax, matches = null, limits = EVENT_LOOP_LIMITS } = options
   const isForward = options.direction === 'forward'
   const { ranges, cursor, unavailable } = await resolveRanges(cluster, options)
   const timeSlice = new TimeSlice(cluster.environment)
@@ -75,6 +79,7 @@ export async function scanRecords(cluster: Cluster, options: ScanOptions): Promi
     isForward,
     recordsMax,
     matches,
+    limits,
     timeSlice,
     skipped: [],
     scannedBytes: 0,
@@ -104,6 +109,11 @@ export async function scanRecords(cluster: Cluster, options: ScanOptions): Promi
     skipped,
     unavailable,
   }
+}
+
+/** Returns the offset of a scanned partition in a cursor. */
+export function cursorOffset(cursor: string, partition: number): number {
+  return Number(cursor.split('.')[partition])
 }
 
 function countRemaining(scans: readonly PartitionScan[]): number {
@@ -136,11 +146,8 @@ async function merge(
       records.push(scan.take())
       if (options.isFullAfter?.(records.at(-1)!)) break
     } else if (hasBudget) {
-      const bytesBefore = context.scannedBytes
       const hasData = await scan.advance()
-      const hasQuota = (await options.charge?.(context.scannedBytes - bytesBefore)) ?? true
-      hasBudget =
-        hasData && hasQuota && context.scannedBytes < bytesMax && environment.monotonicMs() < deadlineMs
+      hasBudget = hasData && context.scannedBytes < bytesMax && environment.monotonicMs() < deadlineMs
     } else if (countRemaining(scans) < initialCount) break
     // The cursor must advance, so return the known matches although other partitions may have earlier ones.
     else isDraining = true
@@ -157,8 +164,9 @@ async function resolveRanges(cluster: Cluster, { topic, partition, direction, fr
     throw new InvalidOperationError(
       `topic ${topic} has no partition ${partition}: its last partition is ${partitions.length - 1}`,
     )
+  const online = await reachableBrokers(cluster, new Set(selected.map(({ leaderId }) => leaderId)))
   const led = selected
-    .filter(({ leaderId }) => leaderId >= 0)
+    .filter(({ leaderId }) => online.has(leaderId))
     .map(({ index }) => ({ topic, partition: index }))
   const queries = typeof from === 'object' ? led.map((entry) => ({ ...entry, start: from })) : []
   const resolved = await resolveOffsets(cluster, queries, READ_COMMITTED)
@@ -177,6 +185,15 @@ async function resolveRanges(cluster: Cluster, { topic, partition, direction, fr
   return {
     ranges,
     cursor,
-    unavailable: selected.filter(({ leaderId }) => leaderId < 0).map(({ index }) => index),
+    unavailable: selected.filter(({ leaderId }) => !online.has(leaderId)).map(({ index }) => index),
   }
+}
+
+/** Metadata names a failed broker as the leader for several seconds, so this connects to find out. */
+async function reachableBrokers(cluster: Cluster, nodeIds: ReadonlySet<number>): Promise<Set<number>> {
+  const reachable = new Set<number>()
+  const connect = (id: number) =>
+    cluster.connection(id, 'fetch').then(() => reachable.add(id), ignoreClientError)
+  await Promise.all([...nodeIds].filter((id) => id >= 0).map(connect))
+  return reachable
 }

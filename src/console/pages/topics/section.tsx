@@ -1,5 +1,6 @@
 import { Layers } from 'lucide'
 import type { Section } from '../../lib/section.ts'
+import { RecordPage } from '../records/record-view.tsx'
 import { findTopics } from './topic-field.tsx'
 import { TopicList } from './topic-list.tsx'
 import { TopicPage } from './topic-page.tsx'
@@ -8,6 +9,10 @@ export const TOPICS_SECTION: Section = {
   path: 'topics',
   label: 'Topics',
   icon: Layers,
-  View: ({ segments: [topic] }) => (topic ? <TopicPage topic={topic} /> : <TopicList />),
+  View({ segments: [topic, , partition, offset] }) {
+    if (!topic) return <TopicList />
+    if (offset === undefined) return <TopicPage topic={topic} />
+    return <RecordPage topic={topic} partition={Number(partition)} offset={Number(offset)} />
+  },
   search: findTopics,
 }

@@ -7,6 +7,7 @@ import { Action, type Form } from '../../ui/action.tsx'
 import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
 import { Loaded, Notice } from '../../ui/status.tsx'
 import { toBaseUnit } from '../configs/config-units.ts'
+import { reloadRecords } from '../records/use-record-search.ts'
 
 const NEW_TOPIC = { name: '', partitions: '', replicas: '', retention: '', cleanup: '', configs: '' }
 const CLEANUP_POLICIES = {
@@ -215,6 +216,7 @@ export function DeleteRecords({ topic, count }: TopicProps) {
       permission={['delete', 'topic', topic]}
       confirmText={topic}
       initial={DELETION}
+      onDone={reloadRecords}
       fields={Fields}
       command={(values) =>
         cliCommand('records delete', [topic], {

@@ -8,6 +8,7 @@ import { Badge, Loaded } from '../../ui/status.tsx'
 import { type Column, Pager, Table } from '../../ui/table.tsx'
 import { ConfigEditor } from '../configs/config-editor.tsx'
 import { GroupList } from '../groups/group-list.tsx'
+import { RecordBrowser } from '../records/record-browser.tsx'
 import { AddPartitions, DeleteRecords, DeleteTopics } from './topic-actions.tsx'
 import { TopicBadges } from './topic-list.tsx'
 
@@ -75,6 +76,7 @@ export function TopicPage({ topic }: { readonly topic: string }) {
             </Stats>
             <Tabs
               tabs={{
+                Records: <RecordBrowser topic={topic} />,
                 Partitions: (
                   <Table
                     label="Partitions"

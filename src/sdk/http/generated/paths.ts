@@ -674,6 +674,205 @@ export type OffsetsDeleted = {
   "partition_count": number
 }
 
+/** A record that matches a search. */
+export type FoundRecord = {
+  "topic": string
+  "partition": number
+  "offset": number
+  /** The record timestamp, in milliseconds since the Unix epoch, or -1 if the producer set none. */
+  "timestamp": number
+  "key": StoredContent
+  "value": StoredContent
+  "headers": (StoredHeader)[]
+  /** The size of the whole value. */
+  "value_bytes": number
+  /** Whether any part of the record is omitted. `getRecord` returns all of it. */
+  "shortened": boolean
+}
+
+/** The offsets from `offset` to before `end`. */
+export type SkippedRecords = {
+  "partition": number
+  "offset": number
+  "end": number
+  "reason": string
+}
+
+/** The matching records between two cursors, and the progress of the search. */
+export type RecordSearchPage = {
+  /** The matches, in the direction of the search. */
+  "records": (FoundRecord)[]
+  /** The cursor that continues the search. At the end of a forward search, poll it for new records. */
+  "next": string
+  /** The cursor at which this page started. Use it with the opposite `direction` to page back. */
+  "previous": string
+  /** The number of offsets left to search. Continue until it is 0, even if a page has no records. */
+  "remaining": number
+  /** The number of offsets on the other side of `previous`. */
+  "preceding": number
+  /** The number of offsets in the searched partitions, including transaction markers and compacted records. */
+  "total": number
+  /** The number of bytes that this request scanned. */
+  "scanned_bytes": number
+  /** The number of records that this request scanned. */
+  "scanned_records": number
+  /** Records that are corrupt, or too large to decode on the broker. */
+  "skipped": (SkippedRecords)[]
+  /** The partitions that were not searched because they have no leader. */
+  "unavailable_partitions": (number)[]
+}
+
+export type DeadLetterTopic = {
+  "name": string
+}
+
+/** A page of dead-letter topics. */
+export type DeadLetterTopicPage = {
+  /** The topics, sorted by name. */
+  "topics": (DeadLetterTopic)[]
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
+export type FailureReason = {
+  "reason": string
+  "count": number
+}
+
+/** The record counts and failure reasons of a dead-letter topic. */
+export type DeadLetterSummary = {
+  /** The number of offsets in the topic. */
+  "records": number
+  /** The number of offsets that have not been redriven. */
+  "pending": number
+  /** The failure reasons of the newest 100 records, most frequent first. */
+  "reasons": (FailureReason)[]
+  /** The time of the newest record, in milliseconds since the Unix epoch. Omitted if the topic is empty. */
+  "newest_timestamp"?: number
+}
+
+/** What failed to process the record. Omitted if unknown. */
+export type DeadLetterSource = {
+  /** The kind of source. */
+  "kind": "consumer" | "webhook" | "schedule" | "delayed"
+  /** The name of the group, connector, webhook, schedule or delay topic. */
+  "name": string
+}
+
+/** The original record. Omitted if unknown. */
+export type DeadLetterOrigin = {
+  "topic": string
+  "partition": number
+  "offset": number
+}
+
+/** A record of a dead-letter topic, with the failure details from its headers. */
+export type DeadLetter = {
+  "topic": string
+  "partition": number
+  "offset": number
+  /** The record timestamp, in milliseconds since the Unix epoch, or -1 if the producer set none. */
+  "timestamp": number
+  "key": StoredContent
+  "value": StoredContent
+  "headers": (StoredHeader)[]
+  /** The size of the whole value. */
+  "value_bytes": number
+  /** Whether any part of the record is omitted. `getRecord` returns all of it. */
+  "shortened": boolean
+  /** The error message, limited to 1,024 characters. */
+  "reason": string | null
+  /** The class name of the error. */
+  "error": string | null
+  /** How often the record was redriven before this failure. */
+  "redrives": number
+  /** Whether this dead letter has been redriven. */
+  "redriven": boolean
+  /** The default destination of a redrive. If null, the redrive needs `to`. */
+  "redrive_topic": string | null
+  "source"?: DeadLetterSource
+  "origin"?: DeadLetterOrigin
+}
+
+/** The matching dead letters between two cursors, and the progress of the search. */
+export type DeadLetterPage = {
+  /** The matches, in the direction of the search. */
+  "records": (DeadLetter)[]
+  /** The cursor that continues the search. At the end of a forward search, poll it for new records. */
+  "next": string
+  /** The cursor at which this page started. Use it with the opposite `direction` to page back. */
+  "previous": string
+  /** The number of offsets left to search. Continue until it is 0, even if a page has no records. */
+  "remaining": number
+  /** The number of offsets on the other side of `previous`. */
+  "preceding": number
+  /** The number of offsets in the searched partitions, including transaction markers and compacted records. */
+  "total": number
+  /** The number of bytes that this request scanned. */
+  "scanned_bytes": number
+  /** The number of records that this request scanned. */
+  "scanned_records": number
+  /** Records that are corrupt, or too large to decode on the broker. */
+  "skipped": (SkippedRecords)[]
+  /** The partitions that were not searched because they have no leader. */
+  "unavailable_partitions": (number)[]
+}
+
+/** Consecutive offsets of a dead-letter topic. */
+export type RedriveRange = {
+  /** The partition number, starting at 0. */
+  "partition": number
+  /** The first offset. */
+  "offset": number
+  /** The offset after the last. */
+  "end": number
+}
+
+/** The dead letters to redrive, and their destination. */
+export type RedriveRequest = {
+  /** The offsets to redrive. Default: all. */
+  "ranges"?: (RedriveRange)[]
+  /** Select only dead letters whose failure reason contains this text. */
+  "reason"?: string
+  /** The destination. Default: each record's `redrive_topic`. */
+  "to"?: string
+  /** Count the records without writing them. */
+  "dry_run"?: boolean
+}
+
+export type RedriveCount = {
+  "topic": string
+  "records": number
+}
+
+/** The progress that one redrive request made. */
+export type RedriveResult = {
+  /** The number of records sent to each topic. */
+  "sent": (RedriveCount)[]
+  /** The number of records that were skipped because they need `to`. */
+  "unroutable": number
+  /** Pass this value as `ranges` to continue. Empty when the redrive is complete. */
+  "remaining": (RedriveRange)[]
+}
+
+/** A topic that holds records until they are due. */
+export type DelayTopic = {
+  /** The topic name. */
+  "name": string
+  /** The topic that receives the records. Null if you may not describe the configs of the delay topic. */
+  "target": string | null
+}
+
+/** A page of delay topics. */
+export type DelayTopicPage = {
+  /** The topics, sorted by name. */
+  "topics": (DelayTopic)[]
+  /** The number of matches on all pages. */
+  "total": number
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
 export type HealthFinding = {
   /** A stable name for scripts, such as `broker-down` or `under-replicated`. */
   "kind": string
@@ -3294,6 +3493,219 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    delete?: never
+  }
+  "/v1/topics/{topic}/records/search": {
+    /** Search the records of a topic */
+    get: {
+      parameters: { query?: {
+        /** The order of the records: `backward` returns the newest first. */
+        "direction"?: "backward" | "forward"
+        /** The `next` or `previous` value of a page. Takes precedence over `offset` and `timestamp`. */
+        "cursor"?: string
+        /** Search only this partition. Default: all partitions. */
+        "partition"?: number
+        /** Search forward from this offset, or backward from before it, in each partition. */
+        "offset"?: number
+        /** Search forward from this time, or backward from before it, in milliseconds since the Unix epoch. */
+        "timestamp"?: number
+        /** Text that the key must contain. */
+        "key"?: string
+        /** Text that the value must contain. */
+        "value"?: string
+        /** Text that the key, the value or a header value must contain. */
+        "text"?: string
+        /** A header that the record must have: `NAME`, or `NAME=TEXT` if its value must contain the text. */
+        "header"?: string
+        /** A JSON path that must exist in the value, such as `$.user.id`. */
+        "path"?: string
+        /** The string or the JSON text at `path`. Numbers are compared digit by digit. */
+        "equals"?: string
+        /** The maximum number of records to return. */
+        "limit"?: number
+        /** Whether to limit each key, value and header to 1 KiB, and each record to 32 headers. */
+        "shorten"?: boolean
+        /** Stop after scanning about this many bytes, measured after decompression. */
+        "budget_bytes"?: number
+        /** Stop after about this many milliseconds. */
+        "budget_ms"?: number
+      }; header?: never; path: {
+        /** The topic name. */
+        "topic": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": RecordSearchPage } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/topics/{topic}/partitions/{partition}/records/{offset}": {
+    /** Get one record */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The topic name. */
+        "topic": string
+        /** The partition number, starting at 0. */
+        "partition": number
+        /** The offset of the record. */
+        "offset": number
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": StoredRecord } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/dead-letters": {
+    /** List dead-letter topics */
+    get: {
+      parameters: { query?: {
+        /** Return only topics whose names contain this text, ignoring case. */
+        "search"?: string
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of topics per page. */
+        "limit"?: number
+        /** Also return topics whose newest record is a dead letter. This reads each topic, so a page can be empty although `next` is set. */
+        "inspect"?: boolean
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": DeadLetterTopicPage } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/dead-letters/{topic}": {
+    /** Summarize a dead-letter topic */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The topic name. */
+        "topic": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": DeadLetterSummary } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/dead-letters/{topic}/records": {
+    /** List the dead letters of a topic */
+    get: {
+      parameters: { query?: {
+        /** The order of the records: `backward` returns the newest first. */
+        "direction"?: "backward" | "forward"
+        /** The `next` or `previous` value of a page. Takes precedence over `offset` and `timestamp`. */
+        "cursor"?: string
+        /** Search only this partition. Default: all partitions. */
+        "partition"?: number
+        /** Search forward from this offset, or backward from before it, in each partition. */
+        "offset"?: number
+        /** Search forward from this time, or backward from before it, in milliseconds since the Unix epoch. */
+        "timestamp"?: number
+        /** Text that the key must contain. */
+        "key"?: string
+        /** Text that the value must contain. */
+        "value"?: string
+        /** Text that the key, the value or a header value must contain. */
+        "text"?: string
+        /** A header that the record must have: `NAME`, or `NAME=TEXT` if its value must contain the text. */
+        "header"?: string
+        /** A JSON path that must exist in the value, such as `$.user.id`. */
+        "path"?: string
+        /** The string or the JSON text at `path`. Numbers are compared digit by digit. */
+        "equals"?: string
+        /** The maximum number of records to return. */
+        "limit"?: number
+        /** Whether to limit each key, value and header to 1 KiB, and each record to 32 headers. */
+        "shorten"?: boolean
+        /** Stop after scanning about this many bytes, measured after decompression. */
+        "budget_bytes"?: number
+        /** Stop after about this many milliseconds. */
+        "budget_ms"?: number
+        /** Select only dead letters whose failure reason contains this text. */
+        "reason"?: string
+        /** Select only dead letters that have not been redriven. */
+        "pending"?: boolean
+      }; header?: never; path: {
+        /** The topic name. */
+        "topic": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": DeadLetterPage } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/dead-letters/{topic}/redrive": {
+    get?: never
+    put?: never
+    /** Redrive dead letters */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The topic name. */
+        "topic": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": RedriveRequest } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": RedriveResult } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/delayed": {
+    /** List delay topics */
+    get: {
+      parameters: { query?: {
+        /** Return only delay topics whose names contain this text, ignoring case. */
+        "search"?: string
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of delay topics per page. */
+        "limit"?: number
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": DelayTopicPage } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
     delete?: never
   }
   "/v1/cluster/health": {

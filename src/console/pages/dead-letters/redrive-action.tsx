@@ -1,0 +1,90 @@
+import type { DeadLetter, RedriveRequest } from '../../../sdk/http/client.ts'
+import { api } from '../../lib/api.ts'
+import { cliCommand } from '../../lib/cli-command.ts'
+import { formatCount } from '../../lib/format.ts'
+import { href } from '../../lib/router.ts'
+import { Action } from '../../ui/action.tsx'
+import { TextField } from '../../ui/fields.tsx'
+import { Notice } from '../../ui/status.tsx'
+import { recordId } from '../records/record-content.ts'
+import { reloadRecords } from '../records/use-record-search.ts'
+import { TopicField } from '../topics/topic-field.tsx'
+
+interface RedriveProps {
+  readonly topic: string
+  readonly label: string
+  /** Default: all dead letters that have not been redriven. */
+  readonly letters?: readonly DeadLetter[]
+  readonly reason?: string
+}
+
+/** The button that sends dead letters back for processing. */
+export function RedriveAction({ topic, label, letters, reason = '' }: RedriveProps) {
+  const pending = letters?.filter(({ redriven }) => !redriven)
+  const targets = [...new Set(pending?.map(({ redrive_topic }) => redrive_topic))]
+  const ranges = pending?.map(({ partition, offset }) => ({ partition, offset, end: offset + 1 }))
+  return (
+    <Action
+      label={label}
+      title={pending ? `Redrive ${formatCount(pending.length, 'record')}` : `Redrive ${topic}`}
+      {...(!pending && { variant: 'primary' })}
+      description="Sends each pending record back for processing, once. Fix the cause first, or the record fails again."
+      permission={['write', 'transactional-id', `${topic}.redrive`]}
+      disabledReason={pending?.length === 0 ? 'These records have already been redriven.' : null}
+      initial={{ to: '', reason }}
+      fields={({ bind }) => (
+        <>
+          {!pending && (
+            <TextField label="Only if the reason contains" placeholder="Any reason" {...bind('reason')} />
+          )}
+          <TopicField
+            label="Destination topic"
+            required={targets.includes(null)}
+            placeholder={targets.filter(Boolean).join(', ')}
+            hint={
+              targets.includes(null)
+                ? 'A record has no source topic to return to, so choose one.'
+                : "Default: the consumer group's retry topic, or else the source topic. Kafka consumers of that topic receive the record again."
+            }
+            {...bind('to')}
+          />
+        </>
+      )}
+      command={(options) =>
+        cliCommand('dlq redrive', [topic], { ...options, record: pending?.map(recordId) })
+      }
+      submit={({ to, reason }) =>
+        redrive(topic, { reason, ...(to && { to }), ...(ranges && { ranges }) }).finally(reloadRecords)
+      }
+      success="Redrive finished"
+      result={({ counts, unroutable }) => (
+        <>
+          {[...counts].map(([name, count]) => (
+            <Notice key={name} tone="good">
+              Sent {formatCount(count, 'record')} to <a href={href(['topics', name])}>{name}</a>.
+            </Notice>
+          ))}
+          {unroutable > 0 && (
+            <Notice tone="warning">
+              Skipped {formatCount(unroutable, 'record')} without a source topic. Redrive again with a
+              destination topic.
+            </Notice>
+          )}
+          {counts.size + unroutable === 0 && <Notice>No pending records matched.</Notice>}
+        </>
+      )}
+    />
+  )
+}
+
+async function redrive(topic: string, request: RedriveRequest) {
+  const counts = new Map<string, number>()
+  let unroutable = 0
+  for (let body = request; body.ranges?.length !== 0; ) {
+    const { data } = await api.POST('/v1/dead-letters/{topic}/redrive', { params: { path: { topic } }, body })
+    for (const sent of data.sent) counts.set(sent.topic, (counts.get(sent.topic) ?? 0) + sent.records)
+    unroutable += data.unroutable
+    body = { ...body, ranges: data.remaining }
+  }
+  return { counts, unroutable }
+}

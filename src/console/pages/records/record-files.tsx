@@ -1,0 +1,185 @@
+import { useEffect, useState } from 'preact/hooks'
+import type { StoredRecord } from '../../../sdk/http/client.ts'
+import { api, errorMessage } from '../../lib/api.ts'
+import { cliCommand } from '../../lib/cli-command.ts'
+import { formatCount } from '../../lib/format.ts'
+import { Action } from '../../ui/action.tsx'
+import { SelectField, TextField } from '../../ui/fields.tsx'
+import { closeDialog, openDialog, showToast } from '../../ui/overlays.tsx'
+import { Notice } from '../../ui/status.tsx'
+import { recordId } from './record-content.ts'
+import { reloadRecords, type SearchQuery } from './use-record-search.ts'
+
+const FORMATS = { jsonl: 'JSON lines (exact, can be imported)', csv: 'CSV (for spreadsheets)' }
+const COLUMNS = ['topic', 'partition', 'offset', 'timestamp', 'key', 'value', 'headers'] as const
+const FILE_BYTES_MAX = 256 * 1024 * 1024
+const REQUEST_RECORDS_MAX = 1000
+const REQUEST_CHARACTERS_MAX = 256 * 1024
+
+interface ExportProps {
+  readonly topic: string
+  readonly query: SearchQuery
+}
+
+/** The button that downloads the records of a search. It is hidden if the operator has disabled exports. */
+export function ExportRecords(props: ExportProps) {
+  return (
+    <button
+      type="button"
+      onClick={() => openDialog({ title: 'Export records', content: <ExportForm {...props} /> })}
+    >
+      Export
+    </button>
+  )
+}
+
+function ExportForm(props: ExportProps) {
+  const [format, setFormat] = useState<keyof typeof FORMATS>('jsonl')
+  const [limit, setLimit] = useState('1000')
+  const [{ count, error }, setState] = useState<{ count?: number; error?: unknown }>({})
+  const [controller] = useState(new AbortController())
+  useEffect(() => () => controller.abort(), [])
+  async function run(): Promise<void> {
+    setState({ count: 0 })
+    const records = await readRecords(props, Number(limit), controller.signal, (count) => setState({ count }))
+    const lines = format === 'csv' ? [COLUMNS.join(), ...records.map(csvLine)] : records.map(jsonLine)
+    const href = URL.createObjectURL(new Blob(lines.map((line) => `${line}\n`)))
+    Object.assign(document.createElement('a'), { href, download: `${props.topic}.${format}` }).click()
+    URL.revokeObjectURL(href)
+    showToast(`Exported ${formatCount(records.length, 'record')}`)
+    closeDialog()
+  }
+  function submit(event: Event): void {
+    event.preventDefault()
+    if (count === undefined) run().catch((error) => setState({ error }))
+  }
+  return (
+    <form class="stack" onSubmit={submit}>
+      <p class="muted">
+        Downloads the records that match the current search, in full. The file lists the oldest first.
+      </p>
+      <SelectField label="Format" options={FORMATS} value={format} onChange={setFormat} />
+      <TextField label="Maximum number of records" type="number" required value={limit} onChange={setLimit} />
+      <div class="dialog-footer">
+        {error !== undefined && <Notice tone="bad">{errorMessage(error)}</Notice>}
+        {count !== undefined && <Notice>{formatCount(count, 'record')} so far…</Notice>}
+        <button type="button" onClick={closeDialog}>
+          Cancel
+        </button>
+        <button type="submit" class="primary" aria-busy={count !== undefined}>
+          Download
+        </button>
+      </div>
+    </form>
+  )
+}
+
+async function readRecords(
+  { topic, query }: ExportProps,
+  countMax: number,
+  signal: AbortSignal,
+  onProgress: (count: number) => void,
+) {
+  const records: StoredRecord[] = []
+  for (let cursor = '', bytes = 0; records.length < countMax; ) {
+    const limit = Math.min(REQUEST_RECORDS_MAX, countMax - records.length)
+    const params = { path: { topic }, query: { ...query, cursor, limit, shorten: false } }
+    const { data } = await api.GET('/v1/topics/{topic}/records/search', { params, signal })
+    const {
+      skipped: [skipped],
+      unavailable_partitions: [unavailable],
+    } = data
+    if (skipped) throw new Error(`Cannot export record ${recordId(skipped)}: ${skipped.reason}.`)
+    if (unavailable !== undefined) throw new Error(`Partition ${unavailable} has no leader. Try again later.`)
+    bytes += JSON.stringify(data.records).length
+    if (bytes > FILE_BYTES_MAX)
+      throw new Error('The export exceeds 256 MiB. Export fewer records, or use millrace consume --json.')
+    onProgress(records.push(...data.records))
+    if (data.remaining === 0) break
+    cursor = data.next
+  }
+  // An import must write the records in their original order.
+  return query.direction === 'backward' ? records.reverse() : records
+}
+
+function jsonLine(record: StoredRecord): string {
+  return JSON.stringify(Object.fromEntries(COLUMNS.map((name) => [name, record[name]])))
+}
+
+/** An apostrophe stops spreadsheets from running a cell as a formula, or from rounding a long number. */
+function csvLine(record: StoredRecord): string {
+  return COLUMNS.map((name) => {
+    const value = record[name]
+    if (value === null || typeof value === 'number') return value
+    const text = typeof value === 'string' ? value : JSON.stringify(value)
+    return `"${/^(?:[\s=+@＝＋－＠-]|\d{16,}$)/.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`
+  }).join()
+}
+
+/** The button that writes the records of a JSON lines file to a topic. */
+export function ImportRecords({ topic }: { readonly topic: string }) {
+  return (
+    <Action
+      label="Import"
+      title={`Import records into ${topic}`}
+      description='Choose an export, or a file with one record per line, such as {"key":"a","value":"b"}. Records keep their partition and timestamp if they have them.'
+      permission={['write', 'topic', topic]}
+      initial={{ file: undefined as File | undefined, partition: '' }}
+      fields={({ set, bind }) => (
+        <>
+          <div class="field">
+            <label for="import-file">JSON lines file</label>
+            <input
+              id="import-file"
+              type="file"
+              required
+              onChange={(event) => set({ file: event.currentTarget.files?.[0] })}
+            />
+          </div>
+          <TextField
+            label="Partition"
+            type="number"
+            placeholder="As in the file"
+            hint="Set it if this topic has fewer partitions than the exported topic."
+            {...bind('partition')}
+          />
+        </>
+      )}
+      command={({ file, partition }) =>
+        cliCommand('produce', [topic], { 'from-json': true, file: file!.name, partition })
+      }
+      submit={({ file, partition }) => importFile(topic, file!, partition)}
+      success="Records imported"
+      onDone={reloadRecords}
+    />
+  )
+}
+
+async function importFile(topic: string, file: File, partition: string): Promise<void> {
+  if (file.size > FILE_BYTES_MAX) throw new Error('The file exceeds 256 MiB. Import it with the CLI command.')
+  const batches: StoredRecord[][] = []
+  let length = REQUEST_CHARACTERS_MAX
+  for (const [index, line] of (await file.text()).split('\n').entries()) {
+    if (line.trim() === '') continue
+    length += line.length
+    if (length > REQUEST_CHARACTERS_MAX || batches.at(-1)!.length === REQUEST_RECORDS_MAX) {
+      batches.push([])
+      length = line.length
+    }
+    try {
+      batches.at(-1)!.push({ ...JSON.parse(line), ...(partition && { partition: Number(partition) }) })
+    } catch {
+      throw new Error(`Line ${index + 1} is not valid JSON. No records were imported.`)
+    }
+  }
+  if (batches.length === 0) throw new Error('The file has no records.')
+  let count = 0
+  for (const body of batches) {
+    await api.POST('/v1/topics/{topic}/records', { params: { path: { topic } }, body }).catch((error) => {
+      throw new Error(
+        `The import stopped after ${formatCount(count, 'record')}, and some of the next ${body.length} may have been written: ${errorMessage(error)}`,
+      )
+    })
+    count += body.length
+  }
+}

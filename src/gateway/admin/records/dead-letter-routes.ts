@@ -1,0 +1,188 @@
+import { TimeSlice } from '../../../base/time-slice.ts'
+import { defineRoute } from '../../../extensions/api/define-route.ts'
+import { type HttpRequest, jsonResponse } from '../../../extensions/api/http-route.ts'
+import { boolean } from '../../../extensions/api/json-schemas.ts'
+import {
+  deadLetterSource,
+  hasReason,
+  parseDeadLetterInfo,
+  toRedriveRecord,
+} from '../../../sdk/consumer/dead-letter.ts'
+import {
+  DEAD_LETTER_TOPIC_NAME,
+  describeDeadLetterPartitions,
+  isDeadLetterTopic,
+  redriveGroupId,
+  summarizeDeadLetters,
+} from '../../../sdk/consumer/dead-letter-topic.ts'
+import { Redrive, RedriveError } from '../../../sdk/consumer/redrive.ts'
+import { ignoreClientError } from '../../../sdk/kafka/client-error.ts'
+import type { Cluster } from '../../../sdk/kafka/cluster.ts'
+import type { ConsumedRecord } from '../../../sdk/kafka/record.ts'
+import { httpProblemError } from '../../http/problem.ts'
+import { TOPIC_PARAMETERS } from '../../http/record-schemas.ts'
+import { type AdminContext, adminRouteGroup } from '../admin-route.ts'
+import { searchQuery, selectPage } from '../name-page.ts'
+import {
+  DEAD_LETTER_DOCS,
+  DEAD_LETTER_PAGE,
+  DEAD_LETTER_SUMMARY,
+  DEAD_LETTER_TOPICS,
+  REASON_FILTER,
+  REDRIVE_REQUEST,
+  REDRIVE_RESULT,
+} from './dead-letter-schemas.ts'
+import { SEARCH_QUERY, scannerOf, search } from './record-search.ts'
+
+/** After this time, a request returns its progress so far. */
+const WORK_MS_MAX = 2000
+const INSPECTED_TOPICS_MAX = 1000
+const TEXT_LENGTH_MAX = 1024
+const READS_TOPIC = {
+  requires: { operation: 'read', type: 'topic', nameParameter: 'topic' },
+  parameters: TOPIC_PARAMETERS,
+} as const
+
+const listDeadLetterTopics = defineRoute('GET', '/v1/dead-letters', {
+  requires: 'authentication',
+  query: {
+    ...searchQuery('topics'),
+    inspect: boolean(
+      'Also return topics whose newest record is a dead letter. This reads each topic, so a page can be empty although `next` is set.',
+      { default: false },
+    ),
+  },
+  responseSchemas: { 200: DEAD_LETTER_TOPICS },
+  async handle(request, { cluster, backend }: AdminContext) {
+    const { query, isVisible } = request
+    const { environment } = backend
+    const { items, next } = await selectPage(
+      environment,
+      backend.topics,
+      query.inspect ? { ...query, limit: INSPECTED_TOPICS_MAX } : query,
+      ({ name }) =>
+        (DEAD_LETTER_TOPIC_NAME.test(name) || (query.inspect && !name.startsWith('__'))) &&
+        isVisible('read', 'topic', name),
+    )
+    const deadlineMs = environment.monotonicMs() + WORK_MS_MAX
+    const scan = scannerOf(cluster, request)
+    const topics = []
+    for (const { name } of items) {
+      if (await isDeadLetterTopic(scan, name).catch(ignoreClientError)) topics.push({ name })
+      const isFull = topics.length === query.limit || environment.monotonicMs() > deadlineMs
+      if (isFull && name !== items.at(-1)!.name) return jsonResponse(200, { topics, next: name })
+    }
+    return jsonResponse(200, { topics, next })
+  },
+})
+
+/** Returns the partitions of a dead-letter topic, with their redrive progress if the caller may see it. */
+function visiblePartitions(cluster: Cluster, { isVisible }: Pick<HttpRequest, 'isVisible'>, topic: string) {
+  return describeDeadLetterPartitions(
+    cluster,
+    topic,
+    isVisible('describe', 'group', redriveGroupId(topic)) ? 'current' : 'none',
+  )
+}
+
+/** Headers can be as large as a record. */
+function clip(text: string): string {
+  return text.slice(0, TEXT_LENGTH_MAX)
+}
+
+const getDeadLetterSummary = defineRoute('GET', '/v1/dead-letters/:topic', {
+  ...READS_TOPIC,
+  responseSchemas: { 200: DEAD_LETTER_SUMMARY },
+  async handle(request, { cluster }: AdminContext) {
+    const { topic } = request.parameters
+    const partitions = await visiblePartitions(cluster, request, topic)
+    const { newestMs, reasons, ...counts } = await summarizeDeadLetters(
+      scannerOf(cluster, request),
+      topic,
+      partitions,
+    )
+    return jsonResponse(200, {
+      ...counts,
+      newest_timestamp: newestMs ?? undefined,
+      reasons: reasons.map(({ reason, count }) => ({ reason: clip(reason), count })),
+    })
+  },
+})
+
+const searchDeadLetters = defineRoute('GET', '/v1/dead-letters/:topic/records', {
+  ...READS_TOPIC,
+  query: {
+    ...SEARCH_QUERY,
+    reason: REASON_FILTER,
+    pending: boolean('Select only dead letters that have not been redriven.', { default: false }),
+  },
+  responseSchemas: { 200: DEAD_LETTER_PAGE },
+  async handle(request, { cluster }: AdminContext) {
+    const { reason, pending } = request.query
+    const partitions = await visiblePartitions(cluster, request, request.parameters.topic)
+    const progress = new Map(partitions.map(({ partition, redriven }) => [partition, redriven]))
+    const isRedriven = ({ partition, offset }: ConsumedRecord) =>
+      progress.get(partition)?.has(offset) === true
+    const page = await search(
+      cluster,
+      request,
+      (record) => ({ ...failureOf(record), redriven: isRedriven(record) }),
+      (record) => !(pending && isRedriven(record)) && hasReason(record, reason),
+    )
+    return jsonResponse(200, page)
+  },
+})
+
+function failureOf(record: ConsumedRecord) {
+  const {
+    topic = null,
+    partition = null,
+    offset = null,
+    reason = null,
+    error = null,
+    redrives = 0,
+  } = parseDeadLetterInfo(record.headers) ?? {}
+  const source = deadLetterSource(record)
+  const target = toRedriveRecord(record, null)
+  return {
+    source: source === null ? undefined : { kind: source.kind, name: clip(source.name) },
+    origin:
+      topic === null || partition === null || offset === null
+        ? undefined
+        : { topic: clip(topic), partition, offset },
+    reason: reason && clip(reason),
+    error: error && clip(error),
+    redrives,
+    redrive_topic: target && clip(target.topic),
+  }
+}
+
+const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive', {
+  ...READS_TOPIC,
+  body: REDRIVE_REQUEST,
+  responseSchemas: { 200: REDRIVE_RESULT },
+  async handle(request, { cluster, backend: { environment } }: AdminContext) {
+    const deadlineMs = environment.monotonicMs() + WORK_MS_MAX
+    const timeSlice = new TimeSlice(environment)
+    const redrive = new Redrive(cluster, request.parameters.topic, {
+      ...request.body,
+      dryRun: request.body.dry_run,
+      scan: scannerOf(cluster, request),
+      beforeSend: () => (timeSlice.isExpired ? timeSlice.next() : undefined),
+      shouldStop: () => environment.monotonicMs() > deadlineMs,
+    })
+    const remaining = await redrive.run().catch((error) => {
+      throw error instanceof RedriveError ? httpProblemError('conflict', error.message) : error
+    })
+    const sent = Array.from(redrive.counts, ([topic, records]) => ({ topic: clip(topic), records }))
+    return jsonResponse(200, { sent, unroutable: redrive.unroutableCount, remaining })
+  },
+})
+
+/** The routes that inspect and redrive dead-letter topics. */
+export const deadLetterRoutes = adminRouteGroup('Dead letters', DEAD_LETTER_DOCS, {
+  listDeadLetterTopics,
+  getDeadLetterSummary,
+  searchDeadLetters,
+  redriveDeadLetters,
+})

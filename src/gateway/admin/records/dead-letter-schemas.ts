@@ -1,0 +1,175 @@
+import {
+  arrayOf,
+  boolean,
+  COUNT_SCHEMA,
+  enumOf,
+  exactObject,
+  integer,
+  NEXT_PAGE_SCHEMA,
+  nonNegativeInteger,
+  nullableString,
+  object,
+  string,
+  withOptional,
+} from '../../../extensions/api/json-schemas.ts'
+import { EXAMPLE_RECORD } from '../../http/record-routes.ts'
+import { PARTITION_PARAMETERS, TOPIC_PARAMETERS } from '../../http/record-schemas.ts'
+import { EXAMPLE_PAGE, FOUND_RECORD_FIELDS, OFFSET_RANGE, SEARCH_PAGE_FIELDS } from './record-search.ts'
+
+const TEXT = { type: 'string' } as const
+
+export const REASON_FILTER = string('Select only dead letters whose failure reason contains this text.', {
+  default: '',
+  maxLength: 1024,
+})
+
+export const DEAD_LETTER_TOPICS = object('DeadLetterTopicPage', {
+  description: 'A page of dead-letter topics.',
+  properties: {
+    topics: arrayOf(object('DeadLetterTopic', { properties: { name: TEXT } }), 'The topics, sorted by name.'),
+    next: NEXT_PAGE_SCHEMA,
+  },
+})
+
+export const DEAD_LETTER_SUMMARY = object('DeadLetterSummary', {
+  description: 'The record counts and failure reasons of a dead-letter topic.',
+  ...withOptional(
+    {
+      newest_timestamp: integer(
+        'The time of the newest record, in milliseconds since the Unix epoch. Omitted if the topic is empty.',
+      ),
+    },
+    {
+      records: nonNegativeInteger('The number of offsets in the topic.'),
+      pending: nonNegativeInteger('The number of offsets that have not been redriven.'),
+      reasons: arrayOf(
+        object('FailureReason', { properties: { reason: TEXT, count: COUNT_SCHEMA } }),
+        'The failure reasons of the newest 100 records, most frequent first.',
+      ),
+    },
+  ),
+})
+
+const DEAD_LETTER = object('DeadLetter', {
+  description: 'A record of a dead-letter topic, with the failure details from its headers.',
+  ...withOptional(
+    {
+      source: object('DeadLetterSource', {
+        description: 'What failed to process the record. Omitted if unknown.',
+        properties: {
+          kind: enumOf(['consumer', 'webhook', 'schedule', 'delayed'], 'The kind of source.'),
+          name: string('The name of the group, connector, webhook, schedule or delay topic.'),
+        },
+      }),
+      origin: object('DeadLetterOrigin', {
+        description: 'The original record. Omitted if unknown.',
+        properties: { topic: TEXT, partition: { type: 'integer' }, offset: { type: 'integer' } },
+      }),
+    },
+    {
+      ...FOUND_RECORD_FIELDS,
+      reason: nullableString('The error message, limited to 1,024 characters.'),
+      error: nullableString('The class name of the error.'),
+      redrives: integer('How often the record was redriven before this failure.'),
+      redriven: boolean('Whether this dead letter has been redriven.'),
+      redrive_topic: nullableString('The default destination of a redrive. If null, the redrive needs `to`.'),
+    },
+  ),
+})
+
+export const DEAD_LETTER_PAGE = object('DeadLetterPage', {
+  description: 'The matching dead letters between two cursors, and the progress of the search.',
+  properties: {
+    records: arrayOf(DEAD_LETTER, 'The matches, in the direction of the search.'),
+    ...SEARCH_PAGE_FIELDS,
+  },
+})
+
+const RANGE = exactObject('RedriveRange', {
+  description: 'Consecutive offsets of a dead-letter topic.',
+  properties: {
+    partition: PARTITION_PARAMETERS.partition,
+    offset: integer('The first offset.', OFFSET_RANGE),
+    end: integer('The offset after the last.', OFFSET_RANGE),
+  },
+})
+
+export const REDRIVE_REQUEST = exactObject('RedriveRequest', {
+  description: 'The dead letters to redrive, and their destination.',
+  required: [],
+  properties: {
+    ranges: arrayOf(RANGE, 'The offsets to redrive. Default: all.', { maxItems: 1000 }),
+    reason: REASON_FILTER,
+    to: {
+      ...TOPIC_PARAMETERS.topic,
+      description: "The destination. Default: each record's `redrive_topic`.",
+    },
+    dry_run: boolean('Count the records without writing them.', { default: false }),
+  },
+})
+
+export const REDRIVE_RESULT = object('RedriveResult', {
+  description: 'The progress that one redrive request made.',
+  properties: {
+    sent: arrayOf(
+      object('RedriveCount', { properties: { topic: TEXT, records: COUNT_SCHEMA } }),
+      'The number of records sent to each topic.',
+    ),
+    unroutable: nonNegativeInteger('The number of records that were skipped because they need `to`.'),
+    remaining: arrayOf(RANGE, 'Pass this value as `ranges` to continue. Empty when the redrive is complete.'),
+  },
+})
+
+const parameters = { topic: 'billing.dlq' }
+const EXAMPLE_LETTER = {
+  ...EXAMPLE_RECORD,
+  ...parameters,
+  value_bytes: 12,
+  shortened: false,
+  source: { kind: 'consumer', name: 'billing' },
+  origin: { topic: 'orders', partition: 0, offset: 17 },
+  reason: 'card declined',
+  error: 'Error',
+  redrives: 0,
+  redriven: false,
+  redrive_topic: 'billing.retry',
+}
+
+export const DEAD_LETTER_DOCS = {
+  listDeadLetterTopics: {
+    summary: 'List dead-letter topics',
+    description:
+      'Returns the topics that you may read and whose names end in `.dlq`, `-dlq`, `.dlt` or `-dlt`.',
+    example: { response: { topics: [{ name: 'billing.dlq' }], next: null } },
+  },
+  getDeadLetterSummary: {
+    summary: 'Summarize a dead-letter topic',
+    description:
+      'Returns how many records await a redrive, and why they failed. If you may not describe the group `TOPIC.redrive`, all records count as pending.',
+    example: {
+      parameters,
+      response: {
+        records: 1,
+        pending: 1,
+        newest_timestamp: EXAMPLE_RECORD.timestamp,
+        reasons: [{ reason: 'card declined', count: 1 }],
+      },
+    },
+  },
+  searchDeadLetters: {
+    summary: 'List the dead letters of a topic',
+    description:
+      'Works like `searchRecords`, and adds the reason, origin and redrive state of each record. Supports the headers of Millrace, Kafka Connect and Spring Kafka. If you may not describe the group `TOPIC.redrive`, `redriven` is always false.',
+    example: { parameters, response: { records: [EXAMPLE_LETTER], ...EXAMPLE_PAGE } },
+  },
+  redriveDeadLetters: {
+    summary: 'Redrive dead letters',
+    description:
+      'Sends dead letters back for processing, for about two seconds per request. Each record is sent once, so you can safely repeat a request. You also need `write` on the destination, `write` on the transactional ID `TOPIC.redrive`, and `read` on the group of that name.',
+    example: {
+      parameters,
+      request: { reason: 'declined' },
+      response: { sent: [{ topic: 'billing.retry', records: 1 }], unroutable: 0, remaining: [] },
+    },
+  },
+}

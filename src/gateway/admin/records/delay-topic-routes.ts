@@ -1,0 +1,52 @@
+import { defineRoute } from '../../../extensions/api/define-route.ts'
+import { jsonResponse } from '../../../extensions/api/http-route.ts'
+import { arrayOf, nullableString, object, string } from '../../../extensions/api/json-schemas.ts'
+import { type AdminContext, adminRouteGroup } from '../admin-route.ts'
+import { PAGE_FIELDS, searchQuery, selectPage } from '../name-page.ts'
+
+const TARGET_CONFIG = 'delayed.target'
+
+const DELAY_TOPIC = object('DelayTopic', {
+  description: 'A topic that holds records until they are due.',
+  properties: {
+    name: string('The topic name.'),
+    target: nullableString(
+      'The topic that receives the records. Null if you may not describe the configs of the delay topic.',
+    ),
+  },
+})
+
+const DOCS = {
+  listDelayTopics: {
+    summary: 'List delay topics',
+    description: 'Returns the topics that have the config `delayed.target` and that you may read.',
+    example: { response: { topics: [{ name: 'orders.delay', target: 'orders' }], total: 1, next: null } },
+  },
+}
+
+/** The route that lists delay topics. The delayed records service has the routes for their records. */
+export const delayTopicRoutes = adminRouteGroup('Delayed', DOCS, {
+  listDelayTopics: defineRoute('GET', '/v1/delayed', {
+    requires: 'authentication',
+    query: searchQuery('delay topics'),
+    responseSchemas: {
+      200: object('DelayTopicPage', {
+        description: 'A page of delay topics.',
+        properties: { topics: arrayOf(DELAY_TOPIC, 'The topics, sorted by name.'), ...PAGE_FIELDS },
+      }),
+    },
+    async handle({ query, isVisible }, { backend }: AdminContext) {
+      const { items, ...page } = await selectPage(
+        backend.environment,
+        backend.topics,
+        query,
+        ({ name, configs }) => Boolean(configs.get(TARGET_CONFIG)) && isVisible('read', 'topic', name),
+      )
+      const topics = items.map(({ name, configs }) => ({
+        name,
+        target: (isVisible('describe-configs', 'topic', name) && configs.get(TARGET_CONFIG)) || null,
+      }))
+      return jsonResponse(200, { topics, ...page })
+    },
+  }),
+})

@@ -1,0 +1,230 @@
+import { ByteBudget } from '../../../base/byte-budget.ts'
+import type { RequestOf } from '../../../extensions/api/define-route.ts'
+import type { HttpRequest } from '../../../extensions/api/http-route.ts'
+import {
+  arrayOf,
+  boolean,
+  COUNT_SCHEMA,
+  enumOf,
+  integer,
+  nonNegativeInteger,
+  object,
+  string,
+} from '../../../extensions/api/json-schemas.ts'
+import type { Cluster } from '../../../sdk/kafka/cluster.ts'
+import { recordToJson } from '../../../sdk/kafka/json-record.ts'
+import type { ConsumedRecord } from '../../../sdk/kafka/record.ts'
+import { createRecordFilter, type RecordPredicate } from '../../../sdk/kafka/record-filter.ts'
+import { SCAN_CURSOR_PATTERN, type Scanner, scanRecords } from '../../../sdk/kafka/record-scan.ts'
+import { httpProblemError } from '../../http/problem.ts'
+import { PAGE_BYTES_MAX } from '../../http/record-page.ts'
+import { quotaBytesOf } from '../../http/record-quotas.ts'
+import { RECORD, type TOPIC_PARAMETERS } from '../../http/record-schemas.ts'
+
+const SCAN_BYTES_MAX = 32 * 1024 * 1024
+/** The total budget of one user's concurrent scans. Further scans wait. */
+const USER_BYTES_MAX = 2 * SCAN_BYTES_MAX
+const PREVIEW_BYTES_MAX = 1024
+const PREVIEW_HEADERS_MAX = 32
+/** The approximate cost of serializing a header, in addition to its content. */
+const HEADER_BYTES = 128
+const PATTERN = { maxLength: 1024 } as const
+export const OFFSET_RANGE = { minimum: 0, maximum: Number.MAX_SAFE_INTEGER } as const
+
+/** The schemas of the query parameters of a record search. */
+export const SEARCH_QUERY = {
+  direction: enumOf(
+    ['backward', 'forward'],
+    'The order of the records: `backward` returns the newest first.',
+    { default: 'backward' },
+  ),
+  cursor: string(
+    'The `next` or `previous` value of a page. Takes precedence over `offset` and `timestamp`.',
+    { pattern: SCAN_CURSOR_PATTERN, default: '' },
+  ),
+  partition: nonNegativeInteger('Search only this partition. Default: all partitions.'),
+  offset: integer(
+    'Search forward from this offset, or backward from before it, in each partition.',
+    OFFSET_RANGE,
+  ),
+  timestamp: integer(
+    'Search forward from this time, or backward from before it, in milliseconds since the Unix epoch.',
+    OFFSET_RANGE,
+  ),
+  key: string('Text that the key must contain.', PATTERN),
+  value: string('Text that the value must contain.', PATTERN),
+  text: string('Text that the key, the value or a header value must contain.', PATTERN),
+  header: string(
+    'A header that the record must have: `NAME`, or `NAME=TEXT` if its value must contain the text.',
+    PATTERN,
+  ),
+  path: string('A JSON path that must exist in the value, such as `$.user.id`.', PATTERN),
+  equals: string('The string or the JSON text at `path`. Numbers are compared digit by digit.', PATTERN),
+  limit: integer('The maximum number of records to return.', { minimum: 1, maximum: 1000, default: 50 }),
+  shorten: boolean('Whether to limit each key, value and header to 1 KiB, and each record to 32 headers.', {
+    default: true,
+  }),
+  budget_bytes: integer('Stop after scanning about this many bytes, measured after decompression.', {
+    minimum: 1,
+    maximum: SCAN_BYTES_MAX,
+    default: SCAN_BYTES_MAX,
+  }),
+  budget_ms: integer('Stop after about this many milliseconds.', {
+    minimum: 1,
+    maximum: 5000,
+    default: 1000,
+  }),
+} as const
+
+/** The schemas of the fields of a search result. */
+export const FOUND_RECORD_FIELDS = {
+  ...RECORD.properties,
+  value_bytes: nonNegativeInteger('The size of the whole value.'),
+  shortened: boolean('Whether any part of the record is omitted. `getRecord` returns all of it.'),
+} as const
+
+/** The schemas of the fields of a search page, other than its records. */
+export const SEARCH_PAGE_FIELDS = {
+  next: string(
+    'The cursor that continues the search. At the end of a forward search, poll it for new records.',
+  ),
+  previous: string(
+    'The cursor at which this page started. Use it with the opposite `direction` to page back.',
+  ),
+  remaining: nonNegativeInteger(
+    'The number of offsets left to search. Continue until it is 0, even if a page has no records.',
+  ),
+  preceding: nonNegativeInteger('The number of offsets on the other side of `previous`.'),
+  total: nonNegativeInteger(
+    'The number of offsets in the searched partitions, including transaction markers and compacted records.',
+  ),
+  scanned_bytes: nonNegativeInteger('The number of bytes that this request scanned.'),
+  scanned_records: nonNegativeInteger('The number of records that this request scanned.'),
+  skipped: arrayOf(
+    object('SkippedRecords', {
+      description: 'The offsets from `offset` to before `end`.',
+      properties: {
+        partition: COUNT_SCHEMA,
+        offset: COUNT_SCHEMA,
+        end: COUNT_SCHEMA,
+        reason: { type: 'string' },
+      },
+    }),
+    'Records that are corrupt, or too large to decode on the broker.',
+  ),
+  unavailable_partitions: arrayOf(
+    COUNT_SCHEMA,
+    'The partitions that were not searched because they have no leader.',
+  ),
+} as const
+
+export const EXAMPLE_PAGE = {
+  next: '0',
+  previous: '1',
+  remaining: 0,
+  preceding: 0,
+  total: 1,
+  scanned_bytes: 99,
+  scanned_records: 1,
+  skipped: [],
+  unavailable_partitions: [],
+}
+
+const budgets = new WeakMap<object, ByteBudget>()
+
+/** Returns a scanner that stays within the caller's share of memory, and stops if the caller disconnects. */
+export function scannerOf(
+  cluster: Cluster,
+  { traffic, aborted }: Pick<HttpRequest, 'traffic' | 'aborted'>,
+): Scanner {
+  const budget = budgets.get(traffic!) ?? new ByteBudget(USER_BYTES_MAX)
+  budgets.set(traffic!, budget)
+  return async (options) => {
+    // One batch can exceed a small budget, so every scan reserves the same amount.
+    await new Promise<void>((resolve) => budget.acquire(SCAN_BYTES_MAX, resolve) && resolve())
+    return scanRecords(cluster, { ...options, aborted }).finally(() => budget.release(SCAN_BYTES_MAX))
+  }
+}
+
+/** Runs a search request. `accepts` is an additional filter, and `describe` adds fields to each record. */
+export async function search<Fields extends object>(
+  cluster: Cluster,
+  request: RequestOf<typeof TOPIC_PARAMETERS, typeof SEARCH_QUERY>,
+  describe: (record: ConsumedRecord) => Fields,
+  accepts?: RecordPredicate,
+) {
+  const { query } = request
+  const [name, text = ''] = query.header?.split(/=(.*)/s) ?? []
+  const filter = createRecordFilter({ ...query, header: name === undefined ? [] : [[name, text]] })
+  if (typeof filter === 'string') throw httpProblemError('bad-request', filter)
+  const records: (ReturnType<typeof recordToJson> & { value_bytes: number; shortened: boolean } & Fields)[] =
+    []
+  let pageBytes = 0
+  const page = await scannerOf(
+    cluster,
+    request,
+  )({
+    topic: request.parameters.topic,
+    partition: query.partition,
+    direction: query.direction,
+    from: query.cursor || startOf(query),
+    matches: accepts ? (record) => accepts(record) && filter?.(record) !== false : filter,
+    recordsMax: query.limit,
+    bytesMax: query.budget_bytes,
+    durationMsMax: query.budget_ms,
+    // Converting here keeps the work within the time slices of the scan.
+    isFullAfter(record) {
+      const shown = query.shorten ? shorten(record) : record
+      const shortened = sizeOf(shown) < sizeOf(record)
+      records.push({
+        ...recordToJson(shown, false),
+        value_bytes: record.value?.length ?? 0,
+        shortened,
+        ...describe(record),
+      })
+      pageBytes += sizeOf(shown)
+      return pageBytes >= PAGE_BYTES_MAX
+    },
+  })
+  return {
+    records,
+    next: page.next,
+    previous: page.previous,
+    remaining: page.remainingCount,
+    preceding: page.precedingCount,
+    total: page.totalCount,
+    scanned_bytes: page.scannedBytes,
+    scanned_records: page.scannedRecordCount,
+    skipped: page.skipped,
+    unavailable_partitions: page.unavailable,
+  }
+}
+
+function startOf({ offset, timestamp }: { readonly offset?: number; readonly timestamp?: number }) {
+  if (timestamp === undefined) return offset === undefined ? undefined : ({ kind: 'offset', offset } as const)
+  if (offset !== undefined)
+    throw httpProblemError(
+      'bad-request',
+      'a search has one start position: pass offset or timestamp, not both',
+    )
+  return { kind: 'timestamp', timestampMs: timestamp } as const
+}
+
+function sizeOf(record: ConsumedRecord): number {
+  return quotaBytesOf([record]) + HEADER_BYTES * record.headers.length
+}
+
+function shorten(record: ConsumedRecord): ConsumedRecord {
+  const headers = record.headers
+    .slice(0, PREVIEW_HEADERS_MAX)
+    .map(({ key, value }) => ({ key: key.slice(0, PREVIEW_BYTES_MAX), value: prefixOf(value) }))
+  return { ...record, key: prefixOf(record.key), value: prefixOf(record.value), headers }
+}
+
+/** Truncates between UTF-8 characters, so that text does not become binary. */
+function prefixOf(bytes: Buffer | null): Buffer | null {
+  if (bytes === null || bytes.length <= PREVIEW_BYTES_MAX) return bytes
+  let end = PREVIEW_BYTES_MAX
+  while (end > PREVIEW_BYTES_MAX - 3 && (bytes[end]! & 0xc0) === 0x80) end--
+  return bytes.subarray(0, end)
+}

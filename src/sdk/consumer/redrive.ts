@@ -1,0 +1,255 @@
+import { sleep } from '../../base/timing.ts'
+import { ClientError, ignoreClientError, isKafkaError } from '../kafka/client-error.ts'
+import type { Cluster } from '../kafka/cluster.ts'
+import { type CommittedOffset, commitOffsets } from '../kafka/committed-offsets.ts'
+import { resolveOffsetRanges } from '../kafka/offset-lookup.ts'
+import type { ConsumedRecord } from '../kafka/record.ts'
+import { cursorOffset, type Scanner } from '../kafka/record-scan.ts'
+import { findTopic } from '../kafka/topic-admin.ts'
+import { TransactionalProducer } from '../kafka/transactional-producer.ts'
+import { hasReason, toRedriveRecord } from './dead-letter.ts'
+import {
+  type DeadLetterPartition,
+  describeDeadLetterPartitions,
+  redriveGroupId,
+} from './dead-letter-topic.ts'
+
+/** The offsets [`offset`, `end`) of one partition of a dead-letter topic. */
+export interface RedriveRange {
+  readonly partition: number
+  offset: number
+  readonly end: number
+}
+
+interface RedriveOptions {
+  readonly scan: Scanner
+  /** Default: all records that the topic has when the redrive starts. */
+  readonly ranges?: readonly RedriveRange[] | undefined
+  /** The destination. Default: each record's retry topic or source topic. */
+  readonly to?: string | undefined
+  /** Selects the records whose failure reason contains this text. */
+  readonly reason?: string | undefined
+  readonly dryRun?: boolean
+  /** Lowers the size of transactions, so that a throttled one does not time out. */
+  readonly transactionRecordsMax?: number | undefined
+  /** Awaited before each record is sent, to throttle the redrive. */
+  readonly beforeSend: () => Promise<void> | undefined
+  /** Checked after each record. If it returns true, the redrive commits and ends. */
+  readonly shouldStop: () => boolean
+}
+
+/** Thrown if a redrive cannot continue. The records that it has committed stay redriven. */
+export class RedriveError extends ClientError {
+  override readonly name = 'RedriveError'
+  readonly retriable = false
+}
+
+/** Maximum number of records to redrive in one transaction. */
+const TRANSACTION_RECORDS_MAX = 100
+/**
+ * Timeout of a redrive transaction. If the process is killed, read_committed consumers of the target topics
+ * stall for up to this long.
+ */
+const TRANSACTION_TIMEOUT_MS = 30_000
+const PAGE_RECORDS_MAX = 1000
+const PAGE_BYTES_MAX = 4 * 1024 * 1024
+const STALL_BACKOFF_MS = 100
+/** Retention of the committed offsets that track redrive progress: ten years. */
+const PROGRESS_RETENTION_MS = 10 * 365 * 86_400_000
+
+/**
+ * Sends dead letters back for reprocessing, once each. It commits the resent records and its progress in the
+ * same transactions.
+ */
+export class Redrive {
+  readonly #cluster: Cluster
+  readonly #topic: string
+  readonly #options: RedriveOptions
+  /** The transactional producer, or null in a dry run. */
+  #producer: TransactionalProducer | null = null
+  #isStopped = false
+  /** The number of redriven records per target topic. */
+  readonly counts = new Map<string, number>()
+  /** The number of records that were skipped because their target topic is unknown. */
+  unroutableCount = 0
+
+  constructor(cluster: Cluster, topic: string, options: RedriveOptions) {
+    this.#cluster = cluster
+    this.#topic = topic
+    this.#options = options
+  }
+
+  /** Resolves to the ranges that remain because `shouldStop` ended the redrive. */
+  async run(): Promise<RedriveRange[]> {
+    const cluster = this.#cluster
+    const { to, dryRun: isDryRun = false } = this.#options
+    await findTopic(cluster, this.#topic)
+    if (to !== undefined) await findTopic(cluster, to)
+    // Fence any concurrent redrive before reading the progress.
+    if (!isDryRun)
+      this.#producer = await TransactionalProducer.open(
+        cluster,
+        redriveGroupId(this.#topic),
+        TRANSACTION_TIMEOUT_MS,
+      )
+    try {
+      return await this.#redriveAll(
+        await describeDeadLetterPartitions(cluster, this.#topic, isDryRun ? 'current' : 'stable'),
+      )
+    } catch (error) {
+      if (!isKafkaError(error, 'PRODUCER_FENCED', 'INVALID_PRODUCER_EPOCH')) throw error
+      throw new RedriveError(
+        `the redrive of ${this.#topic} was interrupted because another redrive started or its transaction timed out: run the command again to redrive the remaining records`,
+      )
+    } finally {
+      await this.#producer?.close()
+    }
+  }
+
+  async #redriveAll(sources: readonly DeadLetterPartition[]): Promise<RedriveRange[]> {
+    // An earlier run may have been killed before it extended the offset retention.
+    for (const source of sources) await this.#retainProgress(source)
+    // Records must return in their original order, whatever the order of the selection.
+    const selected = this.#options.ranges?.toSorted((a, b) => a.offset - b.offset)
+    const remaining: RedriveRange[] = []
+    for (const source of sources) {
+      const { partition, start, end, redriven } = source
+      redriven.add(0, start)
+      for (const wanted of selected ?? [{ partition, offset: start, end }]) {
+        if (wanted.partition !== partition) continue
+        const range = {
+          partition,
+          offset: Math.max(wanted.offset, redriven.firstPending),
+          end: Math.min(wanted.end, end),
+        }
+        while (range.offset < range.end && !this.#isStopped) await this.#redrivePage(source, range)
+        if (range.offset < range.end) remaining.push(range)
+      }
+    }
+    return remaining
+  }
+
+  /** Redrives the first records of a range, and advances the range past them. */
+  async #redrivePage(source: DeadLetterPartition, range: RedriveRange): Promise<void> {
+    const { topic, partition, redriven } = source
+    const { scan, shouldStop, transactionRecordsMax = TRANSACTION_RECORDS_MAX } = this.#options
+    const { offset, end } = range
+    const recordsMax = Math.min(PAGE_RECORDS_MAX, end - offset)
+    const page = await scan({
+      topic,
+      partition,
+      direction: 'forward',
+      from: { kind: 'offset', offset },
+      recordsMax,
+      bytesMax: PAGE_BYTES_MAX,
+    })
+    // This lookup waits for a new leader, and throws if the partition stays offline.
+    if (page.unavailable.length > 0) await resolveOffsetRanges(this.#cluster, [source])
+    const unreadable = page.skipped.find((entry) => entry.offset < end)
+    if (unreadable !== undefined)
+      throw new RedriveError(
+        `cannot redrive ${topic} [${partition}] at offset ${unreadable.offset}: ${unreadable.reason}`,
+      )
+    const records = page.records.filter((record) => record.offset < end)
+    while (records.length > 0 && !this.#isStopped)
+      await this.#redriveBatch(
+        source,
+        range,
+        records.splice(0, Math.min(TRANSACTION_RECORDS_MAX, transactionRecordsMax)),
+      )
+    if (this.#isStopped) return
+    // Transaction markers may follow the last record.
+    const reached = Math.min(end, cursorOffset(page.next, partition))
+    if (reached > range.offset) {
+      redriven.add(range.offset, reached)
+      range.offset = reached
+      await this.#retainProgress(source)
+    } else if (range.offset === offset) await sleep(this.#cluster.environment, STALL_BACKOFF_MS)
+    this.#isStopped = shouldStop()
+  }
+
+  /** Resends a batch of dead-lettered records and commits their offsets in one transaction. */
+  async #redriveBatch(
+    source: DeadLetterPartition,
+    range: RedriveRange,
+    records: readonly ConsumedRecord[],
+  ): Promise<void> {
+    const { topic, partition, redriven } = source
+    // Records at the start of the pending offsets merge with the tracked ranges instead of adding to them.
+    if (!redriven.hasCapacity && range.offset > redriven.firstPending)
+      throw new RedriveError(
+        `cannot track any more skipped records in dead-letter topic ${topic} partition ${partition}: run the redrive without --reason to include the records that earlier redrives skipped`,
+      )
+    const targets = await this.#route(source, records)
+    const sends: Promise<unknown>[] = []
+    for (const record of records) {
+      // Mark offset gaps as done, because they hold no records to redrive.
+      if (range.offset < record.offset) redriven.add(range.offset, record.offset)
+      range.offset = record.offset + 1
+      const target = targets.get(record)
+      if (target === undefined) continue
+      if (target === null) {
+        this.unroutableCount++
+        continue
+      }
+      if (this.#producer !== null) {
+        await this.#options.beforeSend()
+        const sent = this.#producer.send(target.topic, target.record)
+        // The send can fail while the next record is throttled, before the commit awaits it.
+        sent.catch(() => {})
+        sends.push(sent)
+      }
+      redriven.add(record.offset, record.offset + 1)
+      this.counts.set(target.topic, (this.counts.get(target.topic) ?? 0) + 1)
+      this.#isStopped = this.#options.shouldStop()
+      if (this.#isStopped) break
+    }
+    if (this.#producer !== null && sends.length > 0) await this.#commit(this.#producer, source, sends)
+  }
+
+  /** Returns the destination of each selected record. Fails before a transaction starts if a topic is missing. */
+  async #route({ redriven }: DeadLetterPartition, records: readonly ConsumedRecord[]) {
+    const { reason, to = null } = this.#options
+    const selected = records.filter((record) => !redriven.has(record.offset) && hasReason(record, reason))
+    const targets = new Map(selected.map((record) => [record, toRedriveRecord(record, to)]))
+    if (this.#producer !== null)
+      for (const target of targets.values()) if (target !== null) await this.#cluster.topic(target.topic)
+    return targets
+  }
+
+  /** Waits for the pending sends and commits the transaction. Aborts it if any send failed. */
+  async #commit(
+    producer: TransactionalProducer,
+    source: DeadLetterPartition,
+    sends: readonly Promise<unknown>[],
+  ): Promise<void> {
+    const failed = (await Promise.allSettled(sends)).find((result) => result.status === 'rejected')
+    if (failed !== undefined) {
+      // If the abort fails, the next run or the transaction timeout aborts the transaction.
+      await producer.abort().catch(ignoreClientError)
+      throw failed.reason
+    }
+    await producer.commit(redriveGroupId(source.topic), [committedOffset(source)])
+    await this.#retainProgress(source)
+  }
+
+  /**
+   * Commits the redrive progress again with a long retention, which a transactional offset commit cannot
+   * specify.
+   */
+  async #retainProgress(source: DeadLetterPartition): Promise<void> {
+    if (this.#producer === null || source.redriven.isEmpty) return
+    const offsets = [committedOffset(source)]
+    await commitOffsets(
+      this.#cluster,
+      redriveGroupId(source.topic),
+      offsets,
+      undefined,
+      PROGRESS_RETENTION_MS,
+    )
+  }
+}
+
+function committedOffset({ topic, partition, redriven }: DeadLetterPartition): CommittedOffset {
+  return { topic, partition, offset: redriven.firstPending, metadata: redriven.metadata }
+}

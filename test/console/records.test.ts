@@ -1,0 +1,251 @@
+import { execFile } from 'node:child_process'
+import { readFile } from 'node:fs/promises'
+import { promisify } from 'node:util'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { BUILT_IN_SERVICES } from '../../src/broker/service-host/hosted-services.ts'
+import type { RecordPage } from '../../src/sdk/http/client.ts'
+import { type ConsolePage, MARKUP, useBrowser } from '../support/browser/console-page.ts'
+import { AdminApi } from '../support/fixtures/admin-api.ts'
+
+const open = useBrowser()
+const WAIT = { timeout: 20_000 }
+const BINARY = { base64: '/wABgA==' }
+let api: AdminApi
+beforeAll(async () => {
+  api = await AdminApi.start({ services: BUILT_IN_SERVICES })
+})
+afterAll(() => api.stop())
+
+const create = (name: string, partition_count = 1) =>
+  api.call('POST', '/v1/topics', { name, partition_count })
+const write = (topic: string, ...records: object[]) =>
+  api.call('POST', `/v1/topics/${topic}/records`, records)
+const shownKeys = (ui: ConsolePage) => ui.page.getByRole('cell', { name: /^order-\d+$/ }).allInnerTexts()
+
+async function read(topic: string) {
+  const { body } = await api.call<RecordPage>('GET', `/v1/topics/${topic}/records`)
+  return body.records.map(({ key, value, headers }) => ({ key, value, headers }))
+}
+
+function runCommand(command: string) {
+  return promisify(execFile)('sh', [
+    '-c',
+    `millrace() { ./millrace "$@" --bootstrap 127.0.0.1:${api.brokers[0]!.port}; }; ${command}`,
+  ])
+}
+
+function orders(count: number) {
+  return Array.from({ length: count }, (_, index) => ({
+    key: `order-${index}`,
+    value: `{"id":${9007199254740990n + BigInt(index)},"status":"paid","total":${index}.5}`,
+  }))
+}
+
+test('pages both ways, and searches by key, JSON field, offset and time', async () => {
+  await create('orders', 3)
+  const startMs = Math.floor(Date.now() / 60_000) * 60_000 - 600_000
+  await write(
+    'orders',
+    ...orders(120).map((order, index) => ({
+      ...order,
+      partition: index % 3,
+      timestamp: startMs + index * 1000,
+    })),
+  )
+  const ui = await open(api.httpUrl, 'topics/orders')
+  const expectRows = (first: number, last: number) =>
+    expect
+      .poll(async () => (await shownKeys(ui)).map((key) => Number(key.trim().slice(6))), WAIT)
+      .toEqual(
+        Array.from(
+          { length: Math.abs(last - first) + 1 },
+          (_, index) => first + index * Math.sign(last - first),
+        ),
+      )
+  const search = async (fields: Record<string, string>) => {
+    await ui.fill(fields, ui.page)
+    await ui.click('Search records')
+  }
+  await expectRows(119, 70)
+  await ui.click('Older')
+  await expectRows(69, 20)
+  await ui.click('Older')
+  await expectRows(19, 0)
+  await ui.click('Newer')
+  await ui.page.reload()
+  await expectRows(69, 20)
+  await search({ 'Start from': 'Offset', Offset: '38' })
+  await expectRows(114, 119)
+  await ui.click('Details of 0/39')
+  await ui.audit('records')
+  await ui.click('UTC')
+  await search({ 'Start from': 'Time', 'Time (UTC)': new Date(startMs + 118_000).toISOString().slice(0, 19) })
+  await expectRows(118, 119)
+  await ui.click('Clear')
+  await search({ 'Key contains': 'order-77' })
+  await expectRows(77, 77)
+  await ui.page.getByText('Filter by partition').click()
+  await search({ 'JSON path': '$.id', Equals: '9007199254740993' })
+  await ui.see('No records match')
+  await search({ 'Key contains': '' })
+  await expectRows(3, 3)
+  await ui.click('0/1')
+  await ui.see('"id": 9007199254740993')
+  await ui.audit('record')
+})
+
+test('produces markup to an empty topic, as its CLI command does, and tails with a pause', async () => {
+  await create('fresh')
+  const ui = await open(api.httpUrl, 'topics/fresh')
+  await ui.see('No records yet')
+  await ui.click('Produce record')
+  await ui.dialog.getByText('Headers (0)').click()
+  await ui.click('Add header')
+  const record = { key: MARKUP, value: `it's\n${MARKUP}`, headers: [{ key: MARKUP, value: MARKUP }] }
+  await ui.fill({ Key: MARKUP, Value: record.value, 'Header 1 name': MARKUP, 'Header 1 value': MARKUP })
+  await ui.audit('record-produce')
+  const command = await ui.submit()
+  await ui.click('Details of 0/0')
+  await ui.see(`${MARKUP}: ${MARKUP}`)
+  await ui.click('Live tail')
+  await runCommand(command)
+  expect(await read('fresh')).toEqual([record, record])
+  await ui.row('0/1').waitFor()
+  await ui.click('Pause')
+  await ui.see('Paused')
+  await write('fresh', ...orders(450))
+  await ui.audit('records-live')
+  expect(await shownKeys(ui)).toEqual([])
+  await ui.click('Resume')
+  await ui.see('order-449')
+  expect(await shownKeys(ui)).toHaveLength(200)
+})
+
+test('shows binary and 1 MB values, and resends them byte for byte', async () => {
+  const binary = {
+    key: '',
+    value: BINARY,
+    headers: [
+      { key: 'h', value: null },
+      { key: 'h', value: '\r\n\u202e' },
+    ],
+  }
+  const large = { key: BINARY, value: `\ufeff\r\n${'x '.repeat(500_000)}END`, headers: [] }
+  await write('odd', binary, large)
+  const ui = await open(api.httpUrl, 'topics/odd/records/0/0')
+  await ui.see('00000000 ff 00 01 80')
+  await ui.act('Resend', { Topic: 'copies' })
+  await ui.act('Resend', { Topic: 'copies', Key: 'edited' })
+  await ui.click('Browse from here')
+  await ui.click('Details of 0/1')
+  await ui.see('Show all 1,000,006 characters')
+  await ui.click('Hex', ui.page.getByRole('group', { name: 'Value view' }))
+  await ui.see('ef bb bf 0d 0a 78')
+  await ui.act('Resend', { Topic: 'copies' })
+  expect(await read('copies')).toEqual([binary, { ...binary, key: 'edited' }, large])
+})
+
+test('exports CSV without formulas, and imports its JSON lines unchanged', async () => {
+  await write(
+    'sheet',
+    { key: '=1+1', value: '9007199254740993' },
+    { key: BINARY, value: 'a"\n'.repeat(1000), headers: { h: MARKUP } },
+  )
+  await create('restored')
+  const ui = await open(api.httpUrl, 'topics/sheet')
+  async function download(format: string): Promise<string> {
+    await ui.click('Export')
+    await ui.fill({ Format: format })
+    const [file] = await Promise.all([ui.page.waitForEvent('download'), ui.click('Download')])
+    return file.path()
+  }
+  expect(await readFile(await download('csv'), 'utf8')).toContain(`,"'=1+1","'9007199254740993","[]"\n`)
+  const path = await download('jsonl')
+  await ui.goto('topics/restored')
+  await ui.see('No records yet')
+  await ui.click('Import')
+  await ui.dialog.getByLabel('JSON lines file').setInputFiles(path)
+  await ui.submit()
+  expect(await read('restored')).toEqual(await read('sheet'))
+})
+
+test('shows the progress of a long search, stops it and continues it', async () => {
+  for (const value of ['needle', 'hay', 'hay', 'hay']) await write('long', { value })
+  const ui = await open(api.httpUrl, 'topics')
+  // Each request scans one batch, and the second stays pending until the user stops it.
+  let count = 0
+  await ui.page.route(
+    /records\/search/,
+    (route) => ++count !== 2 && route.continue({ url: `${route.request().url()}&budget_bytes=1` }),
+  )
+  await ui.goto('topics/long?text=needle')
+  await ui.see('0 records found in 1 of 4 offsets')
+  await expect.poll(() => count, WAIT).toBe(2)
+  await Promise.all([ui.page.waitForEvent('requestfailed'), ui.click('Stop')])
+  await ui.audit('records-stopped')
+  expect(count).toBe(2)
+  await ui.click('Continue')
+  await ui.see('1 record found in 4 of 4 offsets')
+})
+
+test('shows why records failed, and redrives one, a selection and all', async () => {
+  await create('billing.retry')
+  const letters = orders(5).map((order, offset) => {
+    const fields = {
+      topic: 'bills',
+      partition: 0,
+      offset,
+      'connector.name': 'billing',
+      'exception.class.name': MARKUP,
+      'exception.message': offset === 4 ? MARKUP : 'card declined: insufficient funds',
+    }
+    const headers = Object.entries(fields).map(([name, value]) => ({
+      key: `__connect.errors.${name}`,
+      value: String(value),
+    }))
+    return { ...order, headers: [...headers, { key: 'retry.topic', value: 'billing.retry' }] }
+  })
+  await write('billing.dlq', ...letters)
+  const ui = await open(api.httpUrl, 'dead-letters')
+  await ui.see('card declined', ui.row('billing.dlq'))
+  await ui.audit('dead-letter-topics')
+  await ui.click('billing.dlq')
+  expect(await ui.act('Redrive', {}, ui.row(MARKUP))).toBe('millrace dlq redrive billing.dlq --record 0/4')
+  await ui.click('Done')
+  await ui.see('Redriven', ui.row(MARKUP))
+  await ui.click('Details of 0/0')
+  await ui.audit('dead-letters')
+  await ui.fill({ 'Select 0/2': true, 'Select 0/3': true }, ui.page)
+  for (const button of ['Redrive selected', 'Redrive all']) {
+    await ui.act(button)
+    await ui.see('Sent 2 records to billing.retry')
+    await ui.click('Done')
+  }
+  await expect
+    .poll(async () => (await read('billing.retry')).map(({ key }) => key), WAIT)
+    .toEqual([4, 2, 3, 0, 1].map((index) => `order-${index}`))
+  await ui.fill({ 'Pending only': true }, ui.page)
+  await ui.see('No records match')
+})
+
+test('creates a delay topic, and sends and cancels delayed records', async () => {
+  const ui = await open(api.httpUrl, 'delayed')
+  await ui.see('No delay topics')
+  await ui.act('Create delay topic', { 'Deliver to topic': 'reminders' })
+  await ui.see('No records are waiting')
+  await ui.act('Send delayed record', {
+    Deliver: 'At a time',
+    'Time (local time)': '2099-12-24T18:00',
+    'Schedule ID': MARKUP,
+    Value: '{"user":9007199254740993}',
+  })
+  await ui.act('Send delayed record', { Delay: '1ms', Value: 'soon' })
+  await expect.poll(() => read('reminders'), WAIT).toMatchObject([{ value: 'soon' }])
+  await ui.row(/2099-12-24 18:00:00.*9007199254740993/).waitFor()
+  await ui.audit('delayed-records')
+  await ui.act('Cancel delivery', {}, ui.row(MARKUP))
+  await ui.see('No records are waiting')
+  await ui.click('Delayed records')
+  await ui.see('Active', ui.row('reminders.delay'))
+  await ui.audit('delay-topics')
+})
