@@ -41,7 +41,9 @@ export async function reassign(
   try {
     await cluster.withRetries({}, async () => {
       const results = await sendReassignments(cluster, remaining)
-      retriable = results.filter(({ error }) => error?.retriable === true)
+      retriable = results.filter(
+        ({ error }) => error?.retriable === true && error.name !== 'UNKNOWN_TOPIC_OR_PARTITION',
+      )
       finalResults.push(...results.filter((entry) => !retriable.includes(entry)))
       remaining = remaining.filter((entry) => retriable.some((result) => isSamePartition(entry, result)))
       if (retriable.length > 0) throw retriable[0]!.error

@@ -1,10 +1,50 @@
 import { Server } from 'lucide'
+import { api } from '../../lib/api.ts'
 import type { Section } from '../../lib/section.ts'
-import { Page } from '../../ui/layout.tsx'
+import { Page, Tabs } from '../../ui/layout.tsx'
+import { BrokerList } from './broker-list.tsx'
+import { BrokerPage } from './broker-page.tsx'
+import { Clients } from './clients.tsx'
+import { Features } from './features.tsx'
+import { Moves } from './moves.tsx'
+import { Quotas } from './quotas.tsx'
+import { ReplicaMap } from './replica-map.tsx'
+import { Transactions } from './transactions.tsx'
 
 export const CLUSTER_SECTION: Section = {
   path: 'cluster',
   label: 'Cluster',
   icon: Server,
-  View: () => <Page title="Cluster">{null}</Page>,
+  View({ segments }) {
+    // The global search links to "Broker 2", and other pages to "brokers/2".
+    const id = /\d+$/.exec(segments.join('/'))?.[0]
+    return id === undefined ? <ClusterPage /> : <BrokerPage id={Number(id)} />
+  },
+  async search(text, signal) {
+    const { data } = await api.GET('/v1/cluster/brokers', { signal })
+    return data.brokers
+      .filter(({ id, host }) => `broker ${id} ${host}`.includes(text.toLowerCase()))
+      .map(({ id }) => `Broker ${id}`)
+  },
+}
+
+function ClusterPage() {
+  return (
+    <Page
+      title="Cluster"
+      description="The brokers, the replicas that they hold, and the clients that use them."
+    >
+      <Tabs
+        tabs={{
+          Brokers: <BrokerList />,
+          Replicas: <ReplicaMap />,
+          Moves: <Moves />,
+          Transactions: <Transactions />,
+          Clients: <Clients />,
+          Quotas: <Quotas />,
+          Features: <Features />,
+        }}
+      />
+    </Page>
+  )
 }

@@ -32,11 +32,10 @@ import {
   scanPlacements,
 } from '../../../sdk/kafka/partition-placement.ts'
 import { formatPartitions } from '../../../sdk/kafka/topic-partition.ts'
-import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import { httpProblemError } from '../../http/problem.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { describeMembers, findBroker, ifAvailable, type Members, recentPlacements } from './cluster-view.ts'
-import { brokerId, nullable, onCluster } from './schemas.ts'
+import { alsoOnCluster, brokerId, nullable, onCluster } from './schemas.ts'
 
 const ID = { id: brokerId('The broker ID.') }
 const STATE = enumOf(
@@ -184,10 +183,10 @@ const STATE_CHANGE = exactObject('BrokerStateChange', {
 const setBrokerState = defineRoute('PUT', '/v1/cluster/brokers/:id/state', {
   summary: 'Drain a broker or change its state',
   description:
-    'Starts maintenance, a drain or a decommission, which the controller then runs in the background. If the change is impossible, returns 409 and changes nothing. `active` returns the broker to service and cancels the moves of its drain. Also requires `alter` on the cluster.',
+    'Starts maintenance, a drain or a decommission, which the controller then runs in the background. If the change is impossible, returns 409 and changes nothing. `active` returns the broker to service and cancels the moves of its drain, which also requires `alter` on the cluster.',
   example: { request: { state: 'draining' }, response: { state: 'draining' } },
   ...onCluster('alter-configs'),
-  extraPermissions: () => [{ operation: 'alter', type: 'cluster', name: CLUSTER_RESOURCE_NAME }],
+  extraPermissions: ({ body }) => (body.state === 'active' ? alsoOnCluster('alter') : []),
   parameters: ID,
   body: STATE_CHANGE,
   responseSchemas: { 200: STATE_CHANGE },

@@ -20,7 +20,7 @@ import { listOngoingReassignments, reassign } from '../../../sdk/kafka/reassignm
 import { planRebalanceTimeSliced } from '../../../sdk/kafka/rebalance-plan.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { describeMembers, findBroker, ifAvailable } from './cluster-view.ts'
-import { brokerId, brokerIds, onCluster, PARTITION } from './schemas.ts'
+import { alsoOnCluster, brokerId, brokerIds, onCluster, PARTITION } from './schemas.ts'
 
 const PARTITIONS_MAX = 1000
 const CHANGES_PER_REQUEST = 100
@@ -131,6 +131,7 @@ const rebalanceCluster = defineRoute('POST', '/v1/cluster/rebalance', {
     },
   },
   ...onCluster('alter'),
+  extraPermissions: () => alsoOnCluster('describe-configs'),
   body: exactObject('RebalanceRequest', {
     properties: {
       dry_run: boolean('Return the plan without starting it.', { default: false }),

@@ -1,5 +1,5 @@
 import { arrayOf, COUNT_SCHEMA, nonNegativeInteger, string } from '../../../extensions/api/json-schemas.ts'
-import type { Operation } from '../../../security/model/access-control.ts'
+import { CLUSTER_RESOURCE_NAME, type Operation } from '../../../security/model/access-control.ts'
 
 const INT32 = { maximum: 2 ** 31 - 1 } as const
 
@@ -11,6 +11,11 @@ export const PARTITION = {
 /** Returns the fields of a route whose Kafka requests need this permission on the cluster, and audit it. */
 export const onCluster = (operation: Operation) =>
   ({ requires: { operation, type: 'cluster' }, isSelfAuditing: true }) as const
+
+/** Returns the `extraPermissions` of a route that needs a second permission on the cluster. */
+export const alsoOnCluster = (operation: Operation) => [
+  { operation, type: 'cluster', name: CLUSTER_RESOURCE_NAME } as const,
+]
 
 export const brokerId = (description: string) => nonNegativeInteger(description, INT32)
 

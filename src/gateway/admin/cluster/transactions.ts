@@ -44,7 +44,7 @@ const listTransactions = defineRoute('GET', '/v1/transactions', {
   summary: 'List transactions',
   description:
     'Returns the transactional IDs that you may describe, with the state of their latest transactions.',
-  example: { response: { transactions: [EXAMPLE], unavailable_brokers: [], total: 1, next: null } },
+  example: { response: { transactions: [EXAMPLE], unreachable_brokers: [], total: 1, next: null } },
   requires: 'authentication',
   query: {
     ...searchQuery('transactional IDs'),
@@ -58,7 +58,7 @@ const listTransactions = defineRoute('GET', '/v1/transactions', {
       description: 'One page of transactional IDs.',
       properties: {
         transactions: arrayOf(SUMMARY, 'The transactions, sorted by ID.'),
-        unavailable_brokers: brokerIds('The brokers that did not respond. Their transactions are missing.'),
+        unreachable_brokers: brokerIds('The brokers that did not respond. Their transactions are missing.'),
         ...PAGE_FIELDS,
       },
     }),
@@ -76,7 +76,7 @@ const listTransactions = defineRoute('GET', '/v1/transactions', {
     const { items, ...page } = await selectPage(cluster.environment, byId, query)
     return jsonResponse(200, {
       transactions: items.map(summaryOf),
-      unavailable_brokers: ids.filter((_, index) => lists[index] === null),
+      unreachable_brokers: ids.filter((_, index) => lists[index] === null),
       ...page,
     })
   },

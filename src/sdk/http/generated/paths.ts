@@ -1140,7 +1140,7 @@ export type Transactions = {
   /** The transactions, sorted by ID. */
   "transactions": (TransactionSummary)[]
   /** The brokers that did not respond. Their transactions are missing. */
-  "unavailable_brokers": (number)[]
+  "unreachable_brokers": (number)[]
   /** The number of matches on all pages. */
   "total": number
   /** Pass this value as `cursor` to get the next page. Null on the last page. */

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { pbkdf2Sync } from 'node:crypto'
 import { ManualEnvironment } from '../../../../src/base/environment.ts'
 import { BUILT_IN_SERVICES } from '../../../../src/broker/service-host/hosted-services.ts'
+import { defaultInitProducerIdRequest } from '../../../../src/protocol/generated/index.ts'
 import type { saltPassword } from '../../../../src/protocol/scram/keys.ts'
 import { formatBootstrapUsers } from '../../../../src/security/users/bootstrap-users.ts'
 import { MemoryBroker } from '../../../support/brokers/memory-broker.ts'
@@ -168,6 +169,15 @@ export class EndpointFixture {
       client.call('IncrementalAlterConfigs', 1, { resources, validateOnly: false }),
     )
     assert.equal(responses[0]!.errorMessage, null)
+  }
+
+  /** Initializes a transactional ID, and retries while its coordinator is starting. */
+  async addTransactionalId(transactionalId: string): Promise<void> {
+    const request = { ...defaultInitProducerIdRequest(), transactionalId, transactionTimeoutMs: 60_000 }
+    await this.#kafka(async (client) => {
+      await client.call('FindCoordinator', 2, { key: transactionalId, keyType: 1, coordinatorKeys: [] })
+      while ((await client.call('InitProducerId', 2, request)).errorCode !== 0) await this.pass(1)
+    })
   }
 
   async addUsers(users: readonly string[], secret = 'password'): Promise<Identity[]> {

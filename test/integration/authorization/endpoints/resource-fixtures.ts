@@ -61,6 +61,13 @@ export const FIXTURES = {
       return { token }
     },
   },
+  transaction: {
+    views: ['/v1/transactions/$'],
+    async restore(fixture, name) {
+      await fixture.addTransactionalId(name)
+      return {}
+    },
+  },
   schedule: {
     views: ['/v1/schedules/$', '/v1/runs?schedule=$'],
     async restore(fixture, name) {

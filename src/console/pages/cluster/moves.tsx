@@ -1,0 +1,114 @@
+import { api } from '../../lib/api.ts'
+import { cliCommand } from '../../lib/cli-command.ts'
+import { formatBytes, formatCount } from '../../lib/format.ts'
+import { href } from '../../lib/router.ts'
+import { useQuery } from '../../lib/use-query.ts'
+import { Action } from '../../ui/action.tsx'
+import { TextField } from '../../ui/fields.tsx'
+import { Card } from '../../ui/layout.tsx'
+import { Bar, Empty, Loaded } from '../../ui/status.tsx'
+import { listParameters, Pager, Table } from '../../ui/table.tsx'
+import { CancelMoves, Rebalance } from './move-actions.tsx'
+import { PartitionLink, partitionName } from './partitions.tsx'
+
+const MIB = 1024 ** 2
+const THROTTLE_CONFIG = 'replica.copy.bytes.per.second'
+
+const brokerNames = (ids: readonly number[]) => ids.map((id) => `Broker ${id}`).join(', ') || null
+
+/** The reassignments in progress. With `brokerId`, only those that involve this broker. */
+export function Moves({ brokerId }: { readonly brokerId?: number }) {
+  const { cursor, limit } = listParameters()
+  const isAll = brokerId === undefined
+  const filters = { cursor, limit, ...(!isAll && { broker: brokerId }) }
+  const query = useQuery([filters], (signal) =>
+    api.GET('/v1/cluster/reassignments', { params: { query: filters }, signal }),
+  )
+  const rate = useQuery([], (signal) => api.GET('/v1/cluster/throttle', { signal })).data?.bytes_per_second
+  const total = query.data?.total ?? 0
+  return (
+    <Card
+      title={total > 0 ? `${formatCount(total, 'move')} in progress` : 'Moves'}
+      description={rate && `Each broker copies at most ${formatBytes(rate)}/s, in addition to new writes.`}
+      actions={
+        <>
+          {rate && <Throttle rate={rate} />}
+          {isAll && <Rebalance />}
+          {isAll && total > 0 && <CancelMoves />}
+        </>
+      }
+    >
+      <Loaded query={query}>
+        {({ reassignments }) => (
+          <Table
+            label="Moves"
+            rows={reassignments}
+            rowKey={partitionName}
+            empty={
+              <Empty title="No replicas are moving">
+                {isAll && (
+                  <p>
+                    Move a partition from the <a href={href(['cluster'], { tab: 'replicas' })}>replica map</a>
+                    , or rebalance the cluster.
+                  </p>
+                )}
+              </Empty>
+            }
+            columns={[
+              { header: 'Partition', cell: (move) => <PartitionLink {...move} /> },
+              { header: 'From', cell: ({ removing }) => brokerNames(removing) },
+              { header: 'To', cell: ({ adding }) => brokerNames(adding) },
+              {
+                header: 'Progress',
+                kind: 'fill',
+                cell: (move) => (
+                  <Bar label={`Progress of ${partitionName(move)}`} fraction={move.progress ?? 0} />
+                ),
+              },
+              {
+                header: 'Copied',
+                kind: 'number',
+                cell: ({ progress }) => (progress === null ? null : `${Math.floor(progress * 100)}%`),
+              },
+              isAll && {
+                header: 'Actions',
+                kind: 'actions',
+                cell: (move) => <CancelMoves partitions={[move]} />,
+              },
+            ]}
+          />
+        )}
+      </Loaded>
+      <Pager next={query.data?.next} />
+    </Card>
+  )
+}
+
+function Throttle({ rate }: { readonly rate: number }) {
+  const bytesOf = (text: string) => Math.round(Number(text) * MIB)
+  return (
+    <Action
+      label="Set throttle"
+      description="A lower rate protects producers and consumers. It also slows a broker that catches up after a restart."
+      permission={['alter-configs', 'cluster']}
+      initial={{ text: String(rate / MIB) }}
+      fields={({ bind }) => (
+        <TextField
+          label="MiB/s per broker"
+          type="number"
+          hint="Leave it empty to restore the default."
+          {...bind('text')}
+        />
+      )}
+      command={({ text }) =>
+        text
+          ? cliCommand('config set broker all', [`${THROTTLE_CONFIG}=${bytesOf(text)}`])
+          : cliCommand('config unset broker all', [THROTTLE_CONFIG])
+      }
+      submit={({ text }) =>
+        api.PUT('/v1/cluster/throttle', { body: text ? { bytes_per_second: bytesOf(text) } : {} })
+      }
+      success="Throttle set"
+    />
+  )
+}

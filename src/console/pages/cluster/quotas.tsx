@@ -1,0 +1,205 @@
+import type { ClientQuota } from '../../../sdk/http/client.ts'
+import { api } from '../../lib/api.ts'
+import { cliCommand } from '../../lib/cli-command.ts'
+import { formatBytes, formatNumber } from '../../lib/format.ts'
+import { useQuery } from '../../lib/use-query.ts'
+import { Action, type Form } from '../../ui/action.tsx'
+import { SelectField, TextField } from '../../ui/fields.tsx'
+import { Loaded } from '../../ui/status.tsx'
+import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+
+type Quota = ClientQuota
+type Entity = Quota['entity']
+type Key = keyof Quota['values']
+type Values = Record<'scope' | keyof Entity | Key, string>
+
+const TYPES = { user: 'User', client_id: 'Client ID', ip: 'IP address' }
+const SCOPES: Record<string, string> = { ...TYPES, 'user,client_id': 'User and client ID' }
+const QUOTAS: Record<Key, readonly [label: string, unit: string]> = {
+  producer_byte_rate: ['Produce per broker', 'MiB/s'],
+  consumer_byte_rate: ['Consume per broker', 'MiB/s'],
+  cluster_producer_byte_rate: ['Produce cluster-wide', 'MiB/s'],
+  cluster_consumer_byte_rate: ['Consume cluster-wide', 'MiB/s'],
+  request_percentage: ['Request time', '%'],
+  controller_mutation_rate: ['Partition changes', 'per second'],
+  connection_creation_rate: ['New connections', 'per second'],
+}
+const MIB = 1024 ** 2
+const PERMISSION = ['alter-configs', 'cluster'] as const
+
+const keysOf = Object.keys as <Fields extends object>(fields: Fields) => (keyof Fields)[]
+const isBytes = (key: Key) => key.endsWith('byte_rate')
+const typesIn = (scope: string) => scope.split(',') as (keyof Entity)[]
+const keysIn = (scope: string) =>
+  keysOf(QUOTAS).filter((key) => (key === 'connection_creation_rate') === (scope === 'ip'))
+const nameOf = (entity: Entity) =>
+  keysOf(entity)
+    .map((type) => `${TYPES[type]} ${entity[type] || '(default)'}`)
+    .join(', ')
+
+/** The client quotas of users, client IDs and IP addresses. */
+export function Quotas() {
+  const { filter: search, ...page } = listParameters()
+  const query = useQuery([search, page], (signal) =>
+    api.GET('/v1/quotas', { params: { query: { search, ...page } }, signal }),
+  )
+  return (
+    <>
+      <div class="toolbar">
+        <Filter label="Filter by name" />
+        <SetQuota label="Add quota" entity={{ client_id: '' }} />
+      </div>
+      <Loaded query={query}>
+        {({ quotas }) => (
+          <Table
+            label="Quotas"
+            rows={quotas}
+            rowKey={({ entity }) => JSON.stringify(entity)}
+            empty={
+              <EmptyList title="No quotas">
+                <p>
+                  A quota throttles a user, client ID or IP address, so that one client cannot overload the
+                  cluster.
+                </p>
+              </EmptyList>
+            }
+            columns={[
+              { header: 'Applies to', cell: ({ entity }) => nameOf(entity) },
+              {
+                header: 'Limits',
+                kind: 'wrap',
+                cell: ({ values }) =>
+                  keysOf(values).map((key) => (
+                    <div key={key}>
+                      <span class="muted">{QUOTAS[key][0]}:</span> {formatQuota(key, values[key]!)}
+                    </div>
+                  )),
+              },
+              {
+                header: 'Actions',
+                kind: 'actions',
+                cell: (quota) => (
+                  <>
+                    <SetQuota label="Edit quota" {...quota} />
+                    <DeleteQuota {...quota} />
+                  </>
+                ),
+              },
+            ]}
+          />
+        )}
+      </Loaded>
+      <Pager next={query.data?.next} />
+    </>
+  )
+}
+
+function formatQuota(key: Key, value: number): string {
+  return isBytes(key) ? `${formatBytes(value)}/s` : `${formatNumber(value)} ${QUOTAS[key][1]}`
+}
+
+function commandOf({ entity, values }: Quota): string {
+  const types = Object.entries(entity).map(([type, name]) => [type.replace('_', '-'), name] as const)
+  return cliCommand(
+    'quota set',
+    keysOf(values).map((key) => `${key}=${values[key] ?? 'none'}`),
+    {
+      name: types.filter(([, name]) => name).map((pair) => pair.join('=')),
+      default: types.filter(([, name]) => !name).map(([type]) => type),
+    },
+  )
+}
+
+/** The button that adds a quota, or edits the one with these `values`. It sends only the changed limits. */
+export function SetQuota({
+  label,
+  entity,
+  values,
+}: {
+  readonly label: string
+  readonly entity: Entity
+  readonly values?: Quota['values']
+}) {
+  const texts = keysOf(QUOTAS).map((key) => [
+    key,
+    values?.[key] ? String(values[key] / (isBytes(key) ? MIB : 1)) : '',
+  ])
+  const initial: Values = {
+    scope: keysOf(entity).join(),
+    user: '',
+    client_id: '',
+    ip: '',
+    ...entity,
+    ...Object.fromEntries(texts),
+  }
+  function changeOf(form: Values): Quota {
+    const changed = keysIn(form.scope).filter((key) => form[key] !== initial[key])
+    if (changed.length === 0) throw new Error('Set or change at least one limit.')
+    const parse = (key: Key) => (isBytes(key) ? Math.round(Number(form[key]) * MIB) : Number(form[key]))
+    return {
+      entity: Object.fromEntries(typesIn(form.scope).map((type) => [type, form[type]])),
+      values: Object.fromEntries(changed.map((key) => [key, form[key] === '' ? null : parse(key)])),
+    }
+  }
+  return (
+    <Action
+      label={label}
+      description="Brokers throttle a client that exceeds a limit. Leave a limit empty if you do not need it."
+      permission={PERMISSION}
+      initial={initial}
+      fields={(form) => <QuotaFields {...form} isEdit={values !== undefined} />}
+      command={(form) => commandOf(changeOf(form))}
+      submit={(form) => api.POST('/v1/quotas', { body: changeOf(form) })}
+      success="Quota saved"
+    />
+  )
+}
+
+function QuotaFields({ values: { scope }, bind, isEdit }: Form<Values> & { readonly isEdit: boolean }) {
+  const limits = keysIn(scope).map((key) => (
+    <TextField key={key} label={`${QUOTAS[key][0]} (${QUOTAS[key][1]})`} type="number" {...bind(key)} />
+  ))
+  return (
+    <>
+      <div class="field-row">
+        <SelectField label="Applies to" options={SCOPES} disabled={isEdit} {...bind('scope')} />
+        {typesIn(scope).map((type) => (
+          <TextField
+            key={type}
+            label={TYPES[type]}
+            hint="Leave it empty to set the default."
+            disabled={isEdit}
+            {...bind(type)}
+          />
+        ))}
+      </div>
+      <div class="field-row">{limits.slice(0, 2)}</div>
+      {limits.length > 2 && (
+        <details>
+          <summary>More limits</summary>
+          <div class="stack">
+            <div class="field-row">{limits.slice(2, 4)}</div>
+            <div class="field-row">{limits.slice(4)}</div>
+          </div>
+        </details>
+      )}
+    </>
+  )
+}
+
+function DeleteQuota({ entity, values }: Quota) {
+  return (
+    <Action
+      label="Delete"
+      title={`Delete the quota of ${nameOf(entity)}`}
+      variant="danger"
+      permission={PERMISSION}
+      confirmText={Object.values(entity).find(Boolean) ?? 'default'}
+      command={() =>
+        commandOf({ entity, values: Object.fromEntries(keysOf(values).map((key) => [key, null])) })
+      }
+      submit={() => api.DELETE('/v1/quotas', { params: { query: entity } })}
+      success="Quota deleted"
+    />
+  )
+}

@@ -1,0 +1,106 @@
+import './replica-map.css'
+import { Check, Crown, LogIn, LogOut, TriangleAlert, X } from 'lucide'
+import { api } from '../../lib/api.ts'
+import { parameter, setParameters } from '../../lib/router.ts'
+import { useQuery } from '../../lib/use-query.ts'
+import { Segmented } from '../../ui/fields.tsx'
+import { Icon } from '../../ui/icon.tsx'
+import { Badge, Loaded } from '../../ui/status.tsx'
+import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { useBrokers } from './brokers.tsx'
+import { ElectLeaders, MovePartitions } from './move-actions.tsx'
+import { PartitionLink, type Placement, partitionName } from './partitions.tsx'
+
+const VIEWS = { '': 'Your topics', all: 'With internal', problems: 'Problems' }
+
+/** A grid of partitions by brokers. `brokerId` limits it to the partitions with a replica on that broker. */
+export function ReplicaMap({ brokerId }: { readonly brokerId?: number }) {
+  const { filter: prefix, ...page } = listParameters()
+  const show = parameter('show')
+  const filters = {
+    prefix,
+    ...page,
+    internal: show !== '',
+    unhealthy: show === 'problems',
+    ...(brokerId !== undefined && { broker: brokerId }),
+  }
+  const query = useQuery([filters], (signal) =>
+    api.GET('/v1/cluster/partitions', { params: { query: filters }, signal }),
+  )
+  const brokers = useBrokers().data?.brokers ?? []
+  return (
+    <>
+      <div class="toolbar">
+        <Filter label="Filter by topic prefix" />
+        <Segmented<string>
+          label="Partitions to show"
+          options={VIEWS}
+          value={show}
+          onChange={(show) => setParameters({ show, cursor: '' })}
+        />
+      </div>
+      <Loaded query={query}>
+        {({ partitions }) => (
+          <Table
+            label="Replicas"
+            rows={partitions}
+            rowKey={partitionName}
+            empty={
+              <EmptyList title={filters.unhealthy ? 'All replicas are in sync' : 'No partitions'}>
+                <p>This map shows which broker leads each partition, and which brokers hold its replicas.</p>
+              </EmptyList>
+            }
+            bulkActions={(rows) => (
+              <>
+                <MovePartitions partitions={rows} brokers={brokers} />
+                <ElectLeaders partitions={rows} />
+              </>
+            )}
+            columns={[
+              {
+                header: 'Partition',
+                cell: (row) => (
+                  <>
+                    <PartitionLink {...row} /> {row.leader === null && <Badge tone="bad">No leader</Badge>}
+                  </>
+                ),
+              },
+              ...brokers.map(({ id, online, rack }) => ({
+                header: [`Broker ${id}`, rack, !online && 'down'].filter(Boolean).join(' · '),
+                cell: (row: Placement) =>
+                  row.replicas.includes(id) ? <Replica of={row} id={id} /> : <span class="replica" />,
+              })),
+              brokers.length > 1 && {
+                header: 'Actions',
+                kind: 'actions',
+                cell: (row) => <MovePartitions partitions={[row]} brokers={brokers} />,
+              },
+            ]}
+          />
+        )}
+      </Loaded>
+      <Pager next={query.data?.next} />
+    </>
+  )
+}
+
+function Replica({ of, id }: { readonly of: Placement; readonly id: number }) {
+  const [label, icon, tone, style = ''] = appearanceOf(of, id)
+  return (
+    <span class={`replica ${style}`} data-tone={tone}>
+      <Icon of={icon} />
+      {label}
+    </span>
+  )
+}
+
+function appearanceOf({ leader, in_sync, offline, adding, removing }: Placement, id: number) {
+  if (offline.includes(id)) return ['Offline', X, 'bad'] as const
+  if (leader === id)
+    return [removing.includes(id) ? 'Leader, moving out' : 'Leader', Crown, 'info', 'leader'] as const
+  if (adding.includes(id)) return ['Moving in', LogIn, 'info', 'moving'] as const
+  if (removing.includes(id)) return ['Moving out', LogOut, 'neutral', 'moving'] as const
+  return in_sync.includes(id)
+    ? (['In sync', Check, 'neutral'] as const)
+    : (['Out of sync', TriangleAlert, 'warning'] as const)
+}
