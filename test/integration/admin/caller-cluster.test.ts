@@ -1,0 +1,176 @@
+import { randomBytes } from 'node:crypto'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { ByteAccount } from '../../../src/base/byte-account.ts'
+import { BrokerHttpServer } from '../../../src/broker/startup/broker-http-server.ts'
+import type { HttpRequest } from '../../../src/extensions/api/http-route.ts'
+import { openCallerCluster } from '../../../src/gateway/admin/caller-cluster.ts'
+import { errorName } from '../../../src/protocol/error-codes.ts'
+import type { Cluster } from '../../../src/sdk/kafka/cluster.ts'
+import { fetchCommittedOffsets } from '../../../src/sdk/kafka/committed-offsets.ts'
+import { Consumer } from '../../../src/sdk/kafka/consumer.ts'
+import { alterQuotas } from '../../../src/sdk/kafka/quota-admin.ts'
+import { createTopic } from '../../../src/sdk/kafka/topic-admin.ts'
+import { TransactionalProducer } from '../../../src/sdk/kafka/transactional-producer.ts'
+import { createApiKeyScope } from '../../../src/security/api-keys/key-scope.ts'
+import { BROKER_PRINCIPAL, type Principal } from '../../../src/security/model/access-control.ts'
+import { AUDIT_TOPIC } from '../../../src/security/model/audit-topic.ts'
+import { AdminApi } from '../../support/fixtures/admin-api.ts'
+
+const HOST = '192.0.2.7'
+const WAIT = { timeout: 20_000 }
+const ADMIN = { name: 'admin', scope: null }
+const SCOPED = {
+  name: 'admin',
+  scope: createApiKeyScope([{ operation: 'delete', type: 'topic', pattern: 'literal', name: 'mine' }]),
+}
+
+/** Starts brokers. `as` opens the client that a route on broker 1 would get. */
+async function start(options: Parameters<typeof AdminApi.start>[0]) {
+  const onReady = vi.spyOn(BrokerHttpServer.prototype, 'onReady')
+  const api = await AdminApi.start({ isSecured: true, ...options })
+  const backend = await onReady.mock.calls[0]![2]()
+  onReady.mockRestore()
+  const as = (principal: Principal, fields: object = {}) => {
+    const ended = new AbortController()
+    onTestFinished(() => ended.abort())
+    return openCallerCluster(
+      backend,
+      { principal, clientHost: HOST, aborted: ended.signal, ...fields } as HttpRequest,
+      'change',
+    )
+  }
+  return { api, as }
+}
+
+/** Tries to delete a topic that does not exist. */
+async function mayDelete(cluster: Cluster, nodeId: number, topic: string): Promise<boolean> {
+  const { responses } = await cluster.sendToNode(
+    nodeId,
+    'DeleteTopics',
+    { topicNames: [topic], timeoutMs: 10_000 },
+    { versionMax: 5 },
+  )
+  return errorName(responses[0]!.errorCode) !== 'TOPIC_AUTHORIZATION_FAILED'
+}
+
+describe('three secured brokers', { timeout: 60_000 }, () => {
+  let setup: Awaited<ReturnType<typeof start>>
+  beforeAll(async () => {
+    setup = await start({
+      brokerCount: 3,
+      settings: { 'delegation.token.secret.key': 'a secret of the cluster' },
+    })
+    const rule = { principal: 'User:alice', operation: 'delete', type: 'topic', name: 'mine', host: HOST }
+    await setup.api.call('POST', '/v1/access/rules', { rules: [rule] })
+  }, 60_000)
+  afterAll(() => setup.api.stop())
+
+  test.each([1, 3])("broker %i applies the caller's ACLs, address and key scope", async (nodeId) => {
+    const alice = { name: 'alice', scope: null }
+    for (const principal of [alice, SCOPED]) {
+      const cluster = await setup.as(principal)
+      await expect.poll(() => mayDelete(cluster, nodeId, 'mine'), WAIT).toBe(true)
+      expect(await mayDelete(cluster, nodeId, 'other')).toBe(false)
+    }
+    expect(await mayDelete(await setup.as(alice, { clientHost: '192.0.2.8' }), nodeId, 'mine')).toBe(false)
+  })
+
+  test("the broker's own principal cannot be forwarded", async () => {
+    expect(await mayDelete(await setup.as(BROKER_PRINCIPAL), 2, 'mine')).toBe(false)
+  })
+
+  test('another broker audits the name, address and listener of the caller', async () => {
+    await mayDelete(await setup.as({ name: 'bob', scope: null }), 2, 'audited')
+    await vi.waitFor(async () => {
+      const { body } = await setup.api.call<{ records: { value: string }[] }>(
+        'GET',
+        `/v1/topics/${AUDIT_TOPIC}/records`,
+      )
+      const { value } = body.records.find((record) => record.value.includes('["audited"]'))!
+      expect(JSON.parse(value)).toMatchObject({
+        user: 'bob',
+        host: HOST,
+        listener: 'HTTP',
+        allowed: false,
+        broker: 2,
+      })
+    }, WAIT)
+  })
+
+  test('a caller cannot obtain a delegation token', async () => {
+    const { errorCode } = await (await setup.as(ADMIN)).sendToNode(2, 'CreateDelegationToken', {})
+    expect(errorName(errorCode)).toBe('DELEGATION_TOKEN_REQUEST_NOT_ALLOWED')
+  })
+
+  test('carries a transaction with large records, and charges their memory until it closes', async () => {
+    const memory = new ByteAccount(32_000_000)
+    const add = vi.spyOn(memory, 'add')
+    const cluster = await setup.as(ADMIN, { traffic: { memory, nextSlice: async () => {} } })
+    await createTopic(cluster, { name: 'large', partitions: 3, replicationFactor: 1 })
+    const value = randomBytes(900_000)
+    const starts = [0, 1, 2].map((partition) => ({ topic: 'large', partition, offset: 0, metadata: '' }))
+    const producer = await TransactionalProducer.open(cluster, 'copy', 60_000)
+    await Promise.all(starts.map(({ partition }) => producer.send('large', { value, partition })))
+    await producer.commit('copiers', starts)
+    expect(await fetchCommittedOffsets(cluster, 'copiers', starts, true)).toEqual(starts)
+    expect((await cluster.groupByLeader(starts)).size).toBe(3)
+    const consumer = new Consumer(cluster)
+    consumer.assign(starts)
+    const matches: boolean[] = []
+    while (matches.length < 3)
+      for (const record of await consumer.poll(1_000)) matches.push(value.equals(record.value!))
+    expect(matches).toEqual([true, true, true])
+    expect(add.mock.calls.filter(([bytes]) => bytes > value.length)).toHaveLength(3)
+    consumer.close()
+    cluster.close()
+    await expect.poll(() => memory.usedBytes).toBe(0)
+  })
+
+  test("another broker applies the caller's quota", async () => {
+    await alterQuotas(
+      await setup.as(ADMIN),
+      new Map([['user', 'slow']]),
+      new Map([['request_percentage', 0.0001]]),
+    )
+    const cluster = await setup.as({ name: 'slow', scope: null })
+    await expect
+      .poll(async () => (await cluster.sendToNode(2, 'ListGroups', {})).throttleTimeMs, WAIT)
+      .toBeGreaterThan(0)
+  })
+
+  test('stops when the credentials are revoked or the request ends', async () => {
+    let isRevoked = false
+    const revoked = await setup.as({ ...ADMIN, isRevoked: () => isRevoked })
+    const ended = new AbortController()
+    const aborted = await setup.as(ADMIN, { aborted: ended.signal })
+    for (const cluster of [revoked, aborted]) expect(await mayDelete(cluster, 2, 'mine')).toBe(true)
+    isRevoked = true
+    ended.abort()
+    await expect(mayDelete(revoked, 2, 'mine')).rejects.toThrow('revoked')
+    await expect(mayDelete(aborted, 2, 'mine')).rejects.toThrow('closed')
+  })
+})
+
+test("an API key's scope applies without an authorizer", async () => {
+  const { api, as } = await start({ brokerCount: 2, settings: { 'authorizer.class.name': '' } })
+  onTestFinished(() => api.stop())
+  const cluster = await as(SCOPED)
+  for (const nodeId of [1, 2]) {
+    expect(await mayDelete(cluster, nodeId, 'mine')).toBe(true)
+    expect(await mayDelete(cluster, nodeId, 'other')).toBe(false)
+  }
+}, 60_000)
+
+test('an open HTTP listener does not bypass the authentication of the Kafka listeners', async () => {
+  const { api } = await start({
+    settings: {
+      'authorizer.class.name': '',
+      'listener.security.protocol.map': 'SASL_PLAINTEXT:SASL_PLAINTEXT,HTTP:PLAINTEXT',
+    },
+  })
+  onTestFinished(() => api.stop())
+  expect(await api.call('GET', '/v1/cluster/clients')).toMatchObject({
+    status: 403,
+    body: { detail: expect.stringContaining('requires authentication') },
+  })
+})
