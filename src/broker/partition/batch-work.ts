@@ -59,7 +59,7 @@ export type BatchWorkerResponse =
   | BatchTask
   | (Omit<RecompressionResult, 'batch'> & { readonly batch: Uint8Array<ArrayBuffer> | null })
 
-/** Returns the minimum size of the task buffer for a batch of `batchBytes`. */
+/** Returns the buffer size needed to send a record batch and its validation settings to a worker thread. */
 export function taskBytes(batchBytes: number): number {
   return (Math.ceil(batchBytes / 8) + TASK_FIELD_COUNT) * 8
 }

@@ -15,7 +15,7 @@ import type { Relays } from './relays.ts'
 const CONNECT_TIMEOUT_MS = 600
 const RETRY_MS_MIN = 50
 const RETRY_MS_MAX = 300
-/** The direct route and three relays. */
+/** The ways to reach a peer that one connection attempt tries: directly, and through three other brokers. */
 const ROUTES_PER_ROUND_MAX = 4
 /** The interval between direct attempts while the pair is relayed. */
 const PROBE_INTERVAL_MS = 1000

@@ -37,7 +37,7 @@ export interface Scenario {
   readonly workloads: readonly Workload[]
   readonly disks: DiskFaults
   readonly episode: Episode | null
-  /** The duration of the random faults. An episode replaces half of this time, and half of the faults. */
+  /** The duration of the random faults. A scripted outage (`episode`) halves this time and the faults. */
   readonly minutes: number
   readonly faults: number
   /** Restricts the random faults to those whose name contains one of these texts. Empty: a random subset. */

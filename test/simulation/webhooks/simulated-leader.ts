@@ -23,7 +23,7 @@ import { type SimulatedClock, SimulatedProcess } from '../cluster/clock.ts'
 import type { Receivers } from './receivers.ts'
 import type { Topics } from './topics.ts'
 
-/** A decision in the log, committed or not. */
+/** The webhook state machine's output for one command, as a log entry that may be uncommitted. */
 interface Entry {
   readonly events: readonly Buffer[]
   readonly effects: readonly Effect[]

@@ -242,8 +242,8 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
   }
 
   /**
-   * Reads the clock and resumes unfinished usage conversions. A checkpoint may start before the first
-   * command, and must write the usage as of the current time.
+   * Resumes converting the recorded usage of limits whose definition has changed. Also reads the clock,
+   * because a checkpoint may start before the first command and must write the usage as of the current time.
    */
   resume(context: ServiceContext): Decision {
     this.#nowMs = this.#clock.read(context.wallMs, context.monotonicMs)
