@@ -23,6 +23,7 @@ import { partitionKey } from '../../../sdk/kafka/topic-partition.ts'
 import { PartitionReader } from '../topics/partition-reader.ts'
 
 const GROUPS_PER_REQUEST = 50
+const OFFSETS_PER_REQUEST = 300
 const PLAIN_ID_LENGTH_MAX = 200
 const HASH_SUFFIX = /~[0-9a-f]{32}$/
 /** The budget of one response for reading the timestamps of unconsumed records. */
@@ -79,13 +80,16 @@ export async function* describeAvailableGroups(
   groups: Iterable<ListedGroup>,
 ): AsyncGenerator<GroupDescription> {
   for (const [nodeId, coordinated] of groupBy(groups, (group) => group.nodeId))
-    for (const chunk of chunksOf(coordinated, GROUPS_PER_REQUEST)) {
-      const ids = chunk.map(({ groupId }) => groupId)
+    for (let batchSize = 1; coordinated.length > 0; ) {
+      const ids = coordinated.splice(0, batchSize).map(({ groupId }) => groupId)
       const described =
         (await reader.tryBroker(nodeId, () => describeOnBroker(reader.cluster, nodeId, ids))) ?? []
       const partitions = described.flatMap(({ progress }) => progress)
       const ends = await reader.offsets(partitions, 'latest')
       for (const group of described) yield { ...group, progress: withLag(group.progress, ends) }
+      // The size of a group is unknown until it is described, so the last batch serves as an estimate.
+      const fittingCount = Math.ceil((batchSize * OFFSETS_PER_REQUEST) / partitions.length)
+      batchSize = Math.min(fittingCount, batchSize * 8, GROUPS_PER_REQUEST)
     }
 }
 

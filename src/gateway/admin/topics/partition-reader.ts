@@ -97,7 +97,9 @@ export class PartitionReader {
   ): Promise<Map<string, number>> {
     await this.topics([...new Set(partitions.map(({ topic }) => topic))])
     const values = new Map<string, number>()
-    const byLeader = groupBy(partitions, (entry) => this.#leaderOf(entry))
+    // ListOffsets rejects a partition that appears twice.
+    const distinct = new Map(partitions.map((entry) => [partitionKey(entry.topic, entry.partition), entry]))
+    const byLeader = groupBy(distinct.values(), (entry) => this.#leaderOf(entry))
     await Promise.all(
       Array.from(byLeader, async ([nodeId, led]) => {
         for (const chunk of chunksOf(led, CHUNK_SIZE))

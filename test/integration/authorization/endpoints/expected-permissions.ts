@@ -26,8 +26,8 @@ export interface Expectation {
   readonly deniesKeys?: boolean
   /** A denial is reported as 404, to hide whether the resource exists. */
   readonly deniesAsNotFound?: boolean
-  /** The response is a list that contains `text` if and only if the client has `permission`. */
-  readonly lists?: { readonly text: string; readonly permission: Permission }
+  /** The response is a list that contains `text` if and only if the client has either permission. */
+  readonly lists?: { readonly text: string; readonly permission: Permission; readonly or?: Permission }
   /** The start of an error that an allowed request may return. */
   readonly error?: string
   /** The Redis command changes the state of its connection. */
@@ -179,6 +179,49 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /v1/transactions', '', listOf('transactional-id')],
     ['GET /v1/transactions/$', 'describe transactional-id $'],
     ['POST /v1/transactions/$/abort', 'write transactional-id $'],
+  ),
+  ...on(
+    'managedTopic',
+    ['GET /v1/topics', '', listOf('topic')],
+    ['GET /v1/topics/$.managed', 'describe topic $.managed'],
+    ['POST /v1/topics', 'create topic $.new', { body: { name: '$.new' } }],
+    ['DELETE /v1/topics/$.managed', 'delete topic $.managed'],
+    ['POST /v1/topics/$.managed/partitions', 'alter topic $.managed', { body: { partition_count: 2 } }],
+    ['POST /v1/topics/$.managed/delete-records', 'delete topic $.managed', { body: { before: 'latest' } }],
+    ['GET /v1/configs/topic/$.managed', 'describe-configs topic $.managed'],
+    [
+      'POST /v1/configs/topic/$.managed',
+      'alter-configs topic $.managed',
+      { body: { set: { 'retention.ms': '-1' } } },
+    ],
+    ['GET /v1/configs/broker/all', 'describe-configs cluster'],
+    ['POST /v1/configs/broker/all', 'alter-configs cluster', { body: { unset: ['log.retention.ms'] } }],
+  ),
+  ...on(
+    'group',
+    [
+      'GET /v1/groups',
+      '',
+      { lists: { text: '"$"', permission: 'describe group $', or: 'describe cluster' } },
+    ],
+    ['GET /v1/groups/$', 'describe group $'],
+    [
+      'POST /v1/groups/$/reset-offsets',
+      'read group $, read topic $',
+      { body: { to: 'latest', topics: [{ topic: '$' }] } },
+    ],
+    [
+      'POST /v1/groups/$/delete-offsets',
+      'delete group $, read topic $',
+      { body: { topics: [{ topic: '$' }] } },
+    ],
+    ['DELETE /v1/groups/$', 'delete group $'],
+    ['GET /v1/configs/group/$', 'describe-configs group $'],
+    [
+      'POST /v1/configs/group/$',
+      'alter-configs group $',
+      { body: { unset: ['consumer.session.timeout.ms'] } },
+    ],
   ),
   ...on(
     'limit',

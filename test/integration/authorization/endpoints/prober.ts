@@ -71,7 +71,7 @@ export class Prober {
     for (const path of FIXTURES[kind].views)
       state.push(await this.#endpoints.adminText(`GET ${path.replace('$', name)}`))
     // These fields change with the clock.
-    return state.map((view) => view.replace(/"(period|expires_in)_ms":\d+/g, ''))
+    return state.map((view) => view.replace(/"(period|lag|expires_in)_ms":\d+/g, ''))
   }
 
   /** Sends one request for the resource `name`, and validates the response. */
@@ -94,7 +94,9 @@ export class Prober {
     check(!text.includes(CREDENTIAL), 'returned a credential')
     if (lists !== undefined && outcome === 'succeeded')
       for (const listed of NAMES) {
-        const isVisible = subject.may!(lists.permission.replace('$', listed))
+        const isVisible =
+          subject.may!(lists.permission.replace('$', listed)) ||
+          (lists.or !== undefined && subject.may!(lists.or))
         check(
           text.includes(lists.text.replace('$', listed)) === isVisible,
           `should ${isVisible ? 'list' : 'hide'} ${listed}`,

@@ -33,6 +33,25 @@ export const FIXTURES = {
       return {}
     },
   },
+  managedTopic: {
+    views: ['/v1/topics/$.managed', '/v1/topics/$.new', '/v1/configs/topic/$.managed'],
+    async restore(fixture, name) {
+      for (const end of ['managed', 'new']) await fixture.adminText(`DELETE /v1/topics/${name}.${end}`)
+      await fixture.createTopics([`${name}.managed`])
+      await fixture.admin(`POST /v1/topics/${name}.managed/records`, { value: PRIVATE })
+      return {}
+    },
+  },
+  group: {
+    views: ['/v1/groups/$'],
+    async restore(fixture, name) {
+      await fixture.admin(`POST /v1/groups/${name}/reset-offsets`, {
+        to: 'earliest',
+        topics: [{ topic: name }],
+      })
+      return {}
+    },
+  },
   limit: {
     views: ['/v1/limits?domain=$', '/v1/limits/api/top?domain=$'],
     async restore(fixture, name) {
