@@ -2,6 +2,8 @@ import { ByteBudget } from '../../base/byte-budget.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
+import { memberEntryName } from '../../security/acl/role-entries.ts'
+import { aclFilterForPrincipal } from '../../security/acl/role-store.ts'
 import { AuditedAuthorizer } from '../../security/audit/audited-authorizer.ts'
 import type { Authorizer, Caller } from '../../security/model/access-control.ts'
 import { ACTIVITY_REQUEST, BROKER_ACTIVITY } from '../cluster/activity-schema.ts'
@@ -55,6 +57,20 @@ export class BrokerAdminBackend implements AdminBackend {
 
   get topics(): AdminBackend['topics'] {
     return this.#components.metadata.image.topics
+  }
+
+  get users(): AdminBackend['users'] {
+    return this.#components.security.tables.entries('user')
+  }
+
+  rolesOf(user: string): string[] {
+    return [
+      ...(this.#components.security.tables.entries('role').get(memberEntryName(user))?.keys() ?? []),
+    ].sort()
+  }
+
+  async hasAcls(principal: string): Promise<boolean> {
+    return (await this.#components.security.acls?.page(aclFilterForPrincipal(principal), '', 1))?.length === 1
   }
 
   send(nodeId: number, caller: Caller, request: Buffer, aborted: AbortSignal): Promise<Buffer> {

@@ -1,9 +1,11 @@
-import { isKafkaError } from '../../sdk/kafka/client-error.ts'
-import type { Cluster } from '../../sdk/kafka/cluster.ts'
+import {
+  type AuditRecord,
+  hasAuditLog,
+  matchesAuditFilter,
+  resolveAuditOffset,
+  summarizeAuditRecord,
+} from '../../sdk/kafka/audit-events.ts'
 import { Consumer } from '../../sdk/kafka/consumer.ts'
-import { resolveOffsets } from '../../sdk/kafka/offset-lookup.ts'
-import { findTopic } from '../../sdk/kafka/topic-admin.ts'
-import type { StartPosition } from '../../sdk/kafka/topic-partition.ts'
 import { AUDIT_TOPIC } from '../../security/model/audit-topic.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -19,27 +21,6 @@ interface AuditOptions {
   readonly denied?: boolean
 }
 
-/**
- * The fields of an audit log record that the CLI displays. docs/operations/security.md describes all fields.
- */
-interface AuditRecord {
-  readonly time: string
-  readonly event: string
-  readonly user?: string
-  readonly host?: string
-  readonly allowed?: boolean
-  readonly mechanism?: string
-  readonly api?: string
-  readonly names?: readonly string[]
-  readonly errors?: readonly string[]
-  readonly operation?: string
-  readonly type?: string
-  readonly name?: string
-  readonly sample_rate?: number
-  readonly repeats?: number
-  readonly count?: number
-}
-
 const READ_COMMITTED = 1
 const POLL_TIMEOUT_MS = 500
 
@@ -47,7 +28,13 @@ const POLL_TIMEOUT_MS = 500
 async function audit(session: CliSession, options: AuditOptions): Promise<void> {
   const { io, json, cluster, interruptSignal } = session
   const start = parsePosition(options.from, io.environment.wallMs())
-  const [first, end] = await resolveOffsetRange(cluster, start)
+  if (!(await hasAuditLog(cluster)))
+    throw new CliError(
+      'this cluster has no audit log; brokers write one only when authentication or an authorizer is enabled',
+    )
+  const first = await resolveAuditOffset(cluster, start)
+  const end = await resolveAuditOffset(cluster, { kind: 'latest' })
+  const filter = { user: options.user, allowed: options.denied === true ? false : undefined }
   const consumer = new Consumer(cluster, { isolationLevel: READ_COMMITTED })
   consumer.assign([{ topic: AUDIT_TOPIC, partition: 0, offset: first }])
   const interrupted = interruptSignal()
@@ -56,7 +43,7 @@ async function audit(session: CliSession, options: AuditOptions): Promise<void> 
       for (const { value } of await consumer.poll(POLL_TIMEOUT_MS)) {
         const text = String(value)
         const record = JSON.parse(text) as AuditRecord
-        if (matchesFilters(record, options))
+        if (matchesAuditFilter(record, filter))
           await io.out(`${json ? text : escapeControlChars(formatAuditRecord(record))}\n`)
       }
   } finally {
@@ -64,50 +51,21 @@ async function audit(session: CliSession, options: AuditOptions): Promise<void> 
   }
 }
 
-/** Returns the offset of `start` in the audit topic, and the topic's end offset. */
-async function resolveOffsetRange(
-  cluster: Cluster,
-  start: StartPosition,
-): Promise<readonly [number, number]> {
-  try {
-    await findTopic(cluster, AUDIT_TOPIC)
-  } catch (error) {
-    if (!isKafkaError(error, 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
-    throw new CliError(
-      'this cluster has no audit log; brokers write one only when authentication or an authorizer is enabled',
-    )
-  }
-  const resolveOffset = async (position: StartPosition): Promise<number> => {
-    const query = { topic: AUDIT_TOPIC, partition: 0, start: position }
-    return [...(await resolveOffsets(cluster, [query], READ_COMMITTED)).values()][0]!
-  }
-  return [await resolveOffset(start), await resolveOffset({ kind: 'latest' })]
-}
-
-/**
- * Returns whether an audit record passes `--user` and `--denied`. Records that report dropped events always
- * pass.
- */
-function matchesFilters(record: AuditRecord, { user, denied }: AuditOptions): boolean {
-  if (record.event === 'lost') return true
-  return (user === undefined || record.user === user) && (denied !== true || record.allowed === false)
-}
-
 function formatAuditRecord(record: AuditRecord): string {
   const { time, user, host, allowed, sample_rate: sampleRate, repeats, errors } = record
-  if (record.event === 'lost') return `${time}  ${record.count} audit events were dropped`
+  if (record.event === 'lost') return `${time}  ${summarizeAuditRecord(record)}`
   const details = [
     ...(errors ?? []),
     ...(sampleRate === undefined ? [] : [`sampled 1 in ${sampleRate}`]),
     ...(repeats === undefined ? [] : [`repeated ${formatCount(repeats, 'time')}`]),
   ]
-  const parts = [time, allowed === true ? 'allowed' : 'denied ', `${user}@${host}`, formatAction(record)]
+  const parts = [
+    time,
+    allowed === true ? 'allowed' : 'denied ',
+    `${user}@${host}`,
+    summarizeAuditRecord(record),
+  ]
   return `${parts.join('  ')}${details.length === 0 ? '' : `  (${details.join(', ')})`}`
-}
-
-function formatAction({ event, mechanism, api, names = [], operation, type, name }: AuditRecord): string {
-  if (event === 'login') return `login ${mechanism}`
-  return event === 'change' ? `${api} ${names.join(', ')}`.trimEnd() : `${operation} ${type} ${name}`
 }
 
 /** Registers the `audit` command. */

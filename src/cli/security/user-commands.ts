@@ -1,8 +1,11 @@
 import { Option } from 'commander'
 import { SCRAM_MECHANISMS, type ScramMechanism } from '../../protocol/scram/keys.ts'
-import { isKafkaError } from '../../sdk/kafka/client-error.ts'
-import type { Cluster } from '../../sdk/kafka/cluster.ts'
-import { describeUserMechanisms, describeUsers, setPassword } from '../../sdk/kafka/user-admin.ts'
+import {
+  describeUserMechanisms,
+  describeUsers,
+  findUserMechanisms,
+  setPassword,
+} from '../../sdk/kafka/user-admin.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
@@ -18,7 +21,7 @@ interface PasswordOptions {
 
 /** Implements `user add`: creates a user with credentials for all password mechanisms. */
 async function userAdd(session: CliSession, name: string, options: PasswordOptions): Promise<void> {
-  if (await userExists(session.cluster, name))
+  if ((await findUserMechanisms(session.cluster, name)).length > 0)
     throw new CliError(`user ${name} already exists; use 'millrace user passwd' to change the password`)
   await printResult(session, name, 'added', await assignPassword(session, name, SCRAM_MECHANISMS, options))
 }
@@ -67,16 +70,6 @@ async function userList({ output, cluster }: CliSession): Promise<void> {
       { title: 'MECHANISMS', value: (user) => [...user.iterations.keys()].join(', ') },
     ],
   })
-}
-
-async function userExists(cluster: Cluster, name: string): Promise<boolean> {
-  try {
-    await describeUserMechanisms(cluster, name)
-    return true
-  } catch (error) {
-    if (isKafkaError(error, 'RESOURCE_NOT_FOUND')) return false
-    throw error
-  }
 }
 
 async function printResult(

@@ -15,6 +15,11 @@ export interface AdminBackend {
     string,
     { readonly name: string; readonly internal: boolean; readonly configs: ReadonlyMap<string, string> }
   >
+  /** The users that have a password, each with its SCRAM mechanisms as keys. */
+  readonly users: ReadonlyMap<string, { keys(): Iterable<string> }>
+  rolesOf(user: string): string[]
+  /** Whether an ACL of any resource type names a principal, such as `User:alice`. */
+  hasAcls(principal: string): Promise<boolean>
   /** Queries every broker, in the order of their IDs. The value is null for a broker that did not respond. */
   activity(query: ActivityQuery): Promise<ReadonlyMap<number, BrokerActivity | null>>
   /** Runs a Kafka request on a broker as `caller`. See `RoundTrip` for the frames. */

@@ -30,8 +30,8 @@ export const PAGE_FIELDS = {
   next: NEXT_PAGE_SCHEMA,
 }
 
-/** Returns one page of the values that match a search and `accepts`, sorted by name. Runs in time slices. */
-export async function selectPage<Item>(
+/** Returns one page of the sorted names whose entries match a search and `accepts`. Runs in time slices. */
+export async function selectNames<Item>(
   environment: Environment,
   byName: ReadonlyMap<string, Item>,
   { search, cursor, limit }: QueryOf<ReturnType<typeof searchQuery>>,
@@ -49,6 +49,13 @@ export async function selectPage<Item>(
     collector.add(name)
   }
   const names = collector.sortedNames()
-  const items: Item[] = names.slice(0, limit).flatMap((name) => byName.get(name) ?? [])
-  return { items, total, next: names.length > limit ? names[limit - 1]! : null }
+  return { names: names.slice(0, limit), total, next: names.length > limit ? names[limit - 1]! : null }
+}
+
+/** Like `selectNames`, but returns the values. */
+export async function selectPage<Item>(...parameters: Parameters<typeof selectNames<Item>>) {
+  const [, byName] = parameters
+  const { names, ...page } = await selectNames(...parameters)
+  const items: Item[] = names.flatMap((name) => byName.get(name) ?? [])
+  return { items, ...page }
 }

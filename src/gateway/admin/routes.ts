@@ -2,6 +2,7 @@ import type { HttpRoute } from '../../extensions/api/http-route.ts'
 // Monitoring
 import { activityRoutes } from './activity.ts'
 import type { LoadBackend } from './admin-route.ts'
+import { auditRoutes } from './audit-routes.ts'
 // Cluster
 import { clusterRoutes } from './cluster/routes.ts'
 import { configRoutes } from './config-routes.ts'
@@ -11,8 +12,7 @@ import { deadLetterRoutes } from './records/dead-letter-routes.ts'
 import { delayTopicRoutes } from './records/delay-topic-routes.ts'
 import { recordSearchRoutes } from './records/search-routes.ts'
 import { topicRoutes } from './topics/topic-routes.ts'
-
-// Access
+import { userRoutes } from './user-routes.ts'
 
 const ROUTE_GROUPS: readonly ((loadBackend: LoadBackend) => readonly HttpRoute[])[] = [
   // Topics and consumer groups
@@ -28,6 +28,8 @@ const ROUTE_GROUPS: readonly ((loadBackend: LoadBackend) => readonly HttpRoute[]
   // Monitoring
   activityRoutes,
   // Access
+  userRoutes,
+  auditRoutes,
 ]
 
 /** Returns all routes of the admin API. */

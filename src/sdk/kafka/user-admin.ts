@@ -5,7 +5,7 @@ import {
   type ScramMechanism,
   saltPassword,
 } from '../../protocol/scram/keys.ts'
-import { missingEntryError, throwOnError } from './client-error.ts'
+import { isKafkaError, missingEntryError, throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 
 /** A SCRAM user, with the hash iteration count for each mechanism that has a credential. */
@@ -50,6 +50,16 @@ export async function describeUserMechanisms(
   const [described] = await describeUsers(cluster, [user])
   if (described === undefined) throw missingEntryError('the requested user')
   return [...described.iterations.keys()]
+}
+
+/** Like `describeUserMechanisms`, but returns no mechanisms if the user does not exist. */
+export async function findUserMechanisms(cluster: Cluster, user: string): Promise<readonly ScramMechanism[]> {
+  try {
+    return await describeUserMechanisms(cluster, user)
+  } catch (error) {
+    if (isKafkaError(error, 'RESOURCE_NOT_FOUND')) return []
+    throw error
+  }
 }
 
 /**

@@ -78,7 +78,7 @@ export class RoleStore {
    */
   async delete(role: string): Promise<string | null> {
     const revokeError = await this.#revokeFromAll(role)
-    const acls = await this.#acls.find(aclFilterForRole(role), Number.POSITIVE_INFINITY)
+    const acls = await this.#acls.find(aclFilterForPrincipal(principalOfRole(role)), Number.POSITIVE_INFINITY)
     const aclErrors = await this.#acls.change(acls ?? [], false)
     const error = [revokeError, ...aclErrors].find((result) => result !== null)
     if (error !== undefined) return error
@@ -104,12 +104,13 @@ export class RoleStore {
   }
 }
 
-function aclFilterForRole(role: string) {
+/** Returns the filter that matches all ACLs of a principal. */
+export function aclFilterForPrincipal(principal: string) {
   return {
     types: RESOURCE_TYPES,
     pattern: 'any',
     name: null,
-    principal: principalOfRole(role),
+    principal,
     host: null,
     operation: null,
     permission: null,

@@ -1313,6 +1313,104 @@ export type ConnectedClientPage = {
   "unreachable_brokers": (number)[]
 }
 
+/** A user, without any secrets. */
+export type User = {
+  /** The user name, without the `User:` prefix. */
+  "name": string
+  /** The SCRAM mechanisms for which the user has a password. */
+  "mechanisms": (string)[]
+  /** The roles of the user. */
+  "roles": (string)[]
+}
+
+/** One page of users. */
+export type UserPage = {
+  /** The users, sorted by name. */
+  "users": (User)[]
+  /** The number of matches on all pages. */
+  "total": number
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
+/** A user to create. */
+export type NewUser = {
+  /** The user name, without the `User:` prefix. */
+  "name": string
+  /** The password. Brokers store only salted hashes. */
+  "password": string
+}
+
+/** What a new user with the same name would inherit. */
+export type DeletedUser = {
+  /** The user name, without the `User:` prefix. */
+  "name": string
+  /** The roles of the user. */
+  "roles": (string)[]
+  /** Whether ACLs name the user. */
+  "has_acls": boolean
+  /** Whether quotas name the user. Omitted without `describe-configs` on the cluster. */
+  "has_quotas"?: boolean
+}
+
+/** The new password. */
+export type NewPassword = {
+  /** The password. Brokers store only salted hashes. */
+  "password": string
+}
+
+/** One record of the audit log. */
+export type AuditEvent = {
+  /** The offset of the record in the `__audit` topic. */
+  "offset": number
+  /** When the broker recorded the event (RFC 3339). */
+  "time": string
+  /** The kind of event. `lost` reports that a broker dropped events. */
+  "event": "login" | "change" | "access" | "lost"
+  /** The event in one line, as `millrace audit` prints it. */
+  "summary": string
+  /** The ID of the broker that recorded the event. */
+  "broker"?: number
+  /** The user, or `ANONYMOUS`. */
+  "user"?: string
+  /** The IP address of the client. */
+  "host"?: string
+  /** The listener that the client connected to. */
+  "listener"?: string
+  /** Whether the request was allowed. */
+  "allowed"?: boolean
+  /** For `login`: the authentication mechanism. */
+  "mechanism"?: string
+  /** For `login`: why it failed. */
+  "reason"?: string
+  /** For `change`: the request type. */
+  "api"?: string
+  /** For `change`: the resource names. */
+  "names"?: (string)[]
+  /** For `change`: the errors in the response. */
+  "errors"?: (string)[]
+  /** For `access`: the ACL operation. */
+  "operation"?: string
+  /** For `access`: the resource type. */
+  "type"?: string
+  /** For `access`: the resource name. */
+  "name"?: string
+  /** The number of further identical events. */
+  "repeats"?: number
+  /** N, if one in N such events is recorded. */
+  "sample_rate"?: number
+  /** For `lost`: the number of dropped events. */
+  "count"?: number
+}
+
+/** One page of audit events. */
+export type AuditEventPage = {
+  /** The events, newest first. */
+  "events": (AuditEvent)[]
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
 export type EnvoyWildcard = {
   /** Among the wildcards of one level, the lowest that matches wins. */
   "order": number
@@ -4124,6 +4222,121 @@ export interface Paths {
       requestBody?: never
       responses: {
         200: { headers: { [name: string]: unknown }; content: { "application/json": ConnectedClientPage } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/users": {
+    /** List users */
+    get: {
+      parameters: { query?: {
+        /** Return only users whose names contain this text, ignoring case. */
+        "search"?: string
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of users per page. */
+        "limit"?: number
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": UserPage } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    /** Create a user */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": NewUser } }
+      responses: {
+        201: { headers: { [name: string]: unknown }; content: { "application/json": User } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/users/{user}": {
+    /** Get a user */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The user name, without the `User:` prefix. */
+        "user": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": User } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    /** Delete a user */
+    delete: {
+      parameters: { query?: never; header?: never; path: {
+        /** The user name, without the `User:` prefix. */
+        "user": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": DeletedUser } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+  }
+  "/v1/users/{user}/password": {
+    get?: never
+    /** Change a password */
+    put: {
+      parameters: { query?: never; header?: never; path: {
+        /** The user name, without the `User:` prefix. */
+        "user": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": NewPassword } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": User } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    post?: never
+    delete?: never
+  }
+  "/v1/audit-events": {
+    /** Search the audit log */
+    get: {
+      parameters: { query?: {
+        /** Return only the events of this user. */
+        "user"?: string
+        /** Return only events of this kind. */
+        "event"?: "login" | "change" | "access" | "lost"
+        /** Return only allowed requests, or only denied requests and failed logins. */
+        "allowed"?: boolean
+        /** An RFC 3339 time. The first event at or after it is the oldest to return. */
+        "since"?: string
+        /** An RFC 3339 time. Return only what precedes the first event at or after it. */
+        "until"?: string
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of events per page. */
+        "limit"?: number
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": AuditEventPage } }
         401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }

@@ -93,6 +93,15 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['DISCARD', '', { error: '-ERR' }],
   ),
   ...on(
+    'user',
+    ['GET /v1/users', 'describe cluster'],
+    ['GET /v1/users/account-$', 'describe cluster'],
+    ['POST /v1/users', 'alter cluster', { body: { name: 'account-$-new', password: 'x' }, deniesKeys: true }],
+    ['PUT /v1/users/account-$/password', 'alter cluster', { body: { password: 'x' }, deniesKeys: true }],
+    ['DELETE /v1/users/account-$', 'alter cluster'],
+    ['GET /v1/audit-events?limit=1', 'read topic __audit'],
+  ),
+  ...on(
     'access',
     ['GET /v1/access/rules', 'describe cluster'],
     ['POST /v1/access/rules', 'alter cluster', { body: { rules: [RULE] } }],

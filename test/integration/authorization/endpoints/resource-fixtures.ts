@@ -121,6 +121,14 @@ export const FIXTURES = {
       return { url }
     },
   },
+  user: {
+    views: ['/v1/users?search=account-$'],
+    async restore(fixture, name) {
+      await fixture.adminText(`DELETE /v1/users/account-${name}-new`)
+      await fixture.addUsers([`account-${name}`])
+      return {}
+    },
+  },
   access: {
     views: [
       '/v1/access/rules?principal=User:bystander',

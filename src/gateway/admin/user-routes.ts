@@ -1,0 +1,219 @@
+import { defineRoute } from '../../extensions/api/define-route.ts'
+import { createProblemResponse, failWith, PERMISSION_DENIED } from '../../extensions/api/http-problem.ts'
+import { type HttpRequest, jsonResponse } from '../../extensions/api/http-route.ts'
+import { arrayOf, boolean, exactObject, object, string } from '../../extensions/api/json-schemas.ts'
+import { SCRAM_MECHANISMS } from '../../protocol/scram/keys.ts'
+import type { Cluster } from '../../sdk/kafka/cluster.ts'
+import { describeQuotas } from '../../sdk/kafka/quota-admin.ts'
+import {
+  deletePasswords,
+  describeUserMechanisms,
+  findUserMechanisms,
+  setPassword,
+} from '../../sdk/kafka/user-admin.ts'
+import { ANONYMOUS, CLUSTER_RESOURCE_NAME } from '../../security/model/access-control.ts'
+import { gatewayProblemResponse } from '../http/problem.ts'
+import type { AdminBackend } from './admin-backend.ts'
+import { type AdminContext, adminRouteGroup } from './admin-route.ts'
+import { openCallerCluster } from './caller-cluster.ts'
+import { onCluster } from './cluster/schemas.ts'
+import { PAGE_FIELDS, searchQuery, selectNames } from './name-page.ts'
+
+/** These names have another meaning in a URL or in an ACL. */
+const RESERVED_NAMES = ['.', '..', '*', ANONYMOUS.name]
+
+const NAME = string('The user name, without the `User:` prefix.', { minLength: 1, maxLength: 1_000 })
+const PASSWORD = string('The password. Brokers store only salted hashes.', { minLength: 1, maxLength: 4_096 })
+const USER = object('User', {
+  description: 'A user, without any secrets.',
+  properties: {
+    name: NAME,
+    mechanisms: arrayOf({ type: 'string' }, 'The SCRAM mechanisms for which the user has a password.'),
+    roles: arrayOf({ type: 'string' }, 'The roles of the user.'),
+  },
+})
+
+const listUsers = defineRoute('GET', '/v1/users', {
+  ...onCluster('describe'),
+  query: searchQuery('users'),
+  responseSchemas: {
+    200: object('UserPage', {
+      description: 'One page of users.',
+      properties: { users: arrayOf(USER, 'The users, sorted by name.'), ...PAGE_FIELDS },
+    }),
+  },
+  async handle({ query }, { backend }: AdminContext) {
+    // The Kafka request has no paging.
+    const { names, total, next } = await selectNames(backend.environment, backend.users, query)
+    const users = names.map((name) => userJson(backend, name, backend.users.get(name)?.keys() ?? []))
+    return jsonResponse(200, { users, total, next })
+  },
+})
+
+const getUser = defineRoute('GET', '/v1/users/:user', {
+  ...onCluster('describe'),
+  parameters: { user: NAME },
+  responseSchemas: { 200: USER },
+  handle: async ({ parameters: { user } }, { cluster, backend }: AdminContext) =>
+    jsonResponse(200, userJson(backend, user, await findUserMechanisms(cluster, user))),
+})
+
+const createUser = defineRoute('POST', '/v1/users', {
+  ...onCluster('alter'),
+  body: exactObject('NewUser', {
+    description: 'A user to create.',
+    properties: { name: NAME, password: PASSWORD },
+  }),
+  responseSchemas: { 201: USER },
+  async handle(request, { cluster, backend }: AdminContext) {
+    const { name, password } = request.body
+    denyApiKey(request)
+    if (RESERVED_NAMES.includes(name))
+      return gatewayProblemResponse('bad-request', `the user name '${name}' is reserved: choose another name`)
+    if ((await findUserMechanisms(cluster, name)).length > 0)
+      return gatewayProblemResponse(
+        'already-exists',
+        `user ${name} already exists: change its password, or choose another name`,
+      )
+    await runToCompletion(backend, request, (client) => setPassword(client, name, password, SCRAM_MECHANISMS))
+    return jsonResponse(201, userJson(backend, name, SCRAM_MECHANISMS))
+  },
+})
+
+const setUserPassword = defineRoute('PUT', '/v1/users/:user/password', {
+  ...onCluster('alter'),
+  parameters: { user: NAME },
+  body: exactObject('NewPassword', { description: 'The new password.', properties: { password: PASSWORD } }),
+  responseSchemas: { 200: USER },
+  async handle(request, { cluster, backend }: AdminContext) {
+    const { user } = request.parameters
+    denyApiKey(request)
+    const mechanisms = await describeUserMechanisms(cluster, user)
+    await runToCompletion(backend, request, (client) =>
+      setPassword(client, user, request.body.password, mechanisms),
+    )
+    return jsonResponse(200, userJson(backend, user, mechanisms))
+  },
+})
+
+const deleteUser = defineRoute('DELETE', '/v1/users/:user', {
+  ...onCluster('alter'),
+  parameters: { user: NAME },
+  responseSchemas: {
+    200: object('DeletedUser', {
+      description: 'What a new user with the same name would inherit.',
+      properties: {
+        name: NAME,
+        roles: USER.properties.roles,
+        has_acls: boolean('Whether ACLs name the user.'),
+        has_quotas: boolean(
+          'Whether quotas name the user. Omitted without `describe-configs` on the cluster.',
+        ),
+      },
+      required: ['name', 'roles', 'has_acls'],
+    }),
+  },
+  async handle(request, { cluster, backend }: AdminContext) {
+    const name = request.parameters.user
+    if (name === request.principal.name)
+      return gatewayProblemResponse(
+        'conflict',
+        `cannot delete ${name} while you are logged in as that user, because it could lock you out: log in as another user`,
+      )
+    const mechanisms = await describeUserMechanisms(cluster, name)
+    const quotas = request.isVisible('describe-configs', 'cluster', CLUSTER_RESOURCE_NAME)
+      ? await describeQuotas(cluster)
+      : undefined
+    await runToCompletion(backend, request, (client) => deletePasswords(client, name, mechanisms))
+    return jsonResponse(200, {
+      name,
+      roles: backend.rolesOf(name),
+      has_acls: await backend.hasAcls(`User:${name}`),
+      has_quotas: quotas?.some(({ names }) => names.get('user') === name),
+    })
+  },
+})
+
+function userJson(backend: AdminBackend, name: string, mechanisms: Iterable<string>) {
+  return { name, mechanisms: [...mechanisms], roles: backend.rolesOf(name) }
+}
+
+/** A password would outlive the API key and its scope. A session that began with a key has a scope too. */
+function denyApiKey({ principal }: HttpRequest): void {
+  if (principal.scope === null) return
+  const detail =
+    'an API key cannot set passwords: authenticate with a password, an OAuth token or a client certificate'
+  failWith(createProblemResponse(PERMISSION_DENIED, detail))
+}
+
+/**
+ * Runs a change even if the caller disconnects, or if the change revokes the caller's own credential. Each SCRAM
+ * mechanism takes one request, so stopping halfway would leave the old password valid.
+ */
+async function runToCompletion(
+  backend: AdminBackend,
+  request: HttpRequest,
+  change: (cluster: Cluster) => Promise<void>,
+): Promise<void> {
+  const { isRevoked, ...irrevocable } = request.principal
+  const principal = isRevoked === undefined ? request.principal : irrevocable
+  const done = new AbortController()
+  try {
+    await change(
+      await openCallerCluster(
+        backend,
+        { principal, clientHost: request.clientHost, aborted: done.signal },
+        'change',
+      ),
+    )
+  } finally {
+    done.abort()
+  }
+}
+
+const ALICE = { name: 'alice', mechanisms: SCRAM_MECHANISMS, roles: ['reader'] }
+const NEW_PASSWORD = { password: 'a-long-random-password' }
+const NOT_FOUND = { 404: 'The user has no password.' }
+
+const DOCS = {
+  listUsers: {
+    summary: 'List users',
+    description: 'Returns the users that have a password in the cluster.',
+    example: { response: { users: [ALICE], total: 1, next: null } },
+  },
+  getUser: {
+    summary: 'Get a user',
+    description:
+      'Succeeds for any name, because a user with a JWT or a client certificate needs no account. `mechanisms` is then empty.',
+    example: { response: ALICE },
+  },
+  createUser: {
+    summary: 'Create a user',
+    description:
+      'The user can authenticate with SCRAM-SHA-256, SCRAM-SHA-512, PLAIN or HTTP Basic. An API key cannot create users.',
+    responses: { 409: 'The user already exists.' },
+    example: { request: { name: 'alice', ...NEW_PASSWORD }, response: ALICE },
+  },
+  setUserPassword: {
+    summary: 'Change a password',
+    description:
+      "The user's API keys, delegation tokens and open Kafka connections remain valid. An API key cannot change passwords.",
+    responses: NOT_FOUND,
+    example: { request: NEW_PASSWORD, response: ALICE },
+  },
+  deleteUser: {
+    summary: 'Delete a user',
+    description:
+      "Deletes the user's password, API keys and delegation tokens. ACLs, roles and quotas remain.",
+    responses: { ...NOT_FOUND, 409: 'You cannot delete yourself.' },
+    example: { response: { name: 'alice', roles: ['reader'], has_acls: true, has_quotas: false } },
+  },
+}
+
+export const userRoutes = adminRouteGroup('Access', DOCS, {
+  listUsers,
+  getUser,
+  createUser,
+  setUserPassword,
+  deleteUser,
+})
