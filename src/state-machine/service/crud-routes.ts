@@ -118,12 +118,19 @@ function crudRoutes<Context>(
   }
 }
 
-interface ListDefinition<Plural extends string, Schema, Item, Context> {
+interface ListDefinition<Plural extends string, Schema, Item, Context, Subset> {
   /** The name of the response field that holds the items, such as `locks`. */
   readonly plural: Plural
   readonly resourceType: ResourceType
   readonly schema: { readonly properties: Record<NoInfer<Plural>, unknown> } & Schema
-  read(context: Context, page: PageRequest, request: HttpRequest): Promise<ItemPage<Item> | Rejected>
+  /** The schema of the query parameter `only`, which selects a subset of the items. */
+  readonly only?: { readonly type: 'string'; readonly enum: readonly Subset[] }
+  read(
+    context: Context,
+    page: PageRequest,
+    request: HttpRequest,
+    only: NoInfer<Subset> | undefined,
+  ): Promise<ItemPage<Item> | Rejected>
   nameOf(item: Item): string
   toJson(item: Item, context: Context): NoInfer<ItemOf<JsonOf<Schema>, Plural>>
   unavailable(rejection: Rejected): ProblemResponse
@@ -134,19 +141,20 @@ type ItemOf<Page, Key extends string> = Page extends Record<Key, readonly (infer
 /**
  * Defines the route that lists resources by name, in pages. It omits those that the client may not describe.
  */
-export function defineListRoute<Plural extends string, Schema, Item, Context>(
+export function defineListRoute<Plural extends string, Schema, Item, Context, Subset = never>(
   path: string,
-  list: ListDefinition<Plural, Schema, Item, Context>,
+  list: ListDefinition<Plural, Schema, Item, Context, Subset>,
 ): UnboundRoute<Context> {
   return defineRoute('GET', path, {
     requires: 'authentication',
-    query: pageQuery(list.plural),
+    query: { ...pageQuery(list.plural), ...((list.only && { only: list.only }) as object) },
     responseSchemas: { 200: list.schema as unknown },
     async handle(request, context: Context) {
       const { prefix, cursor: after, limit } = request.query
+      const { only } = request.query as { readonly only?: Subset }
       const requested = { prefix, after, limit }
       const found = await readAuthorizedPage(requested, {
-        read: (page) => list.read(context, page, request),
+        read: (page) => list.read(context, page, request, only),
         nameOf: list.nameOf,
         isAllowed: (name) => request.isVisible('describe', list.resourceType, name),
       })

@@ -75,6 +75,15 @@ export const SCHEDULER_ROUTE_DOCS = {
       response: { runs: [{ run_id: `report@${NEXT}`, scheduled_for: NEXT, due: NEXT }] },
     },
   },
+  previewCron: {
+    summary: 'Preview a cron pattern',
+    description:
+      'Returns the next run times of a pattern without saving a schedule. An invalid pattern also returns 200, with the reason in `error`.',
+    example: {
+      parameters: { pattern: DEFINITION.pattern, zone: DEFINITION.zone },
+      response: { times: [NEXT], error: null },
+    },
+  },
   pauseSchedule: {
     summary: 'Pause a schedule',
     description:

@@ -1,3 +1,4 @@
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { ownershipFields } from '../../../security/model/owner.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/crud-routes.ts'
@@ -5,18 +6,21 @@ import { parseVersionCondition, preconditionFailedResponse } from '../../api/con
 import { bindRoutes, defineRoute, resourceAccess } from '../../api/define-route.ts'
 import { failWith, type ProblemResponse } from '../../api/http-problem.ts'
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../api/http-route.ts'
-import type { JsonOf } from '../../api/json-schemas.ts'
+import { enumOf, type JsonOf } from '../../api/json-schemas.ts'
 import { dueTime } from '../cron/next-run.ts'
 import { ScheduleError } from '../cron/schedule-error.ts'
 import { TimeZoneCache } from '../cron/time-zone-cache.ts'
 import { type NamedSchedule, nextRuns, parseStoredSchedule, validateSchedule } from '../definition.ts'
 import { putSchedulePermission } from '../permissions.ts'
+import { runJson } from '../run-json.ts'
 import type { SchedulerReply, ScheduleState } from '../state/commands.ts'
 import { formatRunTime, runIdOf } from '../state/runs/run-record.ts'
 import { isInFiredRange } from '../state/schedules/fired-ranges.ts'
 import { schedulerProblem, schedulerUnavailableProblem, unwrap } from './problems.ts'
 import { SCHEDULER_ROUTE_DOCS } from './route-docs.ts'
 import {
+  CRON_PREVIEW_QUERY,
+  CRON_PREVIEW_SCHEMA,
   NEW_SCHEDULE_SCHEMA,
   NEXT_RUNS_SCHEMA,
   PREVIEW_QUERY,
@@ -34,6 +38,7 @@ import type { SchedulerFacade } from './scheduler-facade.ts'
  * many runs.
  */
 const RUN_LIMIT_SUM_MAX = 10_000
+const CRON_PREVIEW_COUNT = 5
 
 // Even reading requires a permission, because schedules contain record payloads, which may be confidential.
 export const scheduleAccess = resourceAccess('schedule', 'id', { parameters: SCHEDULE_ID_PARAMETER })
@@ -49,6 +54,7 @@ export function scheduleRoutes(schedules: SchedulerFacade): readonly HttpRoute[]
     putSchedule: crud.put,
     deleteSchedule: crud.delete,
     previewSchedule,
+    previewCron,
     pauseSchedule: pauseOrResume('pause'),
     resumeSchedule: pauseOrResume('resume'),
     triggerSchedule,
@@ -59,10 +65,23 @@ const listSchedules = defineListRoute('/v1/schedules', {
   plural: 'schedules',
   resourceType: 'schedule',
   schema: SCHEDULE_PAGE_SCHEMA,
-  async read(schedules: SchedulerFacade, page, request) {
-    const reply = unwrap(await schedules.query({ kind: 'list', page }, request))
-    const { states, hasMore } = reply as Extract<SchedulerReply, { kind: 'schedules' }>
-    return { items: states, next: hasMore ? states.at(-1)!.schedule.id : null }
+  only: enumOf(
+    ['failing', 'linked'],
+    '`failing` returns only schedules that are blocked or whose latest attempt failed, unless a user has paused them. `linked` returns only schedules that have dependencies or dependents.',
+  ),
+  async read(schedules: SchedulerFacade, page, request, only) {
+    const items: ScheduleState[] = []
+    for (let { after } = page; ; ) {
+      const rest = { ...page, after, limit: page.limit - items.length }
+      const reply = unwrap(
+        await schedules.query({ kind: 'list', page: rest, ...(only && { only }) }, request),
+      )
+      const { states, hasMore, scannedTo } = reply as Extract<SchedulerReply, { kind: 'schedules' }>
+      items.push(...states)
+      if (scannedTo === undefined) return { items, next: hasMore ? items.at(-1)!.schedule.id : null }
+      after = scannedTo
+      await new TimeSlice(schedules.environment!).next()
+    }
   },
   nameOf: ({ schedule }) => schedule.id,
   toJson: scheduleBody,
@@ -190,6 +209,21 @@ const previewSchedule = defineRoute('GET', '/v1/schedules/:id/preview', {
   },
 })
 
+const previewCron = defineRoute('GET', '/v1/cron/preview', {
+  requires: 'authentication',
+  query: CRON_PREVIEW_QUERY,
+  responseSchemas: { 200: CRON_PREVIEW_SCHEMA },
+  async handle({ query: { name, exclude, ...timing } }, { environment }: SchedulerFacade) {
+    if (environment === null) return schedulerProblem('not-ready', 'the broker is starting: try again')
+    const zones = new TimeZoneCache()
+    const definition = { ...timing, exclude: exclude.split('\n').filter(Boolean), target: { worker: name } }
+    const named = validateSchedule(name, definition, zones)
+    if (named instanceof ScheduleError) return jsonResponse(200, { times: [], error: named.message })
+    const times = nextRuns(parseStoredSchedule(named, zones), environment.wallMs(), CRON_PREVIEW_COUNT)
+    return jsonResponse(200, { times: times.map(formatRunTime), error: null })
+  },
+})
+
 /**
  * Maps the state machine's rejection reasons, which are stored with idempotent responses, to public problem
  * types.
@@ -211,7 +245,7 @@ export function problemForReply(reply: SchedulerReply, id: string): ProblemRespo
 }
 
 /** Returns the JSON representation of a schedule for HTTP responses. */
-function scheduleBody({ schedule, blockedReason, isDenied }: ScheduleState) {
+function scheduleBody({ schedule, blockedReason, isDenied, lastRun }: ScheduleState) {
   const { isPaused, nextMs, dueMs, lastMs, runs, missed, backfill } = schedule.progress
   const formatTime = (ms: number | null) => (ms === null ? null : formatRunTime(ms))
   return {
@@ -226,6 +260,7 @@ function scheduleBody({ schedule, blockedReason, isDenied }: ScheduleState) {
       missed,
       blocked_reason: blockedReason,
       backfill: formatTime(backfill?.nextMs ?? null),
+      ...(lastRun && { last_run: runJson({ schedule: schedule.id, run: lastRun }) }),
       ...ownershipFields(schedule.owner),
     },
   }

@@ -26,9 +26,25 @@ const TIME = string('An RFC 3339 timestamp, such as `2026-12-24T18:00:00Z`.')
 
 export const SCHEDULE_ID_PARAMETER = { id: ID } as const
 
+export const RUN_SCHEMA = exactObject('Run', {
+  description: 'A run of a schedule.',
+  properties: {
+    run_id: { type: 'string' },
+    schedule_id: ID,
+    scheduled_for: string('The time for which the schedule run was planned.'),
+    fired_at: string('When the scheduler fired the run.'),
+    state: { type: 'string', enum: RUN_STATES },
+    ended_at: nullableString('When the schedule run finished, or null if it is unfinished.'),
+    attempt: nonNegativeInteger('The number of attempts at the schedule run started so far.'),
+    owner: string('The worker that holds, or last held, the lease on the schedule run.'),
+    error: nullableString('The error from the most recent failed attempt at the schedule run, or null.'),
+    stopping: boolean('True if the schedule run is being cancelled and its worker should stop.'),
+  },
+})
+
 const STATE = exactObject('ScheduleState', {
   ...withOptional(
-    { owner: OWNER_SCHEMA },
+    { owner: OWNER_SCHEMA, last_run: RUN_SCHEMA },
     {
       paused: boolean('Whether a user has paused the schedule, or its owner lacks a permission.'),
       next: nullableString("The scheduled time of the schedule's next run, or null if there is none."),
@@ -48,7 +64,8 @@ const STATE = exactObject('ScheduleState', {
       ),
     },
   ),
-  description: 'The current state of a schedule and its run counts.',
+  description:
+    'The current state of a schedule and its run counts. In responses to GET, `last_run` is the newest run that has finished or has a failed attempt.',
 })
 
 /**
@@ -141,6 +158,33 @@ export const NEXT_RUNS_SCHEMA = exactObject('NextRuns', {
   },
 })
 
+export const CRON_PREVIEW_QUERY = {
+  pattern: { ...SCHEDULE_FIELDS.pattern, default: '' },
+  zone: { ...SCHEDULE_FIELDS.zone, maxLength: 64 },
+  dialect: SCHEDULE_FIELDS.dialect,
+  dst: SCHEDULE_FIELDS.dst,
+  start: { ...SCHEDULE_FIELDS.start, maxLength: 64 },
+  end: { ...SCHEDULE_FIELDS.end, maxLength: 64 },
+  exclude: string('Cron patterns and dates on which the schedule does not run, one per line.', {
+    maxLength: 2_000,
+    default: '',
+  }),
+  name: string('The name of the schedule, which determines the value of `H` in a cron pattern.', {
+    maxLength: 200,
+    default: 'preview',
+  }),
+} as const
+
+export const CRON_PREVIEW_SCHEMA = exactObject('CronPreview', {
+  description: 'The next run times of a cron pattern, or why the pattern is invalid.',
+  properties: {
+    times: arrayOf(TIME, 'The next five run times of the cron pattern, or fewer if it ends.'),
+    error: nullableString(
+      'Why the cron pattern or one of its settings is invalid, or null if all are valid.',
+    ),
+  },
+})
+
 export const BACKFILL_REQUEST_SCHEMA = exactObject('Backfill', {
   description: 'The past time range to run a schedule for.',
   properties: {
@@ -164,22 +208,6 @@ export const RUNS_QUERY = {
     "The target number of schedule runs per page. A page can be longer, because one schedule's runs are never split.",
   ),
 } as const
-
-export const RUN_SCHEMA = exactObject('Run', {
-  description: 'A run of a schedule.',
-  properties: {
-    run_id: { type: 'string' },
-    schedule_id: ID,
-    scheduled_for: string('The time for which the schedule run was planned.'),
-    fired_at: string('When the scheduler fired the run.'),
-    state: { type: 'string', enum: RUN_STATES },
-    ended_at: nullableString('When the schedule run finished, or null if it is unfinished.'),
-    attempt: nonNegativeInteger('The number of attempts at the schedule run started so far.'),
-    owner: string('The worker that holds, or last held, the lease on the schedule run.'),
-    error: nullableString('The error from the most recent failed attempt at the schedule run, or null.'),
-    stopping: boolean('True if the schedule run is being cancelled and its worker should stop.'),
-  },
-})
 
 export const RUN_PAGE_SCHEMA = exactObject('RunPage', {
   description: 'A page of schedule runs.',

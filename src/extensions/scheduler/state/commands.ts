@@ -45,7 +45,7 @@ export type SchedulerCommand =
 
 export type SchedulerQuery =
   | { readonly kind: 'show'; readonly id: string }
-  | { readonly kind: 'list'; readonly page: PageRequest }
+  | { readonly kind: 'list'; readonly page: PageRequest; readonly only?: 'failing' | 'linked' }
   /**
    * Lists the runs of one schedule. If `schedule` is null, lists about `limit` runs of the schedules whose
    * names sort after `after`.
@@ -66,6 +66,8 @@ export interface ScheduleState {
   readonly blockedReason: string | null
   /** Set if the schedule is paused because its owner lacks a permission. */
   readonly isDenied?: true
+  /** The newest run that has finished or has a failed attempt. Only queries set it. */
+  readonly lastRun?: Run
 }
 
 /** A run and the name of its schedule. */
@@ -108,8 +110,13 @@ export type SchedulerReply =
    */
   | { readonly kind: 'schedule'; readonly state: ScheduleState }
   | { readonly kind: 'triggered'; readonly runId: string }
-  /** The reply to `list`, sorted by schedule name. */
-  | { readonly kind: 'schedules'; readonly states: readonly ScheduleState[]; readonly hasMore: boolean }
+  /** The reply to `list`, sorted by schedule name. `scannedTo` is the name at which a filtered scan has paused. */
+  | {
+      readonly kind: 'schedules'
+      readonly states: readonly ScheduleState[]
+      readonly hasMore: boolean
+      readonly scannedTo?: string
+    }
   /**
    * The reply to `runs`, grouped by schedule and newest first. `next` is the schedule name to continue after,
    * or null on the last page.

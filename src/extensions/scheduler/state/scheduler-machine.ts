@@ -24,6 +24,7 @@ import type {
   SchedulerEvent,
   SchedulerQuery,
   SchedulerReply,
+  ScheduleState,
   WorkCommand,
   WorkReply,
 } from './commands.ts'
@@ -154,12 +155,23 @@ export class SchedulerMachine
       const schedule = this.#schedules.get(query.id)
       return schedule === undefined
         ? { kind: 'unknown' }
-        : { kind: 'schedule', state: describeSchedule(schedule, context, this.#dependencyChecker) }
+        : { kind: 'schedule', state: this.#describe(schedule, context) }
     }
     if (query.kind === 'runs') return listRuns(query, this.#schedules, this.#runs)
-    const { found, hasMore } = this.#schedules.page(query.page)
-    const states = found.map((item) => describeSchedule(item, context, this.#dependencyChecker))
-    return { kind: 'schedules', states, hasMore }
+    const { found, ...position } = this.#schedules.page(query.page, (item) => {
+      if (query.only === 'linked')
+        return item.definition.depends_on !== undefined || this.#schedules.dependents.has(item.id)
+      return query.only === undefined || isFailing(this.#describe(item, context))
+    })
+    return { kind: 'schedules', states: found.map((item) => this.#describe(item, context)), ...position }
+  }
+
+  #describe(schedule: StoredSchedule, context: ServiceContext): ScheduleState {
+    const state = describeSchedule(schedule, context, this.#dependencyChecker)
+    const lastRun = this.#runs
+      .runsOf(schedule.id)
+      .findLast((run) => !isActiveRun(run) || run.work?.error != null)
+    return lastRun === undefined ? state : { ...state, lastRun }
   }
 
   /**
@@ -547,6 +559,11 @@ export class SchedulerMachine
     const dueMs = dueTime(this.#parsedSchedules.get(stored), nextMs)
     return progressEvent(stored, { ...progress, nextMs, dueMs, catchUpUntilMs })
   }
+}
+
+function isFailing({ schedule, blockedReason, lastRun }: ScheduleState): boolean {
+  const hasFailed = lastRun !== undefined && lastRun.state !== 'completed' && lastRun.state !== 'cancelled'
+  return !schedule.progress.isPaused && (blockedReason !== null || hasFailed)
 }
 
 /** Starts running a schedule for a range of past times. A schedule has at most one backfill in progress. */

@@ -81,9 +81,13 @@ export class WebhookFacade {
    * Returns one page of webhooks from all partitions, sorted by name. `next` is the last name if more follow,
    * and otherwise null.
    */
-  async list(page: PageRequest, request: HttpRequest): Promise<ItemPage<WebhookState> | Rejected> {
+  async list(
+    page: PageRequest,
+    request: HttpRequest,
+    only?: 'failing',
+  ): Promise<ItemPage<WebhookState> | Rejected> {
     if (await this.port.isUnused()) return { items: [], next: null }
-    const query = { kind: 'list', page: { ...page, limit: page.limit + 1 } } as const
+    const query = { kind: 'list', page: { ...page, limit: page.limit + 1 }, ...(only && { only }) } as const
     // A single-digit key routes to the partition with that number.
     const queries = Array.from({ length: WEBHOOK_PARTITION_COUNT }, (_, partition) =>
       this.port.query(String(partition), query, request),

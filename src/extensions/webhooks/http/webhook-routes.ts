@@ -2,6 +2,7 @@ import { defineCrudRoutes, defineListRoute } from '../../../state-machine/servic
 import { parseVersionCondition } from '../../api/conditional-requests.ts'
 import { bindRoutes, defineRoute, resourceAccess } from '../../api/define-route.ts'
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../api/http-route.ts'
+import { enumOf } from '../../api/json-schemas.ts'
 import { REDACTED } from '../credentials.ts'
 import { formatSigningSecret, validateSigningSecret } from '../message/signing-secret.ts'
 import { putWebhookPermission, webhookOwnerPermissions } from '../permissions.ts'
@@ -52,7 +53,11 @@ const listWebhooks = defineListRoute('/v1/webhooks', {
   plural: 'webhooks',
   resourceType: 'webhook',
   schema: WEBHOOK_PAGE_SCHEMA,
-  read: (webhooks: WebhookFacade, page, request) => webhooks.list(page, request),
+  only: enumOf(
+    ['failing'],
+    'Return only webhooks whose latest request failed, or that the broker has stopped. Omits those that a user has paused.',
+  ),
+  read: (webhooks: WebhookFacade, page, request, only) => webhooks.list(page, request, only),
   nameOf: ({ webhook }) => webhook.id,
   toJson: (state, webhooks) => webhooks.jsonOf(state, { isListItem: true }),
   unavailable: (rejection) => webhookProblemResponse(notReady(rejection)),

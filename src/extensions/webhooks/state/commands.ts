@@ -120,7 +120,7 @@ export type WebhookEvent =
 
 export type WebhookQuery =
   | { readonly kind: 'show'; readonly id: string }
-  | { readonly kind: 'list'; readonly page: PageRequest }
+  | { readonly kind: 'list'; readonly page: PageRequest; readonly only?: 'failing' }
 
 /** A webhook's committed read position in a partition. */
 interface PartitionPosition extends SharedOffset {

@@ -131,14 +131,23 @@ export class WebhookMachine
   }
 
   query(query: WebhookQuery, context: ServiceContext): WebhookReply {
-    return withDenials(this.#query(query), context)
+    return withDenials(this.#query(query, context), context)
   }
 
   *statuses({ denialOf }: DenialChecks): Iterable<DefinitionStatus> {
     for (const [id, { webhook }] of this.store.entries()) yield [id, webhookDenialReason(webhook, denialOf)]
   }
 
-  #query(query: WebhookQuery): WebhookReply {
+  #isFailing(webhook: Webhook, { denialOf }: DenialChecks): boolean {
+    if (webhook.pause !== null) return webhook.pause.reason !== 'paused'
+    return (
+      webhook.failingSinceMs !== null ||
+      !this.store.canDecrypt(webhook) ||
+      webhookDenialReason(webhook, denialOf) !== null
+    )
+  }
+
+  #query(query: WebhookQuery, context: ServiceContext): WebhookReply {
     if (query.kind === 'show') {
       const stored = this.store.get(query.id)
       return stored === undefined
@@ -146,7 +155,8 @@ export class WebhookMachine
         : { kind: 'webhook', state: this.#stateOf(stored.webhook) }
     }
     const names = new PageCollector(query.page)
-    for (const [id] of this.store.entries()) names.add(id)
+    for (const [id, { webhook }] of this.store.entries())
+      if (query.only === undefined || this.#isFailing(webhook, context)) names.add(id)
     const states: WebhookState[] = []
     let byteLength = 0
     for (const id of names.sortedNames()) {

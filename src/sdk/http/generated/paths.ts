@@ -2211,7 +2211,29 @@ export type Dependencies = {
   "any"?: (Dependency)[]
 }
 
-/** The current state of a schedule and its run counts. */
+/** A run of a schedule. */
+export type Run = {
+  "run_id": string
+  /** The schedule name: up to 200 letters, digits, dots, hyphens and underscores. */
+  "schedule_id": string
+  /** The time for which the schedule run was planned. */
+  "scheduled_for": string
+  /** When the scheduler fired the run. */
+  "fired_at": string
+  "state": "buffered" | "available" | "running" | "retrying" | "completed" | "failed" | "cancelled"
+  /** When the schedule run finished, or null if it is unfinished. */
+  "ended_at": string | null
+  /** The number of attempts at the schedule run started so far. */
+  "attempt": number
+  /** The worker that holds, or last held, the lease on the schedule run. */
+  "owner": string
+  /** The error from the most recent failed attempt at the schedule run, or null. */
+  "error": string | null
+  /** True if the schedule run is being cancelled and its worker should stop. */
+  "stopping": boolean
+}
+
+/** The current state of a schedule and its run counts. In responses to GET, `last_run` is the newest run that has finished or has a failed attempt. */
 export type ScheduleState = {
   /** Whether a user has paused the schedule, or its owner lacks a permission. */
   "paused": boolean
@@ -2231,6 +2253,7 @@ export type ScheduleState = {
   "blocked_reason": string | null
   /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
   "owner"?: string
+  "last_run"?: Run
 }
 
 /** A schedule definition and its current state. */
@@ -2382,6 +2405,14 @@ export type NextRuns = {
   "runs": (NextRun)[]
 }
 
+/** The next run times of a cron pattern, or why the pattern is invalid. */
+export type CronPreview = {
+  /** The next five run times of the cron pattern, or fewer if it ends. */
+  "times": (string)[]
+  /** Why the cron pattern or one of its settings is invalid, or null if all are valid. */
+  "error": string | null
+}
+
 /** The schedule run that was triggered manually. */
 export type TriggeredRun = {
   /** The ID of the schedule run. It is also in the `run-id` header of the record that the run writes. */
@@ -2400,28 +2431,6 @@ export type Backfill = {
 export type BackfillResult = {
   /** The number of schedule runs in the backfill. */
   "runs": number
-}
-
-/** A run of a schedule. */
-export type Run = {
-  "run_id": string
-  /** The schedule name: up to 200 letters, digits, dots, hyphens and underscores. */
-  "schedule_id": string
-  /** The time for which the schedule run was planned. */
-  "scheduled_for": string
-  /** When the scheduler fired the run. */
-  "fired_at": string
-  "state": "buffered" | "available" | "running" | "retrying" | "completed" | "failed" | "cancelled"
-  /** When the schedule run finished, or null if it is unfinished. */
-  "ended_at": string | null
-  /** The number of attempts at the schedule run started so far. */
-  "attempt": number
-  /** The worker that holds, or last held, the lease on the schedule run. */
-  "owner": string
-  /** The error from the most recent failed attempt at the schedule run, or null. */
-  "error": string | null
-  /** True if the schedule run is being cancelled and its worker should stop. */
-  "stopping": boolean
 }
 
 /** A page of schedule runs. */
@@ -5208,6 +5217,8 @@ export interface Paths {
         "cursor"?: string
         /** The maximum number of schedules per page. */
         "limit"?: number
+        /** `failing` returns only schedules that are blocked or whose latest attempt failed, unless a user has paused them. `linked` returns only schedules that have dependencies or dependents. */
+        "only"?: "failing" | "linked"
       }; header?: never; path?: never; cookie?: never }
       requestBody?: never
       responses: {
@@ -5323,6 +5334,39 @@ export interface Paths {
       requestBody?: never
       responses: {
         200: { headers: { [name: string]: unknown }; content: { "application/json": NextRuns } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/cron/preview": {
+    /** Preview a cron pattern */
+    get: {
+      parameters: { query?: {
+        /** When the schedule runs: a cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`. */
+        "pattern"?: string
+        /** The IANA time zone of the schedule's cron pattern, such as `Europe/Berlin`. Default: UTC. */
+        "zone"?: string
+        /** The cron syntax of `pattern` and `exclude`: `unix` (Vixie cron), `kubernetes` (CronJob), `quartz` or `millrace`. If you omit it, `millrace` is used, and a pattern that has another meaning in another dialect is rejected. */
+        "dialect"?: "millrace" | "unix" | "kubernetes" | "quartz"
+        /** How to handle schedule run times that a daylight saving time change skips or repeats. Default: `vixie` (as in Vixie cron), or the behaviour of Kubernetes or Quartz with those dialects. */
+        "dst"?: "vixie" | "skip" | "literal"
+        /** The schedule does not run before this time. */
+        "start"?: string
+        /** The schedule does not run at or after this time. */
+        "end"?: string
+        /** Cron patterns and dates on which the schedule does not run, one per line. */
+        "exclude"?: string
+        /** The name of the schedule, which determines the value of `H` in a cron pattern. */
+        "name"?: string
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": CronPreview } }
         401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
@@ -5575,6 +5619,8 @@ export interface Paths {
         "cursor"?: string
         /** The maximum number of webhooks per page. */
         "limit"?: number
+        /** Return only webhooks whose latest request failed, or that the broker has stopped. Omits those that a user has paused. */
+        "only"?: "failing"
       }; header?: never; path?: never; cookie?: never }
       requestBody?: never
       responses: {

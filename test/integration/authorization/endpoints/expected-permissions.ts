@@ -318,6 +318,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /v1/schedules', '', listOf('schedule')],
     ['GET /v1/runs', '', listOf('schedule')],
     ['GET /v1/runs?schedule=$', 'describe schedule $'],
+    ['GET /v1/cron/preview', ''],
     ['GET /v1/schedules/$', 'describe schedule $'],
     ['GET /v1/schedules/$/preview', 'describe schedule $'],
     ['PUT /v1/schedules/$', 'alter schedule $, write topic $.out', { body: schedule(TO_TOPIC) }],

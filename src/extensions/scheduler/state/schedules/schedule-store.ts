@@ -111,6 +111,7 @@ export type ScheduleEvent =
 const OVERHEAD_BYTES = 4_500
 /** A page of the schedule list ends with the schedule that takes it past this size. */
 const PAGE_BYTES_MAX = 2 * 1024 * 1024
+const PAGE_SKIPPED_MAX = 1_000
 
 interface Entry {
   readonly schedule: StoredSchedule
@@ -157,9 +158,13 @@ export class ScheduleStore {
 
   /**
    * Returns one page of schedules and whether more follow. A page of large schedules can have fewer than
-   * `limit` entries.
+   * `limit` entries. After too many schedules that do not match, the scan pauses at the name `scannedTo`.
    */
-  page({ prefix, after, limit }: PageRequest): { found: StoredSchedule[]; hasMore: boolean } {
+  page(
+    { prefix, after, limit }: PageRequest,
+    matches: (schedule: StoredSchedule) => boolean,
+  ): { found: StoredSchedule[]; hasMore: boolean; scannedTo?: string } {
+    let skippedCount = 0
     const found: StoredSchedule[] = []
     let byteLength = 0
     for (const name of this.#names.from(after > prefix ? after : prefix)) {
@@ -167,8 +172,10 @@ export class ScheduleStore {
       if (name === after) continue
       if (found.length === limit || byteLength > PAGE_BYTES_MAX) return { found, hasMore: true }
       const entry = this.#entries.get(name)!
-      found.push(entry.schedule)
-      byteLength += entry.byteLength
+      if (matches(entry.schedule)) {
+        found.push(entry.schedule)
+        byteLength += entry.byteLength
+      } else if (++skippedCount === PAGE_SKIPPED_MAX) return { found, hasMore: true, scannedTo: name }
     }
     return { found, hasMore: false }
   }
