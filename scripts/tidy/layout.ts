@@ -349,6 +349,7 @@ export const EDGES: readonly Edge[] = [
       'src/broker/auth/cluster-key.ts',
       'src/security/api-keys/api-keys.ts',
       'src/security/sasl/cluster-mechanism.ts',
+      'src/security/sessions/sessions.ts',
       'src/security/tokens/delegation-tokens.ts',
       'src/security/users/*.ts',
     ],

@@ -5,6 +5,7 @@ import './styles/components.css'
 import { options, render } from 'preact'
 import { revealControls } from './lib/format.ts'
 import { App } from './shell/app.tsx'
+import { SessionGate } from './shell/session-gate.tsx'
 
 // Every text node passes through this hook, so no page can be spoofed with invisible characters.
 const nextHook = options.vnode
@@ -13,4 +14,9 @@ options.vnode = (node) => {
   nextHook?.(node)
 }
 
-render(<App />, document.body)
+render(
+  <SessionGate>
+    <App />
+  </SessionGate>,
+  document.body,
+)

@@ -13,7 +13,7 @@ import {
 const ENTRIES_PER_OWNER_MAX = 1_000
 const LENGTH_PER_OWNER_MAX = 512 * 1024
 /** The tables whose entries belong to a user. */
-const OWNED_TABLES = ['api-key', 'delegation-token'] as const
+const OWNED_TABLES = ['api-key', 'delegation-token', 'session'] as const
 
 /**
  * Returns whether a user may add another API key or delegation token. All security tables and configs share

@@ -10,6 +10,7 @@ export const SECURITY_TABLES = [
   'role',
   'delegation-token',
   'api-key',
+  'session',
   'cluster-key',
 ] as const
 export type SecurityTable = (typeof SECURITY_TABLES)[number]

@@ -51,7 +51,11 @@ it('drops broker metadata, and resets topics to default replication unless a fac
     topic('chosen-one', 3, 1, false),
     topic('default', 4, 3, true),
     ...[configs('broker', ''), configs('broker', '2'), configs('group', 'readers')],
-    ...[configs('access', 'user:alice'), configs('access', 'cluster-key:key')],
+    ...[
+      configs('access', 'user:alice'),
+      configs('access', 'cluster-key:key'),
+      configs('access', 'session:a'),
+    ],
     { kind: 'producer-ids-allocated', brokerId: 2, end: 3000 },
   ])
   expect(state.brokers.size).toBe(0)

@@ -97,6 +97,8 @@ function adaptToNewCluster(event: MetadataEvent, replica: ReplicaId): MetadataEv
       const isPerBroker = resource === 'broker' && name !== ''
       // The new cluster generates its own cluster key.
       if (isPerBroker || (resource === 'access' && name === CLUSTER_KEY_ENTRY)) return null
+      // A session may have ended after the backup.
+      if (resource === 'access' && name.startsWith('session:')) return null
       if (resource !== 'broker') return event
       return { ...event, configs: event.configs.filter(([option]) => !(option in BROKER_STATE_OPTIONS)) }
     }

@@ -48,6 +48,9 @@ export class BrokerSecurity {
    * changes are audited per request, not per permission check.
    */
   readonly kafkaApiAuthorizer: Authorizer | null
+  /** The unaudited authorizer, which can also explain its decisions. Null if authorization is disabled. */
+  readonly aclAuthorizer: AclAuthorizer | null
+  readonly logins: LoginRecorder
   readonly counters = new AccessCounters()
   /** The audit log, or null if auditing is disabled. */
   readonly audit: AuditLog | null
@@ -71,6 +74,7 @@ export class BrokerSecurity {
     this.apiKeys = new ApiKeys(this.tables, environment)
     this.delegationTokens = createDelegationTokens(settings, this.tables)
     const aclAuthorizer = createAclAuthorizer(options, this.tables)
+    this.aclAuthorizer = aclAuthorizer
     this.acls = aclAuthorizer && new AclStore(this.tables, environment)
     this.#isDisabled = aclAuthorizer === null && !hasSaslListener(options)
     this.#isBrokerLoginEnabled =
@@ -81,11 +85,8 @@ export class BrokerSecurity {
       aclAuthorizer && new AuditedAuthorizer(aclAuthorizer, this.counters, this.audit, true)
     const { accounts, apiKeys, delegationTokens } = this
     const credentials = { accounts, apiKeys, delegationTokens, clusterKey: this.clusterKey }
-    this.#authentication = new ListenerAuthentication(
-      settings,
-      credentials,
-      new LoginRecorder(settings, this.counters, this.audit),
-    )
+    this.logins = new LoginRecorder(settings, this.counters, this.audit)
+    this.#authentication = new ListenerAuthentication(settings, credentials, this.logins)
   }
 
   static async open(

@@ -25,8 +25,8 @@ export class DeferredEndpointAuth implements ListenerAuth {
     this.#listener = listener
     this.authenticator = options.protocolOf(listener).startsWith('SASL')
       ? {
-          verifyPassword: async (...args) => this.#requireLoaded(this.#delegate).verifyPassword(...args),
-          verifyToken: async (...args) => this.#requireLoaded(this.#delegate).verifyToken(...args),
+          verifyPassword: async (...args) => requireLoaded(this.#delegate).verifyPassword(...args),
+          verifyToken: async (...args) => requireLoaded(this.#delegate).verifyToken(...args),
         }
       : null
     this.authorizer =
@@ -50,14 +50,15 @@ export class DeferredEndpointAuth implements ListenerAuth {
   }
 
   get #loadedAuthorizer(): Authorizer {
-    return this.#requireLoaded(this.#security).authorizer!
+    return requireLoaded(this.#security).authorizer!
   }
+}
 
-  #requireLoaded<Value>(value: Value | null): Value {
-    if (value === null)
-      throw httpProblemError('not-ready', 'the broker is still loading users and ACLs: try again')
-    return value
-  }
+/** Returns `value`, or throws a `not-ready` problem if the broker has not loaded it yet. */
+export function requireLoaded<Value>(value: Value | null): Value {
+  if (value === null)
+    throw httpProblemError('not-ready', 'the broker is still loading users and ACLs: try again')
+  return value
 }
 
 /** Returns an authorizer that resolves its delegate on every call. */

@@ -6,7 +6,7 @@ import type { MetadataEvent } from './metadata-event.ts'
 type AccessEntries = ReadonlyMap<string, ReadonlyMap<string, string>>
 
 const USER_PREFIX = 'user:'
-const DERIVED_TABLES = ['api-key:', 'delegation-token:']
+const DERIVED_TABLES = ['api-key:', 'delegation-token:', 'session:']
 /**
  * The fields of an API key or delegation token that refer to a user. Deleting that user also deletes the key
  * or token.

@@ -1,9 +1,16 @@
-import { int, list, string } from '../../base/options.ts'
+import { boolean, int, list, splitList, string } from '../../base/options.ts'
 import { NO_LISTENER, validateHostAndPort } from './host-and-port.ts'
 
 function listenerAddress(doc: string) {
   const check = (text: string) => (text === NO_LISTENER ? null : validateHostAndPort(text))
   return string(null, doc, { isMillraceOnly: true, check })
+}
+
+function validateOrigins(text: string): string | null {
+  const isOrigin = (url: string) => /^https?:/.test(url) && URL.canParse(url) && new URL(url).origin === url
+  return splitList(text).every(isOrigin)
+    ? null
+    : 'expected lowercase origins without a path or default port, such as https://ops.example.com'
 }
 
 /** The broker options for the HTTP, gRPC (Envoy RLS) and Redis (RESP) listeners, and for metrics. */
@@ -54,6 +61,31 @@ export const gatewayOptions = {
     null,
     "Host names that clients may use to reach an HTTP listener that has neither TLS nor authentication (DNS rebinding protection). IP addresses, localhost and the host names of this broker's listeners and advertised listeners are always allowed. *.example.com matches subdomains, and * disables the check.",
     { isMillraceOnly: true },
+  ),
+  'http.public.origins': list(
+    null,
+    'The origins at which browsers reach the HTTP listener through a reverse proxy, such as https://ops.example.com. Required if the proxy rewrites the Host header.',
+    { isMillraceOnly: true, check: validateOrigins },
+  ),
+  'console.enable': boolean(
+    'true',
+    'Whether the HTTP listener serves the web console at /console/ and accepts session cookies. The HTTP API is available either way.',
+    { isMillraceOnly: true },
+  ),
+  'console.read.only': boolean(
+    'false',
+    'Whether this broker rejects HTTP requests from browsers that change data. Other HTTP clients and Kafka clients are not affected: use ACLs to restrict a user.',
+    { isMillraceOnly: true },
+  ),
+  'console.export.enable': boolean(
+    'true',
+    'Whether the web console offers to save records to a file. A user who may read a topic can still copy its records.',
+    { isMillraceOnly: true },
+  ),
+  'console.session.lifetime.ms': int(
+    '43200000',
+    'Maximum duration of a web console session, in milliseconds. Activity does not extend it.',
+    { min: 1_000, isMillraceOnly: true },
   ),
   'metrics.topics.max': int(
     '100',

@@ -17,12 +17,13 @@ import { RoleStore } from '../../security/acl/role-store.ts'
 import { type AclRouteContext, aclAndRoleRoutes } from '../../security/acl/routes.ts'
 import { apiKeyRoutes } from '../../security/api-keys/routes.ts'
 import { clusterKeyRoute } from '../../security/cluster-key-routes.ts'
+import { sessionRoutes } from '../../security/sessions/routes.ts'
 import type { RunningService } from '../../state-machine/service/define-service.ts'
 import { loadEndpoints } from '../../state-machine/service/define-service.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { type MeteredFileSystem, meteredFileSystem } from '../../storage/files/metered-file-system.ts'
 import type { BrokerSecurity } from '../auth/broker-security.ts'
-import { DeferredEndpointAuth } from '../auth/deferred-endpoint-auth.ts'
+import { HttpEndpointAuth } from '../auth/http-endpoint-auth.ts'
 import { openListenerTls } from '../auth/listener-tls.ts'
 import type { BoundAddress } from '../broker-settings.ts'
 import { authMetrics } from '../metrics/auth-metrics.ts'
@@ -66,17 +67,17 @@ export class BrokerHttpServer {
   #components: ServingComponents | null = null
   /** Null while the broker is starting or shutting down. */
   #loadAdminBackend: (() => Promise<AdminBackend>) | null = null
-  readonly #auth: DeferredEndpointAuth
+  readonly #auth: HttpEndpointAuth
   #listener: HttpListener | LazyHttpListener | null = null
   #recoveryStartedMs = 0
 
   private constructor(settings: ResolvedSettings) {
-    const { options, environment, fileSystem } = settings
+    const { environment, fileSystem } = settings
     this.#settings = settings
     this.#loopDelay = new EventLoopDelayMonitor(environment)
     this.#profiler = new Profiler(environment)
     this.#records = new LazyRecordHandlers(environment)
-    this.#auth = new DeferredEndpointAuth(options, 'HTTP')
+    this.#auth = new HttpEndpointAuth(settings)
     this.fileSystem = meteredFileSystem(fileSystem, environment)
   }
 
@@ -101,7 +102,15 @@ export class BrokerHttpServer {
     routes.add(
       ...aclAndRoleRoutes(() => server.#aclContext),
       ...apiKeyRoutes(() => server.#auth.apiKeyContext),
+      ...sessionRoutes(() => server.#auth.sessionContext),
     )
+    routes.addLazily(async () => {
+      const { accessCheckRoutes } = await import('../../security/acl/check-routes.ts')
+      return accessCheckRoutes({
+        environment,
+        getAuthorizer: () => server.#auth.sessionContext.aclAuthorizer,
+      })
+    })
     routes.add(clusterKeyRoute(() => server.#components?.security ?? null))
     routes.add(
       ...backupRoutes(() => server.#components?.clusterSnapshots ?? null),
@@ -112,7 +121,8 @@ export class BrokerHttpServer {
       return adminRoutes(async () => server.#loadAdminBackend?.() ?? null)
     })
     routes.addLazily(() => loadEndpoints(settings.services, 'routes'))
-    routes.add(openApiRoute(routes), ...apiReferenceRoutes(), ...consoleRoutes())
+    routes.add(openApiRoute(routes), ...apiReferenceRoutes())
+    if (options.get('console.enable')) routes.add(...consoleRoutes())
     const listenerOptions = {
       ...options.httpListener!,
       routes,
@@ -126,6 +136,8 @@ export class BrokerHttpServer {
       headerTimeoutMs: options.get('http.header.timeout.ms'),
       security: server.#auth,
       hostNames: options.hostNames,
+      publicOrigins: options.get('http.public.origins') ?? [],
+      isConsoleReadOnly: options.get('console.read.only'),
       encryption: await openListenerTls(settings, { name: 'HTTP' }),
     }
     server.#listener =
@@ -190,6 +202,7 @@ export class BrokerHttpServer {
     this.#components = components
     this.#loadAdminBackend = loadAdminBackend
     this.#auth.attach(components.security)
+    this.#auth.attachSessions(components.security, components.directory.clusterId)
     if (listeners.length > 0)
       this.#records.open(this.#localBrokerAddress(registry.nodeId, listeners, components.security))
     this.health.countLaggingReplicas = () => components.health.countUnready()

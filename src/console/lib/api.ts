@@ -7,20 +7,31 @@ export const API_URL = new URL('..', location.href).href.slice(0, -1)
 /** Whether the latest request failed to reach the broker. */
 export const isOffline = signal(false)
 
+/** Counts the responses that rejected the session. The shell reloads the identity after each. */
+export const unauthorizedCount = signal(0)
+
+const OPTIONS = { headers: { 'millrace-console': '1' }, fetch: send }
+
 /** The typed client of the broker that served this page. */
-export const api = createClient(API_URL, {
-  async fetch(request) {
-    try {
-      const response = await fetch(request)
-      isOffline.value = false
-      return response
-    } catch (cause) {
-      if (request.signal.aborted) throw cause
-      isOffline.value = true
-      throw new Error('The broker is not responding.', { cause })
-    }
-  },
-})
+export const api = createClient(API_URL, OPTIONS)
+
+/** Returns a client that sends a password or token instead of the session. */
+export function apiWithLogin(login: { username: string; password: string } | { token: string }) {
+  return createClient(API_URL, { ...OPTIONS, login })
+}
+
+async function send(request: Request): Promise<Response> {
+  try {
+    const response = await fetch(request)
+    isOffline.value = false
+    if (response.status === 401 && !request.url.endsWith('/v1/me')) unauthorizedCount.value++
+    return response
+  } catch (cause) {
+    if (request.signal.aborted) throw cause
+    isOffline.value = true
+    throw new Error('The broker is not responding.', { cause })
+  }
+}
 
 /** Returns whether `error` is an HTTP response with this status. */
 export function hasStatus(error: unknown, status: number): boolean {

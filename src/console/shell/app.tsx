@@ -10,6 +10,7 @@ import { Overlays } from '../ui/overlays.tsx'
 import { Notice } from '../ui/status.tsx'
 import { SearchButton } from './search.tsx'
 import { NAVIGATION, SECTIONS } from './sections.ts'
+import { Account } from './session-gate.tsx'
 
 /** The whole console: the navigation and the page that the URL selects. */
 export function App() {
@@ -101,6 +102,7 @@ function Sidebar() {
           isUtc.value = zone === 'utc'
         }}
       />
+      <Account />
     </header>
   )
 }

@@ -2,7 +2,7 @@ import type { ComponentChildren } from 'preact'
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { errorMessage } from '../lib/api.ts'
 import { revealControls } from '../lib/format.ts'
-import { type Permission, useDenial } from '../lib/permissions.ts'
+import { type Permissions, useDenial } from '../lib/permissions.ts'
 import { refreshQueries } from '../lib/use-query.ts'
 import { type Binding, TextField } from './fields.tsx'
 import { closeDialog, openDialog, showToast } from './overlays.tsx'
@@ -27,8 +27,8 @@ interface ActionProps<Values, Result> {
   readonly description?: ComponentChildren
   readonly variant?: 'primary' | 'danger'
   readonly isWide?: boolean
-  /** The permission without which the button is disabled. Null if every user may make the change. */
-  readonly permission: Permission | null
+  /** The permissions without which the button is disabled. Null if every user may make the change. */
+  readonly permission: Permissions
   /** Disables the button for a reason other than permissions. */
   readonly disabledReason?: string | null | undefined
   /** Text that the user must type to confirm, such as the name of the resource to delete. */

@@ -29,6 +29,7 @@ export interface UnboundRoute<Context> extends Omit<HttpRoute, 'handle'> {
 
 interface RouteCallbacks<Request extends { readonly body: unknown }, Json, Context> {
   readonly extraPermissions?: (request: Request) => Iterable<Permission>
+  readonly isReadOnly?: true | ((request: Request) => boolean)
   readonly longPolls?: true | ((body: Request['body']) => boolean)
   readonly handle: (request: Request, context: Context) => HttpResponse<Json> | Promise<HttpResponse<Json>>
 }

@@ -154,10 +154,17 @@ export interface HttpRoute extends HttpRouteSchema {
    */
   readonly isSelfAuditing?: boolean
   /**
-   * If true, the listener serves the route directly, on a fast path. Only for a GET without path or query
-   * parameters whose response is not a stream.
+   * If true, the listener serves the route directly, on a fast path. Only for a GET without query parameters
+   * whose response is not a stream. The only supported path parameter is a final, undecoded `:file`.
    */
   readonly isPlain?: boolean
+  /** If true, a console without a session is served as `ANONYMOUS` instead of rejected. Requires `isPlain`. */
+  readonly allowsSignedOut?: boolean
+  /**
+   * Whether a request changes no data although its method is not GET, such as a search or a dry run. Browsers
+   * can send such a request in spite of `console.read.only`.
+   */
+  readonly isReadOnly?: true | ((request: HttpRequest) => boolean)
   /**
    * Whether the client controls how long the response takes, either always or depending on the body. Limited
    * by `http.max.waiting.requests`.

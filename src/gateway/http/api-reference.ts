@@ -87,7 +87,7 @@ function assetRoute(name: string, mediaType: string, load: (name: string) => Pro
       return {
         status: 200,
         contentType: `${mediaType}; charset=utf-8`,
-        headers: { 'cache-control': 'max-age=3600', 'x-content-type-options': 'nosniff' },
+        headers: { 'cache-control': 'max-age=3600' },
         body: await loading,
       }
     },

@@ -1,7 +1,8 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { dirname, extname, join } from 'node:path'
-import type { HttpResponse, HttpRoute } from '../../extensions/api/http-route.ts'
+import { promisify } from 'node:util'
+import type { HttpRequest, HttpResponse, HttpRoute } from '../../extensions/api/http-route.ts'
 import { gatewayProblemResponse } from './problem.ts'
 
 const CONTENT_SECURITY_POLICY = [
@@ -16,6 +17,7 @@ const CONTENT_SECURITY_POLICY = [
   "require-trusted-types-for 'script'",
 ].join('; ')
 
+const ACCEPTS_GZIP = /\bgzip\b(?! *; *q=0(?:\.0*)? *(?:,|$))/
 const PAGE = 'index.html'
 const MEDIA_TYPES: Readonly<Record<string, string>> = {
   '.html': 'text/html',
@@ -23,17 +25,21 @@ const MEDIA_TYPES: Readonly<Record<string, string>> = {
   '.css': 'text/css',
   '.svg': 'image/svg+xml',
 }
-const PUBLIC_ROUTE = { method: 'GET', requires: 'nothing', isUnlisted: true } as const
+const PUBLIC_ROUTE = { method: 'GET', requires: 'nothing', isUnlisted: true, isPlain: true } as const
+
+type ConsoleFile = Readonly<Record<'plain' | 'gzip', HttpResponse>>
 
 /** Returns the routes that serve the web console at `/console/`. The first request reads its files. */
 export function consoleRoutes(): readonly HttpRoute[] {
-  let loading: Promise<ReadonlyMap<string, HttpResponse>> | null = null
-  async function serve(name: string): Promise<HttpResponse> {
+  let loading: Promise<ReadonlyMap<string, ConsoleFile>> | null = null
+  async function serve({ parameters, headers }: HttpRequest): Promise<HttpResponse> {
     loading ??= readConsoleFiles().catch((error: unknown) => {
       loading = null
       throw error
     })
-    return (await loading).get(name) ?? gatewayProblemResponse('not-found', 'the console has no such file')
+    const file = (await loading).get(String(parameters['file'] ?? PAGE))
+    const encoding = ACCEPTS_GZIP.test(headers?.['accept-encoding'] ?? '') ? 'gzip' : 'plain'
+    return file?.[encoding] ?? gatewayProblemResponse('not-found', 'the console has no such file')
   }
   // The location is relative, so that it works below a proxy's path prefix.
   const redirect = () => ({
@@ -43,30 +49,31 @@ export function consoleRoutes(): readonly HttpRoute[] {
     body: '',
   })
   return [
-    { ...PUBLIC_ROUTE, path: '/', isPlain: true, handle: redirect },
-    { ...PUBLIC_ROUTE, path: '/console', isPlain: true, handle: redirect },
-    { ...PUBLIC_ROUTE, path: '/console/', isPlain: true, handle: () => serve(PAGE) },
-    {
-      ...PUBLIC_ROUTE,
-      path: '/console/assets/:name',
-      handle: ({ parameters }) => serve(String(parameters['name'])),
-    },
+    { ...PUBLIC_ROUTE, path: '/', handle: redirect },
+    { ...PUBLIC_ROUTE, path: '/console', handle: redirect },
+    { ...PUBLIC_ROUTE, path: '/console/', handle: serve },
+    { ...PUBLIC_ROUTE, path: '/console/assets/:file', handle: serve },
   ]
 }
 
 /** Reads the output of scripts/bundle-console.ts. `imports` in package.json maps the path. */
-async function readConsoleFiles(): Promise<ReadonlyMap<string, HttpResponse>> {
+async function readConsoleFiles(): Promise<ReadonlyMap<string, ConsoleFile>> {
   const directory = dirname(createRequire(import.meta.url).resolve(`#console/${PAGE}`))
-  const responses = new Map<string, HttpResponse>()
-  for (const name of await readdir(directory))
-    responses.set(name, {
+  const gzip = promisify((await import('node:zlib')).gzip)
+  const responses = new Map<string, ConsoleFile>()
+  for (const name of await readdir(directory)) {
+    const plain = {
       status: 200,
       contentType: `${MEDIA_TYPES[extname(name)] ?? 'text/plain'}; charset=utf-8`,
       headers: {
         'cache-control': name === PAGE ? 'no-cache' : 'max-age=31536000, immutable',
         'content-security-policy': CONTENT_SECURITY_POLICY,
+        vary: 'accept-encoding',
       },
       body: await readFile(join(directory, name)),
-    })
+    }
+    const headers = { ...plain.headers, 'content-encoding': 'gzip' }
+    responses.set(name, { plain, gzip: { ...plain, headers, body: await gzip(plain.body) } })
+  }
   return responses
 }

@@ -25,12 +25,13 @@ import {
   type ProblemName,
 } from './problem.ts'
 import { coerceParameters, fastifySchemaOf, formatValidationError } from './request-validation.ts'
-import { internalErrorResponse, serveRoute } from './serve-route.ts'
+import { internalErrorResponse, SECURITY_HEADERS, serveRoute } from './serve-route.ts'
 
 interface FastifyRouterOptions {
   readonly routes: Iterable<HttpRoute>
   readonly logger: Logger
   readonly bodyBytesMax: number
+  readonly isConsoleReadOnly?: boolean
   /** Provides the principal of each request. Requests are authenticated before they reach the router. */
   readonly authentication: HttpAuthentication
 }
@@ -281,7 +282,7 @@ function invokeRoute(
   route: HttpRoute,
   request: FastifyRequest<RouteTypes>,
   reply: FastifyReply,
-  { authentication, logger }: FastifyRouterOptions,
+  { authentication, logger, isConsoleReadOnly }: FastifyRouterOptions,
 ): Promise<HttpResponse> {
   let signal: AbortSignal | null = null
   const exchange = exchangeOf(request)
@@ -292,7 +293,7 @@ function invokeRoute(
   const idempotency = parseIdempotencyKey(route, request, caller.principal)
   const fence = parseFencingHeaders(route, request.headers)
   const { authorizer } = authentication.security
-  const routeRequest = {
+  const routeRequest = withLazySignal({
     principal: caller.principal,
     clientHost: caller.clientHost,
     isAllowed: createPermissionCheck(authorizer, caller),
@@ -306,8 +307,19 @@ function invokeRoute(
     createSignal: () => (signal ??= closedSignal(reply.raw)),
     ...(idempotency === null ? null : { idempotency }),
     ...(fence === null ? null : { fence }),
-  }
-  return serveRoute(route, withLazySignal(routeRequest), logger)
+  })
+  if (isConsoleReadOnly === true && isChangeFromBrowser(route, routeRequest))
+    throw httpProblemError(
+      'read-only',
+      'this broker rejects changes from browsers (console.read.only): use the CLI',
+    )
+  return serveRoute(route, routeRequest, logger)
+}
+
+/** Browsers send Origin with every method but GET and HEAD, and a change with a session cookie requires it. */
+function isChangeFromBrowser({ method, isReadOnly }: HttpRoute, request: HttpRequest): boolean {
+  if (method === 'GET' || request.headers?.['origin'] === undefined) return false
+  return isReadOnly !== true && isReadOnly?.(request) !== true
 }
 
 interface SignalSource {
@@ -358,6 +370,7 @@ function closedSignal(response: ServerResponse): AbortSignal {
 }
 
 function send(reply: FastifyReply, response: HttpResponse): FastifyReply {
+  void reply.headers(SECURITY_HEADERS)
   if (response.headers !== undefined) void reply.headers(response.headers)
   return reply.code(response.status).header('content-type', response.contentType).send(response.body)
 }

@@ -39,8 +39,8 @@ let idleSequence = 0
 export class HttpConnection {
   readonly slot: ClientSlot
   /**
-   * The Authorization header that last authenticated on this connection. A proxy may send the requests of
-   * several users on one connection.
+   * The Authorization header or session ID that last authenticated on this connection. A proxy may send the
+   * requests of several users on one connection.
    */
   authorization: string | undefined
   /** The exchanges whose response has not been sent completely, in request order. */

@@ -20,7 +20,7 @@ import type { HttpRoutes } from './http-routes.ts'
 import { OriginGuard } from './origin-guard.ts'
 import { gatewayProblemResponse, limitReachedResponse } from './problem.ts'
 import { RevocationMonitor } from './revocation-monitor.ts'
-import { internalErrorResponse, serveRoute } from './serve-route.ts'
+import { internalErrorResponse, SECURITY_HEADERS, serveRoute } from './serve-route.ts'
 
 export interface HttpListenerOptions extends EndpointOptions {
   readonly host: string
@@ -43,6 +43,10 @@ export interface HttpListenerOptions extends EndpointOptions {
   readonly security: ListenerAuth
   /** The names that an unauthenticated client may use in the Host header. See `OriginGuard`. */
   readonly hostNames?: readonly string[]
+  /** The origins of reverse proxies from which browsers may send requests. */
+  readonly publicOrigins?: readonly string[]
+  /** Whether to reject changes from browsers. */
+  readonly isConsoleReadOnly?: boolean
 }
 
 const KEEP_ALIVE_MS = 75_000
@@ -98,7 +102,10 @@ export class HttpListener {
     this.#authentication = new HttpAuthentication(options.security)
     // A browser sends no credentials for a rebound name, and rejects the broker's certificate for it.
     const isRebindable = options.security.authenticator === null && !options.encryption
-    this.#originGuard = new OriginGuard(isRebindable ? (options.hostNames ?? []) : ['*'])
+    this.#originGuard = new OriginGuard(
+      isRebindable ? (options.hostNames ?? []) : ['*'],
+      options.publicOrigins,
+    )
     this.#revocationMonitor = new RevocationMonitor(options.environment, this.#authentication, () =>
       this.#pendingResponses(),
     )
@@ -216,15 +223,22 @@ export class HttpListener {
   readonly #start = (exchange: HttpExchange): void => {
     const { connection, request, response } = exchange
     if (this.#isClosing) disableKeepAlive(response)
-    const { headers, method, url = '/' } = request
-    const route =
-      method === 'GET' || method === 'HEAD' ? this.#directRoutes.get(url.split('?', 1)[0]!) : undefined
+    const { headers, method } = request
+    const route = method === 'GET' || method === 'HEAD' ? this.#directRouteOf(pathOf(request)) : undefined
     const isPublic = route?.requires === 'nothing'
     const rejection = isPublic ? null : this.#originGuard.check(headers)
     const login =
-      rejection !== null || isPublic ? null : this.#authentication.authenticate(request, connection.slot)
+      rejection !== null || isPublic
+        ? null
+        : this.#authentication.authenticate(request, connection.slot, route?.allowsSignedOut)
     if (login === null) this.#serve(exchange, route, rejection)
     else void this.#logIn(exchange, login).then((failure) => this.#serve(exchange, route, failure))
+  }
+
+  #directRouteOf(path: string): HttpRoute | undefined {
+    return (
+      this.#directRoutes.get(path) ?? this.#directRoutes.get(`${path.slice(0, path.lastIndexOf('/'))}/:file`)
+    )
   }
 
   /**
@@ -241,10 +255,13 @@ export class HttpListener {
         ? error.response
         : internalErrorResponse(error, request.url ?? '/', this.#options.logger)
     }
+    const principal = this.#authentication.principalOf(request)
+    // A signed-out console stays within the limits for unauthenticated connections.
+    if (principal === ANONYMOUS) return null
     this.#revocationMonitor.scheduleCheck()
-    const { authorization } = request.headers
+    const authorization = request.headers.authorization ?? principal.session?.id
     if (authorization === connection.authorization) return null
-    const limit = this.#endpoint.logIn(connection.slot, this.#authentication.principalOf(request).name)
+    const limit = this.#endpoint.logIn(connection.slot, principal.name)
     if (limit !== null) {
       disableKeepAlive(response)
       return limitReachedResponse('too many connections', limit)
@@ -279,7 +296,8 @@ export class HttpListener {
     const routeRequest = {
       ...caller,
       ...permissions,
-      parameters: {},
+      parameters: route.path.endsWith(':file') ? { file: pathOf(request).split('/').at(-1) } : {},
+      headers: request.headers as Record<string, string>,
       query: {},
       body: undefined,
       aborted: abortController.signal,
@@ -307,12 +325,21 @@ export class HttpListener {
   }
 }
 
+function pathOf({ url = '/' }: IncomingMessage): string {
+  return url.split('?', 1)[0]!
+}
+
 /** Sends a response without Fastify. The body must not be a stream. */
 function send(response: ServerResponse, { status, contentType, headers, body }: HttpResponse): void {
   // A cached buffer is shared between responses, so that slow clients do not each hold a copy.
   const bytes = typeof body === 'string' ? Buffer.from(body) : (body as Buffer)
   response
-    .writeHead(status, { ...headers, 'content-type': contentType, 'content-length': bytes.length })
+    .writeHead(status, {
+      ...SECURITY_HEADERS,
+      ...headers,
+      'content-type': contentType,
+      'content-length': bytes.length,
+    })
     .end(bytes)
 }
 

@@ -12,24 +12,31 @@ const IP_OR_LOCALHOST = /^(?:localhost|\d+\.\d+\.\d+\.\d+|\[[0-9a-f:.]+\])(?::\d
  */
 export class OriginGuard {
   readonly #names: ReadonlySet<string>
+  readonly #publicOrigins: readonly string[]
   readonly #suffixes: readonly string[]
 
   /**
    * @param hostNames The allowed host names, in addition to IP addresses and `localhost`. `*.example` matches
    * subdomains, and `*` matches every name.
+   * @param publicOrigins The origins of reverse proxies. Their host names are allowed too.
    */
-  constructor(hostNames: readonly string[]) {
+  constructor(hostNames: readonly string[], publicOrigins: readonly string[] = []) {
+    this.#publicOrigins = publicOrigins
     const names = hostNames.map((name) => name.toLowerCase())
-    this.#names = new Set(names)
+    this.#names = new Set([...names, ...publicOrigins.map((origin) => new URL(origin).hostname)])
     this.#suffixes = names.filter((name) => name.startsWith('*.')).map((name) => name.slice(1))
   }
 
   /** Returns a 403 response if the request is blocked, or null if it is allowed. */
   check({ origin, host }: IncomingHttpHeaders): HttpResponse | null {
-    if (origin !== undefined && origin.replace(/^https?:\/\//, '') !== host?.toLowerCase())
+    if (
+      origin !== undefined &&
+      origin.replace(/^https?:\/\//, '') !== host?.toLowerCase() &&
+      !this.#publicOrigins.includes(origin)
+    )
       return gatewayProblemResponse(
         'cross-origin',
-        `browser request from ${origin} blocked: the page must be served by this listener`,
+        `browser request from ${origin} blocked: the page must be served by this listener, or by a proxy that is listed in http.public.origins`,
       )
     if (host === undefined || this.#names.has('*') || IP_OR_LOCALHOST.test(host)) return null
     const name = host.toLowerCase().replace(/\.?(?::\d+)?$/, '')

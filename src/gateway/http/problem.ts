@@ -29,6 +29,7 @@ const PROBLEMS = {
   'offset-out-of-range': [416, 'Offset out of range'],
   'host-not-allowed': [403, 'Host name not allowed'],
   'profile-running': [409, 'Profile already in progress'],
+  'read-only': [403, 'The console is read-only'],
   'record-rejected': [422, 'Record rejected by the topic'],
   'shutting-down': [503, 'Broker shutting down'],
   'limit-reached': [503, 'Listener limit reached'],

@@ -42,7 +42,8 @@ export class RevocationMonitor {
     this.#timer = null
     for (const response of [...this.#pendingResponses()]) {
       const { isRevoked } = this.#authentication.principalOf(response.req)
-      if (isRevoked === undefined) continue
+      // A DELETE never waits for data, and may itself have revoked the credential, as signing out does.
+      if (isRevoked === undefined || response.req.method === 'DELETE') continue
       if (isRevoked()) response.destroy()
       else this.scheduleCheck()
     }

@@ -6,6 +6,13 @@ import { invalidCredentialsResponse } from './http-authentication.ts'
 import { gatewayProblemResponse } from './problem.ts'
 import { authorizeRoute, reauthorizeAfterWait, withStreamAuthorization } from './route-authorization.ts'
 
+/** The headers of every response. A route can override them, for example to allow caching. */
+export const SECURITY_HEADERS = {
+  'cache-control': 'no-store',
+  'referrer-policy': 'no-referrer',
+  'x-content-type-options': 'nosniff',
+}
+
 /** Authorizes a request and runs its route handler. Errors are converted to problem responses. */
 export async function serveRoute(
   route: HttpRoute,
@@ -13,7 +20,7 @@ export async function serveRoute(
   logger: Logger,
 ): Promise<HttpResponse> {
   // The credentials may have expired while the client was sending the body.
-  if (request.principal.isRevoked?.() === true) return invalidCredentialsResponse()
+  if (request.principal.isRevoked?.() === true) return invalidCredentialsResponse(request.headers)
   try {
     const rejection = authorizeRoute(route, request)
     if (rejection !== null) return rejection
@@ -23,7 +30,7 @@ export async function serveRoute(
       return withStreamAuthorization(route, request, response)
     // A long poll may have outlasted the login or a permission.
     return request.principal.isRevoked?.() === true
-      ? invalidCredentialsResponse()
+      ? invalidCredentialsResponse(request.headers)
       : (reauthorizeAfterWait(route, request) ?? response)
   } catch (error) {
     if (error instanceof ProblemError) return error.response

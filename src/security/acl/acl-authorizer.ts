@@ -9,10 +9,18 @@ import {
 } from '../model/access-control.ts'
 import { requiresExactAcl } from '../protected-topics.ts'
 import type { SecurityStore, SecurityTable } from '../security-store.ts'
-import { parseAclEntryName } from './acl-binding.ts'
+import {
+  ACL_WILDCARD,
+  type AclBinding,
+  type AclSubject,
+  aclEntryName,
+  parseAclEntryName,
+  parseAclFieldName,
+} from './acl-binding.ts'
 import { AclIndex } from './acl-index.ts'
+import { principalOfUser, WILDCARD_PRINCIPAL } from './pattern-acls.ts'
 import { ACL_ALLOWED, ACL_DENIED, ACL_NONE, aclGrantOf, operationBitOf } from './principal-acls.ts'
-import { parseMemberEntryName, rolePrincipalsOf } from './role-entries.ts'
+import { memberEntryName, parseMemberEntryName, rolePrincipalsOf } from './role-entries.ts'
 
 export interface AclAuthorizerOptions {
   /** The names of the users who bypass ACL checks (`super.users`). */
@@ -89,6 +97,47 @@ export class AclAuthorizer implements Authorizer {
       operationBitOf(operation),
       this.#options.isAllowedIfNoAcl,
     )
+  }
+
+  isSuperUser(user: string): boolean {
+    return this.#options.superUsers.has(user)
+  }
+
+  /** Returns the names of a user's roles, sorted. */
+  rolesOf(user: string): readonly string[] {
+    return [...(this.#store.entries('role').get(memberEntryName(user))?.keys() ?? [])].sort()
+  }
+
+  /** Returns why `allows` decides as it does, unless `super.users` or the scope of an API key decides. */
+  explain(
+    caller: Caller,
+    operation: Operation,
+    type: ResourceType,
+    name: string,
+  ): { readonly reason: 'acl' | 'protected-topic' | 'default'; readonly rule?: AclBinding } {
+    const user = caller.principal.name
+    const principals = [principalOfUser(user), ...(this.#rolesByUser.get(user) ?? []), WILDCARD_PRINCIPAL]
+    const rules: AclBinding[] = []
+    for (const acls of this.#byType[type].patternsOf(name))
+      for (const principal of principals.filter((each) => acls.forPrincipal(each) !== null))
+        for (const host of [caller.clientHost, ACL_WILDCARD])
+          rules.push(
+            ...this.#aclsFor({ type, pattern: acls.pattern, name: acls.name, principal, host }, operation),
+          )
+    const denial = rules.find(({ permission }) => permission === 'deny')
+    if (denial !== undefined) return { reason: 'acl', rule: denial }
+    const needsExactAcl = requiresExactAcl(operation, type, name)
+    if (needsExactAcl && !this.#canAccessProtectedTopic(caller, operation, name))
+      return { reason: 'protected-topic' }
+    return rules[0] === undefined ? { reason: 'default' } : { reason: 'acl', rule: rules[0] }
+  }
+
+  *#aclsFor(subject: AclSubject, operation: Operation): Generator<AclBinding> {
+    for (const field of this.#store.entries('rules').get(aclEntryName(subject)) ?? []) {
+      const { allowed, denied } = aclGrantOf(new Map([field]))
+      if (((allowed | denied) & operationBitOf(operation)) !== 0)
+        yield { ...subject, ...parseAclFieldName(field[0])! }
+    }
   }
 
   #updateIndex(table: SecurityTable, name: string): void {

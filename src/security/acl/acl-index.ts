@@ -45,6 +45,13 @@ export class AclIndex {
       : result | this.#evaluateWildcardAndPrefixes(name, user, roles, host, operationBit)
   }
 
+  /** Returns the patterns that apply to a resource and have ACLs, the most specific first. */
+  patternsOf(name: string): readonly PatternAcls[] {
+    const lengths = [...this.#prefixes.lengths].filter((length) => length <= name.length).reverse()
+    const prefixes = lengths.map((length) => this.#prefixes.get(name.slice(0, length)))
+    return [this.#literals.get(name), ...prefixes, this.#wildcard].flatMap((acls) => acls ?? [])
+  }
+
   /** Evaluates only the ACLs with exactly this resource name, and returns their `ACL_*` result flags. */
   evaluateExact(name: string, user: string, roles: Roles, host: string, operationBit: number): number {
     const acls = name === ACL_WILDCARD ? undefined : this.#literals.get(name)

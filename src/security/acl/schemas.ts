@@ -43,7 +43,7 @@ export const ACL_PROPERTIES = {
   permission: PERMISSION,
 } as const
 
-const ACL = object('AccessRule', {
+export const ACL = object('AccessRule', {
   description: 'An ACL: allows or denies one operation on matching resources for a principal.',
   properties: ACL_PROPERTIES,
 })

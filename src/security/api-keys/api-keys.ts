@@ -62,14 +62,25 @@ export class ApiKeys {
    * expired.
    */
   principalOf(key: string): Principal | null {
-    const hash = KEY_PATTERN.test(key) ? hashOf(key) : ''
+    return this.principalOfHash(KEY_PATTERN.test(key) ? hashOf(key) : '')
+  }
+
+  /** Like `principalOf`, for the `apiKeyHash` of a principal that authenticated earlier. */
+  principalOfHash(hash: string): Principal | null {
     const entry = this.#validEntry(hash)
     if (entry === null) return null
     const cached = this.#principals.get(entry)
     if (cached !== undefined) return cached
     const { owner, scope } = attributesOf(entry)
     const isRevoked = (): boolean => this.#validEntry(hash) === null
-    const principal = { name: owner, scope: createApiKeyScope(scope), isRevoked }
+    const expiresMs = expiryOf(entry)
+    const principal = {
+      name: owner,
+      scope: createApiKeyScope(scope),
+      isRevoked,
+      apiKeyHash: hash,
+      ...(expiresMs !== null && { expiresMs }),
+    }
     this.#principals.set(entry, principal)
     return principal
   }

@@ -19,7 +19,7 @@ export const API_KEY_ROUTE_DOCS = {
   createApiKey: {
     summary: 'Create an API key',
     description:
-      'Creates an API key and returns its secret once. Send the secret as `Authorization: Bearer KEY`. Creating a key for another user requires `alter` permission on the cluster, and an API key cannot create other keys. A key that is created with a JWT or a client certificate expires no later than that credential.',
+      'Creates an API key and returns its secret once. Send the secret as `Authorization: Bearer KEY`. Creating a key for another user requires `alter` permission on the cluster, and an API key cannot create other keys. A key that is created with a session cookie, a JWT or a client certificate expires no later than that credential.',
     example: {
       request: {
         owner: EXAMPLE_KEY.owner,

@@ -49,7 +49,7 @@ export interface Principal {
    */
   readonly isRevoked?: () => boolean
   /**
-   * When the user's JWT or certificate expires, in epoch ms. API keys and delegation tokens that the user
+   * When the user's credential or session expires, in epoch ms. API keys and delegation tokens that the user
    * creates expire no later.
    */
   readonly expiresMs?: number
@@ -58,6 +58,10 @@ export interface Principal {
    * that password is unchanged.
    */
   readonly credential?: StoredCredential
+  /** The hash under which the client's API key is stored. */
+  readonly apiKeyHash?: string
+  /** Set if the client sent the cookie of a console session instead of the credential itself. */
+  readonly session?: { readonly id: string; readonly credentialKind: 'password' | 'api-key' | 'jwt' }
 }
 
 /** A user's password as stored in the cluster metadata: the serialized SCRAM keys for one mechanism. */

@@ -5,6 +5,7 @@ import {
   type Authorizer,
   type Caller,
   type Operation,
+  type Principal,
   type ResourceType,
 } from './access-control.ts'
 
@@ -26,6 +27,8 @@ export interface ListenerAuth {
   /** Verifies client credentials. Null if the listener does not require authentication. */
   readonly authenticator: Authenticator | null
   readonly authorizer: Authorizer
+  /** Returns the user of the console session in a Cookie header, or null if there is no valid session. */
+  verifySession?(cookies: string): Principal | null
 }
 
 /** The settings of a listener with neither authentication nor ACLs. */

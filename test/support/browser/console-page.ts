@@ -76,6 +76,18 @@ export class ConsolePage {
     await this.page.goto(`${this.#httpUrl}/console/#/${path}`)
   }
 
+  /** Signs in with a user name and password, or with an API key or JWT alone. */
+  async signIn(userOrToken: string, password?: string): Promise<void> {
+    await this.click(password === undefined ? 'API key or JWT' : 'Password')
+    const values =
+      password === undefined
+        ? { 'API key or JWT': userOrToken }
+        : { 'User name': userOrToken, Password: password }
+    await this.fill(values, this.page)
+    await this.click('Sign in')
+    await this.page.getByRole('button', { name: 'Sign out' }).waitFor()
+  }
+
   get dialog(): Locator {
     return this.page.getByRole('dialog')
   }

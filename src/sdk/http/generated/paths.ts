@@ -259,6 +259,83 @@ export type CreatedApiKey = {
   "key": string
 }
 
+/** The caller, and the settings that determine what the console offers. */
+export type Identity = {
+  /** The user name, or `ANONYMOUS`. Null if the console must sign in first. */
+  "user": string | null
+  /** How the caller authenticated. */
+  "credential": "none" | "password" | "api-key" | "jwt" | "certificate"
+  /** Whether the request used a session cookie. */
+  "session": boolean
+  /** When the session or credential expires (ISO 8601), or null if it does not. */
+  "expires": string | null
+  /** The roles of the user. */
+  "roles": (string)[]
+  /** Whether the user is in `super.users`. The scope of an API key still applies. */
+  "super_user": boolean
+  /** Whether this listener identifies its callers. */
+  "authentication": boolean
+  /** Whether the broker enforces ACLs. */
+  "authorization": boolean
+  /** Whether the broker rejects changes from browsers (`console.read.only`). */
+  "read_only": boolean
+  /** Whether the console offers to export records (`console.export.enable`). */
+  "export_allowed": boolean
+  /** The cluster ID. Null if `user` is null. */
+  "cluster_id": string | null
+  /** The Millrace version of this broker. */
+  "version": string
+}
+
+/** The new session. Its secret is in the Set-Cookie header. */
+export type Session = {
+  /** The user name. */
+  "user": string
+  /** When the session expires (ISO 8601). */
+  "expires": string
+}
+
+/** The result of signing out. */
+export type EndedSession = {
+  /** False if the request did not use a session. */
+  "ended": boolean
+}
+
+/** An operation on a resource. */
+export type AccessCheck = {
+  /** The operation. */
+  "operation": "read" | "write" | "create" | "delete" | "alter" | "describe" | "cluster-action" | "describe-configs" | "alter-configs" | "idempotent-write" | "create-tokens" | "describe-tokens" | "two-phase-commit"
+  /** The resource type. */
+  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "webhook" | "lock"
+  /** The resource name. If omitted, any resource of the type is sufficient. */
+  "name"?: string
+}
+
+/** The permissions to check. */
+export type AccessChecks = {
+  /** The user, without `User:`. Default: you, with your API key scope. */
+  "user"?: string
+  /** The IP address of the client. Default: yours. */
+  "host"?: string
+  /** The operations. */
+  "checks": (AccessCheck)[]
+}
+
+/** Whether an operation is allowed, and why. */
+export type AccessDecision = {
+  /** Whether the operation is allowed. */
+  "allowed": boolean
+  /** What decided. `acl`: the ACL in `rule`, whose principal can be a role. `protected-topic`: the topic needs an ACL with its exact name. `default`: no ACL matched. These three require a resource name and `describe` permission on the cluster, and are otherwise omitted. */
+  "reason"?: "authorization-disabled" | "key-scope" | "super-user" | "acl" | "protected-topic" | "default"
+  "rule"?: AccessRule
+}
+
+/** The results of the permission checks. */
+export type AccessDecisions = {
+  /** One result for each check, in the same order. */
+  "results": (AccessDecision)[]
+}
+
 /** The cluster key was replaced. */
 export type ClusterKeyRotation = {
   /** Always true. */
@@ -3306,6 +3383,70 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+  }
+  "/v1/me": {
+    /** Describe the caller */
+    get: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Identity } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/sessions": {
+    get?: never
+    put?: never
+    /** Sign in */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        201: { headers: { [name: string]: unknown }; content: { "application/json": Session } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/sessions/current": {
+    get?: never
+    put?: never
+    post?: never
+    /** Sign out */
+    delete: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": EndedSession } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+  }
+  "/v1/access/checks": {
+    get?: never
+    put?: never
+    /** Check permissions */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": AccessChecks } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": AccessDecisions } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
   }
   "/v1/cluster-key/rotate": {
     get?: never

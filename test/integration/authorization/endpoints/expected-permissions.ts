@@ -51,6 +51,7 @@ const PUBLIC = { isPublic: true }
 const TOKEN = { body: { token: '%token' } }
 const OF_RUN = { ...TOKEN, alternative: 'write schedule $' }
 const FENCE = { 'fence-lock': '$', 'fence-token': '%token' }
+const CHECKS = [{ operation: 'read', type: 'topic' }]
 const RULE = { principal: 'User:bystander', operation: 'write', type: 'lock', name: 'unused' }
 const WEBHOOK = { url: '%url', topics: ['$.in'] }
 const WEBHOOK_NEEDS = 'alter webhook $, read topic $.in, write topic $.in.dlq'
@@ -106,6 +107,12 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /v1/access/rules', 'describe cluster'],
     ['POST /v1/access/rules', 'alter cluster', { body: { rules: [RULE] } }],
     ['DELETE /v1/access/rules?principal=User:bystander', 'alter cluster'],
+    ['GET /v1/me', ''],
+    ['POST /v1/sessions', ''],
+    ['DELETE /v1/sessions/current', ''],
+    ['POST /v1/access/checks', '', { body: { checks: CHECKS } }],
+    ['POST /v1/access/checks', 'describe cluster', { body: { checks: CHECKS, user: 'bystander' } }],
+    ['POST /v1/access/checks', 'describe cluster', { body: { checks: CHECKS, host: '10.0.0.1' } }],
     ['GET /v1/access/roles', 'describe cluster'],
     ['PUT /v1/access/roles/bystanders-2', 'alter cluster'],
     ['DELETE /v1/access/roles/bystanders', 'alter cluster'],

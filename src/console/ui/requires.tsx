@@ -1,0 +1,18 @@
+import type { ComponentChildren } from 'preact'
+import { type Permissions, useMissingPermission } from '../lib/permissions.ts'
+import { Loaded, Notice } from './status.tsx'
+
+/** Renders its children only if the user may read their data. Otherwise it names the missing permission. */
+export function Requires({
+  permission,
+  children,
+}: {
+  readonly permission: Permissions
+  readonly children: ComponentChildren
+}) {
+  return (
+    <Loaded query={{ data: useMissingPermission(permission) }}>
+      {(missing) => (missing === null ? children : <Notice tone="neutral">{missing}</Notice>)}
+    </Loaded>
+  )
+}

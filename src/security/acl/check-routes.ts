@@ -1,0 +1,130 @@
+import type { Environment } from '../../base/environment.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
+import { bindRoutes, defineRoute } from '../../extensions/api/define-route.ts'
+import { type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
+import {
+  arrayOf,
+  boolean,
+  enumOf,
+  exactObject,
+  type JsonOf,
+  object,
+} from '../../extensions/api/json-schemas.ts'
+import { type Caller, CLUSTER_RESOURCE_NAME, OPERATIONS } from '../model/access-control.ts'
+import type { AclAuthorizer } from './acl-authorizer.ts'
+import { ACL, ACL_PROPERTIES, USER_NAME } from './schemas.ts'
+
+const CHECKS_MAX = 100
+
+interface CheckRouteContext {
+  readonly environment: Environment
+  /** Returns null if authorization is disabled. Throws while the broker is starting. */
+  readonly getAuthorizer: () => AclAuthorizer | null
+}
+
+const CHECK = exactObject('AccessCheck', {
+  description: 'An operation on a resource.',
+  properties: {
+    operation: enumOf(OPERATIONS, 'The operation.'),
+    type: { ...ACL_PROPERTIES.type, description: 'The resource type.' },
+    name: {
+      ...ACL_PROPERTIES.name,
+      description: 'The resource name. If omitted, any resource of the type is sufficient.',
+    },
+  },
+  required: ['operation', 'type'],
+})
+const CHECKS = exactObject('AccessChecks', {
+  description: 'The permissions to check.',
+  properties: {
+    user: { ...USER_NAME, description: 'The user, without `User:`. Default: you, with your API key scope.' },
+    host: { ...ACL_PROPERTIES.host, description: 'The IP address of the client. Default: yours.' },
+    checks: arrayOf(CHECK, 'The operations.', { minItems: 1, maxItems: CHECKS_MAX }),
+  },
+  required: ['checks'],
+})
+const DECISION = object('AccessDecision', {
+  description: 'Whether an operation is allowed, and why.',
+  properties: {
+    allowed: boolean('Whether the operation is allowed.'),
+    reason: enumOf(
+      ['authorization-disabled', 'key-scope', 'super-user', 'acl', 'protected-topic', 'default'],
+      'What decided. `acl`: the ACL in `rule`, whose principal can be a role. `protected-topic`: the topic needs an ACL with its exact name. `default`: no ACL matched. These three require a resource name and `describe` permission on the cluster, and are otherwise omitted.',
+    ),
+    rule: ACL,
+  },
+  required: ['allowed'],
+})
+const DECISIONS = object('AccessDecisions', {
+  description: 'The results of the permission checks.',
+  properties: { results: arrayOf(DECISION, 'One result for each check, in the same order.') },
+})
+
+const EXAMPLE = { operation: 'read', type: 'topic', name: 'orders' }
+const EXAMPLE_RULE = {
+  ...EXAMPLE,
+  pattern: 'literal',
+  principal: 'Role:reader',
+  host: '*',
+  permission: 'allow',
+}
+const DOCS = {
+  checkAccess: {
+    summary: 'Check permissions',
+    description:
+      'Returns whether a user may perform each operation, and which rule decides. You can always check your own permissions. Setting `user` or `host` requires `describe` permission on the cluster.',
+    example: {
+      request: { user: 'alice', checks: [EXAMPLE] },
+      response: { results: [{ allowed: true, reason: 'acl', rule: EXAMPLE_RULE }] },
+    },
+  },
+}
+
+/** Returns the route that evaluates permissions without using them. */
+export function accessCheckRoutes(context: CheckRouteContext): readonly HttpRoute[] {
+  return bindRoutes('Access', DOCS, context, { checkAccess })
+}
+
+const checkAccess = defineRoute('POST', '/v1/access/checks', {
+  requires: 'authentication',
+  isReadOnly: true,
+  body: CHECKS,
+  responseSchemas: { 200: DECISIONS },
+  extraPermissions: ({ body: { user, host } }) =>
+    (user ?? host) === undefined
+      ? []
+      : [{ operation: 'describe', type: 'cluster', name: CLUSTER_RESOURCE_NAME }],
+  async handle({ body, principal, clientHost, isVisible }, context: CheckRouteContext) {
+    const subject = {
+      principal: body.user === undefined ? principal : { name: body.user, scope: null },
+      clientHost: body.host ?? clientHost,
+    }
+    const showsAcls = isVisible('describe', 'cluster', CLUSTER_RESOURCE_NAME)
+    const slice = new TimeSlice(context.environment)
+    const results = []
+    for (const check of body.checks) {
+      results.push(decide(context.getAuthorizer(), subject, check, showsAcls))
+      if (slice.isExpired) await slice.next()
+    }
+    return jsonResponse(200, { results })
+  },
+})
+
+function decide(
+  authorizer: AclAuthorizer | null,
+  subject: Caller,
+  check: JsonOf<typeof CHECK>,
+  showsAcls: boolean,
+): JsonOf<typeof DECISION> {
+  const { operation, type } = check
+  const name = type === 'cluster' ? CLUSTER_RESOURCE_NAME : check.name
+  const { name: user, scope } = subject.principal
+  const isInScope =
+    name === undefined ? scope?.includesAny(operation, type) : scope?.includes(operation, type, name)
+  if (isInScope === false) return { allowed: false, reason: 'key-scope' }
+  if (authorizer === null) return { allowed: true, reason: 'authorization-disabled' }
+  if (authorizer.isSuperUser(user)) return { allowed: true, reason: 'super-user' }
+  if (name === undefined) return { allowed: authorizer.allowsAny(subject, operation, type) }
+  const allowed = authorizer.allows(subject, operation, type, name)
+  return { allowed, ...(showsAcls && authorizer.explain(subject, operation, type, name)) }
+}
