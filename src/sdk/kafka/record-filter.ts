@@ -10,6 +10,7 @@ export type RecordPredicate = (record: ConsumedRecord) => boolean
 /** The conditions of a record search. A record must meet all that are set. */
 export interface RecordConditions {
   readonly key?: string | undefined
+  readonly keyEquals?: string | undefined
   readonly value?: string | undefined
   /** A pattern for the key, the value or any header value. */
   readonly text?: string | undefined
@@ -38,6 +39,10 @@ export function createRecordFilter(
 ): RecordPredicate | string | null {
   const { text, header = [], path, equals } = conditions
   const predicates: RecordPredicate[] = []
+  if (conditions.keyEquals !== undefined) {
+    const expected = Buffer.from(conditions.keyEquals)
+    predicates.push(({ key }) => key?.equals(expected) === true)
+  }
   for (const field of ['key', 'value'] as const) {
     if (conditions[field] === undefined) continue
     const matches = compile(conditions[field], field)

@@ -181,7 +181,7 @@ function DeadLetterTable({
         { header: 'Record', cell: RecordLink },
         { header: 'Failed', cell: ({ timestamp }) => <Time value={timestamp} isRelative /> },
         { header: 'Source', cell: sourceLink },
-        { header: 'Reason', kind: 'wrap', cell: ({ reason }) => reason?.slice(0, 120) },
+        { header: 'Reason', cell: ({ reason }) => reason && <span title={reason}>{reason}</span> },
         { header: 'Value', kind: 'fill', cell: ({ value }) => <Preview content={value} /> },
         {
           header: 'Actions',

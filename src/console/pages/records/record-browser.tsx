@@ -15,7 +15,17 @@ import { SearchResults } from './search-results.tsx'
 import { reloadRecords, type SearchQuery } from './use-record-search.ts'
 
 const STARTS = { '': 'Newest', oldest: 'Oldest', offset: 'Offset', time: 'Time' }
-const FIELDS = ['start', 'offset', 'time', 'partition', 'text', 'key', 'header', 'path', 'equals'] as const
+const FIELDS = [
+  'start',
+  'offset',
+  'time',
+  'partition',
+  'text',
+  'key_equals',
+  'header',
+  'path',
+  'equals',
+] as const
 type Fields = Record<(typeof FIELDS)[number], string>
 
 function toQuery({ start, offset, time, partition, ...conditions }: Fields): SearchQuery {
@@ -97,9 +107,9 @@ function SearchForm({ applied, isLive }: { readonly applied: Fields; readonly is
   }
   return (
     <form class="stack" aria-label="Record search" onSubmit={(event) => apply(fields, event)}>
-      <div class="toolbar">
+      <div class="toolbar stretch">
         <TextField label="Contains" placeholder="In key, value or headers" {...bind('text')} />
-        <TextField label="Key contains" {...bind('key')} />
+        <TextField label="Key is" placeholder="The whole key" {...bind('key_equals')} />
         {!isLive && (
           <SelectField<string>
             label="Start from"
@@ -121,7 +131,7 @@ function SearchForm({ applied, isLive }: { readonly applied: Fields; readonly is
       </div>
       <details open={hasMore}>
         <summary>Filter by partition, header or JSON field</summary>
-        <div class="toolbar">
+        <div class="toolbar stretch">
           <TextField label="Partition" type="number" placeholder="All" {...bind('partition')} />
           <TextField label="Header" placeholder="name=text" {...bind('header')} />
           <TextField

@@ -123,9 +123,10 @@ function ContentView({ label, content }: { readonly label: string; readonly cont
   )
   return (
     <>
-      <div class="row">
-        <strong>{label}</strong>
-        <span class="muted small">{formatBytes(bytes.length)}</span>
+      <div class="heading">
+        <p>
+          <strong>{label}</strong> <span class="muted small">{formatBytes(bytes.length)}</span>
+        </p>
         <Segmented label={`${label} view`} options={VIEWS} value={view} onChange={setView} />
       </div>
       <Code label={label.toLowerCase()} text={text} isJson={view === 'json'} />

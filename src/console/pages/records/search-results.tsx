@@ -3,7 +3,13 @@ import { formatBytes, formatCount, formatNumber } from '../../lib/format.ts'
 import { parameter, setParameters } from '../../lib/router.ts'
 import { Badge, Bar, Empty, Loaded, Notice } from '../../ui/status.tsx'
 import { recordId } from './record-content.ts'
-import { LIVE_RECORDS_MAX, type LoadPage, type SearchQuery, useRecordSearch } from './use-record-search.ts'
+import {
+  LIVE_RECORDS_MAX,
+  type LoadPage,
+  reloadRecords,
+  type SearchQuery,
+  useRecordSearch,
+} from './use-record-search.ts'
 
 interface ResultsProps<Row> {
   /** The search. Its direction is the order of the rows. */
@@ -33,7 +39,14 @@ export function SearchResults<Row>({ query, load, isLive = false, empty, childre
         return (
           <>
             {unavailable.length > 0 && (
-              <Notice tone="warning">
+              <Notice
+                tone="warning"
+                actions={
+                  <button type="button" onClick={reloadRecords}>
+                    Retry
+                  </button>
+                }
+              >
                 Records are missing, because these partitions have no leader: {unavailable.join(', ')}.
               </Notice>
             )}
@@ -78,10 +91,7 @@ function SearchStatus({ page, isDone, isStopped, toggle }: Search) {
   const searched = Math.max(0, total - preceding - remaining)
   const found = formatCount(records.length, 'record')
   const progress = `${found} found in ${formatNumber(searched)} of ${formatNumber(total)} offsets (${formatBytes(bytes)} read)`
-  if (isDone)
-    return (
-      <p class="muted small">{searched > records.length ? progress : `${found} of ${formatNumber(total)}`}</p>
-    )
+  if (isDone) return searched > records.length ? <p class="muted small">{progress}</p> : null
   return (
     <Notice
       title={isStopped ? 'Search stopped' : 'Searching…'}

@@ -52,6 +52,7 @@ export const SEARCH_QUERY = {
     OFFSET_RANGE,
   ),
   key: string('Text that the key must contain.', PATTERN),
+  key_equals: string('The exact key.', PATTERN),
   value: string('Text that the value must contain.', PATTERN),
   text: string('Text that the key, the value or a header value must contain.', PATTERN),
   header: string(
@@ -155,7 +156,11 @@ export async function search<Fields extends object>(
 ) {
   const { query } = request
   const [name, text = ''] = query.header?.split(/=(.*)/s) ?? []
-  const filter = createRecordFilter({ ...query, header: name === undefined ? [] : [[name, text]] })
+  const filter = createRecordFilter({
+    ...query,
+    keyEquals: query.key_equals,
+    header: name === undefined ? [] : [[name, text]],
+  })
   if (typeof filter === 'string') throw httpProblemError('bad-request', filter)
   const records: (ReturnType<typeof recordToJson> & { value_bytes: number; shortened: boolean } & Fields)[] =
     []
