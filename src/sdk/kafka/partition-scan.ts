@@ -48,7 +48,7 @@ const FETCH_BYTES_MAX = 1024 * 1024
 /** Fetches start small, because most pages need few records from each partition. They grow by this factor. */
 const GROWTH = 4
 /** The share of a backward fetch that the wanted offsets should fill. The rest allows for larger records. */
-const BACKWARD_FILL = 0.9
+const BACKWARD_FILL = 0.95
 /** Decoding more headers than this for one record would block the event loop. */
 const HEADERS_MAX = 10_000
 
@@ -145,9 +145,12 @@ export class PartitionScan {
       if (this.#isInGap) this.#decodedTo = from
       this.#batches = batches
       this.#fetchedTo = Math.max(this.#stop, first)
-      this.#span = Math.ceil(
-        (end - first) * Math.min(GROWTH ** 2, (BACKWARD_FILL * this.#fetchBytes) / usedBytes),
+      // A fetch starts up to one batch before its offset.
+      const wantedBytes = Math.max(
+        1,
+        BACKWARD_FILL * this.#fetchBytes - usedBytes / Math.max(1, batches.length),
       )
+      this.#span = Math.ceil((end - first) * Math.min(GROWTH ** 2, wantedBytes / usedBytes))
     }
     return true
   }

@@ -29,6 +29,7 @@ export function produceCommand(draft: Draft): string {
   return `printf '%s\\n' ${shellQuote(JSON.stringify(toRecord(draft)))} | ${cliCommand('produce', [draft.topic], { 'from-json': true })}`
 }
 
+/** Writes a draft to its topic. A retry can create a duplicate. */
 export function produce(draft: Draft) {
   return api.POST('/v1/topics/{topic}/records', {
     params: { path: { topic: draft.topic } },

@@ -5,6 +5,7 @@ export type Content = StoredRecord['value']
 
 const HEX_LINE_BYTES = 16
 
+/** Returns the bytes that the broker stores. Null has no bytes. */
 export function bytesOf(content: Content): Uint8Array {
   if (content === null || typeof content === 'string') return new TextEncoder().encode(content ?? '')
   return Uint8Array.from(atob(content.base64), (character) => character.charCodeAt(0))

@@ -160,6 +160,14 @@ function failureOf(record: ConsumedRecord) {
 const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive', {
   ...READS_TOPIC,
   body: REDRIVE_REQUEST,
+  // The Kafka requests check these too, but only after fencing any running redrive.
+  *extraPermissions({ parameters, body }) {
+    if (body.dry_run) return
+    const name = redriveGroupId(parameters.topic)
+    yield { operation: 'write', type: 'transactional-id', name }
+    yield { operation: 'read', type: 'group', name }
+    if (body.to !== undefined) yield { operation: 'write', type: 'topic', name: body.to }
+  },
   responseSchemas: { 200: REDRIVE_RESULT },
   async handle(request, { cluster, backend: { environment } }: AdminContext) {
     const deadlineMs = environment.monotonicMs() + WORK_MS_MAX
