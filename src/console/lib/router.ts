@@ -45,3 +45,11 @@ export function setParameters(changes: Query): void {
   history.replaceState(null, '', href(segments, { ...Object.fromEntries(query), ...changes }))
   route.value = parseLocation()
 }
+
+/** Binds a form field to a query parameter. A change returns a paginated list to its first page. */
+export function bindParameter(name: string, fallback = '') {
+  return {
+    value: parameter(name, fallback),
+    onChange: (value: string) => setParameters({ [name]: value, cursor: '' }),
+  }
+}

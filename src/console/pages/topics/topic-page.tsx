@@ -6,6 +6,7 @@ import { useQuery } from '../../lib/use-query.ts'
 import { Page, Stat, Stats, Tabs } from '../../ui/layout.tsx'
 import { Badge, Loaded } from '../../ui/status.tsx'
 import { type Column, Pager, Table } from '../../ui/table.tsx'
+import { TopicAccess } from '../access/acls.tsx'
 import { ConfigEditor } from '../configs/config-editor.tsx'
 import { GroupList } from '../groups/group-list.tsx'
 import { RecordBrowser } from '../records/record-browser.tsx'
@@ -87,6 +88,7 @@ export function TopicPage({ topic }: { readonly topic: string }) {
                 ),
                 'Consumer groups': <GroupList topic={topic} />,
                 Configuration: <ConfigEditor type="topic" name={topic} />,
+                Access: <TopicAccess topic={topic} />,
               }}
             />
           </>

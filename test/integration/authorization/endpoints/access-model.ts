@@ -97,7 +97,12 @@ export class AccessModel {
       ...(scope === null ? [] : [scope.map((permission) => ({ principal, permission }))]),
     ]
     const permissions = layers.map((acls) => new AclModel(acls.map(ruleOf), ADMIN))
+    // A wildcard or a prefix can deny reading the audit log, but cannot allow it.
+    const namesAuditTopic = layers.every((acls) =>
+      acls.some((acl) => /^(read|all) topic __audit$/.test(acl.permission)),
+    )
     return (permission) => {
+      if (permission === 'read topic __audit' && user !== ADMIN && !namesAuditTopic) return false
       const { operation, type, name } = ruleOf({ principal, permission })
       return permissions.every((layer) => layer.allows(user, HOST, operation, type, name))
     }

@@ -1,0 +1,149 @@
+import type { AccessRule } from '../../../sdk/http/client.ts'
+import { api } from '../../lib/api.ts'
+import { formatCount } from '../../lib/format.ts'
+import { bindParameter, href, parameter } from '../../lib/router.ts'
+import { useQuery } from '../../lib/use-query.ts'
+import { Action } from '../../ui/action.tsx'
+import { SelectField, TextField } from '../../ui/fields.tsx'
+import { Card } from '../../ui/layout.tsx'
+import { Badge, Empty, Loaded } from '../../ui/status.tsx'
+import { listParameters, Pager, Table } from '../../ui/table.tsx'
+import { GrantAccess } from './grant-access.tsx'
+import {
+  describePattern,
+  describeRule,
+  MANAGE_ACCESS,
+  RESOURCE_TYPES,
+  removeCommand,
+  toPrincipal,
+} from './rules.ts'
+import { SecuritySetup, WithAcls } from './setup.tsx'
+
+/** Listing ACLs scans all of them, so it is repeated less often than other requests. */
+export const ACL_POLLING = { refreshMs: 15_000, debounceMs: 100 }
+
+function Principal({ principal }: { readonly principal: string }) {
+  if (principal === 'User:*') return <>All users</>
+  const [, kind, name] = /^(User|Role):(.+)$/s.exec(principal) ?? []
+  if (name === undefined) return <>{principal}</>
+  return <a href={href(kind === 'User' ? ['access', name] : ['access', 'roles', name])}>{principal}</a>
+}
+
+function RemoveRules({ rules }: { readonly rules: readonly AccessRule[] }) {
+  return (
+    <Action
+      label="Remove"
+      title={`Remove ${formatCount(rules.length, 'ACL')}`}
+      variant="danger"
+      description={rules.map(describeRule).map((text) => <p key={text}>{text}</p>)}
+      permission={MANAGE_ACCESS}
+      confirmText="remove"
+      command={() => rules.map(removeCommand).join('\n')}
+      submit={async () => {
+        for (const query of rules) await api.DELETE('/v1/access/rules', { params: { query } })
+      }}
+      success={`${formatCount(rules.length, 'ACL')} removed`}
+    />
+  )
+}
+
+/** A table of ACLs, with buttons that remove them. */
+export function AclTable({ rules }: { readonly rules: readonly AccessRule[] }) {
+  return (
+    <Table
+      label="ACLs"
+      rows={rules}
+      rowKey={describeRule}
+      bulkActions={(selected) => <RemoveRules rules={selected} />}
+      empty={
+        <Empty title="No matching ACLs">
+          <p>By default, only super users have access without an ACL. Use Grant access to add one.</p>
+        </Empty>
+      }
+      columns={[
+        { header: 'Principal', cell: ({ principal }) => <Principal principal={principal} /> },
+        {
+          header: 'Effect',
+          cell: ({ permission }) => (
+            <Badge tone={permission === 'allow' ? 'good' : 'bad'}>{permission}</Badge>
+          ),
+        },
+        { header: 'Operation', cell: ({ operation }) => operation },
+        {
+          header: 'Resource',
+          kind: 'wrap',
+          cell: (rule) =>
+            rule.type === 'topic' && rule.pattern === 'literal' && rule.name !== '*' ? (
+              <>
+                topic <a href={href(['topics', rule.name], { tab: 'access' })}>{rule.name}</a>
+              </>
+            ) : (
+              describePattern(rule)
+            ),
+        },
+        { header: 'Client address', cell: ({ host }) => (host === '*' ? 'any' : host) },
+        { header: 'Actions', kind: 'actions', cell: (rule) => <RemoveRules rules={[rule]} /> },
+      ]}
+    />
+  )
+}
+
+/** The ACLs that match a filter, in pages. A name also matches prefix and wildcard ACLs. */
+export function AclList(filter: Partial<Pick<AccessRule, 'principal' | 'type' | 'name'>>) {
+  const { cursor, limit } = listParameters()
+  const query = { ...filter, pattern: filter.name ? 'match' : 'any', cursor, limit } as const
+  const page = useQuery(
+    [query],
+    (signal) => api.GET('/v1/access/rules', { params: { query }, signal }),
+    ACL_POLLING,
+  )
+  return (
+    <>
+      <Loaded query={page}>{({ rules }) => <AclTable rules={rules} />}</Loaded>
+      <Pager next={page.data?.next} />
+    </>
+  )
+}
+
+/** All ACLs, with filters. */
+export function Acls() {
+  const principal = parameter('principal')
+  const name = parameter('name')
+  const type = RESOURCE_TYPES.find((each) => each === parameter('type'))
+  return (
+    <>
+      <div class="toolbar">
+        <TextField label="Principal" placeholder="alice or Role:reader" {...bindParameter('principal')} />
+        <SelectField
+          label="Resource type"
+          options={['any', ...RESOURCE_TYPES]}
+          {...bindParameter('type', 'any')}
+        />
+        <TextField label="Applies to" placeholder="Full resource name" {...bindParameter('name')} />
+      </div>
+      <AclList
+        {...(principal && { principal: toPrincipal(principal) })}
+        {...(type && { type })}
+        {...(name && { name })}
+      />
+    </>
+  )
+}
+
+/** The Access tab of a topic. */
+export function TopicAccess({ topic }: { readonly topic: string }) {
+  return (
+    <>
+      <SecuritySetup />
+      <WithAcls>
+        <Card
+          title="Who has access"
+          description="The ACLs that match this topic by name, prefix or wildcard."
+          actions={<GrantAccess topic={topic} />}
+        >
+          <AclList type="topic" name={topic} />
+        </Card>
+      </WithAcls>
+    </>
+  )
+}
