@@ -64,6 +64,16 @@ async function longestBlockMs(work: () => Promise<unknown>): Promise<number> {
   return longestMs
 }
 
+test('surveys the lag of all groups without a long pause', async () => {
+  const startMs = performance.now()
+  const blockMs = await longestBlockMs(() => fetch(`${api.httpUrl}/v1/groups?sort=lag`))
+  console.info(
+    `first survey: ${Math.round(performance.now() - startMs)} ms, longest block ${Math.round(blockMs)} ms`,
+  )
+  // The result is cached, so this is a single attempt that includes compilation and garbage collection.
+  expect(blockMs).toBeLessThan(250)
+})
+
 test.each(['topics?search=1', 'groups?sort=name', 'groups?sort=lag', 'groups?topic=topic-7777'])(
   'GET /v1/%s blocks the event loop for less than 10 ms',
   (path) =>

@@ -1,4 +1,5 @@
 import { ByteAccount } from '../../base/byte-account.ts'
+import { sleep } from '../../base/timing.ts'
 import type { HttpRequest } from '../../extensions/api/http-route.ts'
 import { ConnectionError } from '../../sdk/kafka/client-error.ts'
 import { Cluster } from '../../sdk/kafka/cluster.ts'
@@ -51,7 +52,9 @@ async function connect(
       retained.add(response.length)
     }
     // A local request may involve no I/O, so a series of them would otherwise block the event loop.
-    await request.traffic?.nextSlice(response.length)
+    await (request.traffic === undefined
+      ? sleep(backend.environment, 0)
+      : request.traffic.nextSlice(response.length))
     return response
   }
   const connection = Connection.over(roundTrip, options)

@@ -59,10 +59,11 @@ export function ConfigEditor(resource: Resource) {
                 header: 'Name',
                 cell: ({ name, overridden }) => (overridden ? <strong>{name}</strong> : name),
               },
+              { header: 'Value', cell: (config) => <Value config={config} value={config.value} /> },
               {
-                header: 'Value',
+                header: 'Description',
                 kind: 'fill',
-                cell: (config) => <Value config={config} value={config.value} />,
+                cell: (config) => <span class="muted">{config.documentation}</span>,
               },
               {
                 header: 'Source',

@@ -14,7 +14,7 @@ import { groupName, partitionName } from './labels.ts'
 import { LagDiagnosis, nextRecordUrl, trendOf } from './lag-diagnosis.tsx'
 import { ResetOffsets } from './reset-offsets.tsx'
 
-const formatRate = (rate: number) => `${formatCompact(rate)}/s`
+const formatRate = (rate: number) => `${formatCompact(Number(rate.toFixed(2)))}/s`
 
 /** The page of one consumer group. */
 export function GroupPage({ groupKey }: { readonly groupKey: string }) {
@@ -61,7 +61,15 @@ export function GroupPage({ groupKey }: { readonly groupKey: string }) {
               tabs={{
                 Partitions: <Partitions group={group} />,
                 Members: <Members group={group} />,
-                Configuration: <ConfigEditor type="group" name={group.id} pathName={group.key} />,
+                Configuration: (
+                  <>
+                    <p class="muted">
+                      These configs are stored for compatibility, and do not affect the classic group
+                      protocol.
+                    </p>
+                    <ConfigEditor type="group" name={group.id} pathName={group.key} />
+                  </>
+                ),
               }}
             />
           </>

@@ -63,7 +63,13 @@ export function TopicList() {
             rows={topics}
             rowKey={({ name }) => name}
             columns={COLUMNS}
-            bulkActions={(rows) => <DeleteTopics names={rows.map(({ name }) => name)} />}
+            bulkActions={(rows) =>
+              rows.some((row) => row.internal) ? (
+                'The console does not delete internal topics.'
+              ) : (
+                <DeleteTopics names={rows.map(({ name }) => name)} />
+              )
+            }
             empty={
               <EmptyList title="No topics yet">
                 <p>Create a topic, then write a record from its page or with any Kafka client.</p>

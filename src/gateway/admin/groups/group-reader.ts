@@ -71,6 +71,7 @@ export async function listAvailableGroups(reader: PartitionReader) {
         groups.set(groupKey(groupId), { groupId, state: groupState, nodeId })
     }
   }
+  await timeSlice.next()
   return { groups, isComplete }
 }
 
