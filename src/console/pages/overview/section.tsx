@@ -1,10 +1,118 @@
 import { LayoutDashboard } from 'lucide'
+import { api } from '../../lib/api.ts'
+import { formatCompact, formatNumber } from '../../lib/format.ts'
+import { useDenial } from '../../lib/permissions.ts'
+import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
-import { Page } from '../../ui/layout.tsx'
+import { useQuery } from '../../lib/use-query.ts'
+import { Card, Page, Stat, Stats } from '../../ui/layout.tsx'
+import { Loaded, Notice } from '../../ui/status.tsx'
+import { Code } from '../../ui/values.tsx'
+import { CreateTopic } from '../topics/topic-actions.tsx'
+import { Brokers, Health } from './cluster-status.tsx'
+import { FailingServices } from './failing-services.tsx'
+import { LargestLags } from './largest-lags.tsx'
+import { TrafficCharts } from './traffic-charts.tsx'
+import './overview.css'
+
+const RATES_POLLING = { refreshMs: 1_000 }
+const COUNT_POLLING = { refreshMs: 10_000 }
+const COUNT_ONLY = { query: { limit: 1 } }
 
 export const OVERVIEW_SECTION: Section = {
   path: '',
   label: 'Overview',
   icon: LayoutDashboard,
-  View: () => <Page title="Overview">{null}</Page>,
+  View: Overview,
+}
+
+function Overview() {
+  const seesCluster = useDenial(['describe', 'cluster']) === null
+  const key = seesCluster ? [] : null
+  const health = useQuery(key, (signal) => api.GET('/v1/cluster/health', { signal }))
+  const rates = useQuery(key, (signal) => api.GET('/v1/cluster/rates', { signal }), RATES_POLLING)
+  const topics = useQuery([], (signal) => api.GET('/v1/topics', { params: COUNT_ONLY, signal }))
+  const groups = useQuery(
+    [],
+    (signal) => api.GET('/v1/groups', { params: COUNT_ONLY, signal }),
+    COUNT_POLLING,
+  )
+  const clients = useQuery(
+    key,
+    (signal) => api.GET('/v1/cluster/clients', { params: COUNT_ONLY, signal }),
+    COUNT_POLLING,
+  )
+  return (
+    <Page title="Overview">
+      {seesCluster && <Loaded query={health}>{(data) => <Health health={data} />}</Loaded>}
+      {seesCluster === false && (
+        <Notice tone="neutral" title="This page shows only the resources that you may access">
+          Health, traffic and brokers require the describe permission on the cluster.
+        </Notice>
+      )}
+      {topics.data?.total === 0 && <FirstRecord />}
+      <Stats>
+        <CountStat label="Topics" count={topics.data?.total} url={href(['topics'])} />
+        <CountStat label="Consumer groups" count={groups.data?.total} url={href(['groups'])} />
+        {seesCluster && (
+          <>
+            <CountStat
+              label="Connections"
+              count={clients.data?.total}
+              url={href(['cluster'], { tab: 'clients' })}
+            />
+            <Stat label="Requests per second" value={rates.data && formatCompact(rates.data.requests)} />
+            <Stat label="Errors per second" value={rates.data && formatCompact(rates.data.errors)} />
+          </>
+        )}
+      </Stats>
+      {seesCluster && <TrafficCharts rates={rates} />}
+      <div class="columns">
+        <LargestLags />
+        <FailingServices />
+      </div>
+      {seesCluster && <Brokers rates={rates.data} />}
+    </Page>
+  )
+}
+
+function CountStat({
+  label,
+  count,
+  url,
+}: {
+  readonly label: string
+  readonly count: number | undefined
+  readonly url: string
+}) {
+  const text = formatNumber(count ?? 0)
+  return (
+    <Stat
+      label={label}
+      value={
+        count === undefined ? null : (
+          <a href={url} aria-label={`${label}: ${text}`}>
+            {text}
+          </a>
+        )
+      }
+    />
+  )
+}
+
+function FirstRecord() {
+  if (useDenial(['create', 'topic']) !== null) return null
+  return (
+    <Card
+      title="Write your first record"
+      description="Create a topic, and then select Produce record on its page."
+      actions={<CreateTopic />}
+    >
+      <p>You can also connect any Kafka client to a broker address below, or use a terminal:</p>
+      <Code label="command" text="echo 'hello' | millrace produce greetings" />
+      <p class="muted small">
+        To explore a broker with sample traffic, run <code>millrace demo</code>.
+      </p>
+    </Card>
+  )
 }

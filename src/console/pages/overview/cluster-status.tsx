@@ -1,0 +1,81 @@
+import type { ClusterHealth, ClusterRates } from '../../../sdk/http/client.ts'
+import { formatBytes, formatCount, formatNumber, ifKnown } from '../../lib/format.ts'
+import { href } from '../../lib/router.ts'
+import { Card } from '../../ui/layout.tsx'
+import { Loaded, Notice } from '../../ui/status.tsx'
+import { Table } from '../../ui/table.tsx'
+import { BrokerLink, BrokerStatus, DiskUsage, useBrokers } from '../cluster/brokers.tsx'
+
+const FINDINGS_MAX = 3
+
+/** The cluster's health in words: its most serious problems, each with the next step. */
+export function Health({ health: { findings, brokers, live_brokers } }: { readonly health: ClusterHealth }) {
+  const problems = ['error', 'warning'].flatMap((level) =>
+    findings.filter(({ severity }) => severity === level),
+  )
+  if (problems.length === 0)
+    return (
+      <Notice
+        tone="good"
+        title={`The ${brokers === 1 ? 'broker' : 'cluster'} is healthy`}
+        actions={<ClusterLink broker={null} />}
+      >
+        {brokers === 1
+          ? 'All partitions are available.'
+          : `${live_brokers} of ${brokers} brokers are up, and all partitions are available.`}
+      </Notice>
+    )
+  return (
+    <>
+      {problems.slice(0, FINDINGS_MAX).map(({ severity, message, next_step, broker }) => (
+        <Notice
+          key={message}
+          tone={severity === 'error' ? 'bad' : 'warning'}
+          title={message}
+          actions={<ClusterLink broker={broker} />}
+        >
+          {next_step}
+        </Notice>
+      ))}
+      {problems.length > FINDINGS_MAX && (
+        <a href={href(['cluster'])}>{formatCount(problems.length - FINDINGS_MAX, 'more problem')}</a>
+      )}
+    </>
+  )
+}
+
+function ClusterLink({ broker }: { readonly broker: number | null }) {
+  return (
+    <a class="button" href={href(broker === null ? ['cluster'] : ['cluster', 'brokers', broker])}>
+      View {broker === null ? 'cluster' : `broker ${broker}`}
+    </a>
+  )
+}
+
+/** The brokers with their traffic and disk space. */
+export function Brokers({ rates }: { readonly rates: ClusterRates | undefined }) {
+  const rateOf = (id: number, field: 'bytes_in' | 'bytes_out') =>
+    ifKnown(rates?.brokers.find(({ broker }) => broker === id)?.[field], (rate) => `${formatBytes(rate)}/s`)
+  return (
+    <Card title="Brokers">
+      <Loaded query={useBrokers()}>
+        {({ brokers }) => (
+          <Table
+            label="Brokers"
+            rows={brokers}
+            rowKey={({ id }) => id}
+            columns={[
+              { header: 'Broker', cell: ({ id }) => <BrokerLink id={id} /> },
+              { header: 'Status', cell: (broker) => <BrokerStatus broker={broker} /> },
+              { header: 'Address', cell: ({ host, port }) => `${host}:${port}` },
+              { header: 'Leaders', kind: 'number', cell: ({ leaders }) => formatNumber(leaders) },
+              { header: 'In', kind: 'number', cell: ({ id }) => rateOf(id, 'bytes_in') },
+              { header: 'Out', kind: 'number', cell: ({ id }) => rateOf(id, 'bytes_out') },
+              { header: 'Disk', cell: (broker) => <DiskUsage broker={broker} /> },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  )
+}
