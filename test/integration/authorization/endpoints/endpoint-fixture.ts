@@ -108,10 +108,11 @@ export class EndpointFixture {
     this.clients = new Clients({ http: http!.port, redis: resp!.port, grpc: rls!.port })
   }
 
-  static async start(seed = 1): Promise<EndpointFixture> {
+  static async start(seed = 1, overrides: Readonly<Record<string, string>> = {}): Promise<EndpointFixture> {
     const keys = [['SCRAM-SHA-256', await scramKeys(ADMIN_IDENTITY.secret)]] as const
     const settings = {
       ...SETTINGS,
+      ...overrides,
       'security.bootstrap.users': formatBootstrapUsers([{ user: ADMIN, keys }]),
     }
     const environment = new EventLoopEnvironment({ seed })

@@ -6,7 +6,7 @@ import { type FixtureKind, PRIVATE, YEARLY } from './resource-fixtures.ts'
  * an entry from the route's own `requires`. `$` is the name of the resource, and `%token` and the like are
  * values of its fixture.
  *
- * An admin route needs only an ordinary row here. `kafka-equivalents.ts` pairs it with its Kafka requests.
+ * A route of the admin API also needs an entry in `kafka-equivalents.ts`.
  */
 
 /** One request, and the permissions that it requires. */

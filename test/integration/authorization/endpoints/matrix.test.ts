@@ -10,7 +10,7 @@ import { loadEndpoints } from '../../../../src/state-machine/service/define-serv
 import type { Acl, Identity, Permission } from './access-model.ts'
 import { EndpointFixture } from './endpoint-fixture.ts'
 import { EXPECTATIONS, type Expectation } from './expected-permissions.ts'
-import { expectedOutcome, Prober, protocolOf, type Subject } from './prober.ts'
+import { expectedOutcome, Prober, protocolOf, routeOf, type Subject } from './prober.ts'
 import { FIXTURES, type FixtureKind, NAMES } from './resource-fixtures.ts'
 
 const [NAME, OTHER_NAME] = NAMES
@@ -163,13 +163,7 @@ function requestsOf(protocol: string): string[] {
 
 test('every HTTP route has an expectation', () => {
   const lines = routes.map(({ method, path }) => `${method} ${path}`)
-  // As in the router, a literal path such as /v1/limits/watch wins over a parameter.
-  const routeOf = (request: string) =>
-    lines.find((line) => line === request) ??
-    lines.find((line) => new RegExp(`^${line.replace(/:\w+/g, '[^/]+')}$`).test(request))
-  expect(new Set(requestsOf('http').map((request) => routeOf(request.split('?')[0]!)))).toEqual(
-    new Set(lines),
-  )
+  expect(new Set(requestsOf('http').map((request) => routeOf(lines, request)))).toEqual(new Set(lines))
 })
 
 test('every Redis command and gRPC method has an expectation', async () => {

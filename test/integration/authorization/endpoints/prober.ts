@@ -26,6 +26,15 @@ export function protocolOf({ request }: Expectation): 'http' | 'redis' | 'grpc' 
   return /^[A-Z]+ \//.test(request) ? 'http' : 'redis'
 }
 
+/** Finds the route of a request. As in the router, a literal path such as /v1/limits/watch wins over a parameter. */
+export function routeOf(routes: readonly string[], request: string): string | undefined {
+  const line = request.split('?')[0]!
+  return (
+    routes.find((route) => route === line) ??
+    routes.find((route) => new RegExp(`^${route.replace(/:\w+/g, '[^/]+')}$`).test(line))
+  )
+}
+
 /** The outcome that the documentation requires. */
 export function expectedOutcome(
   { identity, may }: Subject,
@@ -63,6 +72,11 @@ export class Prober {
     for (const name of NAMES)
       if (!this.#intact.has(`${kind} ${name}`))
         this.#intact.set(`${kind} ${name}`, await FIXTURES[kind].restore(this.#endpoints, name))
+  }
+
+  /** Marks a fixture as changed. */
+  invalidate(kind: FixtureKind, name: string): void {
+    this.#intact.delete(`${kind} ${name}`)
   }
 
   /** The state of a fixture, as the super user sees it. */
@@ -105,7 +119,7 @@ export class Prober {
     else if (outcome !== 'succeeded' || expectation.needs.length === 0)
       check(!text.includes(PRIVATE), 'returned stored data')
     if (outcome === 'succeeded' && expectation.needs.length > 0 && !request.startsWith('GET '))
-      this.#intact.delete(`${fixture} ${name}`)
+      this.invalidate(fixture, name)
     return response
   }
 
