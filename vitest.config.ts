@@ -31,6 +31,7 @@ const SLOW = [
   'test/simulation/storage/trials/trials.test.ts',
   'test/process/crash/backup-restore/backup-restore.test.ts',
   'test/process/crash/limits/limits.test.ts',
+  'test/integration/authorization/endpoints/kafka-parity.test.ts',
   'test/integration/authorization/endpoints/matrix.test.ts',
   'test/process/crash/service/word-count.test.ts',
   'test/process/chaos/chaos.test.ts',

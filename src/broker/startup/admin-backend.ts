@@ -89,6 +89,10 @@ export class BrokerAdminBackend implements AdminBackend {
     return dispatchAs(target, caller, request, aborted)
   }
 
+  recordChange({ principal, clientHost }: Caller, api: string, names: readonly string[]): void {
+    this.#components.security.audit?.recordChange({ principal, clientHost, listenerName: 'HTTP' }, api, names)
+  }
+
   async activity(query: ActivityQuery): Promise<ReadonlyMap<number, BrokerActivity | null>> {
     const { member, metadata } = this.#components
     const activityOf = async (id: number) => {

@@ -22,6 +22,8 @@ export interface AdminBackend {
   hasAcls(principal: string): Promise<boolean>
   /** Queries every broker, in the order of their IDs. The value is null for a broker that did not respond. */
   activity(query: ActivityQuery): Promise<ReadonlyMap<number, BrokerActivity | null>>
+  /** Audits a change whose Kafka requests are not audited, such as offset commits. */
+  recordChange(caller: Caller, api: string, names: readonly string[]): void
   /** Runs a Kafka request on a broker as `caller`. See `RoundTrip` for the frames. */
   send(nodeId: number, caller: Caller, request: Buffer, aborted: AbortSignal): Promise<Buffer>
 }

@@ -1,13 +1,10 @@
 import type { HttpRoute } from '../../extensions/api/http-route.ts'
-// Monitoring
 import { activityRoutes } from './activity.ts'
 import type { LoadBackend } from './admin-route.ts'
 import { auditRoutes } from './audit-routes.ts'
-// Cluster
 import { clusterRoutes } from './cluster/routes.ts'
 import { configRoutes } from './config-routes.ts'
 import { groupRoutes } from './groups/group-routes.ts'
-// Records and dead letters
 import { deadLetterRoutes } from './records/dead-letter-routes.ts'
 import { delayTopicRoutes } from './records/delay-topic-routes.ts'
 import { recordSearchRoutes } from './records/search-routes.ts'
@@ -15,19 +12,14 @@ import { topicRoutes } from './topics/topic-routes.ts'
 import { userRoutes } from './user-routes.ts'
 
 const ROUTE_GROUPS: readonly ((loadBackend: LoadBackend) => readonly HttpRoute[])[] = [
-  // Topics and consumer groups
   topicRoutes,
   configRoutes,
   groupRoutes,
-  // Records and dead letters
   recordSearchRoutes,
   deadLetterRoutes,
   delayTopicRoutes,
-  // Cluster
   clusterRoutes,
-  // Monitoring
   activityRoutes,
-  // Access
   userRoutes,
   auditRoutes,
 ]

@@ -1,4 +1,4 @@
-import type { Run, Schedule, Webhook } from '../../../sdk/http/client.ts'
+import type { Schedule, Webhook } from '../../../sdk/http/client.ts'
 import { api } from '../../lib/api.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
@@ -7,27 +7,25 @@ import { Card } from '../../ui/layout.tsx'
 import { Badge, Empty, Loaded } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
 
-const CHECKED_MAX = 200
-const SHOWN_MAX = 5
+const PER_KIND_MAX = 4
+const ERROR_LENGTH_MAX = 120
 const SECTIONS = { Webhook: 'webhooks', Schedule: 'schedules' }
 
 /** The webhooks and schedules that fail, each with the reason. */
 export function FailingServices() {
   const query = useQuery([], loadFailures, { refreshMs: 5_000 })
-  const { failures = [], isPartial } = query.data ?? {}
-  const notes = [
-    failures.length > SHOWN_MAX && `Showing ${SHOWN_MAX} of ${failures.length}.`,
-    isPartial && `Only the first ${CHECKED_MAX} of each kind were checked.`,
-  ]
   return (
-    <Card title="Failing webhooks and schedules" description={notes.filter(Boolean).join(' ')}>
+    <Card
+      title="Failing webhooks and schedules"
+      description={query.data?.isPartial && 'The Webhooks and Schedules pages list the rest.'}
+    >
       <Loaded query={query}>
-        {() => (
+        {({ failures }) => (
           <Table
             label="Failures"
-            rows={failures.slice(0, SHOWN_MAX)}
+            rows={failures}
             rowKey={({ kind, id }) => `${kind} ${id}`}
-            empty={<Empty title="No failures found" />}
+            empty={<Empty title="Nothing is failing" />}
             columns={[
               { header: 'Name', cell: ({ kind, id }) => <a href={href([SECTIONS[kind], id])}>{id}</a> },
               { header: 'Kind', cell: ({ kind }) => <Badge tone="bad">{kind}</Badge> },
@@ -41,45 +39,33 @@ export function FailingServices() {
 }
 
 async function loadFailures(signal: AbortSignal) {
-  const query = { limit: CHECKED_MAX }
-  const [webhooks, schedules, failed] = await Promise.all([
-    api.GET('/v1/webhooks', { params: { query }, signal }),
-    api.GET('/v1/schedules', { params: { query }, signal }),
-    api.GET('/v1/runs', { params: { query: { ...query, state: 'failed' } }, signal }),
+  const params = { query: { only: 'failing', limit: PER_KIND_MAX } } as const
+  const [{ data: webhooks }, { data: schedules }] = await Promise.all([
+    api.GET('/v1/webhooks', { params, signal }),
+    api.GET('/v1/schedules', { params, signal }),
   ])
   const failures = [
-    ...webhooks.data.webhooks.map(
+    ...webhooks.webhooks.map(
       (each) => ({ kind: 'Webhook', id: each.id, problem: webhookProblem(each) }) as const,
     ),
-    ...schedules.data.schedules.map(
-      (each) =>
-        ({ kind: 'Schedule', id: each.id, problem: scheduleProblem(each, failed.data.runs) }) as const,
+    ...schedules.schedules.map(
+      (each) => ({ kind: 'Schedule', id: each.id, problem: scheduleProblem(each) }) as const,
     ),
-  ].filter(({ problem }) => problem !== null)
-  return {
-    data: { failures, isPartial: [webhooks, schedules, failed].some(({ data }) => data.next !== null) },
-  }
+  ]
+  return { data: { failures, isPartial: webhooks.next !== null || schedules.next !== null } }
 }
 
-function webhookProblem({ state }: Webhook): string | null {
-  if (state.reason === 'paused') return null
+function webhookProblem({ state }: Webhook): string {
   if (state.blocked_reason) return state.blocked_reason
   if (state.reason === 'gone') return 'Disabled: the endpoint returned 410 Gone'
   if (state.reason === 'failing') return 'Disabled after repeated failures'
   if (state.reason !== null) return 'Delivery is blocked'
-  if (state.missing_topics.length > 0) return `Topic ${state.missing_topics[0]} does not exist`
-  if (state.breaker === 'open') return 'Deliveries fail, circuit breaker open'
-  return state.failing_since === null
-    ? null
-    : `Deliveries fail, ${formatNumber(state.waiting)} waiting for a retry`
+  if (state.breaker === 'open') return 'Deliveries fail, breaker open'
+  return state.waiting === 0
+    ? 'The last delivery failed'
+    : `${formatNumber(state.waiting)} waiting for a retry`
 }
 
-function scheduleProblem({ id, state }: Schedule, failed: readonly Run[]): string | null {
-  if (state.blocked_reason) return state.blocked_reason
-  const latest = failed
-    .filter((run) => run.schedule_id === id)
-    .sort((a, b) => b.fired_at.localeCompare(a.fired_at))[0]
-  return state.paused || latest === undefined
-    ? null
-    : `A recent run failed: ${(latest.error ?? 'no reason given').slice(0, 120)}`
+function scheduleProblem({ state }: Schedule): string {
+  return state.blocked_reason ?? (state.last_run?.error?.slice(0, ERROR_LENGTH_MAX) || 'The last run failed')
 }

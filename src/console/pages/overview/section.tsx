@@ -1,7 +1,7 @@
 import { LayoutDashboard } from 'lucide'
 import { api } from '../../lib/api.ts'
 import { formatCompact, formatNumber } from '../../lib/format.ts'
-import { useDenial } from '../../lib/permissions.ts'
+import { useDenial, useMissingPermission } from '../../lib/permissions.ts'
 import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
 import { useQuery } from '../../lib/use-query.ts'
@@ -27,7 +27,8 @@ export const OVERVIEW_SECTION: Section = {
 }
 
 function Overview() {
-  const seesCluster = useDenial(['describe', 'cluster']) === null
+  const missing = useMissingPermission(['describe', 'cluster'])
+  const seesCluster = missing === null
   const key = seesCluster ? [] : null
   const health = useQuery(key, (signal) => api.GET('/v1/cluster/health', { signal }))
   const rates = useQuery(key, (signal) => api.GET('/v1/cluster/rates', { signal }), RATES_POLLING)
@@ -45,7 +46,7 @@ function Overview() {
   return (
     <Page title="Overview">
       {seesCluster && <Loaded query={health}>{(data) => <Health health={data} />}</Loaded>}
-      {seesCluster === false && (
+      {missing && (
         <Notice tone="neutral" title="This page shows only the resources that you may access">
           Health, traffic and brokers require the describe permission on the cluster.
         </Notice>
@@ -108,7 +109,7 @@ function FirstRecord() {
       description="Create a topic, and then select Produce record on its page."
       actions={<CreateTopic />}
     >
-      <p>You can also connect any Kafka client to a broker address below, or use a terminal:</p>
+      <p>You can also connect any Kafka client to the broker, or use a terminal:</p>
       <Code label="command" text="echo 'hello' | millrace produce greetings" />
       <p class="muted small">
         To explore a broker with sample traffic, run <code>millrace demo</code>.

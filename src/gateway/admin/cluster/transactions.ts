@@ -17,10 +17,11 @@ import {
   listTransactionsOn,
   type TransactionListing,
 } from '../../../sdk/kafka/transaction-admin.ts'
+import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { PAGE_FIELDS, searchQuery, selectPage } from '../name-page.ts'
 import { ifAvailable } from './cluster-view.ts'
-import { brokerId, brokerIds, nullable, onCluster, PARTITION } from './schemas.ts'
+import { brokerId, brokerIds, nullable, PARTITION } from './schemas.ts'
 
 const SAFE = { maximum: Number.MAX_SAFE_INTEGER }
 const ID = { id: string('The transactional ID.', { minLength: 1 }) }
@@ -139,17 +140,24 @@ const abortById = defineRoute('POST', '/v1/transactions/:id/abort', {
   requires: { operation: 'write', type: 'transactional-id', nameParameter: 'id' },
   parameters: ID,
   responseSchemas: { 200: ABORTED },
-  handle: async ({ parameters }, { cluster }: AdminContext) =>
-    jsonResponse(200, { aborted: (await abortTransaction(cluster, parameters.id)).isOpen }),
+  async handle(request, { cluster, backend }: AdminContext) {
+    const { isOpen } = await abortTransaction(cluster, request.parameters.id)
+    backend.recordChange(request, 'AbortTransaction', [request.parameters.id])
+    return jsonResponse(200, { aborted: isOpen })
+  },
 })
 
 const abortByOffset = defineRoute('POST', '/v1/hanging-transactions/abort', {
   summary: 'Abort a hanging transaction',
   description:
-    'Writes an abort marker for a transaction that no coordinator tracks (KIP-664). The cluster health check reports its partition and offset. Also requires `read` on the topic.',
+    'Writes an abort marker for a transaction that no coordinator tracks (KIP-664). The cluster health check reports its partition and offset. Requires `read` on the topic, and `alter` or `cluster-action` on the cluster.',
   example: { request: { topic: 'orders', partition: 2, start_offset: 1507 }, response: { aborted: true } },
-  // The broker does not audit WriteTxnMarkers as a change.
-  requires: onCluster('alter').requires,
+  requires: 'authentication',
+  isSelfAuditing: true,
+  *extraPermissions({ isVisible }) {
+    if (!isVisible('cluster-action', 'cluster', CLUSTER_RESOURCE_NAME))
+      yield { operation: 'alter', type: 'cluster', name: CLUSTER_RESOURCE_NAME }
+  },
   body: exactObject('HangingTransaction', {
     properties: {
       ...PARTITION,
@@ -157,8 +165,10 @@ const abortByOffset = defineRoute('POST', '/v1/hanging-transactions/abort', {
     },
   }),
   responseSchemas: { 200: ABORTED },
-  async handle({ body }, { cluster }: AdminContext) {
-    await abortHangingTransaction(cluster, { ...body, startOffset: body.start_offset })
+  async handle(request, { cluster, backend }: AdminContext) {
+    const { topic, partition, start_offset: startOffset } = request.body
+    await abortHangingTransaction(cluster, { topic, partition, startOffset })
+    backend.recordChange(request, 'AbortHangingTransaction', [`${topic}-${partition}`])
     return jsonResponse(200, { aborted: true })
   },
 })

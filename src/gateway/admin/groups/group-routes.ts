@@ -115,9 +115,11 @@ export const groupRoutes = adminRouteGroup('Groups', DOCS, {
     ...OF_GROUP,
     body: OFFSET_RESET,
     responseSchemas: { 200: OFFSET_RESET_PLAN },
-    async handle({ parameters, body }, { cluster }: AdminContext) {
-      const groupId = await resolveGroupKey(cluster, parameters.group)
-      return jsonResponse(200, await resetOffsets(cluster, groupId, body))
+    async handle(request, { cluster, backend }: AdminContext) {
+      const groupId = await resolveGroupKey(cluster, request.parameters.group)
+      const result = await resetOffsets(cluster, groupId, request.body)
+      if (!request.body.dry_run) backend.recordChange(request, 'ResetOffsets', [groupId])
+      return jsonResponse(200, result)
     },
   }),
   deleteOffsets: defineRoute('POST', '/v1/groups/:group/delete-offsets', {

@@ -169,7 +169,10 @@ const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive'
     if (body.to !== undefined) yield { operation: 'write', type: 'topic', name: body.to }
   },
   responseSchemas: { 200: REDRIVE_RESULT },
-  async handle(request, { cluster, backend: { environment } }: AdminContext) {
+  async handle(request, { cluster, backend }: AdminContext) {
+    const { environment } = backend
+    // Audited first, because a redrive that fails may already have sent records.
+    if (!request.body.dry_run) backend.recordChange(request, 'RedriveDeadLetters', [request.parameters.topic])
     const deadlineMs = environment.monotonicMs() + WORK_MS_MAX
     const timeSlice = new TimeSlice(environment)
     const redrive = new Redrive(cluster, request.parameters.topic, {

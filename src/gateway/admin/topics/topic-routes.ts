@@ -58,7 +58,7 @@ const DOCS = {
   deleteTopic: {
     summary: 'Delete a topic',
     description:
-      'Permanently deletes the topic, its records and the offsets that groups have committed for it.',
+      'Permanently deletes the topic, its records and the offsets that groups have committed for it. Requires `delete` on the topic or on the cluster.',
     example: { parameters, response: { deleted: true } },
   },
   addPartitions: {
@@ -115,7 +115,8 @@ export const topicRoutes = adminRouteGroup('Topics', DOCS, {
     },
   }),
   deleteTopic: defineRoute('DELETE', '/v1/topics/:topic', {
-    ...topicAccess('delete'),
+    requires: 'authentication',
+    parameters: TOPIC_PARAMETERS,
     responseSchemas: { 200: TOPIC_DELETED },
     async handle({ parameters }, { cluster }: AdminContext) {
       await deleteTopic(cluster, parameters.topic)

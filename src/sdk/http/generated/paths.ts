@@ -3759,6 +3759,8 @@ export interface Paths {
         "timestamp"?: number
         /** Text that the key must contain. */
         "key"?: string
+        /** The exact key. */
+        "key_equals"?: string
         /** Text that the value must contain. */
         "value"?: string
         /** Text that the key, the value or a header value must contain. */
@@ -3876,6 +3878,8 @@ export interface Paths {
         "timestamp"?: number
         /** Text that the key must contain. */
         "key"?: string
+        /** The exact key. */
+        "key_equals"?: string
         /** Text that the value must contain. */
         "value"?: string
         /** Text that the key, the value or a header value must contain. */

@@ -201,7 +201,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /v1/topics', '', listOf('topic')],
     ['GET /v1/topics/$.managed', 'describe topic $.managed'],
     ['POST /v1/topics', 'create topic $.new', { body: { name: '$.new' } }],
-    ['DELETE /v1/topics/$.managed', 'delete topic $.managed'],
+    ['DELETE /v1/topics/$.managed', 'delete topic $.managed', { alternative: 'delete cluster' }],
     ['POST /v1/topics/$.managed/partitions', 'alter topic $.managed', { body: { partition_count: 2 } }],
     ['POST /v1/topics/$.managed/delete-records', 'delete topic $.managed', { body: { before: 'latest' } }],
     ['GET /v1/configs/topic/$.managed', 'describe-configs topic $.managed'],

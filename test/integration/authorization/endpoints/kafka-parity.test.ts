@@ -20,6 +20,13 @@ const ROWS = EXPECTATIONS.flatMap((row) => {
   return kafka === undefined ? [] : [[row.request, row, kafka] as const]
 })
 
+/** On one idle broker these find nothing to change, so they send no request that would be audited. */
+const WITHOUT_EFFECT = [
+  'POST /v1/cluster/reassignments/cancel',
+  'POST /v1/cluster/rebalance',
+  'POST /v1/cluster/features/upgrade',
+]
+
 interface AclSet {
   readonly allowed: readonly Permission[]
   readonly denied?: Permission
@@ -112,7 +119,9 @@ test.each(ROWS)(
         if (outcome !== 'succeeded' || request.startsWith('GET')) continue
         prober.invalidate(row.fixture, NAME)
         const changes = audit.mock.calls.filter(([, { event, allowed }]) => event === 'change' && allowed)
-        expect([...new Set(changes.map(([actor]) => actor.principal.name))], label).toEqual([caller.user])
+        expect([...new Set(changes.map(([actor]) => actor.principal.name))], label).toEqual(
+          WITHOUT_EFFECT.includes(request) ? [] : [caller.user],
+        )
       }
     }
   },
