@@ -7,6 +7,7 @@ import { useQuery } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
 import { CheckField, SelectField, TextField } from '../../ui/fields.tsx'
 import { Properties } from '../../ui/layout.tsx'
+import { Requires } from '../../ui/requires.tsx'
 import { Badge, Loaded } from '../../ui/status.tsx'
 import { EmptyList, Filter, Table } from '../../ui/table.tsx'
 import { explainValue, toBaseUnit, unitHint } from './config-units.ts'
@@ -25,6 +26,14 @@ interface ConfigProps extends Resource {
 
 /** Lists the configs of a topic, broker or group, changed ones first, with buttons to edit and reset them. */
 export function ConfigEditor(resource: Resource) {
+  return (
+    <Requires permission={permissionFor(resource, 'describe-configs')}>
+      <ConfigTable {...resource} />
+    </Requires>
+  )
+}
+
+function ConfigTable(resource: Resource) {
   const path = { type: resource.type, name: resource.pathName ?? resource.name }
   const query = useQuery(
     [path],
@@ -110,8 +119,8 @@ function isClusterWide({ type }: Resource, { source }: Config): boolean {
   return type === 'broker' && source === 'all brokers'
 }
 
-function permissionFor({ type, name }: Resource): Permission {
-  return type === 'broker' ? ['alter-configs', 'cluster'] : ['alter-configs', type, name]
+function permissionFor({ type, name }: Resource, operation: Permission[0] = 'alter-configs'): Permission {
+  return type === 'broker' ? [operation, 'cluster'] : [operation, type, name]
 }
 
 function change({ type, name, pathName = name }: Resource, isForAll: boolean, body: ConfigChanges) {

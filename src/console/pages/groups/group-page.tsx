@@ -103,15 +103,15 @@ function Partitions({ group }: { readonly group: Group }) {
         columns={[
           { header: 'Topic', cell: ({ topic }) => <a href={href(['topics', topic])}>{topic}</a> },
           { header: 'Partition', kind: 'number', cell: ({ partition }) => partition },
-          { header: 'Consumer', kind: 'fill', cell: ({ member_id = '' }) => clientIds.get(member_id) },
-          { header: 'Committed', kind: 'number', cell: (row) => ifKnown(row.committed_offset, formatNumber) },
-          { header: 'End offset', kind: 'number', cell: (row) => ifKnown(row.end_offset, formatNumber) },
           { header: 'Lag', kind: 'number', cell: ({ lag }) => ifKnown(lag, formatNumber) },
           {
             header: 'Behind by',
             kind: 'number',
             cell: ({ lag_ms }) => (lag_ms ? formatDuration(lag_ms) : null),
           },
+          { header: 'Consumer', kind: 'fill', cell: ({ member_id = '' }) => clientIds.get(member_id) },
+          { header: 'Committed', kind: 'number', cell: (row) => ifKnown(row.committed_offset, formatNumber) },
+          { header: 'End offset', kind: 'number', cell: (row) => ifKnown(row.end_offset, formatNumber) },
           {
             header: 'Actions',
             kind: 'actions',

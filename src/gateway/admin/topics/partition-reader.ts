@@ -1,5 +1,5 @@
 import { chunksOf, groupBy } from '../../../base/collections.ts'
-import { withTimeout } from '../../../base/timing.ts'
+import { sleep, withTimeout } from '../../../base/timing.ts'
 import { ignoreClientError } from '../../../sdk/kafka/client-error.ts'
 import type { Cluster } from '../../../sdk/kafka/cluster.ts'
 import { fetchOutcomes, fetchRequest } from '../../../sdk/kafka/fetch-request.ts'
@@ -36,6 +36,7 @@ export class PartitionReader {
   async tryBroker<Result>(nodeId: number, send: () => Promise<Result>): Promise<Result | null> {
     if (nodeId < 0 || this.#failedNodeIds.has(nodeId)) return null
     const { environment } = this.cluster
+    await sleep(environment, 0)
     const result = await withTimeout(environment, BROKER_TIMEOUT_MS, send().catch(ignoreClientError), null)
     if (result === null) this.#failedNodeIds.add(nodeId)
     return result
