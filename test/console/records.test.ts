@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { readFile } from 'node:fs/promises'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { BUILT_IN_SERVICES } from '../../src/broker/service-host/hosted-services.ts'
 import type { RecordPage } from '../../src/sdk/http/client.ts'
 import { type ConsolePage, MARKUP, useBrowser } from '../support/browser/console-page.ts'
@@ -167,6 +167,15 @@ test('exports CSV without formulas, and imports its JSON lines unchanged', async
   await ui.dialog.getByLabel('JSON lines file').setInputFiles(path)
   await ui.submit()
   expect(await read('restored')).toEqual(await read('sheet'))
+})
+
+test('hides the export if the operator has disabled it', async () => {
+  const own = await AdminApi.start({ settings: { 'console.export.enable': 'false' } })
+  onTestFinished(() => own.stop())
+  await own.call('POST', '/v1/topics/secrets/records', { value: 'classified' })
+  const ui = await open(own.httpUrl, 'topics/secrets')
+  await ui.see('classified')
+  expect(await ui.page.getByRole('button', { name: /^(Export|Import)$/ }).allInnerTexts()).toEqual(['Import'])
 })
 
 test('shows the progress of a long search, stops it and continues it', async () => {

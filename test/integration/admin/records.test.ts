@@ -20,7 +20,7 @@ const WAIT = { timeout: 20_000 }
 
 let api: AdminApi
 beforeAll(async () => {
-  api = await AdminApi.start({ services: BUILT_IN_SERVICES })
+  api = await AdminApi.start({ services: BUILT_IN_SERVICES, settings: { 'log.cleaner.backoff.ms': '50' } })
 })
 afterAll(() => api.stop())
 
@@ -142,6 +142,25 @@ describe('record search', () => {
     expect((await search('ledger', `direction=forward&cursor=${previous}`)).records).toMatchObject([
       { value: 'new' },
     ])
+  })
+
+  it('pages through a compacted and truncated topic', async () => {
+    await cli(
+      'topic create state -c cleanup.policy=compact,delete -c segment.ms=1 -c max.compaction.lag.ms=1 -c delete.retention.ms=0',
+    )
+    for (const batch of ['abx', 'xx', 'x', 'xcxdx', 'x'])
+      await write(
+        'state',
+        [...batch].map((key) => ({ key, value: '' })),
+      )
+    await write('state', [{ key: 'x', value: null }])
+    // The active segment is not compacted, and only a write rolls it.
+    const roll = () => write('state', [{ key: 'z', value: '' }])
+    await expect.poll(() => roll().then(() => keys('state', 'limit=1')), WAIT).toMatch(/^z+dcba$/)
+    const topics = [{ name: 'state', partitions: [{ partitionIndex: 0, offset: 1 }] }]
+    await (await api.kafka()).sendToAny('DeleteRecords', { topics, timeoutMs: 10_000 })
+    expect(await keys('state', 'direction=forward&offset=0&limit=1')).toMatch(/^bcdz+$/)
+    expect(await keys('state', 'budget_bytes=1')).toMatch(/^z+dcb$/)
   })
 
   it.each(['gzip', 'zstd'] as const)('skips and reports a %s decompression bomb', async (compression) => {

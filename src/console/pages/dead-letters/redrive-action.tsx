@@ -29,7 +29,10 @@ export function RedriveAction({ topic, label, letters, reason = '' }: RedrivePro
       title={pending ? `Redrive ${formatCount(pending.length, 'record')}` : `Redrive ${topic}`}
       {...(!pending && { variant: 'primary' })}
       description="Sends each pending record back for processing, once. Fix the cause first, or the record fails again."
-      permission={['write', 'transactional-id', `${topic}.redrive`]}
+      permission={[
+        ['write', 'transactional-id', `${topic}.redrive`],
+        ['read', 'group', `${topic}.redrive`],
+      ]}
       disabledReason={pending?.length === 0 ? 'These records have already been redriven.' : null}
       initial={{ to: '', reason }}
       fields={({ bind }) => (

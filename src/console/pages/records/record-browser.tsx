@@ -1,10 +1,12 @@
 import { useLayoutEffect, useState } from 'preact/hooks'
+import type { FoundRecord } from '../../../sdk/http/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatBytes } from '../../lib/format.ts'
+import { useMissingPermission } from '../../lib/permissions.ts'
 import { parameter, setParameters } from '../../lib/router.ts'
 import { Segmented, SelectField, TextField, TimeField } from '../../ui/fields.tsx'
-import { Empty } from '../../ui/status.tsx'
+import { Empty, Loaded, Notice } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
 import { Code } from '../../ui/values.tsx'
 import { ProduceRecord } from './produce-actions.tsx'
@@ -43,6 +45,17 @@ export function RecordBrowser({ topic }: { readonly topic: string }) {
   const fields = Object.fromEntries(FIELDS.map((name) => [name, parameter(name)])) as Fields
   const isLive = parameter('mode') === 'live'
   const query = toQuery(isLive ? { ...fields, start: '' } : fields)
+  const denial = useMissingPermission(['read', 'topic', topic])
+  if (denial !== null)
+    return (
+      <Loaded query={{ data: denial }}>
+        {() => (
+          <Notice tone="neutral" actions={<ProduceRecord topic={topic} />}>
+            {denial}
+          </Notice>
+        )}
+      </Loaded>
+    )
   return (
     <>
       <div class="heading">
@@ -72,23 +85,27 @@ export function RecordBrowser({ topic }: { readonly topic: string }) {
           </Empty>
         }
       >
-        {(rows) => (
-          <Table
-            label="Records"
-            rows={rows}
-            rowKey={recordId}
-            details={(record) => <RecordDetails record={record} />}
-            columns={[
-              { header: 'Partition/offset', cell: RecordLink },
-              { header: 'Time', cell: RecordTime },
-              { header: 'Key', cell: ({ key }) => <Preview content={key} length={36} /> },
-              { header: 'Value', kind: 'fill', cell: ({ value }) => <Preview content={value} /> },
-              { header: 'Size', kind: 'number', cell: ({ value_bytes }) => formatBytes(value_bytes) },
-            ]}
-          />
-        )}
+        {(rows) => <RecordTable rows={rows} />}
       </SearchResults>
     </>
+  )
+}
+
+function RecordTable({ rows }: { readonly rows: readonly FoundRecord[] }) {
+  return (
+    <Table
+      label="Records"
+      rows={rows}
+      rowKey={recordId}
+      details={(record) => <RecordDetails record={record} />}
+      columns={[
+        { header: 'Partition/offset', cell: RecordLink },
+        { header: 'Time', cell: RecordTime },
+        { header: 'Key', cell: ({ key }) => <Preview content={key} length={36} /> },
+        { header: 'Value', kind: 'fill', cell: ({ value }) => <Preview content={value} /> },
+        { header: 'Size', kind: 'number', cell: ({ value_bytes }) => formatBytes(value_bytes) },
+      ]}
+    />
   )
 }
 

@@ -3,6 +3,7 @@ import type { StoredRecord } from '../../../sdk/http/client.ts'
 import { api, errorMessage } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount } from '../../lib/format.ts'
+import { identity } from '../../lib/session.ts'
 import { Action } from '../../ui/action.tsx'
 import { SelectField, TextField } from '../../ui/fields.tsx'
 import { closeDialog, openDialog, showToast } from '../../ui/overlays.tsx'
@@ -23,6 +24,7 @@ interface ExportProps {
 
 /** The button that downloads the records of a search. It is hidden if the operator has disabled exports. */
 export function ExportRecords(props: ExportProps) {
+  if (!identity.value.export_allowed) return null
   return (
     <button
       type="button"
