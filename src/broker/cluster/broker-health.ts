@@ -1,4 +1,5 @@
 import { isSameSet } from '../../base/collections.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import { placeableBrokers } from '../metadata/broker-states.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
@@ -48,14 +49,18 @@ export class BrokerHealth {
   /** Runs all health checks. Takes up to a second if a replica is behind. */
   async report(): Promise<HealthReport> {
     const { registry, metadata, environment, claims, clock } = this.#dependencies
-    const [lagging, hanging] = await Promise.all([
-      laggingReplicas(registry, environment),
-      this.#hanging.find(),
-    ])
+    // Each of these checks visits every partition.
+    const timeSlice = new TimeSlice(environment)
+    const hanging = await this.#hanging.find()
+    if (timeSlice.isExpired) await timeSlice.next()
+    const lagging = await laggingReplicas(registry, environment)
+    if (timeSlice.isExpired) await timeSlice.next()
+    const missing = missingReplicas(registry, metadata.image)
+    if (timeSlice.isExpired) await timeSlice.next()
+    const corrupt = [...registry.partitions()].filter(isCorrupt).map(nameOf)
+    if (timeSlice.isExpired) await timeSlice.next()
     const isController = registry.privatePartition(METADATA_TOPIC)!.replica.isReadyLeader
     const conflict = claims?.conflict ?? null
-    const missing = missingReplicas(registry, metadata.image)
-    const corrupt = [...registry.partitions()].filter(isCorrupt).map(nameOf)
     const behind = lagging.map(nameOf)
     const problems = [
       ...problemListing('disconnected', 'no direct connection to brokers', this.#disconnectedBrokers()),

@@ -1,3 +1,4 @@
+import { TimeSlice } from '../../base/time-slice.ts'
 import { TRANSACTION_TOPIC } from '../metadata/internal-topics.ts'
 import type { Partition } from '../partition/partition.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
@@ -33,7 +34,7 @@ interface TrackedTransactions {
   readonly keys: readonly string[]
 }
 
-interface Options extends Pick<ClusterContext, 'registry' | 'metadata'> {
+interface Options extends Pick<ClusterContext, 'registry' | 'metadata' | 'environment'> {
   readonly transactions: TransactionTracker
   /** Null on a broker without a peer listener. */
   readonly peers: PeerNetwork | null
@@ -59,8 +60,13 @@ export class HangingTransactions {
    * queried. Returns an empty list if a coordinator is unavailable, which is a separate health problem.
    */
   async find(): Promise<readonly OpenTransaction[]> {
-    const { registry, metadata } = this.#options
-    const candidates = [...registry.partitions()].flatMap(oldestOpenTransaction).slice(0, CANDIDATES_MAX)
+    const { registry, metadata, environment } = this.#options
+    const timeSlice = new TimeSlice(environment)
+    const candidates: OpenTransaction[] = []
+    for (const partition of [...registry.partitions()]) {
+      if (candidates.push(...oldestOpenTransaction(partition)) === CANDIDATES_MAX) break
+      if (timeSlice.isExpired) await timeSlice.next()
+    }
     if (candidates.length === 0) return []
     const producerIds = candidates.map(({ producerId }) => producerId)
     const brokers = [...metadata.image.brokers.keys()]

@@ -3,7 +3,7 @@ import type { Cluster } from './cluster.ts'
 import type { TopicPartition } from './topic-partition.ts'
 
 /** Keeps each response small enough to decode in a few milliseconds. */
-export const PARTITIONS_PER_REQUEST = 1000
+export const PARTITIONS_PER_REQUEST = 500
 
 /** The brokers that hold a partition. `leaderId` is -1 if there is no leader. */
 export interface Placement extends TopicPartition {

@@ -14,7 +14,7 @@ export function useDrainPreview(id: number) {
   return useQuery(
     [id],
     (signal) => api.GET('/v1/cluster/brokers/{id}/drain', { params: { path: { id } }, signal }),
-    { refreshMs: 10_000 },
+    { refreshMs: 30_000 },
   )
 }
 

@@ -1,4 +1,4 @@
-import { formatBytes, formatCount, formatNumber } from '../../lib/format.ts'
+import { formatCount, formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import { Card, Page, Properties, Stat, Stats, Tabs } from '../../ui/layout.tsx'
 import { Empty, Loaded, Notice } from '../../ui/status.tsx'
@@ -88,12 +88,11 @@ function Summary({ broker }: { readonly broker: Broker }) {
 
 function DrainProgress({ broker: { id, replicas } }: { readonly broker: Broker }) {
   const { data } = useDrainPreview(id)
-  const size = data?.bytes == null ? '' : ` (${formatBytes(data.bytes)})`
   return (
     <>
       <Notice
         tone={data?.blocked_reason ? 'warning' : 'info'}
-        title={`${formatCount(replicas, 'replica')} left to move${size}`}
+        title={`${formatCount(replicas, 'replica')} left to move`}
       >
         {data?.blocked_reason ?? 'The drain continues if you close this page.'}
       </Notice>

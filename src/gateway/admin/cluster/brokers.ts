@@ -144,7 +144,10 @@ const previewDrain = defineRoute('GET', '/v1/cluster/brokers/:id/drain', {
   summary: 'Preview a drain',
   description:
     'Returns what a drain would move off a broker, or why it is impossible. During a drain, returns what is left. Covers the topics that you may describe.',
-  example: { response: { replicas: 48, bytes: 180e9, blocked_reason: null, warning: null } },
+  example: {
+    parameters: { id: 4 },
+    response: { replicas: 48, bytes: 180e9, blocked_reason: null, warning: null },
+  },
   ...onCluster('describe'),
   parameters: ID,
   responseSchemas: {
@@ -184,7 +187,7 @@ const setBrokerState = defineRoute('PUT', '/v1/cluster/brokers/:id/state', {
   summary: 'Drain a broker or change its state',
   description:
     'Starts maintenance, a drain or a decommission, which the controller then runs in the background. If the change is impossible, returns 409 and changes nothing. `active` returns the broker to service and cancels the moves of its drain, which also requires `alter` on the cluster.',
-  example: { request: { state: 'draining' }, response: { state: 'draining' } },
+  example: { parameters: { id: 4 }, request: { state: 'draining' }, response: { state: 'draining' } },
   ...onCluster('alter-configs'),
   extraPermissions: ({ body }) => (body.state === 'active' ? alsoOnCluster('alter') : []),
   parameters: ID,
@@ -218,7 +221,7 @@ const deleteBroker = defineRoute('DELETE', '/v1/cluster/brokers/:id', {
   summary: 'Unregister a broker',
   description:
     'Removes a permanently stopped broker from the cluster metadata. Move its replicas to other brokers first.',
-  example: { response: { id: 4 } },
+  example: { parameters: { id: 4 }, response: { id: 4 } },
   ...onCluster('alter'),
   parameters: ID,
   responseSchemas: {

@@ -87,6 +87,7 @@ const getTransaction = defineRoute('GET', '/v1/transactions/:id', {
   summary: 'Describe a transaction',
   description: 'Returns the producer of a transactional ID, and the partitions of its open transaction.',
   example: {
+    parameters: { id: 'billing-1' },
     response: {
       ...EXAMPLE,
       producer_epoch: 7,
@@ -136,7 +137,7 @@ const abortById = defineRoute('POST', '/v1/transactions/:id/abort', {
   summary: 'Abort a transaction',
   description:
     'Aborts the open transaction of a transactional ID. Its producer is fenced and must be restarted.',
-  example: { response: { aborted: true } },
+  example: { parameters: { id: 'billing-1' }, response: { aborted: true } },
   requires: { operation: 'write', type: 'transactional-id', nameParameter: 'id' },
   parameters: ID,
   responseSchemas: { 200: ABORTED },
