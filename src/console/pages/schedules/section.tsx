@@ -1,10 +1,85 @@
 import { CalendarClock } from 'lucide'
+import { api } from '../../lib/api.ts'
+import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
+import { useQuery } from '../../lib/use-query.ts'
 import { Page } from '../../ui/layout.tsx'
+import { Loaded } from '../../ui/status.tsx'
+import { EmptyList, Pager, Table } from '../../ui/table.tsx'
+import { Time } from '../../ui/values.tsx'
+import { BulkChanges } from '../definitions/definition-actions.tsx'
+import { DefinitionFilter, definitionQuery } from '../definitions/definition-filter.tsx'
+import { Dependencies, layersOf } from './dependency-graph.tsx'
+import { RunStatus } from './run-history.tsx'
+import { RunNow, SaveSchedule } from './schedule-actions.tsx'
+import { SchedulePage, Target, Timing } from './schedule-page.tsx'
+import { ScheduleStatus } from './schedule-status.tsx'
+import './schedules.css'
 
 export const SCHEDULES_SECTION: Section = {
   path: 'schedules',
   label: 'Schedules',
   icon: CalendarClock,
-  View: () => <Page title="Schedules">{null}</Page>,
+  View: ({ segments: [id] }) => (id ? <SchedulePage id={id} /> : <ScheduleList />),
+  async search(prefix, signal) {
+    const { data } = await api.GET('/v1/schedules', { params: { query: { prefix, limit: 5 } }, signal })
+    return data.schedules.map(({ id }) => id)
+  },
+}
+
+function ScheduleList() {
+  const query = definitionQuery()
+  const list = useQuery([query], (signal) => api.GET('/v1/schedules', { params: { query }, signal }))
+  return (
+    <Page
+      title="Schedules"
+      description="Cron jobs that write a record, call a webhook or run on your workers."
+      actions={<SaveSchedule />}
+    >
+      <DefinitionFilter />
+      <Loaded query={list}>
+        {({ schedules }) => (
+          <Table
+            label="Schedules"
+            rows={schedules}
+            rowKey={({ id }) => id}
+            empty={
+              query.only ? (
+                <EmptyList title="No schedules are failing" />
+              ) : (
+                <EmptyList title="No schedules yet">
+                  <p>Create a schedule that writes to a topic, and watch its first run here.</p>
+                </EmptyList>
+              )
+            }
+            bulkActions={(rows) => (
+              <>
+                <RunNow ids={rows.map(({ id }) => id)} />
+                {/* A schedule can be deleted only after its dependents. */}
+                <BulkChanges type="schedule" of={layersOf(rows).reverse().flat()} />
+              </>
+            )}
+            columns={[
+              { header: 'Name', cell: ({ id }) => <a href={href(['schedules', id])}>{id}</a> },
+              { header: 'Status', cell: (schedule) => <ScheduleStatus schedule={schedule} /> },
+              { header: 'When', kind: 'fill', cell: (schedule) => <Timing schedule={schedule} /> },
+              { header: 'Target', cell: (schedule) => <Target schedule={schedule} /> },
+              { header: 'Next run', cell: ({ state: { due } }) => due && <Time value={due} isRelative /> },
+              {
+                header: 'Last run',
+                cell: ({ state: { last_run: run } }) =>
+                  run && (
+                    <>
+                      <RunStatus run={run} /> <Time value={run.fired_at} isRelative />
+                    </>
+                  ),
+              },
+            ]}
+          />
+        )}
+      </Loaded>
+      <Pager next={list.data?.next} />
+      <Dependencies />
+    </Page>
+  )
 }

@@ -1,0 +1,24 @@
+import { parameter, setParameters } from '../../lib/router.ts'
+import { Segmented } from '../../ui/fields.tsx'
+import { Filter, listParameters } from '../../ui/table.tsx'
+
+/** Returns the query of a webhook or schedule list for the state of `DefinitionFilter`. */
+export function definitionQuery() {
+  const { filter: prefix, ...page } = listParameters()
+  return { prefix, ...page, ...(parameter('only') === 'failing' && { only: 'failing' as const }) }
+}
+
+/** The controls that filter webhooks or schedules by name and health. */
+export function DefinitionFilter() {
+  return (
+    <div class="toolbar">
+      <Filter label="Filter by name prefix" />
+      <Segmented<string>
+        label="Status"
+        options={{ '': 'All', failing: 'Failing' }}
+        value={parameter('only')}
+        onChange={(only) => setParameters({ only, cursor: '' })}
+      />
+    </div>
+  )
+}

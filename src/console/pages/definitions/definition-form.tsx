@@ -1,0 +1,195 @@
+import { formatDuration, parseDuration } from '../../lib/format.ts'
+import type { Form } from '../../ui/action.tsx'
+import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
+import { TopicField } from '../topics/topic-field.tsx'
+
+/** The text of each form field, by its path. */
+export type Texts = Readonly<Record<string, string>>
+
+/** Converts between a value of a definition and the text of its field. `parse` throws if the text is invalid. */
+export interface Codec {
+  format(value: unknown): string
+  parse(text: string): unknown
+}
+
+/** One setting of a JSON definition, such as a webhook. An empty field selects the broker's default. */
+export interface Field {
+  /** The location in the definition, such as `retry.profile`. */
+  readonly path: string
+  readonly label: string
+  /** Default: the value is the text. */
+  readonly codec?: Codec
+  /** The CLI option that accepts the field's text, or each element of a list. */
+  readonly flag?: string
+  /** If this returns false, the form hides the field and removes its value from the definition. */
+  readonly when?: (texts: Texts) => boolean
+  readonly control?: 'topic' | 'time' | 'password'
+  readonly options?: Texts
+  readonly suggestions?: readonly string[]
+  readonly hint?: string
+  readonly placeholder?: string
+  readonly required?: boolean
+  readonly rows?: number
+}
+
+/** The fields of a form, in rows. */
+export type FieldRows = readonly (readonly Field[])[]
+
+export const TEXT: Codec = { format: String, parse: String }
+export const JSON_VALUE: Codec = { format: JSON.stringify, parse: JSON.parse }
+
+export const NUMBER: Codec = {
+  format: String,
+  parse(text) {
+    if (!Number.isFinite(Number(text))) throw new Error(`"${text}" is not a number.`)
+    return Number(text)
+  },
+}
+
+export const DURATION: Codec = {
+  format(durationMs: number) {
+    const rounded = formatDuration(durationMs).replace(/[ ,]|in$/g, '')
+    return !rounded.includes('.') && parseDuration(rounded) === durationMs
+      ? rounded
+      : durationMs % 1000 === 0
+        ? `${durationMs / 1000}s`
+        : `${durationMs}ms`
+  },
+  parse: parseDuration,
+}
+
+/** Returns the codec of a list whose elements are separated by commas or line breaks. */
+export function listOf(item: Codec, separator: ', ' | '\n' = ', '): Codec {
+  return {
+    format: (values: unknown[]) => values.map((value) => item.format(value)).join(separator),
+    parse: (text) =>
+      text.split(separator[0]!).flatMap((part) => (part.trim() ? [item.parse(part.trim())] : [])),
+  }
+}
+
+const PAIRS = listOf(
+  {
+    format: (pair: string[]) => pair.join(': '),
+    parse(line) {
+      const match = /^(.+?):\s*(.*)$/.exec(line)
+      if (match === null) throw new Error('Write each line as "name: value".')
+      return match.slice(1)
+    },
+  },
+  '\n',
+)
+
+/** An object of strings, with one `name: value` per line. */
+export const NAMED_VALUES: Codec = {
+  format: (value: Texts) => PAIRS.format(Object.entries(value)),
+  parse: (text) => Object.fromEntries(PAIRS.parse(text) as string[][]),
+}
+
+/** Returns the text of each field for a definition. */
+export function textsOf(fields: readonly Field[], definition: object): Texts {
+  return Object.fromEntries(
+    fields.map(({ path, codec }) => {
+      const value = path
+        .split('.')
+        .reduce<unknown>((parent, key) => (parent as Texts | null)?.[key], definition)
+      return [path, value === undefined ? '' : codec ? codec.format(value) : String(value ?? '')]
+    }),
+  )
+}
+
+function visibleText({ path, when }: Field, texts: Texts): string {
+  return when?.(texts) === false ? '' : texts[path]!
+}
+
+/**
+ * Returns `saved` with the changes of a form. A field whose text is unchanged keeps its exact value.
+ * @throws Error that names the field if a text is invalid
+ */
+export function applyTexts<Definition extends object>(
+  fields: readonly Field[],
+  texts: Texts,
+  saved: Partial<Definition>,
+): Definition {
+  const before = textsOf(fields, saved)
+  return fields.reduce<object>((definition, field) => {
+    const { path, label, codec = TEXT, when } = field
+    if (when?.(texts) !== false && texts[path] === before[path]) return definition
+    const text = visibleText(field, texts)
+    try {
+      return withValue(definition, path.split('.'), text === '' ? undefined : codec.parse(text)) ?? {}
+    } catch (cause) {
+      throw new Error(`${label}: ${(cause as Error).message}`, { cause })
+    }
+  }, saved) as Definition
+}
+
+/** Sets a nested value. `undefined` removes the value, and each object that becomes empty. */
+function withValue(parent: unknown, [key, ...rest]: readonly string[], value: unknown): unknown {
+  if (key === undefined) return value
+  if (value === undefined && !parent) return parent
+  const result = { ...(parent as object), [key]: withValue((parent as Texts | null)?.[key], rest, value) }
+  return Object.values(result).some((each) => each !== undefined) ? result : undefined
+}
+
+/** Returns the CLI options for a form, or null if a field that has a value has no option. */
+export function flagsOf(fields: readonly Field[], texts: Texts): Record<string, string | string[]> | null {
+  const used = fields.filter((field) => visibleText(field, texts) !== '')
+  if (used.some(({ flag }) => flag === undefined)) return null
+  return Object.fromEntries(
+    used.map(({ flag, path, codec = TEXT }) => {
+      const value = codec.parse(texts[path]!)
+      return [flag, Array.isArray(value) ? value : texts[path]]
+    }),
+  )
+}
+
+/** Returns the settings that a definition specifies, by label, for `Properties`. */
+export function settingsOf(fields: readonly Field[], definition: object): Texts {
+  const texts = textsOf(fields, definition)
+  return Object.fromEntries(
+    fields
+      .filter(({ path }) => texts[path])
+      .map(({ path, label, options }) => [label, options?.[texts[path]!] ?? texts[path]!]),
+  )
+}
+
+interface FieldsProps {
+  readonly rows: FieldRows
+  readonly form: Form<Texts>
+  /** Collapses the fields under this heading. */
+  readonly summary?: string
+}
+
+/** The controls of the visible fields in `rows`. */
+export function Fields({ rows, form, summary }: FieldsProps) {
+  const content = rows.map((row) => {
+    const visible = row.filter(({ when }) => when?.(form.values) !== false)
+    return (
+      visible.length > 0 && (
+        <div key={row[0]!.path} class="field-row">
+          {visible.map((field) => (
+            <Control key={field.path} field={field} form={form} />
+          ))}
+        </div>
+      )
+    )
+  })
+  if (summary === undefined || !content.some(Boolean)) return <>{content}</>
+  return (
+    <details>
+      <summary>{summary}</summary>
+      <div class="stack">{content}</div>
+    </details>
+  )
+}
+
+function Control({ field, form }: { readonly field: Field; readonly form: Form<Texts> }) {
+  const props = { ...field, ...form.bind(field.path) }
+  if (field.control === 'topic') return <TopicField {...props} />
+  if (field.control === 'time') return <TimeField {...props} />
+  if (field.options === undefined) return <TextField {...props} type={field.control ?? 'text'} />
+  // A definition can specify the default explicitly, which the options list under the empty value.
+  return (
+    <SelectField {...props} value={props.value in field.options ? props.value : ''} options={field.options} />
+  )
+}

@@ -1,0 +1,178 @@
+import type { NewSchedule, Schedule } from '../../../sdk/http/generated/paths.ts'
+import { api, hasStatus } from '../../lib/api.ts'
+import { cliCommand } from '../../lib/cli-command.ts'
+import { formatCount } from '../../lib/format.ts'
+import { navigate } from '../../lib/router.ts'
+import { useQuery } from '../../lib/use-query.ts'
+import { Action, type Form } from '../../ui/action.tsx'
+import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
+import { Notice } from '../../ui/status.tsx'
+import { pipeJson, precondition, type Saved } from '../definitions/definition-actions.tsx'
+import { applyTexts, Fields, flagsOf, type Texts, textsOf } from '../definitions/definition-form.tsx'
+import { findTopics } from '../topics/topic-field.tsx'
+import { findWebhooks } from '../webhooks/section.tsx'
+import { CronParts, CronPreview, PRESETS } from './cron-editor.tsx'
+import { FIELD_GROUPS, SCHEDULE_FIELDS, TARGET_FIELDS, TIMING_FIELDS } from './schedule-fields.ts'
+
+const KINDS = {
+  topic: 'Writes a record to a topic',
+  webhook: 'Calls a webhook',
+  worker: 'Queues a job for a worker',
+}
+const TRIGGERS = {
+  time: 'Custom pattern',
+  all: 'After other schedules (all)',
+  any: 'After other schedules (any)',
+}
+const DRAFT: Partial<Schedule> = {
+  pattern: '* * * * *',
+  zone: Intl.DateTimeFormat().resolvedOptions().timeZone,
+}
+
+/** The button that creates a schedule, or edits `saved`. */
+export function SaveSchedule({ saved }: { readonly saved?: Saved<Schedule> }) {
+  const { id = '', state: _, ...before } = saved?.definition ?? DRAFT
+  const build = (texts: Texts) => ({
+    ...applyTexts<NewSchedule>(SCHEDULE_FIELDS, texts, before),
+    ...(texts['trigger'] !== 'time' && { pattern: '@manually' }),
+  })
+  const newTopic = ({ target: { topic } }: NewSchedule) => topic !== before.target?.topic && topic
+  return (
+    <Action<Texts, { data: Schedule }>
+      {...(saved
+        ? { label: 'Edit', title: `Edit ${id}`, submitLabel: 'Save' }
+        : { label: 'Create schedule', variant: 'primary' })}
+      isWide
+      permission={saved ? ['alter', 'schedule', id] : ['alter', 'schedule']}
+      initial={{
+        id,
+        trigger: Object.keys(before.depends_on ?? {})[0] ?? 'time',
+        kind: Object.keys(before.target ?? {}).find((key) => key in KINDS) ?? 'topic',
+        ...textsOf(SCHEDULE_FIELDS, before),
+      }}
+      fields={(form) => <ScheduleForm form={form} isNew={!saved} />}
+      command={(texts) => {
+        const [definition, flags] = [build(texts), flagsOf(SCHEDULE_FIELDS, texts)]
+        const topic = newTopic(definition)
+        const save = flags
+          ? cliCommand('schedule set', [texts['id']!, definition.pattern], { ...flags, pattern: null })
+          : pipeJson({ id: texts['id'], ...definition }, cliCommand('schedule import', ['/dev/stdin']))
+        return topic ? `${cliCommand('topic create', [topic], { 'if-not-exists': true })}\n${save}` : save
+      }}
+      submit={async (texts, header) => {
+        const body = build(texts)
+        if (body.target.topic) await createIfMissing(body.target.topic)
+        return api.PUT('/v1/schedules/{id}', {
+          params: { path: { id: texts['id']! }, header: { ...header, ...precondition(saved) } },
+          body,
+        })
+      }}
+      success="Schedule saved"
+      onDone={(_, { data }) => saved || navigate(['schedules', data.id])}
+    />
+  )
+}
+
+async function createIfMissing(name: string): Promise<void> {
+  if ((await findTopics(name, AbortSignal.timeout(20_000))).includes(name)) return
+  try {
+    await api.POST('/v1/topics', { body: { name } })
+  } catch (error) {
+    // The search returns only the first matches, so the topic may exist. Otherwise, saving reports the error.
+    if (!hasStatus(error, 409) && !hasStatus(error, 403)) throw error
+  }
+}
+
+function ScheduleForm({ form, isNew }: { readonly form: Form<Texts>; readonly isNew: boolean }) {
+  const { values, bind, set } = form
+  const { trigger = '', pattern = '', kind, 'target.webhook': webhook = '' } = values
+  const { data: suggestions = [] } = useQuery(
+    kind === 'webhook' ? [webhook] : null,
+    async (signal) => ({ data: await findWebhooks(webhook, signal) }),
+    { refreshMs: null, debounceMs: 150 },
+  )
+  return (
+    <>
+      <div class="field-row">
+        {isNew && <TextField label="Name" required {...bind('id')} />}
+        <SelectField<string> label="Each run" options={KINDS} {...bind('kind')} />
+        <Fields rows={[TARGET_FIELDS.map((field) => ({ ...field, suggestions }))]} form={form} />
+      </div>
+      <SelectField<string>
+        label="When"
+        options={{ ...PRESETS, ...TRIGGERS }}
+        value={trigger === 'time' && Object.hasOwn(PRESETS, pattern) ? pattern : trigger}
+        onChange={(choice) =>
+          set(
+            choice in TRIGGERS
+              ? { trigger: choice, pattern: '30 2 * * *' }
+              : { trigger: 'time', pattern: choice },
+          )
+        }
+      />
+      <Fields rows={TIMING_FIELDS} form={form} />
+      {trigger === 'time' && (
+        <>
+          <CronParts {...bind('pattern')} />
+          <CronPreview texts={values} />
+        </>
+      )}
+      {Object.entries(FIELD_GROUPS).map(([summary, rows]) => (
+        <Fields key={summary} summary={summary} rows={rows} form={form} />
+      ))}
+    </>
+  )
+}
+
+/** The button that starts one extra run of each schedule. */
+export function RunNow({ ids }: { readonly ids: readonly string[] }) {
+  return (
+    <Action
+      label="Run now"
+      variant="primary"
+      description={`Triggers one extra run of ${ids.join(', ')}. The regular run times do not change.`}
+      permission={ids.map((id) => ['write', 'schedule', id] as const)}
+      command={() => cliCommand('schedule trigger', ids)}
+      submit={async (_, { 'Idempotency-Key': key }) => {
+        for (const [index, id] of ids.entries())
+          await api.POST('/v1/schedules/{id}/trigger', {
+            params: { path: { id }, header: { 'Idempotency-Key': `${key}-${index}` } },
+          })
+      }}
+      success={`${formatCount(ids.length, 'run')} started`}
+    />
+  )
+}
+
+/** The button that runs a schedule for a range of past times. */
+export function Backfill({ schedule: { id, pattern, state } }: { readonly schedule: Schedule }) {
+  return (
+    <Action
+      label="Backfill"
+      description="Starts one run for each scheduled time in a past range, even for times that have already run."
+      permission={['write', 'schedule', id]}
+      disabledReason={
+        pattern === '@manually'
+          ? 'This schedule has no run times of its own.'
+          : state.backfill && 'A backfill is in progress.'
+      }
+      initial={{ start: '', end: `${new Date().toISOString().slice(0, 19)}.000Z` }}
+      fields={({ bind }) => (
+        <div class="field-row">
+          <TimeField label="From" required {...bind('start')} />
+          <TimeField label="Until" required {...bind('end')} />
+        </div>
+      )}
+      command={({ start, end }) => cliCommand('schedule backfill', [id], { from: start, until: end })}
+      submit={(body, header) =>
+        api.POST('/v1/schedules/{id}/backfill', { params: { path: { id }, header }, body })
+      }
+      success="Backfill requested"
+      result={({ data: { runs } }) => (
+        <Notice>
+          {runs === 0 ? 'The range contains no scheduled time.' : `${formatCount(runs, 'run')} queued.`}
+        </Notice>
+      )}
+    />
+  )
+}

@@ -1,0 +1,208 @@
+import type { Dependency } from '../../../sdk/http/generated/paths.ts'
+import {
+  DURATION,
+  type Field,
+  type FieldRows,
+  listOf,
+  NAMED_VALUES,
+  NUMBER,
+  TEXT,
+  type Texts,
+} from '../definitions/definition-form.tsx'
+
+// The texts `trigger` and `kind` are not part of a definition. They select the fields that apply.
+const triggerIs =
+  (value: string) =>
+  ({ trigger }: Texts) =>
+    trigger === value
+const kindIs =
+  (...values: string[]) =>
+  ({ kind }: Texts) =>
+    values.includes(kind!)
+const isLeased = (texts: Texts) =>
+  kindIs('worker')(texts) || (kindIs('topic')(texts) && texts['target.lease_ms'] !== '')
+
+const DEPENDENCIES = {
+  required: true,
+  placeholder: 'extract, load',
+  hint: 'Separate names with commas. Each must succeed, unless you add "on failure" or "on completion".',
+  codec: listOf({
+    format: ({ id, on }: Dependency) => (on ? `${id} on ${on}` : id),
+    parse(text) {
+      const [id, on] = text.split(/\s+on\s+/)
+      return { id, on }
+    },
+  }),
+}
+
+/** The fields that determine when a schedule runs. */
+export const TIMING_FIELDS: FieldRows = [
+  [
+    { path: 'pattern', label: 'Pattern', flag: 'pattern', required: true, when: triggerIs('time') },
+    {
+      path: 'zone',
+      label: 'Time zone',
+      flag: 'zone',
+      placeholder: 'UTC',
+      suggestions: Intl.supportedValuesOf('timeZone'),
+      when: triggerIs('time'),
+    },
+    { path: 'depends_on.all', label: 'After all of', ...DEPENDENCIES, when: triggerIs('all') },
+    { path: 'depends_on.any', label: 'After any of', ...DEPENDENCIES, when: triggerIs('any') },
+  ],
+]
+
+/** The fields that name the target of a schedule. One of them is visible. */
+export const TARGET_FIELDS: readonly Field[] = [
+  {
+    path: 'target.topic',
+    label: 'Topic',
+    flag: 'topic',
+    control: 'topic',
+    required: true,
+    hint: 'The topic is created if it does not exist.',
+    when: kindIs('topic'),
+  },
+  { path: 'target.webhook', label: 'Webhook', flag: 'webhook', required: true, when: kindIs('webhook') },
+  {
+    path: 'target.worker',
+    label: 'Worker group',
+    flag: 'worker',
+    required: true,
+    hint: 'Your worker processes poll under this name.',
+    when: kindIs('worker'),
+  },
+]
+
+/** The optional schedule fields, by heading. */
+export const FIELD_GROUPS: Readonly<Record<string, FieldRows>> = {
+  Payload: [
+    [{ path: 'target.value', label: 'Value', flag: 'value', rows: 3 }],
+    [
+      { path: 'target.key', label: 'Key', flag: 'key', when: kindIs('topic', 'webhook') },
+      { path: 'target.headers', label: 'Headers', codec: NAMED_VALUES, rows: 2, placeholder: 'name: value' },
+    ],
+  ],
+  'Start, end and exclusions': [
+    [
+      { path: 'start', label: 'Start', flag: 'start', control: 'time' },
+      { path: 'end', label: 'End', flag: 'end', control: 'time' },
+      { path: 'limit', label: 'Run limit', flag: 'limit', codec: NUMBER, hint: 'Counted from the start.' },
+    ],
+    [
+      {
+        path: 'exclude',
+        label: 'Exclusions',
+        flag: 'exclude',
+        codec: listOf(TEXT, '\n'),
+        rows: 2,
+        hint: 'One date or cron pattern per line.',
+      },
+    ],
+    [
+      { path: 'jitter_ms', label: 'Jitter', flag: 'jitter', codec: DURATION, placeholder: '0s' },
+      {
+        path: 'dialect',
+        label: 'Cron dialect',
+        flag: 'dialect',
+        options: {
+          '': 'Default',
+          millrace: 'Millrace',
+          unix: 'Unix',
+          kubernetes: 'Kubernetes',
+          quartz: 'Quartz',
+        },
+      },
+      {
+        path: 'dst',
+        label: 'Daylight saving time',
+        flag: 'dst',
+        options: {
+          '': 'Default',
+          vixie: 'Run skipped times late',
+          skip: 'Omit skipped times',
+          literal: 'Follow the local clock',
+        },
+      },
+    ],
+  ],
+  'Missed runs, overlap and retries': [
+    [
+      {
+        path: 'misfire.policy',
+        label: 'After downtime',
+        flag: 'misfire',
+        options: {
+          '': 'Run the latest missed run',
+          fire_all: 'Run all missed runs',
+          window: 'Run those within a window',
+          skip: 'Skip missed runs',
+        },
+      },
+      { path: 'misfire.window_ms', label: 'Catch-up window', flag: 'misfire-window', codec: DURATION },
+      {
+        path: 'misfire.max',
+        label: 'Catch-up limit',
+        flag: 'misfire-max',
+        codec: NUMBER,
+        placeholder: '100',
+      },
+    ],
+    [
+      { path: 'dead_letter', label: 'Dead-letter topic', flag: 'dead-letter' },
+      {
+        path: 'target.lease_ms',
+        label: 'Lease',
+        flag: 'lease',
+        codec: DURATION,
+        hint: 'If set, a consumer must complete each run in this time.',
+        when: kindIs('topic'),
+      },
+    ],
+    [
+      {
+        path: 'overlap',
+        label: 'If runs overlap',
+        flag: 'overlap',
+        options: {
+          '': 'Skip the new run',
+          buffer_one: 'Queue one run',
+          buffer_all: 'Queue all runs',
+          cancel_other: 'Cancel the earlier run',
+          terminate_other: 'Terminate the earlier run',
+          allow_all: 'Run concurrently',
+        },
+        when: isLeased,
+      },
+      { path: 'priority', label: 'Priority (0 to 9)', flag: 'priority', codec: NUMBER, when: isLeased },
+      { path: 'deadline_ms', label: 'Deadline', flag: 'deadline', codec: DURATION, when: isLeased },
+    ],
+    [
+      {
+        path: 'retry.attempts',
+        label: 'Attempts',
+        flag: 'attempts',
+        codec: NUMBER,
+        placeholder: '3',
+        when: isLeased,
+      },
+      {
+        path: 'retry.delay_ms',
+        label: 'First retry delay',
+        flag: 'retry-delay',
+        codec: DURATION,
+        placeholder: '10s',
+        when: isLeased,
+      },
+      {
+        path: 'retry.delay_max_ms',
+        label: 'Longest retry delay',
+        codec: DURATION,
+        placeholder: '1h',
+        when: isLeased,
+      },
+    ],
+  ],
+}
+
+export const SCHEDULE_FIELDS = [TIMING_FIELDS, [TARGET_FIELDS], ...Object.values(FIELD_GROUPS)].flat(2)
