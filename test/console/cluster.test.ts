@@ -180,6 +180,6 @@ test('finalizes an upgrade, and shows a standalone broker with its configs and h
   await ui.goto('cluster/brokers/1')
   await ui.see('--set node.id=2 --join')
   await ui.audit('broker-standalone')
-  await ui.click('Configs')
+  await ui.click('Configuration')
   await ui.row('log.dirs').waitFor()
 })

@@ -4,7 +4,7 @@ import { formatTime, isUtc } from '../lib/time-zone.ts'
 import type { Tone } from './status.tsx'
 
 const HEIGHT = 160
-const SPAN_MS_MIN = 30_000
+const SPAN_MS_MIN = 10_000
 const DAY_MS = 86_400_000
 const HISTORY_LENGTH = 150
 
@@ -109,7 +109,7 @@ function plotOptions<Point>({ series, format, isBars, isBytes }: ChartProps<Poin
       },
       {
         ...axis,
-        size: 72,
+        size: (_, labels) => 12 + 7 * Math.max(4, ...(labels ?? []).map(({ length }) => length)),
         grid: { stroke: color('border'), width: 1 },
         values: (_, ticks) => ticks.map((tick) => format(tick)),
         ...(isBytes && { incrs: Array.from({ length: 50 }, (_, power) => 2 ** power) }),
@@ -121,7 +121,7 @@ function plotOptions<Point>({ series, format, isBars, isBytes }: ChartProps<Poin
         stroke: color(tone),
         fill: color(tone, isBars ? 'b0' : '14'),
         width: isBars ? 0 : 1.5,
-        points: { show: false },
+        points: { show: ({ data: [times] }: uPlot) => times.length === 1 },
         ...(isBars && { paths: uPlot.paths.bars!({ size: [0.7, 48] }) }),
       })),
     ],

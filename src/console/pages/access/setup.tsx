@@ -14,13 +14,14 @@ export function SecuritySetup() {
   if (!authentication)
     return (
       <Notice tone="warning" title="Authentication is off">
-        <div class="stack">
-          <p>
-            Every client of this listener is ANONYMOUS{!authorization && ' and may do everything'}. To enable
-            TLS, passwords, ACLs and the audit log, stop the broker and run these commands. Your data is kept.
-          </p>
-          <Code label="commands" text={SECURE_BROKER} />
-        </div>
+        <p>Every client of this listener is ANONYMOUS{!authorization && ' and may do everything'}.</p>
+        <details>
+          <summary>Enable TLS, passwords and ACLs</summary>
+          <div class="stack">
+            <p>Stop the broker and run these commands. Your data is kept.</p>
+            <Code label="commands" text={SECURE_BROKER} />
+          </div>
+        </details>
       </Notice>
     )
   if (authorization) return null

@@ -34,7 +34,7 @@ export function BrokerPage({ id }: { readonly id: number }) {
                   </>
                 ),
                 Replicas: <ReplicaMap brokerId={id} />,
-                Configs: broker.online ? (
+                Configuration: broker.online ? (
                   <ConfigEditor type="broker" name={String(id)} />
                 ) : (
                   <Empty title="Start the broker to see its configs" />

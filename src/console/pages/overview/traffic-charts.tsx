@@ -19,7 +19,7 @@ export function TrafficCharts({ rates }: { readonly rates: Query<ClusterRates> }
             format={(rate) => `${formatCompact(rate)}/s`}
             series={[
               { label: 'In', tone: 'info', value: ({ sample }) => sample.records_in },
-              { label: 'Out', tone: 'good', value: ({ sample }) => sample.records_out },
+              { label: 'Out', tone: 'warning', value: ({ sample }) => sample.records_out },
             ]}
           />
         </Card>
@@ -31,7 +31,7 @@ export function TrafficCharts({ rates }: { readonly rates: Query<ClusterRates> }
             format={(rate) => `${formatBytes(rate)}/s`}
             series={[
               { label: 'In', tone: 'info', value: ({ sample }) => sample.bytes_in },
-              { label: 'Out', tone: 'good', value: ({ sample }) => sample.bytes_out },
+              { label: 'Out', tone: 'warning', value: ({ sample }) => sample.bytes_out },
             ]}
           />
         </Card>
