@@ -376,7 +376,7 @@ export const EDGES: readonly Edge[] = [
   },
   {
     files: ['src/gateway/http/api-reference.ts', 'src/gateway/http/console-routes.ts'],
-    modules: ['node:fs/promises', 'node:module', 'node:path'],
+    modules: ['node:fs/promises', 'node:module', 'node:path', 'node:util', 'node:zlib'],
   },
   {
     files: ['src/gateway/http/profiler.ts'],

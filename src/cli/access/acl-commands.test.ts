@@ -38,6 +38,16 @@ describe('millrace acl', () => {
     ])
   })
 
+  it('shows which ACL decides', async () => {
+    await cli("acl add carol --allow read --topic 'logs*'")
+    expect((await cli('acl check carol --operation write,describe --topic logs-eu')).lines).toEqual([
+      'OPERATION  RESOURCE       RESULT   REASON',
+      'write      topic logs-eu  denied   default',
+      'describe   topic logs-eu  allowed  User:carol allow read logs*',
+    ])
+    await cli('acl remove carol')
+  })
+
   it('treats --lock as a resource, not as a fencing option', async () => {
     expect((await cli("acl add dora --allow write --lock 'red-*'")).notes).toEqual(['added 1 ACL'])
     expect((await cli("acl remove dora --lock 'red-*'")).notes).toEqual(['removed 1 ACL'])

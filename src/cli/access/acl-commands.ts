@@ -57,7 +57,7 @@ async function aclList(
       { title: 'PERMISSION', value: (rule) => rule.permission },
       { title: 'OPERATION', value: (rule) => rule.operation },
       { title: 'RESOURCE', value: (rule) => rule.type },
-      { title: 'NAME', value: (rule) => rule.name + (rule.pattern === 'prefixed' ? WILDCARD : '') },
+      { title: 'NAME', value: formatPattern },
       { title: 'HOST', value: (rule) => rule.host },
     ],
   })
@@ -111,6 +111,35 @@ async function aclRemove(context: HttpContext, principal: string, options: Permi
   if (removed.length === 0)
     throw new CliError(`no matching ACLs found for ${subject.principal}`, EXIT_NOT_FOUND)
   await printChange(context, 'removed', removed)
+}
+
+/** Implements `acl check`: shows whether a user may perform operations, and which ACL decides. */
+async function aclCheck({ output, http }: HttpContext, user: string | undefined, options: ResourceOptions & { readonly operation?: readonly AclOperation[]; readonly host?: string }): Promise<void> {
+  const { operation: selected = ['all'], host } = options
+  const resources = parseResourcePatterns(options)
+  if (resources.length === 0 || resources.some(({ pattern }) => pattern === 'prefixed'))
+    throw usageError('specify a resource by its exact name, such as --topic orders')
+  const operations = OPERATIONS.filter((each) => selected.includes(each) || selected.includes('all'))
+  const subject = { ...(user !== undefined && { user: user.replace(/^User:/, '') }), ...(host && { host }) }
+  const rows = []
+  for (const { type, name } of resources) {
+    const checks = operations.map((operation) => ({ operation, type, name }))
+    const { data } = await http.POST('/v1/access/checks', { body: { ...subject, checks } })
+    rows.push(...data.results.map((result, index) => ({ ...checks[index]!, ...result })))
+  }
+  await output.list(rows, {
+    empty: 'no operations',
+    columns: [
+      { title: 'OPERATION', name: true, value: (row) => row.operation },
+      { title: 'RESOURCE', value: (row) => `${row.type} ${row.name}` },
+      { title: 'RESULT', value: (row) => (row.allowed ? 'allowed' : 'denied') },
+      { title: 'REASON', value: ({ rule, reason = '-' }) => rule ? `${rule.principal} ${rule.permission} ${rule.operation} ${formatPattern(rule)}` : reason },
+    ],
+  })
+}
+
+function formatPattern({ name, pattern }: AccessRule): string {
+  return pattern === 'prefixed' ? name + WILDCARD : name
 }
 
 async function printChange(context: CommandContext, verb: string, rules: AccessRule[]): Promise<void> {
@@ -167,11 +196,11 @@ const RESOURCE_HELP: Readonly<Record<string, string>> = {
 }
 
 /** Adds one option for each ACL resource type, such as `--topic`, and the `--http` option. */
-export function withResourceOptions(command: CliCommand): CliCommand {
+export function withResourceOptions(command: CliCommand, patternHelp = ', PREFIX* or *'): CliCommand {
   for (const type of RESOURCE_TYPES)
     if (type === 'cluster') command.option('--cluster', 'the cluster resource')
     else
-      command.option(`--${type} <name>`, `${RESOURCE_HELP[type]}, PREFIX* or *; repeatable`, collectStrings)
+      command.option(`--${type} <name>`, `${RESOURCE_HELP[type]}${patternHelp}; repeatable`, collectStrings)
   return withHttpOption(command)
 }
 
@@ -198,6 +227,12 @@ export function addAclCommands(program: CliCommand): void {
     .option('--count <count>', 'maximum number of ACLs to show', parseCount, 1000)
     .httpAction(aclList)
     .examples('millrace acl list alice', 'millrace acl list --topic orders')
+  withResourceOptions(group.command('check [user]'), '')
+    .description('show whether a user (default: you) may access a resource, and which ACL decides')
+    .option('--operation <operations>', 'comma-separated operations to check (default: all)', parseOperations)
+    .option('--host <address>', 'IP address of the client (default: yours)')
+    .httpAction(aclCheck)
+    .examples('millrace acl check alice --operation read,write --topic orders')
   withPermissionOptions(group.command('add <principal>'))
     .description('add ACLs for a user (User:NAME) or a role (Role:NAME)')
     .httpAction(aclAdd)

@@ -19,7 +19,7 @@ import {
 import { translateBrokerError } from './broker-errors.ts'
 import { createBrokerLogger, LOG_FORMATS, LOG_LEVELS, type LogFormat } from './broker-logger.ts'
 import type { RunningBroker, StartBroker } from './start-broker.ts'
-import { formatStartupBanner } from './startup-banner.ts'
+import { consoleUrlOf, formatStartupBanner } from './startup-banner.ts'
 import {
   type BrokerConfigFlags,
   buildBrokerOptions,
@@ -92,10 +92,11 @@ async function runBroker(
     throw translateBrokerError(error, options)
   }
   const stopped = waitForShutdown(io, broker)
+  const consoleUrl = consoleUrlOf(broker, options)
   const showsBanner = !json && io.columns !== null
-  if (json) await io.out(`${JSON.stringify(readyJson(broker))}\n`)
+  if (json) await io.out(`${JSON.stringify({ ...readyJson(broker), console: consoleUrl })}\n`)
   else if (showsBanner) await io.out(formatStartupBanner(io, broker, options))
-  if (!json && !(showsBanner && io.stderrColumns !== null)) logger.info('ready', readyLogFields(broker))
+  if (!json && !(showsBanner && io.stderrColumns !== null)) logger.info('ready', { ...readyLogFields(broker), console: consoleUrl ?? undefined })
   const reason = await stopped
   if (reason instanceof Error) {
     await broker.close().catch(() => {})

@@ -19,6 +19,7 @@ export function formatStartupBanner(io: Io, broker: RunningBroker, options: Brok
   const command = commandName(io.variables)
   const rows: readonly (readonly [name: string, value: string])[] = [
     ['Kafka', broker.listeners.map(formatAddress).join(', ')],
+    ['console', consoleUrlOf(broker, options) ?? 'off'],
     ['HTTP', describeHttp(broker, options, dim)],
     ...rateLimitListenerRows(options),
     ['data', broker.dataDirectory],
@@ -52,14 +53,23 @@ function commandName(variables: Io['variables']): string {
   return variables['npm_package_name'] === 'millrace' ? './millrace' : 'npx millrace'
 }
 
+/** Returns the address at which a local browser opens the web console, or null if the broker serves none. */
+export function consoleUrlOf({ http }: RunningBroker, options: BrokerOptions): string | null {
+  return http !== null && options.get('console.enable') ? `${httpUrlOf(http, options)}/console/` : null
+}
+
+function httpUrlOf(http: Address, options: BrokerOptions): string {
+  const scheme = options.protocolOf('HTTP').endsWith('SSL') ? 'https' : 'http'
+  return `${scheme}://${formatAddress(connectableAddress(http))}`
+}
+
 function describeHttp(
   { http }: RunningBroker,
   options: BrokerOptions,
   dim: (text: string) => string,
 ): string {
   if (http === null) return `off ${dim('(enable it with --http HOST:PORT)')}`
-  const scheme = options.protocolOf('HTTP').endsWith('SSL') ? 'https' : 'http'
-  const url = `${scheme}://${formatAddress(connectableAddress(http))}`
+const url = httpUrlOf(http, options)
   return `${url}/docs, ${url}/health/ready, ${url}/metrics`
 }
 

@@ -243,6 +243,41 @@ describe('random ACL and role changes', () => {
   })
 })
 
+it('explains each decision with a stored ACL that decides it, or with the absence of one', () => {
+  const name = fc.constantFrom('*', 'a', 'ab', '__', '__audit')
+  const rule = fc.record({
+    name,
+    pattern: fc.constantFrom('literal', 'prefixed'),
+    principal: fc.constantFrom('User:alice', 'User:bob', 'User:*', 'Role:r', 'Role:s'),
+    host: fc.constantFrom('*', '10.0.0.1', '::1'),
+    operation: fc.constantFrom('all', 'read', 'describe', 'write'),
+    permission: fc.constantFrom('allow', 'allow', 'deny'),
+  })
+  const reasons = new Set<string>()
+  fc.assert(
+    fc.property(fc.array(rule), fc.constantFrom('read', 'describe'), name, (acls, operation, topic) => {
+      const request = [caller('alice'), operation, 'topic', topic] as const
+      const authorizerOf = (list: readonly Partial<AclBinding>[]) => {
+        const { store, rules } = rulesWith(list)
+        grant(store, 'alice', 'r')
+        return rules
+      }
+      const { reason, rule } = authorizerOf(acls).explain(...request)
+      reasons.add(rule?.permission ?? reason)
+      const isAllowed = authorizerOf(acls).allows(...request)
+      expect(rule?.permission === 'allow').toBe(isAllowed)
+      const exact = { name: topic, operation }
+      if (rule === undefined) expect(authorizerOf([...acls, exact]).allows(...request)).toBe(true)
+      else {
+        expect(acls.map((acl) => ({ ...RULE, ...acl }))).toContainEqual(rule)
+        expect(authorizerOf(isAllowed ? [rule] : [rule, exact]).allows(...request)).toBe(isAllowed)
+      }
+    }),
+    { numRuns: 2_000 },
+  )
+  expect(reasons).toEqual(new Set(['allow', 'deny', 'default', 'protected-topic']))
+})
+
 type Step =
   | { readonly add: AclBinding }
   | { readonly remove: number }
