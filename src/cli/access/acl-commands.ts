@@ -114,7 +114,11 @@ async function aclRemove(context: HttpContext, principal: string, options: Permi
 }
 
 /** Implements `acl check`: shows whether a user may perform operations, and which ACL decides. */
-async function aclCheck({ output, http }: HttpContext, user: string | undefined, options: ResourceOptions & { readonly operation?: readonly AclOperation[]; readonly host?: string }): Promise<void> {
+async function aclCheck(
+  { output, http }: HttpContext,
+  user: string | undefined,
+  options: ResourceOptions & { readonly operation?: readonly AclOperation[]; readonly host?: string },
+): Promise<void> {
   const { operation: selected = ['all'], host } = options
   const resources = parseResourcePatterns(options)
   if (resources.length === 0 || resources.some(({ pattern }) => pattern === 'prefixed'))
@@ -133,7 +137,11 @@ async function aclCheck({ output, http }: HttpContext, user: string | undefined,
       { title: 'OPERATION', name: true, value: (row) => row.operation },
       { title: 'RESOURCE', value: (row) => `${row.type} ${row.name}` },
       { title: 'RESULT', value: (row) => (row.allowed ? 'allowed' : 'denied') },
-      { title: 'REASON', value: ({ rule, reason = '-' }) => rule ? `${rule.principal} ${rule.permission} ${rule.operation} ${formatPattern(rule)}` : reason },
+      {
+        title: 'REASON',
+        value: ({ rule, reason = '-' }) =>
+          rule ? `${rule.principal} ${rule.permission} ${rule.operation} ${formatPattern(rule)}` : reason,
+      },
     ],
   })
 }

@@ -124,6 +124,7 @@ describe('millrace start', () => {
     const { io } = startFake(false, { overrides: { set }, http: { host: '127.0.0.1', port: 4712 } })
     await until(() => io.outText !== '')
     expect(io.outText).toContain('https://127.0.0.1:4712/docs')
+    expect(io.outText).toContain('console     https://127.0.0.1:4712/console/')
   })
 
   it('prints the durability guarantee of acks=all', async () => {
@@ -148,6 +149,7 @@ describe('millrace start', () => {
       msg: 'ready',
       listeners: '0.0.0.0:4711',
       http: '127.0.0.1:4712',
+      console: 'http://127.0.0.1:4712/console/',
       dataDirectory: '/data',
     })
     io.interrupt()
@@ -193,6 +195,7 @@ describe('millrace start', () => {
     expect(io.outText.split('\n')).toHaveLength(2)
     expect(JSON.parse(io.outText)).toMatchObject({
       ready: true,
+      console: null,
       port: 4711,
       nodeId: 1,
       clusterId: 'cluster',

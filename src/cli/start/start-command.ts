@@ -96,7 +96,8 @@ async function runBroker(
   const showsBanner = !json && io.columns !== null
   if (json) await io.out(`${JSON.stringify({ ...readyJson(broker), console: consoleUrl })}\n`)
   else if (showsBanner) await io.out(formatStartupBanner(io, broker, options))
-  if (!json && !(showsBanner && io.stderrColumns !== null)) logger.info('ready', { ...readyLogFields(broker), console: consoleUrl ?? undefined })
+  if (!json && !(showsBanner && io.stderrColumns !== null))
+    logger.info('ready', { ...readyLogFields(broker), console: consoleUrl ?? undefined })
   const reason = await stopped
   if (reason instanceof Error) {
     await broker.close().catch(() => {})

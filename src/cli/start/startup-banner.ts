@@ -69,7 +69,7 @@ function describeHttp(
   dim: (text: string) => string,
 ): string {
   if (http === null) return `off ${dim('(enable it with --http HOST:PORT)')}`
-const url = httpUrlOf(http, options)
+  const url = httpUrlOf(http, options)
   return `${url}/docs, ${url}/health/ready, ${url}/metrics`
 }
 

@@ -17,7 +17,8 @@ function fixture() {
   const secret = Buffer.alloc(32)
   const accounts = new UserAccounts(store, new PasswordVerifier(secret), () => secret, Buffer.alloc)
   const shared = { store, environment, accounts, apiKeys: new ApiKeys(store, environment), lifetimeMs }
-  const restart = (password?: string) => new Sessions({ ...shared, clusterId: 'c', configuredPassword: () => password })
+  const restart = (password?: string) =>
+    new Sessions({ ...shared, clusterId: 'c', configuredPassword: () => password })
   const sessions = restart('configured')
   async function signIn(login: Principal): Promise<string> {
     const created = await sessions.create(login)
@@ -45,7 +46,9 @@ test('a session ends with its lifetime or its JWT, and the next sign-in removes 
 test.each(['second', null])('a session ends when the stored password becomes %s', async (next) => {
   const { sessions, signIn, accounts, restart } = fixture()
   const setPassword = async (password: string | null) =>
-    accounts.change([{ user: 'ann', keys: [['SCRAM-SHA-256', password === null ? null : await scramKeys(password)]] }])
+    accounts.change([
+      { user: 'ann', keys: [['SCRAM-SHA-256', password === null ? null : await scramKeys(password)]] },
+    ])
   await setPassword('first')
   const login = accounts.passwordSession('ann').principal
   const cookie = await signIn(login)
@@ -66,7 +69,10 @@ test('a session ends when its password in sasl.jaas.config changes or is removed
 
 test("the 51st session ends the user's oldest session of the same kind", async () => {
   const { sessions, signIn } = fixture()
-  const cookies = [await signIn({ ...CONFIGURED_USER, expiresMs: 2 ** 50 }), await signIn({ name: 'bob', scope: null })]
+  const cookies = [
+    await signIn({ ...CONFIGURED_USER, expiresMs: 2 ** 50 }),
+    await signIn({ name: 'bob', scope: null }),
+  ]
   cookies.push(...(await Promise.all(Array.from({ length: 51 }, () => signIn(CONFIGURED_USER)))))
   expect(cookies.filter((cookie) => sessions.principalOf(cookie) === null)).toEqual([cookies[2]])
 })

@@ -23,7 +23,11 @@ async function send(line: string, headers: Headers, json?: object, { httpUrl } =
   })
   const text = await response.text()
   const body = (text.startsWith('{') ? JSON.parse(text) : { text }) as Record<string, string>
-  return { outcome: response.ok ? 'ok' : body['type']!.split(':').at(-1), headers: Object.fromEntries(response.headers), body }
+  return {
+    outcome: response.ok ? 'ok' : body['type']!.split(':').at(-1),
+    headers: Object.fromEntries(response.headers),
+    body,
+  }
 }
 
 async function signIn(login: Headers, target = api) {
@@ -33,21 +37,31 @@ async function signIn(login: Headers, target = api) {
 
 test('signs in and out, and audits both', async () => {
   expect((await send('POST /v1/sessions', basic('bob'))).headers['set-cookie']).toMatch(
-    new RegExp(`^__Host-millrace-${api.brokers[0]!.broker.clusterId}=[\\w-]{43}; Max-Age=43200; Secure; HttpOnly; SameSite=Strict; Path=/$`),
+    new RegExp(
+      `^__Host-millrace-${api.brokers[0]!.broker.clusterId}=[\\w-]{43}; Max-Age=43200; Secure; HttpOnly; SameSite=Strict; Path=/$`,
+    ),
   )
   const session = await signIn(basic('bob'))
-  expect((await send('GET /v1/me', session)).body).toMatchObject({ user: 'bob', credential: 'password', session: true, super_user: false })
+  expect((await send('GET /v1/me', session)).body).toMatchObject({
+    user: 'bob',
+    credential: 'password',
+    session: true,
+    super_user: false,
+  })
   expect((await send('GET /v1/api-keys', session)).body).toEqual({ keys: [] })
   expect((await send('DELETE /v1/sessions/current', session)).headers['set-cookie']).toContain('=; Max-Age=0')
   expect((await send('GET /v1/me', session)).body).toMatchObject({ user: null, cluster_id: null })
-  const audit = async () => JSON.stringify((await api.call('GET', '/v1/topics/__audit/records?from=earliest')).body)
-  await expect.poll(audit, { timeout: 10_000 }).toMatch(/session-password.*deleteSession/)
+  const audit = async () => JSON.stringify((await api.call('GET', '/v1/audit-events')).body)
+  await expect.poll(audit, { timeout: 10_000 }).toMatch(/deleteSession.*session-password/)
 })
 
 test('the console gets no Basic challenge', async () => {
   expect((await send('GET /v1/me', {})).headers['www-authenticate']).toMatch(/^Basic/)
   for (const login of [{}, basic('unknown')])
-    expect(await send('POST /v1/sessions', { ...CONSOLE, ...login })).toMatchObject({ outcome: 'not-authenticated', headers: { 'www-authenticate': 'Bearer realm="millrace"' } })
+    expect(await send('POST /v1/sessions', { ...CONSOLE, ...login })).toMatchObject({
+      outcome: 'not-authenticated',
+      headers: { 'www-authenticate': 'Bearer realm="millrace"' },
+    })
 })
 
 test('a change with a cookie needs the custom header, an allowed origin and JSON', async () => {
@@ -65,7 +79,9 @@ test('a change with a cookie needs the custom header, an allowed origin and JSON
   ] as const)
     expect((await send('POST /v1/api-keys', headers, {})).outcome).toBe(outcome)
   expect((await send('GET /metrics', { cookie })).outcome).toBe('not-authenticated')
-  expect((await send('POST /v1/sessions', { ...basic('admin'), origin: 'http://plain.example' })).outcome).toBe('tls-required')
+  expect(
+    (await send('POST /v1/sessions', { ...basic('admin'), origin: 'http://plain.example' })).outcome,
+  ).toBe('tls-required')
 })
 
 test('a session cannot extend itself, directly or through an API key', async () => {
@@ -74,7 +90,9 @@ test('a session cannot extend itself, directly or through an API key', async () 
   expect((await send('POST /v1/sessions', session)).outcome).toBe('session-not-allowed')
   const { body } = await send('POST /v1/api-keys', session, {})
   expect(body).toMatchObject({ expires })
-  expect((await send('POST /v1/sessions', { authorization: `Bearer ${body['key']}` })).body).toMatchObject({ expires })
+  expect((await send('POST /v1/sessions', { authorization: `Bearer ${body['key']}` })).body).toMatchObject({
+    expires,
+  })
 })
 
 test('a session has the scope of its API key, and ends when the key is revoked', async () => {
@@ -82,7 +100,10 @@ test('a session has the scope of its API key, and ends when the key is revoked',
   const session = await signIn({ authorization: `Bearer ${key}` })
   const checks = [READ_ORDERS, { operation: 'write', type: 'topic' }]
   expect((await send('POST /v1/access/checks', session, { checks })).body).toEqual({
-    results: [{ allowed: true, reason: 'super-user' }, { allowed: false, reason: 'key-scope' }],
+    results: [
+      { allowed: true, reason: 'super-user' },
+      { allowed: false, reason: 'key-scope' },
+    ],
   })
   expect((await send('GET /v1/access/rules', session)).body).toMatchObject({ status: 403 })
   await api.call('DELETE', `/v1/api-keys/${id}`)
@@ -94,26 +115,47 @@ test('a permission check shows the deciding ACL only to a caller who may list AC
   await api.call('PUT', '/v1/access/roles/reader')
   await api.call('PUT', '/v1/access/roles/reader/members/alice')
   await api.call('POST', '/v1/access/rules', { rules: [rule] })
-  expect((await api.call('GET', '/v1/me', undefined, 'alice')).body).toMatchObject({ roles: ['reader'], expires: null })
+  expect((await api.call('GET', '/v1/me', undefined, 'alice')).body).toMatchObject({
+    roles: ['reader'],
+    expires: null,
+  })
   const checks = [READ_ORDERS, { ...READ_ORDERS, name: 'other' }]
   expect((await api.call('POST', '/v1/access/checks', { checks, user: 'alice' })).body).toMatchObject({
-    results: [{ allowed: true, reason: 'acl', rule }, { allowed: false, reason: 'default' }],
+    results: [
+      { allowed: true, reason: 'acl', rule },
+      { allowed: false, reason: 'default' },
+    ],
   })
-  expect((await api.call('POST', '/v1/access/checks', { checks }, 'alice')).body).toEqual({ results: [{ allowed: true }, { allowed: false }] })
+  expect((await api.call('POST', '/v1/access/checks', { checks }, 'alice')).body).toEqual({
+    results: [{ allowed: true }, { allowed: false }],
+  })
   expect((await api.call('POST', '/v1/access/checks', { checks, user: 'bob' }, 'alice')).status).toBe(403)
 })
 
-test.each(['/v1/me', '/v1/topics', '/missing', '/%'])('responses from %s have the security headers', async (path) => {
-  for (const login of [{}, basic('admin')])
-    expect((await send(`GET ${path}`, login)).headers).toMatchObject({ 'cache-control': 'no-store', 'referrer-policy': 'no-referrer', 'x-content-type-options': 'nosniff' })
-})
+test.each(['/v1/me', '/v1/topics', '/missing', '/%'])(
+  'responses from %s have the security headers',
+  async (path) => {
+    for (const login of [{}, basic('admin')])
+      expect((await send(`GET ${path}`, login)).headers).toMatchObject({
+        'cache-control': 'no-store',
+        'referrer-policy': 'no-referrer',
+        'x-content-type-options': 'nosniff',
+      })
+  },
+)
 
 test("serves only the console's files, without credentials, and compressed on request", async () => {
   const page = await send('GET /', {})
-  expect(page.headers).toMatchObject({ 'cache-control': 'no-cache', 'content-security-policy': expect.stringContaining("default-src 'none'") })
+  expect(page.headers).toMatchObject({
+    'cache-control': 'no-cache',
+    'content-security-policy': expect.stringContaining("default-src 'none'"),
+  })
   const line = `GET /console/${/assets\/[^"]+\.js/.exec(page.body['text']!)![0]}`
   const [gzip, plain] = [await send(line, {}), await send(line, { 'accept-encoding': 'gzip;q=0' })]
-  expect(gzip.headers).toMatchObject({ 'content-encoding': 'gzip', 'cache-control': 'max-age=31536000, immutable' })
+  expect(gzip.headers).toMatchObject({
+    'content-encoding': 'gzip',
+    'cache-control': 'max-age=31536000, immutable',
+  })
   expect(plain.headers).not.toHaveProperty('content-encoding')
   expect(gzip.body).toEqual(plain.body)
   expect((await send('GET /console/assets/..%2F..%2Fpackage.json', {})).outcome).toBe('not-found')

@@ -18,5 +18,9 @@ export const CHROMIUM_MISSING = 'Chromium was not found: install it, or set MILL
 export async function launchChromium(): Promise<Browser> {
   if (CHROMIUM_PATH === undefined) throw new Error(CHROMIUM_MISSING)
   const { chromium } = await import('playwright-core')
-  return chromium.launch({ executablePath: CHROMIUM_PATH, args: ['--disable-gpu'] })
+  // A name such as broker.test reaches this machine, but the browser treats it as remote.
+  return chromium.launch({
+    executablePath: CHROMIUM_PATH,
+    args: ['--disable-gpu', '--no-proxy-server', '--host-resolver-rules=MAP *.test 127.0.0.1'],
+  })
 }

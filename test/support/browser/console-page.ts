@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import type { Browser, Locator, Page } from 'playwright-core'
+import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest'
 import { launchChromium } from './chromium.ts'
 
@@ -17,22 +17,30 @@ type FieldValues = Readonly<Record<string, string | boolean>>
 
 /**
  * Runs Chromium for the tests of one file. Returns a function that opens the console of the broker at `httpUrl`.
+ * With a null `path`, the tab stays blank.
  * A test fails on any console error, CSP violation, request to another origin or unexpected failed request.
  */
-export function useBrowser(): (httpUrl: string, path?: string) => Promise<ConsolePage> {
+export function useBrowser(): (
+  httpUrl: string,
+  path?: string | null,
+  options?: BrowserContextOptions,
+) => Promise<ConsolePage> {
   let browser: Browser
   beforeAll(async () => {
     browser = await launchChromium()
   })
   afterAll(() => browser.close())
-  return async (httpUrl, path = '') => {
-    const page = await browser.newPage({
+  return async (httpUrl, path = '', options = {}) => {
+    const context = await browser.newContext({
       viewport: DESKTOP,
       timezoneId: 'Asia/Tokyo',
       ignoreHTTPSErrors: true,
+      ...options,
     })
+    onTestFinished(() => context.close())
+    const page = await context.newPage()
     const ui = new ConsolePage(page, httpUrl)
-    await ui.goto(path)
+    if (path !== null) await ui.goto(path)
     return ui
   }
 }

@@ -119,6 +119,7 @@ const MOVE = object('RebalanceMove', {
 })
 
 const rebalanceCluster = defineRoute('POST', '/v1/cluster/rebalance', {
+  isReadOnly: ({ body }) => body.dry_run,
   summary: 'Rebalance the cluster',
   description: `Plans and starts up to ${PARTITIONS_MAX} moves that even out data, replicas and preferred leaders across the active brokers. Covers the topics that you may describe. Also requires \`describe-configs\` on the cluster.`,
   example: {

@@ -112,6 +112,7 @@ export const groupRoutes = adminRouteGroup('Groups', DOCS, {
     },
   }),
   resetOffsets: defineRoute('POST', '/v1/groups/:group/reset-offsets', {
+    isReadOnly: ({ body }) => body.dry_run,
     ...OF_GROUP,
     body: OFFSET_RESET,
     responseSchemas: { 200: OFFSET_RESET_PLAN },

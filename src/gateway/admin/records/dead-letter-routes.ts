@@ -158,6 +158,7 @@ function failureOf(record: ConsumedRecord) {
 }
 
 const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive', {
+  isReadOnly: ({ body }) => body.dry_run,
   ...READS_TOPIC,
   body: REDRIVE_REQUEST,
   // The Kafka requests check these too, but only after fencing any running redrive.

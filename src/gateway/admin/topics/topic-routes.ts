@@ -133,6 +133,7 @@ export const topicRoutes = adminRouteGroup('Topics', DOCS, {
     },
   }),
   deleteRecords: defineRoute('POST', '/v1/topics/:topic/delete-records', {
+    isReadOnly: ({ body }) => body.dry_run,
     ...topicAccess('delete'),
     body: RECORD_DELETION,
     responseSchemas: { 200: DELETED_RECORDS },
