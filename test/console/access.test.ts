@@ -180,11 +180,15 @@ test('shows a scoped API key once, and revokes it', async () => {
   const ui = await openAs('admin', 'access?tab=api-keys')
   await ui.click('Create API key')
   await ui.fill({ Description: MARKUP, 'Restrict the scope': true, 'Resource name': 'ord*' })
+  await ui.fill({ 'Your password': passwordOf('admin') })
   await ui.audit('access-key-create')
   const command = await ui.submit()
+  expect(command).not.toContain(passwordOf('admin'))
   const token = await takeSecret(ui)
   const read = async (topic: string) =>
     (await api.call('GET', `/v1/topics/${topic}`, undefined, { token })).status
+  const { body } = await api.call<{ expires: string }>('GET', '/v1/me', undefined, { token })
+  expect((Date.parse(body.expires) - Date.now()) / 86_400_000).toBeCloseTo(90, 1)
   expect([await read('orders'), await read('payroll')]).toEqual([200, 403])
   await ui.see('read on any topic that starts with ord', ui.row(MARKUP))
   await ui.audit('access-keys')
@@ -219,7 +223,7 @@ test('names missing permissions without a denied request, and lets any user crea
   await ui.click('Audit log')
   await ui.see('You need the read permission on topic __audit')
   await ui.click('API keys')
-  await ui.act('Create API key')
+  await ui.act('Create API key', { 'Your password': passwordOf('alice') })
   expect(await takeSecret(ui)).toMatch(/^mr_/)
 })
 

@@ -76,6 +76,9 @@ describe('one secured broker', () => {
     }
     await visit('Views')
     await visit('Main')
+    await ui.page.keyboard.press('Control+k')
+    await ui.fill({ Name: 'order' })
+    await ui.see('orders', ui.dialog)
   })
 
   test('returns to a live view after the session of an API key has ended', async () => {
@@ -100,15 +103,21 @@ describe('one secured broker', () => {
     onTestFinished(attacker.close)
     const page = await (await openAs('admin', api.httpUrl)).page.context().newPage()
     await page.goto(attacker.origin)
-    const forge = (path: string, init: object) =>
+    const url = `${api.httpUrl}/v1/api-keys`
+    const forge = (init: object) =>
       page.evaluate(
-        `fetch('${api.httpUrl}${path}', ${JSON.stringify({ credentials: 'include', ...init })}).catch(() => {})`,
+        `fetch('${url}', ${JSON.stringify({ method: 'POST', credentials: 'include', ...init })}).catch(() => {})`,
       )
     const before = await api.call('GET', '/v1/api-keys')
-    const sent = page.waitForRequest('**/v1/api-keys')
-    await forge('/v1/api-keys', { method: 'POST', mode: 'no-cors' })
-    expect(await (await sent).headerValue('cookie')).toContain('__Host-millrace-')
-    await forge('/v1/api-keys', { method: 'POST', headers: { 'millrace-console': '1' } })
+    await forge({ mode: 'no-cors' })
+    await forge({ headers: { 'millrace-console': '1' } })
+    await page.setContent(`<form method="post" action="${url}"><button>Win</button></form>`)
+    const [response] = await Promise.all([
+      page.waitForResponse((each) => each.request().isNavigationRequest()),
+      page.click('button'),
+    ])
+    expect(await response.request().headerValue('cookie')).toContain('__Host-millrace-')
+    expect(response.status()).toBe(403)
     expect(await api.call('GET', '/v1/api-keys')).toEqual(before)
   })
 
@@ -177,7 +186,7 @@ test('a client certificate needs no sign-in', async () => {
   })
   const certificate = { origin, certPath: secured.file('admin.crt'), keyPath: secured.file('admin.key') }
   const ui = await open(origin, 'topics', { clientCertificates: [certificate] })
-  await ui.see(/CN=admin.*Client certificate/, account(ui))
+  await ui.see(/CN=admin.*client certificate/, account(ui))
   expect(await account(ui).getByRole('button').count()).toBe(0)
   await ui.act('Create topic', { Name: 'mutual' })
 })

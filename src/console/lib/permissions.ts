@@ -36,7 +36,8 @@ async function sendChecks(): Promise<void> {
   decisions.value = updated
 }
 
-function isAllowed(permission: Permission): boolean | undefined {
+/** Returns undefined while the permission is being checked. The calling component then renders again. */
+export function isAllowed(permission: Permission): boolean | undefined {
   const { authorization, super_user, credential } = identity.value
   if ((super_user || !authorization) && credential !== 'api-key') return true
   const key = JSON.stringify(permission)

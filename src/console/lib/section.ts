@@ -1,5 +1,6 @@
 import type { IconNode } from 'lucide'
 import type { ComponentType } from 'preact'
+import type { Permission } from './permissions.ts'
 
 /** An entry of the console's navigation, with all the pages below its path. */
 export interface Section {
@@ -11,4 +12,6 @@ export interface Section {
   readonly View: ComponentType<{ readonly segments: readonly string[] }>
   /** Returns a few names that match the text of the global search. Each has a page at `#/PATH/NAME`. */
   readonly search?: (text: string, signal: AbortSignal) => Promise<readonly string[]>
+  /** The permission without which `search` is skipped, so that typing causes no denials in the audit log. */
+  readonly searchPermission?: Permission
 }

@@ -1,5 +1,6 @@
 import { Search } from 'lucide'
 import { useEffect, useState } from 'preact/hooks'
+import { isAllowed } from '../lib/permissions.ts'
 import { href } from '../lib/router.ts'
 import { useQuery } from '../lib/use-query.ts'
 import { Icon } from '../ui/icon.tsx'
@@ -33,9 +34,9 @@ export function SearchButton() {
   )
 }
 
-async function findResources(text: string, signal: AbortSignal) {
-  const results = SECTIONS.map(async ({ search, path, label, icon }) => {
-    // A section that the user may not list contributes no results.
+async function findResources(sections: typeof SECTIONS, text: string, signal: AbortSignal) {
+  const results = sections.map(async ({ search, path, label, icon }) => {
+    // A section whose search fails contributes no results.
     const names = (await search?.(text, signal).catch(() => [])) ?? []
     return names
       .slice(0, RESULTS_PER_SECTION)
@@ -46,10 +47,15 @@ async function findResources(text: string, signal: AbortSignal) {
 
 function SearchForm() {
   const [text, setText] = useState('')
-  const { data } = useQuery(text ? [text] : null, (signal) => findResources(text, signal), {
-    refreshMs: null,
-    debounceMs: 150,
-  })
+  const sections = SECTIONS.filter(({ searchPermission }) => !searchPermission || isAllowed(searchPermission))
+  const { data } = useQuery(
+    text ? [text, sections.length] : null,
+    (signal) => findResources(sections, text, signal),
+    {
+      refreshMs: null,
+      debounceMs: 150,
+    },
+  )
   const pages = SECTIONS.filter(({ label }) => label.toLowerCase().includes(text.toLowerCase()))
   const results = [
     ...pages.map(({ label, icon, path }) => ({ name: label, kind: 'Page', icon, url: href([path]) })),

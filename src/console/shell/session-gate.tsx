@@ -14,10 +14,10 @@ import { Badge, Loaded, Notice } from '../ui/status.tsx'
 const REFRESH_MS = 10_000
 const CREDENTIALS = {
   none: 'Not authenticated',
-  password: 'Password',
-  'api-key': 'API key',
-  jwt: 'JWT',
-  certificate: 'Client certificate',
+  password: 'Using a password',
+  'api-key': 'Using an API key',
+  jwt: 'Using a JWT',
+  certificate: 'Using a client certificate',
 }
 
 /** Whether the user had a session in this tab and did not sign out. */
@@ -77,11 +77,7 @@ function SignInForm() {
     if (state.isPending) return
     setState({ isPending: true })
     try {
-      await apiWithLogin(isPassword ? { username, password } : { token: token.trim() }).POST('/v1/sessions')
-      const { data } = await api.GET('/v1/me')
-      if (data.user === null)
-        throw new Error('The browser did not keep the session. Allow cookies for this site.')
-      refreshQueries()
+      await signIn(isPassword ? { username, password } : { token: token.trim() })
     } catch (error) {
       const rejection = isPassword
         ? 'The user name or password is wrong.'
@@ -134,6 +130,14 @@ function SignInForm() {
       </p>
     </form>
   )
+}
+
+async function signIn(login: Parameters<typeof apiWithLogin>[0]): Promise<void> {
+  await apiWithLogin(login).POST('/v1/sessions')
+  const { data } = await api.GET('/v1/me')
+  if (data.user === null)
+    throw new Error('The browser did not keep the session. Allow cookies for this site.')
+  refreshQueries()
 }
 
 async function signOut(): Promise<void> {

@@ -191,8 +191,3 @@ export function jsonResponse<const Json>(
 ): HttpResponse<Json> {
   return { status, contentType: 'application/json', headers, body: `${JSON.stringify(value)}\n` }
 }
-
-/** Returns a copy of a response that caches must not store. */
-export function withNoStore<Json>(response: HttpResponse<Json>): HttpResponse<Json> {
-  return { ...response, headers: { ...response.headers, 'cache-control': 'no-store' } }
-}

@@ -1,11 +1,6 @@
 import { bindRoutes, defineRoute } from '../../extensions/api/define-route.ts'
 import { defineProblems, failWith, permissionDeniedResponse } from '../../extensions/api/http-problem.ts'
-import {
-  type HttpRequest,
-  type HttpRoute,
-  jsonResponse,
-  withNoStore,
-} from '../../extensions/api/http-route.ts'
+import { type HttpRequest, type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
 import type { AuditLog } from '../audit/audit-log.ts'
 import { ANONYMOUS, CLUSTER_RESOURCE_NAME } from '../model/access-control.ts'
 import type { ApiKey, ApiKeys } from './api-keys.ts'
@@ -86,7 +81,7 @@ const createApiKey = defineRoute('POST', '/v1/api-keys', {
       return problem('too-many-keys', `user ${owner} has reached the API key limit; revoke unused keys first`)
     if (typeof created === 'string') return problem('not-ready', created)
     audit?.recordChange(request, 'createApiKey', [auditNameOf(created.metadata)])
-    return withNoStore(jsonResponse(201, { ...apiKeyJson(created.metadata), key: created.key }))
+    return jsonResponse(201, { ...apiKeyJson(created.metadata), key: created.key })
   },
 })
 

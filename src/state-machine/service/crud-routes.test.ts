@@ -26,7 +26,7 @@ it('requires a separate permission to read, save and delete', () => {
 
 it('honours If-None-Match unless the result must always be sent', async () => {
   const request = httpRequest({ headers: { 'if-none-match': '"7"' } })
-  const headers = { etag: '"7"', 'cache-control': 'no-store' }
+  const headers = { etag: '"7"' }
   expect(await crud.get.handle(request, false)).toMatchObject({ status: 304, headers })
   expect(await crud.get.handle(request, true)).toMatchObject({ status: 200, headers })
 })

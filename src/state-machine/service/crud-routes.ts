@@ -8,12 +8,7 @@ import {
   type UnboundRoute,
 } from '../../extensions/api/define-route.ts'
 import { failWith, type ProblemResponse } from '../../extensions/api/http-problem.ts'
-import {
-  type HttpRequest,
-  type HttpRoute,
-  jsonResponse,
-  withNoStore,
-} from '../../extensions/api/http-route.ts'
+import { type HttpRequest, type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
 import { type JsonOf, type JsonSchema, pageQuery, type Validated } from '../../extensions/api/json-schemas.ts'
 import type { Operation, ResourceType } from '../../security/model/access-control.ts'
 import { isRejected, type Rejected } from '../pending-requests.ts'
@@ -46,8 +41,6 @@ interface CrudSchemas<Shared, Body, Schema, SavedSchema> {
   readonly schema: Schema
   /** The schema of the response to a PUT. Default: `schema`. */
   readonly savedSchema?: SavedSchema
-  /** Allows HTTP caching. Leave it unset if responses include state that the ETag does not cover. */
-  readonly isCacheable?: boolean
 }
 
 /**
@@ -95,10 +88,9 @@ function crudRoutes<Context>(
       ...route('GET', 'describe'),
       async handle(request, context) {
         const { json, version, isAlwaysSent } = await resource.read(request, context)
-        const response = isAlwaysSent
+        return isAlwaysSent
           ? versionedResponse(200, json, version)
           : conditionalGetResponse(request, json, version)
-        return resource.isCacheable ? response : withNoStore(response)
       },
     },
     put: {

@@ -1,5 +1,5 @@
-import type { ApiKey } from '../../../sdk/http/client.ts'
-import { api } from '../../lib/api.ts'
+import type { ApiKey, CreatedApiKey } from '../../../sdk/http/client.ts'
+import { api, apiWithLogin } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount, parseDuration } from '../../lib/format.ts'
 import { useAllowed } from '../../lib/permissions.ts'
@@ -19,7 +19,9 @@ const DEFAULT_SCOPE: Grant = { resources: [{ type: 'topic', name: '' }], operati
 
 /** The button that creates an API key and shows its secret. */
 export function CreateApiKey({ owner }: { readonly owner?: string }) {
-  const { user, authentication } = identity.value
+  const { user, authentication, session, credential } = identity.value
+  // A key that is created with the session cookie would expire with the session.
+  const needsPassword = session && credential === 'password'
   const canChooseOwner = useAllowed(MANAGE_ACCESS)
   return (
     <Action
@@ -31,6 +33,7 @@ export function CreateApiKey({ owner }: { readonly owner?: string }) {
         owner: owner ?? (authentication ? user! : ''),
         description: '',
         expires: '90d',
+        password: '',
         isScoped: false,
         scope: DEFAULT_SCOPE,
       }}
@@ -47,13 +50,23 @@ export function CreateApiKey({ owner }: { readonly owner?: string }) {
             {...bind('isScoped')}
           />
           {values.isScoped && <GrantFields {...bind('scope')} />}
+          {needsPassword && (
+            <TextField
+              label="Your password"
+              type="password"
+              autocomplete="current-password"
+              required
+              hint="Required because the key can outlive your session."
+              {...bind('password')}
+            />
+          )}
         </>
       )}
-      command={({ isScoped, scope, ...options }) =>
+      command={({ isScoped, scope, password: _secret, ...options }) =>
         cliCommand('apikey create', [], { ...options, ...(isScoped && grantOptions(scope)) })
       }
-      submit={({ isScoped, scope, expires, ...body }) =>
-        api.POST('/v1/api-keys', {
+      submit={({ isScoped, scope, expires, password, ...body }) =>
+        (needsPassword ? apiWithLogin({ username: user!, password }) : api).POST('/v1/api-keys', {
           body: {
             ...body,
             ...(expires && { expires_in_ms: parseDuration(expires) }),
@@ -62,15 +75,20 @@ export function CreateApiKey({ owner }: { readonly owner?: string }) {
         })
       }
       success="API key created"
-      result={({ data }) => (
-        <>
-          <Secret label="API key" text={data.key} />
-          <p>
-            Send it as <code>Authorization: Bearer KEY</code>, or as the Redis password.
-          </p>
-        </>
-      )}
+      result={({ data }) => <NewKey created={data} />}
     />
+  )
+}
+
+function NewKey({ created: { key, expires } }: { readonly created: CreatedApiKey }) {
+  return (
+    <>
+      <Secret label="API key" text={key} />
+      <p>
+        Send it as <code>Authorization: Bearer KEY</code>, or as the Redis password.
+      </p>
+      <p>Expires: {expires ? <Time value={expires} /> : 'never'}</p>
+    </>
   )
 }
 

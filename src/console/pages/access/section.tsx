@@ -23,6 +23,7 @@ export const ACCESS_SECTION: Section = {
     if (first === 'roles' && role) return <RolePage role={role} />
     return first ? <UserPage user={first} /> : <AccessPage />
   },
+  searchPermission: VIEW_ACCESS,
   async search(text, signal) {
     const { data } = await api.POST('/v1/access/checks', {
       body: { checks: [{ operation: 'describe', type: 'cluster' }] },

@@ -2,6 +2,7 @@ import { Server } from 'lucide'
 import { api } from '../../lib/api.ts'
 import type { Section } from '../../lib/section.ts'
 import { Page, Tabs } from '../../ui/layout.tsx'
+import { Requires } from '../../ui/requires.tsx'
 import { BrokerList } from './broker-list.tsx'
 import { BrokerPage } from './broker-page.tsx'
 import { Clients } from './clients.tsx'
@@ -10,6 +11,8 @@ import { Moves } from './moves.tsx'
 import { Quotas } from './quotas.tsx'
 import { ReplicaMap } from './replica-map.tsx'
 import { Transactions } from './transactions.tsx'
+
+const DESCRIBE = ['describe', 'cluster'] as const
 
 export const CLUSTER_SECTION: Section = {
   path: 'cluster',
@@ -20,6 +23,7 @@ export const CLUSTER_SECTION: Section = {
     const id = /\d+$/.exec(segments.join('/'))?.[0]
     return id === undefined ? <ClusterPage /> : <BrokerPage id={Number(id)} />
   },
+  searchPermission: DESCRIBE,
   async search(text, signal) {
     const { data } = await api.GET('/v1/cluster/brokers', { signal })
     return data.brokers
@@ -36,12 +40,32 @@ function ClusterPage() {
     >
       <Tabs
         tabs={{
-          Brokers: <BrokerList />,
-          Replicas: <ReplicaMap />,
-          Moves: <Moves />,
+          Brokers: (
+            <Requires permission={DESCRIBE}>
+              <BrokerList />
+            </Requires>
+          ),
+          Replicas: (
+            <Requires permission={DESCRIBE}>
+              <ReplicaMap />
+            </Requires>
+          ),
+          Moves: (
+            <Requires permission={DESCRIBE}>
+              <Moves />
+            </Requires>
+          ),
           Transactions: <Transactions />,
-          Clients: <Clients />,
-          Quotas: <Quotas />,
+          Clients: (
+            <Requires permission={DESCRIBE}>
+              <Clients />
+            </Requires>
+          ),
+          Quotas: (
+            <Requires permission={['describe-configs', 'cluster']}>
+              <Quotas />
+            </Requires>
+          ),
           Features: <Features />,
         }}
       />

@@ -45,7 +45,6 @@ const crud = defineCrudRoutes('/v1/counter-namespaces/:namespace', {
   access: namespaceAccess,
   body: NAMESPACE_SETTINGS_SCHEMA,
   schema: NAMESPACE_SETTINGS_SCHEMA,
-  isCacheable: true,
   async read(request, port: CounterPort) {
     const { namespace } = validNames(request.parameters)
     if (await port.isUnused()) failNotFound(namespace)
