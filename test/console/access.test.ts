@@ -243,6 +243,21 @@ test('a session that began with an API key cannot set a password', async () => {
   ).toContain('an API key cannot set passwords')
 })
 
+test('asks twice for your own new password, and ends your session', async () => {
+  await api.call('POST', '/v1/users', { name: 'operator', password: passwordOf('operator') })
+  await cli('millrace acl add operator --allow alter --cluster')
+  const ui = await openAs('operator', 'access/operator')
+  await ui.click('Change password')
+  await ui.fill({ Password: 'renewed', 'Repeat password': 'mistyped' })
+  await ui.click('Change password', ui.dialog)
+  await ui.see('The passwords do not match')
+  await ui.fill({ 'Repeat password': 'renewed' })
+  ui.allowFailures(401)
+  await ui.submit()
+  await ui.signIn('operator', 'renewed')
+  await ui.see('Effective ACLs')
+})
+
 test.each([
   ['Authentication is off', 'millrace security init', false],
   ['ACLs are not enforced', 'super.users=User:admin', true],

@@ -7,7 +7,7 @@ import { AdminApi } from '../../support/fixtures/admin-api.ts'
 
 let api: AdminApi
 beforeAll(async () => {
-  api = await AdminApi.start({ isSecured: true })
+  api = await AdminApi.start({ isSecured: true, brokerCount: 3 })
 })
 afterAll(() => api.stop())
 

@@ -6,7 +6,7 @@ import { useQuery } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
 import { SelectField, TextField } from '../../ui/fields.tsx'
 import { Card } from '../../ui/layout.tsx'
-import { Badge, Empty, Loaded } from '../../ui/status.tsx'
+import { Badge, Empty, Loaded, Notice } from '../../ui/status.tsx'
 import { listParameters, Pager, Table } from '../../ui/table.tsx'
 import { GrantAccess } from './grant-access.tsx'
 import {
@@ -36,6 +36,13 @@ function RemoveRules({ rules }: { readonly rules: readonly AccessRule[] }) {
       title={`Remove ${formatCount(rules.length, 'ACL')}`}
       variant="danger"
       description={rules.map(describeRule).map((text) => <p key={text}>{text}</p>)}
+      fields={() =>
+        rules.some(({ principal }) => principal === 'User:*' || principal.startsWith('Role:')) && (
+          <Notice tone="warning">
+            An ACL of a role or of all users is shared. Removing it affects each of those users.
+          </Notice>
+        )
+      }
       permission={MANAGE_ACCESS}
       confirmText="remove"
       command={() => rules.map(removeCommand).join('\n')}

@@ -72,10 +72,15 @@ export function AuditLog() {
         <SelectField label="Outcome" options={OUTCOMES} {...bindParameter('allowed')} />
         <TimeField label="From" {...bindParameter('since')} />
         <TimeField label="To" {...bindParameter('until')} />
-        <button type="button" onClick={refreshQueries}>
-          Refresh
-        </button>
       </div>
+      {!isLive && (
+        <div class="row">
+          <button type="button" onClick={refreshQueries}>
+            Refresh
+          </button>
+          <span class="muted small">These results do not update automatically.</span>
+        </div>
+      )}
       <Loaded query={page}>
         {({ events, next }) => (
           <Table

@@ -36,6 +36,7 @@ function grantsOf({ preset, topic, group, transactionalId, custom }: Values): Gr
 
 function commandOf(values: Values): string {
   const { kind, name, permission, host } = values
+  if (name === '') throw new Error('The principal is missing.')
   return grantsOf(values)
     .map((grant) => cliCommand('acl add', [`${kind}:${name}`], { ...grantOptions(grant, permission), host }))
     .join('\n')

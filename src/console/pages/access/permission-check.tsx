@@ -59,7 +59,7 @@ export function PermissionCheck() {
   )
   return (
     <>
-      <div class="toolbar">
+      <div class="field-row">
         <NameField kind="User" {...bindParameter('user')} />
         <ResourceFields
           value={resource}

@@ -66,8 +66,9 @@ export function expandGrant({ resources, operations }: Grant): Required<ApiKeyPe
   })
 }
 
-/** Returns the CLI options for a grant, such as `--allow read --topic orders`. */
+/** Returns the CLI options for a grant, such as `--allow read --topic orders`. Throws if it is incomplete. */
 export function grantOptions({ resources, operations }: Grant, permission = 'allow') {
+  if (operations.length === 0 || !resources.every(storedName)) throw new Error('The grant is incomplete.')
   const namesOf = (type: string) => resources.filter((each) => each.type === type).map(({ name }) => name)
   return {
     [permission]: operations.join(),
