@@ -185,7 +185,7 @@ const DOCS = {
     summary: 'Get a user',
     description:
       'Succeeds for any name, because a user with a JWT or a client certificate needs no account. `mechanisms` is then empty.',
-    example: { response: ALICE },
+    example: { parameters: { user: 'alice' }, response: ALICE },
   },
   createUser: {
     summary: 'Create a user',
@@ -199,14 +199,17 @@ const DOCS = {
     description:
       "The user's API keys, delegation tokens and open Kafka connections remain valid. An API key cannot change passwords.",
     responses: NOT_FOUND,
-    example: { request: NEW_PASSWORD, response: ALICE },
+    example: { parameters: { user: 'alice' }, request: NEW_PASSWORD, response: ALICE },
   },
   deleteUser: {
     summary: 'Delete a user',
     description:
       "Deletes the user's password, API keys and delegation tokens. ACLs, roles and quotas remain.",
     responses: { ...NOT_FOUND, 409: 'You cannot delete yourself.' },
-    example: { response: { name: 'alice', roles: ['reader'], has_acls: true, has_quotas: false } },
+    example: {
+      parameters: { user: 'alice' },
+      response: { name: 'alice', roles: ['reader'], has_acls: true, has_quotas: false },
+    },
   },
 }
 

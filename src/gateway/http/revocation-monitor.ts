@@ -1,4 +1,4 @@
-import type { ServerResponse } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { HttpAuthentication } from './http-authentication.ts'
 
@@ -42,10 +42,17 @@ export class RevocationMonitor {
     this.#timer = null
     for (const response of [...this.#pendingResponses()]) {
       const { isRevoked } = this.#authentication.principalOf(response.req)
-      // A DELETE never waits for data, and may itself have revoked the credential, as signing out does.
-      if (isRevoked === undefined || response.req.method === 'DELETE') continue
+      if (isRevoked === undefined || mayRevokeItself(response.req)) continue
       if (isRevoked()) response.destroy()
       else this.scheduleCheck()
     }
   }
+}
+
+/**
+ * Signing out or changing your own password revokes the credential of that request, which must still get its
+ * response. Neither a DELETE nor a password change waits for data.
+ */
+function mayRevokeItself({ method, url = '', complete }: IncomingMessage): boolean {
+  return method === 'DELETE' || (method === 'PUT' && complete && /^\/v1\/users\/[^/]+\/password$/.test(url))
 }
