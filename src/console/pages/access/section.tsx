@@ -1,5 +1,4 @@
 import { ShieldCheck } from 'lucide'
-import { api } from '../../lib/api.ts'
 import type { Section } from '../../lib/section.ts'
 import { Page, Tabs } from '../../ui/layout.tsx'
 import { Requires } from '../../ui/requires.tsx'
@@ -24,13 +23,7 @@ export const ACCESS_SECTION: Section = {
     return first ? <UserPage user={first} /> : <AccessPage />
   },
   searchPermission: VIEW_ACCESS,
-  async search(text, signal) {
-    const { data } = await api.POST('/v1/access/checks', {
-      body: { checks: [{ operation: 'describe', type: 'cluster' }] },
-      signal,
-    })
-    return data.results[0]!.allowed ? findUsers(text, signal) : []
-  },
+  search: findUsers,
 }
 
 function AccessPage() {
