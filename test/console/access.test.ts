@@ -266,6 +266,7 @@ test.each([
   onTestFinished(() => other.stop())
   const ui = await open(other.httpUrl, 'access?tab=acls')
   if (isSecured) await ui.signIn('admin', passwordOf('admin'))
+  else await ui.page.getByText('Enable TLS, passwords and ACLs').click()
   for (const text of [title, fix, 'ACLs and roles are off']) await ui.see(text)
   await ui.audit(isSecured ? 'access-no-acls' : 'access-open')
 })

@@ -19,7 +19,6 @@ interface ChartProps<Point> {
   }[]
   /** Formats a value with its unit. */
   readonly format: (value: number) => string
-  readonly isBars?: boolean
   /** Places the grid lines at powers of two. */
   readonly isBytes?: boolean
 }
@@ -68,7 +67,7 @@ export function Chart<Point extends { readonly timeMs: number }>(props: ChartPro
   )
 }
 
-function plotOptions<Point>({ series, format, isBars, isBytes }: ChartProps<Point>): uPlot.Options {
+function plotOptions<Point>({ series, format, isBytes }: ChartProps<Point>): uPlot.Options {
   const color =
     (name: string, alpha = '') =>
     () =>
@@ -93,8 +92,7 @@ function plotOptions<Point>({ series, format, isBars, isBytes }: ChartProps<Poin
         range({ data: [times] }) {
           const lastMs = times[times.length - 1] ?? Date.now()
           const firstMs = Math.min(times[0] ?? lastMs, lastMs - SPAN_MS_MIN)
-          const marginMs = isBars ? (lastMs - firstMs) / Math.max(1, times.length - 1) / 2 : 0
-          return [firstMs - marginMs, lastMs + marginMs]
+          return [firstMs, lastMs]
         },
       },
       y: { range: (_, low, high) => [Math.min(0, low), high > 0 ? high * 1.15 : 1] },
@@ -119,10 +117,9 @@ function plotOptions<Point>({ series, format, isBars, isBytes }: ChartProps<Poin
       {},
       ...series.map(({ tone }) => ({
         stroke: color(tone),
-        fill: color(tone, isBars ? 'b0' : '14'),
-        width: isBars ? 0 : 1.5,
+        fill: color(tone, '14'),
+        width: 1.5,
         points: { show: ({ data: [times] }: uPlot) => times.length === 1 },
-        ...(isBars && { paths: uPlot.paths.bars!({ size: [0.7, 48] }) }),
       })),
     ],
   }
