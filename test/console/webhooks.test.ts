@@ -118,7 +118,7 @@ test('keeps untouched settings in an edit, hides credentials, and rejects a stal
   await ui.audit('webhook-settings')
 
   await ui.click('Edit')
-  await put('shop')
+  await put('shop', { url: expected.url, headers: expected.headers })
   ui.allowFailures(412)
   await ui.click('Save')
   await ui.dialog.getByRole('alert').waitFor()

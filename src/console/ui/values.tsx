@@ -1,3 +1,4 @@
+import { signal } from '@preact/signals'
 import { Copy } from 'lucide'
 import { useMemo, useState } from 'preact/hooks'
 import { formatCount, formatDuration } from '../lib/format.ts'
@@ -8,6 +9,10 @@ import { showToast } from './overlays.tsx'
 const PREVIEW_LENGTH = 20_000
 const INDENT_DEPTH_MAX = 20
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:]+/g
+
+/** Changes every second. A component that reads a signal is not rendered again while its props are equal. */
+const tick = signal(0)
+setInterval(() => tick.value++, 1_000)
 
 interface TimeProps {
   /** Epoch milliseconds, or an RFC 3339 time. */
@@ -20,6 +25,7 @@ interface TimeProps {
 /** A point in time, in the time zone that the user has selected. */
 export function Time({ value, isRelative = false, withMs = false }: TimeProps) {
   const text = formatTime(value, { withMs })
+  if (isRelative) void tick.value
   const seconds = Math.round((new Date(value).getTime() - Date.now()) / 1000)
   const distance = formatDuration(Math.abs(seconds) * 1000)
   const relative = seconds === 0 ? 'now' : seconds > 0 ? `in ${distance}` : `${distance} ago`

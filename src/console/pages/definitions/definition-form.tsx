@@ -187,7 +187,10 @@ function Control({ field, form }: { readonly field: Field; readonly form: Form<T
   const props = { ...field, ...form.bind(field.path) }
   if (field.control === 'topic') return <TopicField {...props} />
   if (field.control === 'time') return <TimeField {...props} />
-  if (field.options === undefined) return <TextField {...props} type={field.control ?? 'text'} />
+  // Without `new-password`, a browser may fill in the user's sign-in password.
+  if (field.control === 'password')
+    return <TextField {...props} type="password" autocomplete="new-password" />
+  if (field.options === undefined) return <TextField {...props} />
   // A definition can specify the default explicitly, which the options list under the empty value.
   return (
     <SelectField {...props} value={props.value in field.options ? props.value : ''} options={field.options} />

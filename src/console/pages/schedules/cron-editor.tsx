@@ -17,6 +17,7 @@ export const PRESETS: Texts = {
   '0 0 1 * *': 'The first of each month',
   '@manually': 'Only on demand',
 }
+const DATE_PARTS = { weekday: 'short', day: '2-digit', month: 'short', year: 'numeric' } as const
 const PART_LABELS = ['Second', 'Minute', 'Hour', 'Day of month', 'Month', 'Day of week', 'Year']
 
 /** One labelled input for each field of a cron expression. Renders nothing for other patterns. */
@@ -82,7 +83,7 @@ export function zoneOf(pattern: string, zone: string | undefined): string {
 
 function formatInZone(time: string, timeZone: string): string {
   try {
-    return new Date(time).toLocaleString('en-GB', { timeZone, dateStyle: 'full', timeStyle: 'long' })
+    return new Date(time).toLocaleTimeString('en-GB', { timeZone, ...DATE_PARTS, timeZoneName: 'short' })
   } catch {
     // The browser's time zone database can be older than the broker's.
     return time

@@ -95,13 +95,7 @@ function Graph({
           const [status, tone] = scheduleStatus(schedule)
           const label = [id, status, describeDependencies(schedule)].filter(Boolean).join('. ')
           return (
-            <a
-              key={id}
-              href={href(['schedules', id])}
-              aria-label={label}
-              aria-current={id === current}
-              data-tone={tone}
-            >
+            <a key={id} href={href(['schedules', id])} aria-current={id === current} data-tone={tone}>
               <title>{label}</title>
               <rect x={x} y={y} {...NODE} rx={6} />
               <text x={x + 12} y={y + 20} class="name">

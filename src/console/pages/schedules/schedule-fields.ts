@@ -45,7 +45,6 @@ export const TIMING_FIELDS: FieldRows = [
       flag: 'zone',
       placeholder: 'UTC',
       suggestions: Intl.supportedValuesOf('timeZone'),
-      when: triggerIs('time'),
     },
     { path: 'depends_on.all', label: 'After all of', ...DEPENDENCIES, when: triggerIs('all') },
     { path: 'depends_on.any', label: 'After any of', ...DEPENDENCIES, when: triggerIs('any') },

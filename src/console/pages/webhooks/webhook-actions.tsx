@@ -104,6 +104,7 @@ export function RotateSecret({ id }: { readonly id: string }) {
           <TextField
             label="New secret"
             type="password"
+            autocomplete="new-password"
             hint="Default: a generated secret."
             {...bind('secret')}
           />

@@ -195,7 +195,7 @@ const previewSchedule = defineRoute('GET', '/v1/schedules/:id/preview', {
     const { id } = request.parameters
     const { schedule } = stateOf(await schedules.query({ kind: 'show', id }, request), id)
     const { nextMs, firedRanges = [] } = schedule.progress
-    const parsed = parseStoredSchedule(schedule, new TimeZoneCache())
+    const parsed = parseStoredSchedule(schedule, schedules.zones)
     const first = nextMs === null ? [] : [nextMs]
     const afterMs = Math.max(nextMs ?? 0, schedules.environment!.wallMs())
     const laterTimes = nextRuns(parsed, afterMs, request.query.n - first.length)
@@ -213,9 +213,8 @@ const previewCron = defineRoute('GET', '/v1/cron/preview', {
   requires: 'authentication',
   query: CRON_PREVIEW_QUERY,
   responseSchemas: { 200: CRON_PREVIEW_SCHEMA },
-  async handle({ query: { name, exclude, ...timing } }, { environment }: SchedulerFacade) {
+  async handle({ query: { name, exclude, ...timing } }, { environment, zones }: SchedulerFacade) {
     if (environment === null) return schedulerProblem('not-ready', 'the broker is starting: try again')
-    const zones = new TimeZoneCache()
     const definition = { ...timing, exclude: exclude.split('\n').filter(Boolean), target: { worker: name } }
     const named = validateSchedule(name, definition, zones)
     if (named instanceof ScheduleError) return jsonResponse(200, { times: [], error: named.message })

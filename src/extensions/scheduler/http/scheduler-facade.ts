@@ -3,6 +3,7 @@ import type { Owner } from '../../../security/model/owner.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { CommandOrigin, RoutePort } from '../../../state-machine/service/define-service.ts'
 import type { HttpRequest } from '../../api/http-route.ts'
+import { TimeZoneCache } from '../cron/time-zone-cache.ts'
 import type { NamedSchedule } from '../definition.ts'
 import { scheduleOwnerPermissions } from '../permissions.ts'
 import type { SchedulerCommand, SchedulerQuery, SchedulerReply } from '../state/commands.ts'
@@ -22,6 +23,8 @@ const EMPTY_REPLIES: Readonly<Record<SchedulerQuery['kind'], SchedulerReply>> = 
 
 /** The interface through which HTTP handlers send commands and queries to the scheduler's state machine. */
 export class SchedulerFacade {
+  /** Shared by previews, which clients poll. Computing a zone's UTC offsets is most of their cost. */
+  readonly zones = new TimeZoneCache()
   readonly #port: RoutePort<SchedulerCommand, SchedulerReply, SchedulerQuery>
 
   constructor(port: RoutePort<SchedulerCommand, SchedulerReply, SchedulerQuery>) {

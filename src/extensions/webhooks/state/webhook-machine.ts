@@ -131,23 +131,20 @@ export class WebhookMachine
   }
 
   query(query: WebhookQuery, context: ServiceContext): WebhookReply {
-    return withDenials(this.#query(query, context), context)
+    return withDenials(this.#query(query), context)
   }
 
   *statuses({ denialOf }: DenialChecks): Iterable<DefinitionStatus> {
     for (const [id, { webhook }] of this.store.entries()) yield [id, webhookDenialReason(webhook, denialOf)]
   }
 
-  #isFailing(webhook: Webhook, { denialOf }: DenialChecks): boolean {
-    if (webhook.pause !== null) return webhook.pause.reason !== 'paused'
-    return (
-      webhook.failingSinceMs !== null ||
-      !this.store.canDecrypt(webhook) ||
-      webhookDenialReason(webhook, denialOf) !== null
-    )
+  /** Uses the worker's cached results, because a list evaluates this for every webhook. */
+  #isFailing({ id, pause, failingSinceMs }: Webhook): boolean {
+    if (pause !== null) return pause.reason !== 'paused'
+    return failingSinceMs !== null || this.store.denied.has(id) || this.store.undecryptable.has(id)
   }
 
-  #query(query: WebhookQuery, context: ServiceContext): WebhookReply {
+  #query(query: WebhookQuery): WebhookReply {
     if (query.kind === 'show') {
       const stored = this.store.get(query.id)
       return stored === undefined
@@ -156,7 +153,7 @@ export class WebhookMachine
     }
     const names = new PageCollector(query.page)
     for (const [id, { webhook }] of this.store.entries())
-      if (query.only === undefined || this.#isFailing(webhook, context)) names.add(id)
+      if (query.only === undefined || this.#isFailing(webhook)) names.add(id)
     const states: WebhookState[] = []
     let byteLength = 0
     for (const id of names.sortedNames()) {
