@@ -1,13 +1,14 @@
 import { formatDuration, parseDuration } from '../../lib/format.ts'
 import type { Form } from '../../ui/action.tsx'
 import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
+import { Code } from '../../ui/values.tsx'
 import { TopicField } from '../topics/topic-field.tsx'
 
 /** The text of each form field, by its path. */
 export type Texts = Readonly<Record<string, string>>
 
 /** Converts between a value of a definition and the text of its field. `parse` throws if the text is invalid. */
-export interface Codec {
+interface Codec {
   format(value: unknown): string
   parse(text: string): unknown
 }
@@ -144,12 +145,18 @@ export function flagsOf(fields: readonly Field[], texts: Texts): Record<string, 
 }
 
 /** Returns the settings that a definition specifies, by label, for `Properties`. */
-export function settingsOf(fields: readonly Field[], definition: object): Texts {
+export function settingsOf(fields: readonly Field[], definition: object) {
   const texts = textsOf(fields, definition)
   return Object.fromEntries(
     fields
       .filter(({ path }) => texts[path])
-      .map(({ path, label, options }) => [label, options?.[texts[path]!] ?? texts[path]!]),
+      .map(({ path, label, options, rows }) => {
+        const text = texts[path]!
+        return [
+          label,
+          rows ? <Code label={label.toLowerCase()} text={text} /> : (options?.[text] ?? text),
+        ] as const
+      }),
   )
 }
 

@@ -96,7 +96,7 @@ export function Timing({ schedule }: Props) {
   )
 }
 
-/** What each run of a schedule does, with a link to its topic or webhook. */
+/** The target of a schedule, with a link to its topic or webhook. */
 export function Target({ schedule }: Props) {
   const { topic, webhook, worker } = schedule.target
   if (topic)
