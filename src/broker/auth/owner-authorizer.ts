@@ -8,8 +8,9 @@ import {
   type Caller,
   CLUSTER_RESOURCE_NAME,
   type Principal,
+  type ScopeRule,
 } from '../../security/model/access-control.ts'
-import type { Owner, ScopeRule } from '../../security/model/owner.ts'
+import type { Owner } from '../../security/model/owner.ts'
 import {
   createPermissionCheck,
   type Permission,

@@ -2,7 +2,6 @@ import type { ByteBudget } from '../../base/byte-budget.ts'
 import { readByteSource, releaseSource } from '../../base/byte-source.ts'
 import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
-import type { AuditActor } from '../../security/audit/audit-event.ts'
 import type { Caller } from '../../security/model/access-control.ts'
 import type { ConnectionInfo } from '../net/handler.ts'
 import { KafkaExchange } from '../net/kafka-exchange.ts'
@@ -66,7 +65,7 @@ function connectionOf(
   { principal, clientHost }: Caller,
   address: DispatchTarget['address'],
   aborted: AbortSignal,
-): ConnectionInfo & AuditActor {
+): ConnectionInfo {
   return {
     ...address,
     id: 0,

@@ -15,6 +15,8 @@ interface Sample extends Traffic {
 
 /** Derives a broker's rates from its counters. It samples them only when called, so it has no idle cost. */
 export class RateMeter {
+  /** The number of requests to leave out of the request rate. */
+  excludedRequestCount = 0
   readonly #environment: Environment
   readonly #registry: PartitionRegistry
   readonly #apis: readonly ApiCounters[]
@@ -66,7 +68,14 @@ export class RateMeter {
   }
 
   async #sample(): Promise<Sample> {
-    const totals = { recordsIn: 0, recordsOut: 0, bytesIn: 0, bytesOut: 0, requests: 0, errors: 0 }
+    const totals = {
+      recordsIn: 0,
+      recordsOut: 0,
+      bytesIn: 0,
+      bytesOut: 0,
+      requests: -this.excludedRequestCount,
+      errors: 0,
+    }
     const timeSlice = new TimeSlice(this.#environment)
     for (const { topic, traffic } of this.#registry.partitions()) {
       if (traffic.producedBytes + traffic.fetchedBytes === 0 || isReservedTopic(topic)) continue

@@ -123,6 +123,8 @@ export interface ConnectionInfo extends Caller {
   readonly localHost: string
   readonly localPort: number
   readonly listenerName: string
+  /** Set if the admin API sent the request for its caller. */
+  readonly originListener?: 'HTTP'
   /**
    * The software name that the client sent in ApiVersions v3 or later (KIP-511), or 'unknown'. Set by the
    * ApiVersions handler.

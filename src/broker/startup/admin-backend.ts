@@ -86,6 +86,7 @@ export class BrokerAdminBackend implements AdminBackend {
       reading: this.#reading,
       budget: this.#listeners[0]?.budget,
     }
+    if (target.dispatcher === this.#components.dispatcher) this.#rates.excludedRequestCount++
     return dispatchAs(target, caller, request, aborted)
   }
 

@@ -26,7 +26,7 @@ const RATES = {
   records_out: number('Records fetched per second.'),
   bytes_in: number('Bytes written per second.'),
   bytes_out: number('Bytes fetched per second.'),
-  requests: number('Kafka requests per second, including those of the admin API.'),
+  requests: number('Kafka requests per second, excluding those of the admin API.'),
   errors: number('Error codes in Kafka responses per second.'),
   produce_p50_ms: latency('median'),
   produce_p99_ms: latency('99th percentile'),
@@ -103,7 +103,7 @@ const DOCS = {
   getClusterRates: {
     summary: 'Get throughput and latency',
     description:
-      'Returns the rates of all brokers, averaged over up to 6 s. Internal topics and replication are excluded. If there was no call in the last 6 s, the brokers first measure for 500 ms.',
+      'Returns the rates of all brokers, averaged over up to 6 s. Internal topics, replication and reads by the admin API are excluded. If there was no call in the last 6 s, the brokers first measure for 500 ms.',
     example: {
       response: { ...EXAMPLE_RATES, brokers: [{ broker: 1, ...EXAMPLE_RATES }], unreachable_brokers: [] },
     },

@@ -3,7 +3,7 @@ import type { ActivityQuery, BrokerActivity } from '../../broker/model/broker-ac
 import type { AdvertisedApi } from '../../protocol/api.ts'
 import type { Caller } from '../../security/model/access-control.ts'
 
-/** What the admin API needs from its broker. Only `send` authorizes the caller. */
+/** The broker's interface for the admin API. Only `send` authorizes the caller. */
 export interface AdminBackend {
   readonly nodeId: number
   readonly environment: Environment

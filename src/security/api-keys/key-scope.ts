@@ -1,7 +1,6 @@
 import { ACL_WILDCARD } from '../acl/acl-binding.ts'
 import { aclGrantOf, operationBitOf } from '../acl/principal-acls.ts'
-import type { ApiKeyScope, Operation, ResourceType } from '../model/access-control.ts'
-import type { ScopeRule } from '../model/owner.ts'
+import type { ApiKeyScope, Operation, ResourceType, ScopeRule } from '../model/access-control.ts'
 import { requiresExactAcl } from '../protected-topics.ts'
 
 /** The scope of an API key that has all of its owner's permissions. */

@@ -1,5 +1,3 @@
-import type { ScopeRule } from './owner.ts'
-
 /** Kafka's ACL operations (KIP-11). They also apply to the resources of the built-in services. */
 export const OPERATIONS = [
   'read',
@@ -69,6 +67,14 @@ export interface StoredCredential {
   readonly user: string
   readonly mechanism: string
   readonly keys: string
+}
+
+/** One rule of an API key's scope: an operation on the resources that match a pattern. */
+export interface ScopeRule {
+  readonly type: ResourceType
+  readonly pattern: 'literal' | 'prefixed'
+  readonly name: string
+  readonly operation: Operation | 'all'
 }
 
 /** The subset of a user's permissions that an API key may use. */

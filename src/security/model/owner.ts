@@ -1,13 +1,5 @@
-import { ANONYMOUS, type Operation, type ResourceType } from './access-control.ts'
+import { ANONYMOUS, type ScopeRule } from './access-control.ts'
 import type { Permission } from './permissions.ts'
-
-/** One rule of an API key's scope: an operation on the resources that match a pattern. */
-export interface ScopeRule {
-  readonly type: ResourceType
-  readonly pattern: 'literal' | 'prefixed'
-  readonly name: string
-  readonly operation: Operation | 'all'
-}
 
 /**
  * The principal that last saved a stored definition (a limit, webhook, schedule or topic config). A service

@@ -10,7 +10,7 @@ async function start(): Promise<AdminApi> {
   return api
 }
 
-test('sums the rates of all brokers, and names a broker that is down', async () => {
+test('sums the rates of all brokers without its own reads, and names a broker that is down', async () => {
   const api = await start()
   const rates = async () => (await api.call<ClusterRates>('GET', '/v1/cluster/rates')).body
   expect(await rates()).toMatchObject({ records_in: 0, bytes_out: 0, produce_p99_ms: null })
@@ -30,6 +30,13 @@ test('sums the rates of all brokers, and names a broker that is down', async () 
     expect(total.produce_p99_ms).toBeGreaterThan(total.produce_p50_ms!)
   }, 20_000)
   await producer.close()
+  await vi.waitFor(
+    async () => {
+      await api.call('GET', '/v1/topics/orders/records/search')
+      expect(await rates()).toMatchObject({ records_in: 0, records_out: 0, requests: 0 })
+    },
+    { timeout: 20_000, interval: 500 },
+  )
   await api.brokers.pop()!.stop()
   expect(await rates()).toMatchObject({ brokers: [{ broker: 1 }, { broker: 2 }], unreachable_brokers: [3] })
 }, 60_000)

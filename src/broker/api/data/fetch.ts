@@ -488,7 +488,9 @@ class PendingFetch {
     const topics = new Map<string, TopicResponse>()
     for (const { target, partition, response, endOffset } of results) {
       const byteLength = response.records?.byteLength ?? 0
-      if (byteLength > 0) partition!.traffic.recordFetch(byteLength, target.fetchOffset, endOffset)
+      // The console reads records to measure lag, which must not appear as consumer traffic.
+      if (byteLength > 0 && this.#context.connection.originListener === undefined)
+        partition!.traffic.recordFetch(byteLength, target.fetchOffset, endOffset)
       if (session !== null && !updateSessionTarget(session, target, response) && isIncremental) continue
       const key = target.topicId === ZERO_UUID ? target.topic : target.topicId
       let topic = topics.get(key)

@@ -25,9 +25,11 @@ export function Health({ health: { findings, brokers, live_brokers } }: { readon
           : `${live_brokers} of ${brokers} brokers are up, and all partitions are available.`}
       </Notice>
     )
+  // Warnings next to an error are usually its consequences.
+  const shown = problems.filter(({ severity }) => severity === problems[0]!.severity).slice(0, FINDINGS_MAX)
   return (
     <>
-      {problems.slice(0, FINDINGS_MAX).map(({ severity, message, next_step, broker }) => (
+      {shown.map(({ severity, message, next_step, broker }) => (
         <Notice
           key={message}
           tone={severity === 'error' ? 'bad' : 'warning'}
@@ -37,8 +39,8 @@ export function Health({ health: { findings, brokers, live_brokers } }: { readon
           {next_step}
         </Notice>
       ))}
-      {problems.length > FINDINGS_MAX && (
-        <a href={href(['cluster'])}>{formatCount(problems.length - FINDINGS_MAX, 'more problem')}</a>
+      {problems.length > shown.length && (
+        <a href={href(['cluster'])}>{formatCount(problems.length - shown.length, 'more problem')}</a>
       )}
     </>
   )

@@ -28,7 +28,7 @@ export function LargestLags() {
             label="Largest lags"
             rows={groups}
             rowKey={({ key }) => key}
-            empty={<Empty title="No consumer group is behind" />}
+            empty={<Empty title="No lag found" />}
             columns={[
               { header: 'Group', cell: ({ id, key }) => <a href={href(['groups', key])}>{id || key}</a> },
               { header: 'State', cell: (group) => <GroupState group={group} /> },

@@ -1322,7 +1322,7 @@ export type BrokerRates = {
   "bytes_in": number
   /** Bytes fetched per second. */
   "bytes_out": number
-  /** Kafka requests per second, including those of the admin API. */
+  /** Kafka requests per second, excluding those of the admin API. */
   "requests": number
   /** Error codes in Kafka responses per second. */
   "errors": number
@@ -1342,7 +1342,7 @@ export type ClusterRates = {
   "bytes_in": number
   /** Bytes fetched per second. */
   "bytes_out": number
-  /** Kafka requests per second, including those of the admin API. */
+  /** Kafka requests per second, excluding those of the admin API. */
   "requests": number
   /** Error codes in Kafka responses per second. */
   "errors": number
