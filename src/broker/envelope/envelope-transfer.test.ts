@@ -55,6 +55,7 @@ test('rejects transfers above the memory limit until an earlier one ends', async
   const { request } = connect(async (_caller, frame) => frame)
   const start = {
     kind: 'start',
+    actor: 'client',
     user: null,
     clientHost: '',
     scope: null,

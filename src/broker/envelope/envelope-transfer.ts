@@ -1,7 +1,13 @@
 import { AssertionError } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
+import { API_TABLE } from '../../protocol/api.ts'
 import { createApiKeyScope } from '../../security/api-keys/key-scope.ts'
-import { ANONYMOUS, BROKER_PRINCIPAL, type Caller } from '../../security/model/access-control.ts'
+import {
+  ANONYMOUS,
+  BROKER_PRINCIPAL,
+  type Caller,
+  type Principal,
+} from '../../security/model/access-control.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import { PeerRequestRejection, type RequesterConnection } from '../peers/peer-requests.ts'
 import {
@@ -54,6 +60,21 @@ export async function forwardEnvelope(
   }
 }
 
+/** The requests that a broker may send with its own permissions: those that measure consumer lag. */
+const LAG_APIS = [
+  'ListGroups',
+  'DescribeGroups',
+  'ConsumerGroupDescribe',
+  'OffsetFetch',
+  'ListOffsets',
+] as const
+
+function brokerPrincipalFor(request: Buffer): Principal {
+  return request.length >= 2 && LAG_APIS.some((api) => API_TABLE[api].key === request.readInt16BE())
+    ? BROKER_PRINCIPAL
+    : { name: BROKER_PRINCIPAL.name, scope: createApiKeyScope([]) }
+}
+
 type Dispatch = (caller: Caller, request: Buffer, aborted: AbortSignal) => Promise<Buffer>
 
 interface Transfer {
@@ -98,10 +119,13 @@ export class EnvelopeReceiver {
     }
   }
 
-  #start({ id, user, actor, clientHost, scope, size }: EnvelopeStart, peer: RequesterConnection): Transfer {
+  #start(
+    { id, user, actor, clientHost, scope, size, chunk }: EnvelopeStart,
+    peer: RequesterConnection,
+  ): Transfer {
     this.#hold(size)
     const client = user === null ? ANONYMOUS : { name: user, scope: scope && createApiKeyScope(scope.rules) }
-    const principal = actor === 'broker' ? BROKER_PRINCIPAL : client
+    const principal = actor === 'broker' ? brokerPrincipalFor(chunk) : client
     const ended = new AbortController()
     const transfer = { caller: { principal, clientHost }, ended, frame: Buffer.alloc(size), position: 0 }
     const transfers = this.#transfers.get(peer) ?? new Map<number, Transfer>()

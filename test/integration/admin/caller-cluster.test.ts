@@ -75,7 +75,13 @@ describe('three secured brokers', { timeout: 60_000 }, () => {
     expect(await mayDelete(await setup.as(alice, { clientHost: '192.0.2.8' }), nodeId, 'mine')).toBe(false)
   })
 
-  test("the broker's own principal cannot be forwarded", async () => {
+  test("the broker's own principal is forwarded only to read groups and offsets", async () => {
+    const describeAs = async (principal: Principal) => {
+      const { groups } = await (await setup.as(principal)).sendToNode(2, 'DescribeGroups', { groups: ['g'] })
+      return errorName(groups[0]!.errorCode)
+    }
+    expect(await describeAs(BROKER_PRINCIPAL)).not.toBe('GROUP_AUTHORIZATION_FAILED')
+    expect(await describeAs({ ...BROKER_PRINCIPAL })).toBe('GROUP_AUTHORIZATION_FAILED')
     expect(await mayDelete(await setup.as(BROKER_PRINCIPAL), 2, 'mine')).toBe(false)
   })
 
