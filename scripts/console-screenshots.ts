@@ -22,13 +22,17 @@ const [directory] = process.argv.slice(2)
 const browser = await launchChromium()
 const demo = await startDemo(3)
 try {
-  const page = await browser.newPage({ viewport: { width: 1280, height: 860 } })
+  const page = await browser.newPage({ viewport: { width: 1280, height: 1020 } })
   for (const [name, path, text] of DEMO_PAGES) {
     if (directory === undefined && !(name in DOCUMENTED)) continue
     await page.goto(`${demo.http}/console/#/${path}`)
     await page.getByText(text).first().waitFor()
     await page.waitForTimeout(DOCUMENTED[name] || 1_000)
-    await page.screenshot({ path: join(directory ?? 'docs/images', `console-${name}.png`), caret: 'initial' })
+    await page.screenshot({
+      ...(name !== 'overview' && { clip: { x: 0, y: 0, width: 1280, height: 760 } }),
+      path: join(directory ?? 'docs/images', `console-${name}.png`),
+      caret: 'initial',
+    })
   }
 } finally {
   await browser.close()

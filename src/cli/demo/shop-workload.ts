@@ -50,6 +50,8 @@ export class ShopWorkload {
     )
     await Promise.all([
       this.#consume('fulfilment', 'orders', () => {}),
+      this.#consume('recommendations', 'page-views', () => {}),
+      this.#consume('search-ranking', 'page-views', () => {}),
       this.#consume('billing', 'payments', ({ value }) => {
         if (JSON.parse(String(value)).currency === 'XTS') throw new RangeError('unsupported currency XTS')
       }),
