@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import fc from '../../test/support/data/property.ts'
 import { type JsonPath, valueAt } from './json-path.ts'
+import { findRawJson } from './json-search.ts'
 import { misparsesEscapedKeys } from './json-text.ts'
-import { extractRawJson, isNestedWithin } from './raw-json.ts'
+import { extractRawJson, isNestedWithin, parseRecordJson } from './raw-json.ts'
+import { runSteps } from './time-slice.ts'
 
 // JSON.parse is the oracle here. On Node.js releases where a backslash key corrupts it, that key is left out.
 const NAMES = ['a', 'b', '', '"]}', 'é', misparsesEscapedKeys() ? 'c' : '\\']
@@ -84,5 +86,32 @@ describe('JSON text scanning', () => {
     expect(isNestedWithin('["[[[[[\\"[[["]', 3)).toBe(true)
     expect(isNestedWithin('[],[],[],[],[]', 3)).toBe(true)
     expect(isNestedWithin('"[[[[', 3)).toBe(true)
+  })
+})
+
+describe('JSON search in steps', () => {
+  it('agrees with JSON.parse on valid and on damaged text', () => {
+    const damage = fc.tuple(fc.nat(), fc.nat(1), fc.constantFrom('', ...'{}[],:"0-.e\n\0'))
+    fc.assert(
+      fc.property(jsonText, jsonPath, damage, (valid, path, [position, removed, inserted]) => {
+        const at = position % (valid.length + 1)
+        for (const text of [valid, valid.slice(0, at) + inserted + valid.slice(at + removed)]) {
+          const parsed = parseRecordJson(Buffer.from(text))
+          const paths = [[], path.slice(0, 1), path]
+          expect(paths.map((each) => runSteps(findRawJson(text, each)))).toEqual(
+            parsed === null ? paths.map(() => undefined) : extractRawJson(text, parsed.json, paths),
+          )
+        }
+      }),
+      { numRuns: 3_000 },
+    )
+  })
+
+  it.each([
+    ['elements', `[${'{},'.repeat(100_000)}1]`],
+    ['escapes', `["${'\\n'.repeat(150_000)}",1]`],
+  ])('pauses within a value with many %s', (_, text) => {
+    expect([...findRawJson(text, [-1])].length).toBeGreaterThan(30)
+    expect(runSteps(findRawJson(text, [-1]))).toBe('1')
   })
 })

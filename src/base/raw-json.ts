@@ -169,13 +169,23 @@ export interface ParsedJson {
  * block the event loop.
  */
 export function parseRecordJson(value: Buffer | null): ParsedJson | null {
+  const text = decodeRecordJson(value)
+  if (text === null || !isNestedWithin(text, JSON_DEPTH_MAX)) return null
+  try {
+    return { text, json: JSON.parse(text) as unknown }
+  } catch (error) {
+    if (error instanceof SyntaxError) return null
+    throw error
+  }
+}
+
+/** Returns the text of a record value, or null if it is not UTF-8 or too large to treat as JSON. */
+export function decodeRecordJson(value: Buffer | null): string | null {
   if (value === null || value.length > JSON_BYTES_MAX) return null
   try {
-    const text = UTF8.decode(value)
-    return isNestedWithin(text, JSON_DEPTH_MAX) ? { text, json: JSON.parse(text) as unknown } : null
+    return UTF8.decode(value)
   } catch (error) {
-    // Invalid UTF-8 or invalid JSON.
-    if (error instanceof TypeError || error instanceof SyntaxError) return null
+    if (error instanceof TypeError) return null
     throw error
   }
 }

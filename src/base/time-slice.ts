@@ -4,6 +4,17 @@ import { sleep } from './timing.ts'
 /** How long a task may block the event loop before it yields. */
 const TIME_SLICE_MS = 4
 
+/** A computation that yields wherever it can be paused. Run it with `TimeSlice.run` or `runSteps`. */
+export type Steps<Result> = Generator<void, Result, void>
+
+/** Runs a computation without pausing. */
+export function runSteps<Result>(steps: Steps<Result>): Result {
+  for (;;) {
+    const step = steps.next()
+    if (step.done) return step.value
+  }
+}
+
 /**
  * Lets a long-running loop yield to the event loop. After each item, run `if (timeSlice.isExpired) await
  * timeSlice.next()`. Any shared state may have changed when `next` resolves.
@@ -19,6 +30,15 @@ export class TimeSlice {
 
   get isExpired(): boolean {
     return this.#environment.monotonicMs() - this.#startMs > TIME_SLICE_MS
+  }
+
+  /** Runs a computation, and yields to the event loop whenever the time slice has expired. */
+  async run<Result>(steps: Steps<Result>): Promise<Result> {
+    for (;;) {
+      const step = steps.next()
+      if (step.done) return step.value
+      if (this.isExpired) await this.next()
+    }
   }
 
   /** Yields to the event loop, and then starts a new time slice. */

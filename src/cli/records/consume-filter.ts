@@ -1,3 +1,5 @@
+import { runSteps } from '../../base/time-slice.ts'
+import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
 import {
   type BytesFilter,
   containing,
@@ -13,7 +15,11 @@ import { messageOf, usageError } from '../common/cli-error.ts'
 export function createConsumeFilter(options: RecordConditions) {
   const filter = createRecordFilter(options, createBytesFilter)
   if (typeof filter === 'string') throw usageError(filter)
-  return filter
+  if (filter === null) return null
+  return (record: ConsumedRecord): boolean => {
+    const result = filter(record)
+    return typeof result === 'boolean' ? result : runSteps(result)
+  }
 }
 
 function createBytesFilter(text: string, option: string): BytesFilter {

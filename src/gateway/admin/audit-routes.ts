@@ -18,6 +18,7 @@ import { readAuditPage, summarizeAuditRecord } from '../../sdk/kafka/audit-event
 import { AUDIT_TOPIC } from '../../security/model/audit-topic.ts'
 import { gatewayProblemResponse } from '../http/problem.ts'
 import { type AdminContext, adminRouteGroup } from './admin-route.ts'
+import { scannerOf } from './records/record-search.ts'
 
 const KINDS = ['login', 'change', 'access', 'lost'] as const
 
@@ -70,9 +71,10 @@ const listAuditEvents = defineRoute('GET', '/v1/audit-events', {
       properties: { events: arrayOf(EVENT, 'The events, newest first.'), next: NEXT_PAGE_SCHEMA },
     }),
   },
-  async handle({ query }, { cluster }: AdminContext) {
+  async handle(request, { cluster }: AdminContext) {
+    const { query } = request
     const range = { sinceMs: parseTime('since', query.since), untilMs: parseTime('until', query.until) }
-    const { events, next } = await readAuditPage(cluster, { ...query, ...range })
+    const { events, next } = await readAuditPage(cluster, scannerOf(cluster, request), { ...query, ...range })
     return jsonResponse(200, {
       events: events.map((event) => ({ ...event, summary: summarizeAuditRecord(event) })),
       next,

@@ -3,7 +3,7 @@ import { isKafkaError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 import { resolveOffsets } from './offset-lookup.ts'
 import type { ConsumedRecord } from './record.ts'
-import { scanRecords } from './record-scan.ts'
+import type { Scanner } from './record-scan.ts'
 import { findTopic } from './topic-admin.ts'
 import type { StartPosition } from './topic-partition.ts'
 
@@ -78,7 +78,7 @@ export function summarizeAuditRecord(record: AuditRecord): string {
  * although `next` is not null.
  * @throws ClientError if the audit topic cannot be read
  */
-export async function readAuditPage(cluster: Cluster, query: AuditQuery) {
+export async function readAuditPage(cluster: Cluster, scan: Scanner, query: AuditQuery) {
   if (!(await hasAuditLog(cluster))) return { events: [], next: null }
   const { sinceMs, untilMs, cursor, limit } = query
   const at = (timestampMs: number) => ({ kind: 'timestamp', timestampMs: Math.max(0, timestampMs) }) as const
@@ -86,7 +86,7 @@ export async function readAuditPage(cluster: Cluster, query: AuditQuery) {
   // This lookup also fails if the partition has no leader, which the scan would report as an empty log.
   const first = await resolveAuditOffset(cluster, sinceMs === null ? { kind: 'earliest' } : at(sinceMs))
   let bytes = 0
-  const { records, next, remainingCount } = await scanRecords(cluster, {
+  const { records, next, remainingCount } = await scan({
     topic: AUDIT_TOPIC,
     direction: 'backward',
     from: cursor || (untilMs === null ? undefined : at(untilMs)),

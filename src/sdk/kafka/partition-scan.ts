@@ -73,6 +73,8 @@ export class PartitionScan {
   #span = 1
   /** Whether a backward scan is crossing offsets that compaction has removed. */
   #isInGap = false
+  /** Whether a quota applied to the last fetch. The broker then delays the next one. */
+  #isThrottled = false
 
   /** Scans the offsets between `from` and `stop`. The higher of the two is exclusive. */
   constructor(context: ScanContext, partition: number, from: number, stop: number) {
@@ -109,14 +111,15 @@ export class PartitionScan {
   }
 
   /**
-   * Scans up to about 1 MiB for the next match. Returns false if the leader returned no data, because of a
-   * quota, a failover or retention.
+   * Scans up to about 1 MiB for the next match. Returns false if the leader returned no data because of a
+   * failover or retention.
    */
   async advance(): Promise<boolean> {
     const context = this.#context
-    if (this.#batches.length === 0 && !(await this.#fetchBatches())) return false
+    if (this.#batches.length === 0 && !(await this.#fetchBatches())) return this.#isThrottled
     // The next page would restart with small steps, so finish crossing a gap. The steps grow exponentially.
-    while (this.#isInGap && this.#fetchedTo > this.#stop) if (!(await this.#fetchBatches())) return false
+    while (this.#isInGap && this.#fetchedTo > this.#stop)
+      if (!(await this.#fetchBatches())) return this.#isThrottled
     const bytesEnd = context.scannedBytes + FETCH_BYTES_MAX
     while (this.#batches.length > 0 && !this.hasMatch && context.scannedBytes < bytesEnd)
       await this.#scanBatch(this.#batches.pop()!)
@@ -173,8 +176,8 @@ export class PartitionScan {
       const response = await cluster.sendToNode(nodeId, 'Fetch', fetchRequest(entries, limits), options)
       throwOnError(response.errorCode, 'fetch')
       const outcome = fetchOutcomes(entries, response, 1).get(partitionKey(topic, partition))
-      if (outcome === undefined && response.throttleTimeMs === 0)
-        throw missingEntryError(`${topic} [${partition}]`)
+      this.#isThrottled = response.throttleTimeMs > 0
+      if (outcome === undefined && !this.#isThrottled) throw missingEntryError(`${topic} [${partition}]`)
       if (outcome === undefined)
         return { topic, partition, errorCode: 0, highWatermark: -1, bytes: Buffer.alloc(0), aborted: [] }
       if (outcome.errorCode !== ERROR_CODES.OFFSET_OUT_OF_RANGE)
@@ -217,7 +220,8 @@ export class PartitionScan {
       this.#decodedRank = Math.max(this.#decodedRank, isForward ? timestampMs : -timestampMs)
       const { key, value, headers } = readRecord(cursor)
       const record = { topic, partition, offset, timestampMs, leaderEpoch, key, value, headers }
-      if (matches === null || matches(record)) found.push(record)
+      const result = matches?.(record) ?? true
+      if (typeof result === 'boolean' ? result : await timeSlice.run(result)) found.push(record)
       if (found.length > 2 * recordsMax) found.splice(0, recordsMax)
     }
     if (cursor.error !== null)

@@ -1,11 +1,14 @@
-import { invalidJsonPathMessage, type JsonPath, parseJsonPath, valueAt } from '../../base/json-path.ts'
-import { extractRawJson, parseRecordJson } from '../../base/raw-json.ts'
+import { invalidJsonPathMessage, type JsonPath, parseJsonPath } from '../../base/json-path.ts'
+import { findRawJson, unquoteJson } from '../../base/json-search.ts'
+import { decodeRecordJson } from '../../base/raw-json.ts'
+import type { Steps } from '../../base/time-slice.ts'
 import type { ConsumedRecord } from './record.ts'
 
 /** Tests a record key, value or header value against a search pattern. Null never matches. */
 export type BytesFilter = (bytes: Buffer | null) => boolean
 
-export type RecordPredicate = (record: ConsumedRecord) => boolean
+/** Tests a record. A test that can take long returns its steps instead of the result. */
+export type RecordPredicate = (record: ConsumedRecord) => boolean | Steps<boolean>
 
 /** The conditions of a record search. A record must meet all that are set. */
 export interface RecordConditions {
@@ -22,11 +25,33 @@ export interface RecordConditions {
 }
 
 const BACKSLASH = 0x5c
+/** With a longer pattern, Buffer.includes takes quadratic time on repetitive data: 350 ms for 1 KiB in 1 MiB. */
+const NATIVE_PATTERN_BYTES_MAX = 250
 
 /** Returns a case-sensitive substring filter. */
 export function containing(text: string): BytesFilter {
   const substring = Buffer.from(text)
+  if (substring.length > NATIVE_PATTERN_BYTES_MAX) return containingLong(substring)
   return (bytes) => bytes?.includes(substring) === true
+}
+
+/** Searches in linear time (Knuth-Morris-Pratt), from the first occurrence of the start of the pattern. */
+function containingLong(pattern: Buffer): BytesFilter {
+  const start = pattern.subarray(0, NATIVE_PATTERN_BYTES_MAX)
+  const fallbacks = new Int32Array(pattern.length)
+  const extend = (matched: number, byte: number): number => {
+    let length = matched
+    while (length > 0 && pattern[length] !== byte) length = fallbacks[length - 1]!
+    return pattern[length] === byte ? length + 1 : 0
+  }
+  for (let at = 1; at < pattern.length; at++) fallbacks[at] = extend(fallbacks[at - 1]!, pattern[at]!)
+  return (bytes) => {
+    if (bytes === null) return false
+    let matched = 0
+    for (let at = bytes.indexOf(start); at >= 0 && at < bytes.length && matched < pattern.length; at++)
+      matched = extend(matched, bytes[at]!)
+    return matched === pattern.length
+  }
 }
 
 /**
@@ -38,7 +63,7 @@ export function createRecordFilter(
   compile: (pattern: string, condition: string) => BytesFilter = containing,
 ): RecordPredicate | string | null {
   const { text, header = [], path, equals } = conditions
-  const predicates: RecordPredicate[] = []
+  const predicates: ((record: ConsumedRecord) => boolean)[] = []
   if (conditions.keyEquals !== undefined) {
     const expected = Buffer.from(conditions.keyEquals)
     predicates.push(({ key }) => key?.equals(expected) === true)
@@ -59,28 +84,28 @@ export function createRecordFilter(
         matches(key) || matches(value) || headers.some((entry) => matches(entry.value)),
     )
   }
+  const matchesBytes = (record: ConsumedRecord) => predicates.every((predicate) => predicate(record))
   if (path !== undefined) {
     const segments = parseJsonPath(path)
     if (segments === null) return invalidJsonPathMessage(path)
-    predicates.push(jsonPredicate(segments, equals))
-  } else if (equals !== undefined)
-    return `cannot compare with '${equals}': specify a JSON path, such as $.user.id`
-  return predicates.length === 0 ? null : (record) => predicates.every((predicate) => predicate(record))
+    const matchesJson = jsonPredicate(segments, equals)
+    return (record) => matchesBytes(record) && matchesJson(record)
+  }
+  if (equals !== undefined) return `cannot compare with '${equals}': specify a JSON path, such as $.user.id`
+  return predicates.length === 0 ? null : matchesBytes
 }
 
 function jsonPredicate(path: JsonPath, equals: string | undefined): RecordPredicate {
   const mayMatch = containing(equals ?? path.findLast((segment) => typeof segment === 'string') ?? '')
-  return ({ value }) => {
-    // Parsing is slow. Without escapes, a value can match only if it contains the text literally.
-    if (!mayMatch(value) && !value?.includes(BACKSLASH)) return false
-    const parsed = parseRecordJson(value)
-    if (parsed === null) return false
-    const found = valueAt(parsed.json, path)
+  function* matches(value: Buffer): Steps<boolean> {
+    yield
+    const text = decodeRecordJson(value)
+    if (text === null) return false
+    yield
+    const found = yield* findRawJson(text, path)
     if (found === undefined) return false
-    return (
-      equals === undefined ||
-      found === equals ||
-      extractRawJson(parsed.text, parsed.json, [path])[0] === equals
-    )
+    return equals === undefined || found === equals || (found[0] === '"' && unquoteJson(found) === equals)
   }
+  // Parsing is slow. Without escapes, a value can match only if it contains the text literally.
+  return ({ value }) => value !== null && (mayMatch(value) || value.includes(BACKSLASH)) && matches(value)
 }

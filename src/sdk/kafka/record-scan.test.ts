@@ -86,7 +86,7 @@ function buildLog({ batches, truncated }: LogInput, isTimeOrdered: boolean) {
 }
 
 /** Serves logs as Kafka does: a fetch ends at a segment or within a batch, but has at least one batch. */
-function clusterOf(logs: readonly ReturnType<typeof buildLog>[]): Cluster {
+function clusterOf(logs: readonly ReturnType<typeof buildLog>[], isThrottled = () => false): Cluster {
   const handlers = {
     ListOffsets: ({ topics }: OutgoingRequestOf<'ListOffsets'>) => ({
       topics: topics.map(({ name, partitions }) => ({
@@ -99,6 +99,7 @@ function clusterOf(logs: readonly ReturnType<typeof buildLog>[]): Cluster {
       })),
     }),
     Fetch({ topics, maxBytes }: OutgoingRequestOf<'Fetch'>) {
+      if (isThrottled()) return { errorCode: 0, throttleTimeMs: 1, responses: [] }
       const { partition, fetchOffset } = topics[0]!.partitions[0]!
       const { stored, aborted, start } = logs[partition]!
       expect(fetchOffset).toBeGreaterThanOrEqual(start)
@@ -190,3 +191,16 @@ it('merges partitions by time, and backward in exactly the reverse order', async
     }),
   )
 }, 60_000)
+
+it('fills a page although a quota empties some fetches', async () => {
+  await fc.assert(
+    fc.asyncProperty(LOG, async (input) => {
+      const log = buildLog(input, true)
+      let fetchCount = 0
+      const cluster = clusterOf([log], () => fetchCount++ % 2 === 0)
+      const [page] = await scanToEnd(cluster, { recordsMax: 1000, direction: 'backward' })
+      expect(page!.records.map(({ offset }) => offset)).toEqual(log.matches.toReversed())
+    }),
+    { numRuns: 20 },
+  )
+})

@@ -14,7 +14,7 @@ import {
 import type { Cluster } from '../../../sdk/kafka/cluster.ts'
 import { recordToJson } from '../../../sdk/kafka/json-record.ts'
 import type { ConsumedRecord } from '../../../sdk/kafka/record.ts'
-import { createRecordFilter, type RecordPredicate } from '../../../sdk/kafka/record-filter.ts'
+import { createRecordFilter } from '../../../sdk/kafka/record-filter.ts'
 import { SCAN_CURSOR_PATTERN, type Scanner, scanRecords } from '../../../sdk/kafka/record-scan.ts'
 import { httpProblemError } from '../../http/problem.ts'
 import { PAGE_BYTES_MAX } from '../../http/record-page.ts'
@@ -152,7 +152,7 @@ export async function search<Fields extends object>(
   cluster: Cluster,
   request: RequestOf<typeof TOPIC_PARAMETERS, typeof SEARCH_QUERY>,
   describe: (record: ConsumedRecord) => Fields,
-  accepts?: RecordPredicate,
+  accepts?: (record: ConsumedRecord) => boolean,
 ) {
   const { query } = request
   const [name, text = ''] = query.header?.split(/=(.*)/s) ?? []
@@ -173,7 +173,7 @@ export async function search<Fields extends object>(
     partition: query.partition,
     direction: query.direction,
     from: query.cursor || startOf(query),
-    matches: accepts ? (record) => accepts(record) && filter?.(record) !== false : filter,
+    matches: accepts ? (record) => accepts(record) && (filter?.(record) ?? true) : filter,
     recordsMax: query.limit,
     bytesMax: query.budget_bytes,
     durationMsMax: query.budget_ms,
