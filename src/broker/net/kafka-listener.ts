@@ -230,6 +230,10 @@ export class KafkaListener {
     return boundPort(this.#server)
   }
 
+  get isClosing(): boolean {
+    return this.#isClosing
+  }
+
   /** Resolves when clients can connect. Rejects with the operating system's error, such as EADDRINUSE. */
   async listen(): Promise<void> {
     const { host, port, backlog = BACKLOG } = this.#options

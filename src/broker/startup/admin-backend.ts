@@ -75,6 +75,8 @@ export class BrokerAdminBackend implements AdminBackend {
 
   send(nodeId: number, caller: Caller, request: Buffer, aborted: AbortSignal): Promise<Buffer> {
     const { member, metadata, listeners } = this.#components
+    // The HTTP server outlives the components that handle Kafka requests.
+    if (this.#listeners[0]?.isClosing) return Promise.reject(new Error('the broker is shutting down'))
     if (member !== null && nodeId !== this.nodeId)
       return forwardEnvelope(member.peers, nodeId, caller, request, aborted)
     const listenerName = this.#settings.options.listeners[0]!.name

@@ -6,11 +6,11 @@ import { ANONYMOUS } from '../../security/model/access-control.ts'
 import { gatewayProblemResponse } from '../http/problem.ts'
 import type { AdminBackend } from './admin-backend.ts'
 import { adminErrorResponse } from './admin-error-response.ts'
-import { openCallerCluster } from './caller-cluster.ts'
+import { openCallerCluster, runChange } from './caller-cluster.ts'
 
 /** The second argument of an admin route's handler. */
 export interface AdminContext {
-  /** A Kafka client that acts as the HTTP caller. It closes when the response ends or the caller disconnects. */
+  /** A Kafka client that acts as the HTTP caller. A disconnect ends a read, but a change can finish. */
   readonly cluster: Cluster
   readonly backend: AdminBackend
 }
@@ -43,8 +43,11 @@ async function serve(
       'the admin API requires authentication because every Kafka listener does: add HTTP:SASL_SSL to listener.security.protocol.map',
     )
   try {
-    const cluster = await openCallerCluster(backend, request, route.method === 'GET' ? 'read' : 'change')
-    return await route.handle(request, { cluster, backend })
+    const { method, isReadOnly } = route
+    const handle = (cluster: Cluster) => route.handle(request, { cluster, backend })
+    if (method === 'GET' || isReadOnly === true || isReadOnly?.(request))
+      return await handle(await openCallerCluster(backend, request, method === 'GET' ? 'read' : 'change'))
+    return await runChange(backend, request, handle)
   } catch (error) {
     return adminErrorResponse(error)
   }

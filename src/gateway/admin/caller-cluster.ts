@@ -1,4 +1,5 @@
 import { ByteAccount } from '../../base/byte-account.ts'
+import type { Timer } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
 import type { HttpRequest } from '../../extensions/api/http-route.ts'
 import { ConnectionError } from '../../sdk/kafka/client-error.ts'
@@ -11,6 +12,8 @@ import type { AdminBackend } from './admin-backend.ts'
 const RETRY_TIMEOUT_MS = { read: 3_000, change: 15_000 }
 /** A response up to this size is not charged as request memory. */
 const UNCHARGED_BYTES_MAX = 64 * 1024
+/** Limits the work that disconnected callers can leave behind. */
+const DISCONNECTED_CHANGE_MS_MAX = 15_000
 const CONNECT_TIMEOUT_MS = 2_000
 
 type Sender = Pick<HttpRequest, 'principal' | 'clientHost' | 'aborted' | 'traffic'>
@@ -31,6 +34,31 @@ export async function openCallerCluster(
   if (request.aborted.aborted) cluster.close()
   else request.aborted.addEventListener('abort', () => cluster.close(), { once: true })
   return cluster
+}
+
+/**
+ * Runs a change as the sender of `request`, and lets it finish if the sender disconnects. Stopping between two
+ * Kafka requests could leave a transaction open, or a change half applied or not audited.
+ */
+export async function runChange<Result>(
+  backend: AdminBackend,
+  request: Sender,
+  change: (cluster: Cluster) => Result | Promise<Result>,
+): Promise<Result> {
+  const done = new AbortController()
+  let timer: Timer | undefined
+  const onDisconnect = () => {
+    timer = backend.environment.setTimer(DISCONNECTED_CHANGE_MS_MAX, () => done.abort())
+  }
+  if (request.aborted.aborted) onDisconnect()
+  else request.aborted.addEventListener('abort', onDisconnect)
+  try {
+    return await change(await openCallerCluster(backend, { ...request, aborted: done.signal }, 'change'))
+  } finally {
+    request.aborted.removeEventListener('abort', onDisconnect)
+    timer?.cancel()
+    done.abort()
+  }
 }
 
 async function connect(

@@ -15,7 +15,7 @@ import { ANONYMOUS, CLUSTER_RESOURCE_NAME } from '../../security/model/access-co
 import { gatewayProblemResponse } from '../http/problem.ts'
 import type { AdminBackend } from './admin-backend.ts'
 import { type AdminContext, adminRouteGroup } from './admin-route.ts'
-import { openCallerCluster } from './caller-cluster.ts'
+import { runChange } from './caller-cluster.ts'
 import { onCluster } from './cluster/schemas.ts'
 import { PAGE_FIELDS, searchQuery, selectNames } from './name-page.ts'
 
@@ -157,18 +157,11 @@ async function runToCompletion(
 ): Promise<void> {
   const { isRevoked, ...irrevocable } = request.principal
   const principal = isRevoked === undefined ? request.principal : irrevocable
-  const done = new AbortController()
-  try {
-    await change(
-      await openCallerCluster(
-        backend,
-        { principal, clientHost: request.clientHost, aborted: done.signal },
-        'change',
-      ),
-    )
-  } finally {
-    done.abort()
-  }
+  await runChange(
+    backend,
+    { principal, clientHost: request.clientHost, aborted: new AbortController().signal },
+    change,
+  )
 }
 
 const ALICE = { name: 'alice', mechanisms: SCRAM_MECHANISMS, roles: ['reader'] }

@@ -54,15 +54,29 @@ export async function describeDeadLetterPartitions(
   const partitions = (await findTopic(cluster, topic)).partitions
     .filter(({ leaderId }) => isExact || leaderId >= 0)
     .map(({ index }) => ({ topic, partition: index }))
-  const [[starts, ends], committed] = await Promise.all([
+  const [[starts, ends], progress] = await Promise.all([
     resolveOffsetRanges(cluster, partitions, READ_COMMITTED),
-    progressMode === 'none' ? [] : fetchCommittedOffsets(cluster, redriveGroupId(topic), partitions, isExact),
+    progressMode === 'none' ? [] : fetchRedriveProgress(cluster, topic, partitions, isExact),
   ])
-  return partitions.map(({ partition }) => {
+  return partitions.map(({ partition }, index) => {
     const key = partitionKey(topic, partition)
-    const progress = committed.find((entry) => entry.partition === partition)
-    const redriven = new RedrivenOffsets(progress?.offset ?? 0, progress?.metadata)
+    const redriven = progress[index] ?? new RedrivenOffsets(0)
     return { topic, partition, start: starts.get(key)!, end: ends.get(key)!, redriven }
+  })
+}
+
+/** Returns the committed redrive progress of each of `partitions`, in the same order. */
+export async function fetchRedriveProgress(
+  cluster: Cluster,
+  topic: string,
+  partitions: readonly TopicPartition[],
+  requireStable: boolean,
+): Promise<RedrivenOffsets[]> {
+  const committed = await fetchCommittedOffsets(cluster, redriveGroupId(topic), partitions, requireStable)
+  const byPartition = new Map(committed.map((entry) => [entry.partition, entry]))
+  return partitions.map(({ partition }) => {
+    const entry = byPartition.get(partition)
+    return new RedrivenOffsets(entry?.offset ?? 0, entry?.metadata)
   })
 }
 

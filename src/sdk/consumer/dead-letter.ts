@@ -4,6 +4,7 @@ import {
   WEBHOOK_ENDPOINT_HEADER,
 } from '../../extensions/formats/scheduled-webhook-records.ts'
 import type { ConsumedRecord, OutgoingRecord, RecordHeader } from '../kafka/record.ts'
+import { containing } from '../kafka/record-filter.ts'
 import {
   headerNumber,
   headerText,
@@ -152,9 +153,10 @@ function readSpringInteger(headers: readonly RecordHeader[], name: string): numb
   return bytes?.length === 8 ? Number(bytes.readBigInt64BE()) : null
 }
 
-/** Returns whether the failure reason of a dead letter contains `text`. Every record matches empty text. */
-export function hasReason({ headers }: ConsumedRecord, text = ''): boolean {
-  return text === '' || parseDeadLetterInfo(headers)?.reason?.includes(text) === true
+/** Returns a filter for dead letters whose failure reason contains `text`. Every record matches empty text. */
+export function reasonFilter(text = ''): (record: ConsumedRecord) => boolean {
+  const matches = containing(text)
+  return ({ headers }) => text === '' || matches(Buffer.from(parseDeadLetterInfo(headers)?.reason ?? ''))
 }
 
 /** Returns what failed to process a dead letter, with the name of the webhook, group, schedule or topic. */

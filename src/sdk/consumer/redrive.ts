@@ -1,3 +1,4 @@
+import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
 import { ClientError, ignoreClientError, isKafkaError } from '../kafka/client-error.ts'
 import type { Cluster } from '../kafka/cluster.ts'
@@ -7,10 +8,11 @@ import type { ConsumedRecord } from '../kafka/record.ts'
 import { cursorOffset, type Scanner } from '../kafka/record-scan.ts'
 import { findTopic } from '../kafka/topic-admin.ts'
 import { TransactionalProducer } from '../kafka/transactional-producer.ts'
-import { hasReason, toRedriveRecord } from './dead-letter.ts'
+import { reasonFilter, toRedriveRecord } from './dead-letter.ts'
 import {
   type DeadLetterPartition,
   describeDeadLetterPartitions,
+  fetchRedriveProgress,
   redriveGroupId,
 } from './dead-letter-topic.ts'
 
@@ -33,7 +35,7 @@ interface RedriveOptions {
   /** Lowers the size of transactions, so that a throttled one does not time out. */
   readonly transactionRecordsMax?: number | undefined
   /** Awaited before each record is sent, to throttle the redrive. */
-  readonly beforeSend: () => Promise<void> | undefined
+  readonly beforeSend?: () => Promise<void> | undefined
   /** Checked after each record. If it returns true, the redrive commits and ends. */
   readonly shouldStop: () => boolean
 }
@@ -65,6 +67,7 @@ export class Redrive {
   readonly #cluster: Cluster
   readonly #topic: string
   readonly #options: RedriveOptions
+  readonly #timeSlice: TimeSlice
   /** The transactional producer, or null in a dry run. */
   #producer: TransactionalProducer | null = null
   #isStopped = false
@@ -77,6 +80,7 @@ export class Redrive {
     this.#cluster = cluster
     this.#topic = topic
     this.#options = options
+    this.#timeSlice = new TimeSlice(cluster.environment)
   }
 
   /** Resolves to the ranges that remain because `shouldStop` ended the redrive. */
@@ -97,6 +101,8 @@ export class Redrive {
         await describeDeadLetterPartitions(cluster, this.#topic, isDryRun ? 'current' : 'stable'),
       )
     } catch (error) {
+      // If the abort fails, the next run or the transaction timeout aborts the transaction.
+      await this.#producer?.abort().catch(ignoreClientError)
       if (!isKafkaError(error, 'PRODUCER_FENCED', 'INVALID_PRODUCER_EPOCH')) throw error
       throw new RedriveError(
         `the redrive of ${this.#topic} was interrupted because another redrive started or its transaction timed out: run the command again to redrive the remaining records`,
@@ -108,20 +114,22 @@ export class Redrive {
 
   async #redriveAll(sources: readonly DeadLetterPartition[]): Promise<RedriveRange[]> {
     // An earlier run may have been killed before it extended the offset retention.
-    for (const source of sources) await this.#retainProgress(source)
+    await this.#retainProgress(sources.filter(({ redriven }) => !redriven.isEmpty))
     // Records must return in their original order, whatever the order of the selection.
     const selected = this.#options.ranges?.toSorted((a, b) => a.offset - b.offset)
     const remaining: RedriveRange[] = []
     for (const source of sources) {
       const { partition, start, end, redriven } = source
       redriven.add(0, start)
+      let coveredEnd = 0
       for (const wanted of selected ?? [{ partition, offset: start, end }]) {
         if (wanted.partition !== partition) continue
         const range = {
           partition,
-          offset: Math.max(wanted.offset, redriven.firstPending),
+          offset: Math.max(wanted.offset, coveredEnd, redriven.firstPending),
           end: Math.min(wanted.end, end),
         }
+        coveredEnd = Math.max(coveredEnd, range.end)
         while (range.offset < range.end && !this.#isStopped) await this.#redrivePage(source, range)
         if (range.offset < range.end) remaining.push(range)
       }
@@ -163,7 +171,7 @@ export class Redrive {
     if (reached > range.offset) {
       redriven.add(range.offset, reached)
       range.offset = reached
-      await this.#retainProgress(source)
+      await this.#retainProgress([source])
     } else if (range.offset === offset) await sleep(this.#cluster.environment, STALL_BACKOFF_MS)
     this.#isStopped = shouldStop()
   }
@@ -183,6 +191,7 @@ export class Redrive {
     const targets = await this.#route(source, records)
     const sends: Promise<unknown>[] = []
     for (const record of records) {
+      if (this.#timeSlice.isExpired) await this.#timeSlice.next()
       // Mark offset gaps as done, because they hold no records to redrive.
       if (range.offset < record.offset) redriven.add(range.offset, record.offset)
       range.offset = record.offset + 1
@@ -193,13 +202,13 @@ export class Redrive {
         continue
       }
       if (this.#producer !== null) {
-        await this.#options.beforeSend()
+        await this.#options.beforeSend?.()
         const sent = this.#producer.send(target.topic, target.record)
         // The send can fail while the next record is throttled, before the commit awaits it.
         sent.catch(() => {})
         sends.push(sent)
+        redriven.add(record.offset, record.offset + 1)
       }
-      redriven.add(record.offset, record.offset + 1)
       this.counts.set(target.topic, (this.counts.get(target.topic) ?? 0) + 1)
       this.#isStopped = this.#options.shouldStop()
       if (this.#isStopped) break
@@ -210,43 +219,43 @@ export class Redrive {
   /** Returns the destination of each selected record. Fails before a transaction starts if a topic is missing. */
   async #route({ redriven }: DeadLetterPartition, records: readonly ConsumedRecord[]) {
     const { reason, to = null } = this.#options
-    const selected = records.filter((record) => !redriven.has(record.offset) && hasReason(record, reason))
-    const targets = new Map(selected.map((record) => [record, toRedriveRecord(record, to)]))
-    if (this.#producer !== null)
-      for (const target of targets.values()) if (target !== null) await this.#cluster.topic(target.topic)
+    const hasReason = reasonFilter(reason)
+    const targets = new Map<ConsumedRecord, ReturnType<typeof toRedriveRecord>>()
+    for (const record of records) {
+      if (this.#timeSlice.isExpired) await this.#timeSlice.next()
+      if (redriven.has(record.offset) || !hasReason(record)) continue
+      const target = toRedriveRecord(record, to)
+      targets.set(record, target)
+      if (this.#producer !== null && target !== null) await this.#cluster.topic(target.topic)
+    }
     return targets
   }
 
-  /** Waits for the pending sends and commits the transaction. Aborts it if any send failed. */
+  /** Waits for the pending sends and commits the transaction, unless a send failed. */
   async #commit(
     producer: TransactionalProducer,
     source: DeadLetterPartition,
     sends: readonly Promise<unknown>[],
   ): Promise<void> {
     const failed = (await Promise.allSettled(sends)).find((result) => result.status === 'rejected')
-    if (failed !== undefined) {
-      // If the abort fails, the next run or the transaction timeout aborts the transaction.
-      await producer.abort().catch(ignoreClientError)
-      throw failed.reason
-    }
+    if (failed !== undefined) throw failed.reason
     await producer.commit(redriveGroupId(source.topic), [committedOffset(source)])
-    await this.#retainProgress(source)
+    await this.#retainProgress([source])
   }
 
   /**
    * Commits the redrive progress again with a long retention, which a transactional offset commit cannot
-   * specify.
+   * specify. This commit is not fenced, so it must include the progress of any redrive that has taken over.
    */
-  async #retainProgress(source: DeadLetterPartition): Promise<void> {
-    if (this.#producer === null || source.redriven.isEmpty) return
-    const offsets = [committedOffset(source)]
-    await commitOffsets(
-      this.#cluster,
-      redriveGroupId(source.topic),
-      offsets,
-      undefined,
-      PROGRESS_RETENTION_MS,
-    )
+  async #retainProgress(sources: readonly DeadLetterPartition[]): Promise<void> {
+    if (this.#producer === null || sources.length === 0) return
+    const stored = await fetchRedriveProgress(this.#cluster, this.#topic, sources, false)
+    const offsets = sources.map((source, index) => {
+      const redriven = stored[index]!
+      redriven.addAll(source.redriven)
+      return committedOffset({ ...source, redriven })
+    })
+    await commitOffsets(this.#cluster, redriveGroupId(this.#topic), offsets, undefined, PROGRESS_RETENTION_MS)
   }
 }
 

@@ -64,6 +64,12 @@ export class RedrivenOffsets {
     return Math.max(0, end - start - redrivenCount)
   }
 
+  /** Marks all offsets of another set as redriven. */
+  addAll(other: RedrivenOffsets): void {
+    this.#ranges.push(...other.#ranges)
+    this.add(0, other.#firstPending)
+  }
+
   /** Marks the offsets in [`start`, `end`) as redriven. */
   add(start: number, end: number): void {
     const ranges = [...this.#ranges, [start, end] as [number, number]].sort(([a], [b]) => a - b)

@@ -47,6 +47,10 @@ export async function resolveOffsets(
   for (const { topic, partition } of pastEnd) offsets.delete(partitionKey(topic, partition))
   const endLookups = pastEnd.map((query) => ({ ...query, timestamp: LATEST }))
   await queryLeaders(cluster, endLookups, isolationLevel, offsets)
+  // A record that arrived between the two lookups lies before that end, and would be skipped or deleted.
+  const arrivals = new Map<string, number>()
+  await queryLeaders(cluster, pastEnd, isolationLevel, arrivals)
+  for (const [key, offset] of arrivals) if (offset >= 0) offsets.set(key, offset)
   return offsets
 }
 

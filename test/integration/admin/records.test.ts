@@ -15,6 +15,7 @@ import type {
 import { TransactionalProducer } from '../../../src/sdk/kafka/transactional-producer.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
+import { WebhookFixture } from '../../support/fixtures/webhook-fixture.ts'
 
 const WAIT = { timeout: 20_000 }
 
@@ -274,6 +275,17 @@ describe('dead letters', () => {
     await expect.poll(() => keys('bills', 'direction=forward'), WAIT).toBe('dbeac')
   })
 
+  it('counts scattered records in a dry run, and overlapping ranges once', async () => {
+    const records = Array.from({ length: 700 }, (_, index) => ({
+      value: '',
+      headers: failure('bills', index % 2 ? 'odd' : 'even'),
+    }))
+    for (const half of [records, records]) await write('mixed.dlq', half)
+    expect(await redrive('mixed.dlq', { dry_run: true, reason: 'odd' })).toBe(700)
+    const ranges = [5, 0, 6].map((offset) => ({ partition: 0, offset, end: offset + 10 }))
+    expect(await redrive('mixed.dlq', { dry_run: true, ranges })).toBe(16)
+  })
+
   it('keeps records pending if their topic is missing', async () => {
     await write('orphans.dlq', [{ value: '', headers: failure('deleted', 'x') }])
     expect((await api.call('POST', '/v1/dead-letters/orphans.dlq/redrive', {})).status).toBe(404)
@@ -296,6 +308,34 @@ describe('dead letters', () => {
     expect((await api.call('GET', '/v1/delayed/later')).body['records']).toMatchObject([
       { schedule_id: 'id' },
     ])
+  })
+
+  it('redelivers a failed record to only its webhook, with the same message ID and headers', async () => {
+    const fixture = await WebhookFixture.start('orders')
+    onTestFinished(() => fixture.stop())
+    const { receiver } = fixture
+    const received: unknown[] = []
+    receiver.respond = ({ path, headers, body }) =>
+      path === '/crm' && received.push([headers['webhook-id'], JSON.parse(body)]) === 1 ? { status: 500 } : {}
+    for (const id of ['crm', 'other'])
+      await fixture.request('PUT', `/${id}`, {
+        url: `${receiver.url}/${id}`,
+        topics: ['orders'],
+        retry: { schedule_ms: [] },
+      })
+    await fixture.request('POST', '/v1/topics/orders/records', [
+      { value: '{"id":1}', headers: { valueOf: 'kept' } },
+    ])
+    const read = async (path: string) => (await fixture.request<DeadLetterPage>('GET', path)).body.records
+    await expect
+      .poll(() => read('/v1/dead-letters/orders.dlq/records'), WAIT)
+      .toMatchObject([{ source: { kind: 'webhook', name: 'crm' }, redrive_topic: 'orders' }])
+    await fixture.request('POST', '/v1/dead-letters/orders.dlq/redrive', {})
+    expect(await fixture.attempts('crm', 1, '&state=delivered')).toMatchObject([{ offset: 1 }])
+    expect(received).toEqual([[expect.any(String), { id: 1 }], received[0]])
+    const last = await fixture.produce('orders', '{"id":2}')
+    expect((await fixture.attempts('other', 2)).map(({ offset }) => offset).sort()).toEqual([0, last])
+    expect(await read('/v1/topics/orders/records/search?header=valueOf')).toHaveLength(2)
   })
 
   it('addresses a redriven record to its webhook, and never to an internal topic', async () => {

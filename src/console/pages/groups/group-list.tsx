@@ -52,7 +52,9 @@ export function GroupList({ topic = '' }) {
         {query.data && <span class="muted small row-end">{formatCount(query.data.total, 'group')}</span>}
       </div>
       {query.data?.complete === false && (
-        <Notice tone="warning">A group coordinator is unavailable, so some groups may be missing.</Notice>
+        <Notice tone="warning">
+          A group coordinator or partition is unavailable, so some groups may be missing.
+        </Notice>
       )}
       <Loaded query={query}>
         {({ groups }) => (

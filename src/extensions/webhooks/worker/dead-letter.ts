@@ -26,5 +26,9 @@ export function webhookDeadLetter(record: SourceRecord, id: string, outcome: Att
     [`${CONNECT_HEADER_PREFIX}exception.message`]: `${webhook}: ${reason}`,
   }
   const added = Object.entries(addedHeaders).map(([name, text]) => textHeader(name, text))
-  return { key, value, headers: [...headers.filter((header) => !(header.key in addedHeaders)), ...added] }
+  return {
+    key,
+    value,
+    headers: [...headers.filter((header) => !Object.hasOwn(addedHeaders, header.key)), ...added],
+  }
 }

@@ -69,7 +69,9 @@ export const GROUP_PAGE = object('GroupPage', {
       }),
       'The groups.',
     ),
-    complete: boolean('False if a broker failed to list its groups.'),
+    complete: boolean(
+      'False if groups may be missing, because a coordinator or a partition was unavailable.',
+    ),
     ...PAGE_FIELDS,
   },
 })

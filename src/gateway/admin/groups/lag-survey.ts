@@ -57,6 +57,7 @@ async function runSurvey(backend: AdminBackend, aborted: AbortSignal) {
   const groups = new Map<string, ListedGroup & { readonly lags: readonly TopicLag[] }>()
   const byTopic = new Map<string, TopicLag[]>()
   let entryCount = listed.groups.size
+  let measuredCount = 0
   for await (const { groupId, progress } of describeAvailableGroups(reader, listed.groups.values())) {
     const lags = Array.from(groupByTopic(progress), ([topic, partitions]) => ({
       groupId,
@@ -67,8 +68,14 @@ async function runSurvey(backend: AdminBackend, aborted: AbortSignal) {
     groups.set(key, { ...listed.groups.get(key)!, lags })
     for (const entry of lags) getOrCreate(byTopic, entry.topic, () => []).push(entry)
     entryCount += progress.length
+    if (progress.every(({ committed, lag }) => committed === null || lag !== null)) measuredCount++
   }
   const expiresAtMs =
     backend.environment.monotonicMs() + (entryCount - UNCACHED_ENTRIES_MAX) * LIFETIME_MS_PER_ENTRY
-  return { groups, byTopic, isComplete: listed.isComplete, expiresAtMs }
+  return {
+    groups,
+    byTopic,
+    isComplete: listed.isComplete && measuredCount === listed.groups.size,
+    expiresAtMs,
+  }
 }

@@ -1,11 +1,10 @@
-import { TimeSlice } from '../../../base/time-slice.ts'
 import { defineRoute } from '../../../extensions/api/define-route.ts'
 import { type HttpRequest, jsonResponse } from '../../../extensions/api/http-route.ts'
 import { boolean } from '../../../extensions/api/json-schemas.ts'
 import {
   deadLetterSource,
-  hasReason,
   parseDeadLetterInfo,
+  reasonFilter,
   toRedriveRecord,
 } from '../../../sdk/consumer/dead-letter.ts'
 import {
@@ -119,6 +118,7 @@ const searchDeadLetters = defineRoute('GET', '/v1/dead-letters/:topic/records', 
   responseSchemas: { 200: DEAD_LETTER_PAGE },
   async handle(request, { cluster }: AdminContext) {
     const { reason, pending } = request.query
+    const hasReason = reasonFilter(reason)
     const partitions = await visiblePartitions(cluster, request, request.parameters.topic)
     const progress = new Map(partitions.map(({ partition, redriven }) => [partition, redriven]))
     const isRedriven = ({ partition, offset }: ConsumedRecord) =>
@@ -127,7 +127,7 @@ const searchDeadLetters = defineRoute('GET', '/v1/dead-letters/:topic/records', 
       cluster,
       request,
       (record) => ({ ...failureOf(record), redriven: isRedriven(record) }),
-      (record) => !(pending && isRedriven(record)) && hasReason(record, reason),
+      (record) => !(pending && isRedriven(record)) && hasReason(record),
     )
     return jsonResponse(200, page)
   },
@@ -175,13 +175,11 @@ const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive'
     // Audited first, because a redrive that fails may already have sent records.
     if (!request.body.dry_run) backend.recordChange(request, 'RedriveDeadLetters', [request.parameters.topic])
     const deadlineMs = environment.monotonicMs() + WORK_MS_MAX
-    const timeSlice = new TimeSlice(environment)
     const redrive = new Redrive(cluster, request.parameters.topic, {
       ...request.body,
       dryRun: request.body.dry_run,
       scan: scannerOf(cluster, request),
-      beforeSend: () => (timeSlice.isExpired ? timeSlice.next() : undefined),
-      shouldStop: () => environment.monotonicMs() > deadlineMs,
+      shouldStop: () => request.aborted.aborted || environment.monotonicMs() > deadlineMs,
     })
     const remaining = await redrive.run().catch((error) => {
       throw error instanceof RedriveError ? httpProblemError('conflict', error.message) : error

@@ -597,7 +597,7 @@ export type GroupSummary = {
 export type GroupPage = {
   /** The groups. */
   "groups": (GroupSummary)[]
-  /** False if a broker failed to list its groups. */
+  /** False if groups may be missing, because a coordinator or a partition was unavailable. */
   "complete": boolean
   /** The number of matches on all pages. */
   "total": number
