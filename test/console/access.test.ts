@@ -76,7 +76,11 @@ test('gives a new user access to one topic, which KafkaJS can then use', async (
     await producer.connect()
     await producer.send({ topic, messages: [{ value: 'paid' }] }).finally(() => producer.disconnect())
   }
-  await ui.act('Grant access', { Topic: 'orders', 'Consumer group': 'billing-*' })
+  await ui.click('Grant access')
+  await ui.fill({ Topic: 'ordrs' })
+  await ui.see('No topic with this name was found')
+  await ui.fill({ Topic: 'orders', 'Consumer group': 'billing-*' })
+  await ui.submit()
   await ui.see('any group that starts with billing-')
   await expect(produce('orders')).rejects.toThrow(/authoriz/)
   await ui.click('orders')

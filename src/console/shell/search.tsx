@@ -84,7 +84,11 @@ function SearchForm() {
           <span class="muted small">{kind}</span>
         </a>
       ))}
-      {results.length === 0 && <p class="muted">{data ? 'No names match.' : 'Searching…'}</p>}
+      {results.length === 0 && (
+        <p class="muted">
+          {data ? 'No names match. To find a record by key or content, open its topic.' : 'Searching…'}
+        </p>
+      )}
     </form>
   )
 }

@@ -5,6 +5,7 @@ import { revealControls } from '../lib/format.ts'
 import { type Permissions, useDenial } from '../lib/permissions.ts'
 import { refreshQueries } from '../lib/use-query.ts'
 import { type Binding, TextField } from './fields.tsx'
+import { reportFormError } from './form-error.ts'
 import { closeDialog, openDialog, showToast } from './overlays.tsx'
 import { Notice } from './status.tsx'
 import { Code } from './values.tsx'
@@ -74,12 +75,16 @@ function ActionForm<Values extends object, Result>(props: ActionProps<Values, Re
   const { fields: Fields, confirmText } = props
   const [values, setValues] = useState(props.initial ?? ({} as Values))
   const [typed, setTyped] = useState('')
-  const [state, setState] = useState<{ isPending?: true; error?: unknown; done?: { result: Result } }>({})
+  const [state, setState] = useState<{ isPending?: true; error?: string; done?: { result: Result } }>({})
   const form = useRef<HTMLFormElement>(null)
   // A retry with the same values must not apply the change twice.
   const key = useMemo(() => crypto.getRandomValues(new Uint32Array(4)).join('-'), [values])
-  const set = (changes: object) => setValues((last) => ({ ...last, ...changes }))
+  const set = (changes: object) => {
+    setValues((last) => ({ ...last, ...changes }))
+    setState(({ error: _, ...rest }) => rest)
+  }
   const bind: Form<Values>['bind'] = (name) => ({
+    field: String(name),
     value: values[name],
     onChange: (value) => set({ [name]: value }),
   })
@@ -100,7 +105,7 @@ function ActionForm<Values extends object, Result>(props: ActionProps<Values, Re
       if (props.result !== undefined) setState({ done: { result } })
       else if (form.current?.isConnected) finish(result)
     } catch (error) {
-      if (form.current?.isConnected) setState({ error })
+      if (form.current?.isConnected) setState({ error: reportFormError(error, form.current) })
       else showToast(errorMessage(error))
     }
     refreshQueries()
@@ -118,7 +123,7 @@ function ActionForm<Values extends object, Result>(props: ActionProps<Values, Re
       )}
       <CommandPreview build={() => props.command(values)} />
       <div class="dialog-footer">
-        {state.error !== undefined && <Notice tone="bad">{errorMessage(state.error)}</Notice>}
+        {state.error !== undefined && <Notice tone="bad">{state.error}</Notice>}
         <button type="button" onClick={closeDialog}>
           Cancel
         </button>

@@ -4,6 +4,8 @@ import { formatTime, isUtc, parseTime } from '../lib/time-zone.ts'
 
 /** The value of a form control, and the callback that changes it. */
 export interface Binding<Value> {
+  /** The name of the value in its form. An API error about a field of this name focuses the control. */
+  readonly field?: string
   readonly value: Value
   readonly onChange: (value: Value) => void
 }
@@ -25,10 +27,16 @@ interface TextProps extends FieldProps<string> {
 }
 
 /** Returns the attributes of a control, and a function that surrounds the control with its label and hint. */
-function useField({ label, hint, required, disabled }: Omit<FieldProps<never>, keyof Binding<never>>) {
+function useField({ field, label, hint, required, disabled }: Omit<FieldProps<never>, 'value' | 'onChange'>) {
   const id = useId()
   return {
-    attributes: { id, required, disabled, 'aria-describedby': hint ? `${id}-hint` : undefined },
+    attributes: {
+      id,
+      required,
+      disabled,
+      'data-field': field,
+      'aria-describedby': hint ? `${id}-hint` : undefined,
+    },
     labelled: (control: ComponentChildren) => (
       <div class="field">
         <label for={id}>{label}</label>

@@ -61,7 +61,7 @@ export function GrantAccess(initial: Partial<Values>) {
   return (
     <Action
       label="Grant access"
-      submitLabel="Add ACLs"
+      submitLabel="Save access"
       variant="primary"
       description="The change applies immediately, also to connected clients."
       permission={MANAGE_ACCESS}
@@ -100,7 +100,7 @@ function Fields({ values: { kind, preset }, bind, set }: Form<Values>) {
           />
         </>
       ) : (
-        <TopicField label="Topic" required hint={PATTERN_HINT} {...bind('topic')} />
+        <TopicField label="Topic" required hint={PATTERN_HINT} warnsIfUnknown {...bind('topic')} />
       )}
       {(preset === 'consume' || preset === 'both') && (
         <TextField

@@ -14,7 +14,10 @@ export function SecuritySetup() {
   if (!authentication)
     return (
       <Notice tone="warning" title="Authentication is off">
-        <p>Every client of this listener is ANONYMOUS{!authorization && ' and may do everything'}.</p>
+        <p>
+          Every client of this listener is ANONYMOUS{!authorization && ' and may do everything'}. Access that
+          you grant to other users applies only on listeners that require a sign-in.
+        </p>
         <details>
           <summary>Enable TLS, passwords and ACLs</summary>
           <div class="stack">

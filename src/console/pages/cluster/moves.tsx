@@ -45,7 +45,7 @@ export function Moves({ brokerId }: { readonly brokerId?: number }) {
             rows={reassignments}
             rowKey={partitionName}
             empty={
-              <Empty title="No replicas are moving">
+              <Empty title={isAll ? 'No replicas are moving' : 'Waiting for the next moves to start'}>
                 {isAll && (
                   <p>
                     Move a partition from the <a href={href(['cluster'], { tab: 'replicas' })}>replica map</a>

@@ -46,7 +46,13 @@ export function GroupPage({ groupKey }: { readonly groupKey: string }) {
               <Stat label="Lag in records" value={ifKnown(group.lag, formatNumber)} />
               <Stat label="Behind by" value={ifKnown(group.lag_ms, formatDuration)} />
               <Stat label="Produced" value={ifKnown(trend?.producedPerSecond, formatRate)} />
-              <Stat label="Consumed" value={ifKnown(trend?.consumedPerSecond, formatRate)} />
+              <Stat
+                label="Consumed"
+                value={ifKnown(trend?.consumedPerSecond, formatRate)}
+                note={
+                  group.member_count === 0 && trend?.consumedPerSecond ? 'Includes offset resets' : undefined
+                }
+              />
               <Stat label="Members" value={group.member_count} />
             </Stats>
             <Card title="Lag since you opened this page">

@@ -147,7 +147,7 @@ export function SaveLimit({
   return (
     <Action
       {...(saved
-        ? { label: 'Edit', title: `Edit ${saved.limit.name}` }
+        ? { label: 'Edit', title: `Edit ${saved.limit.name}`, submitLabel: 'Save' }
         : { label: 'Create rate limit', variant: 'primary' })}
       permission={saved ? ['alter', 'limit', domain] : ['alter', 'limit']}
       initial={valuesOf(domain, saved?.limit)}

@@ -60,7 +60,7 @@ function webhookProblem({ state }: Webhook): string {
   if (state.reason === 'gone') return 'Disabled: the endpoint returned 410 Gone'
   if (state.reason === 'failing') return 'Disabled after repeated failures'
   if (state.reason !== null) return 'Delivery is blocked'
-  if (state.breaker === 'open') return 'Deliveries fail, breaker open'
+  if (state.breaker === 'open') return 'Deliveries are on hold after repeated failures'
   return state.waiting === 0
     ? 'The last delivery failed'
     : `${formatNumber(state.waiting)} waiting for a retry`

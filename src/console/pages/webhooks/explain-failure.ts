@@ -33,5 +33,5 @@ function adviceFor(status: number): string {
   if (status === 429) return 'Give the webhook a lower rate limit.'
   return status < 500
     ? 'Compare the record with what the receiver expects.'
-    : "Find the error in the receiver's logs."
+    : "Check the response and the receiver's logs."
 }

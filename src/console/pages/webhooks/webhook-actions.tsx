@@ -208,12 +208,17 @@ export function Replay({ id, label = 'Replay' }: { readonly id: string; readonly
         })
       }
       success="Replay requested"
-      result={({ data: { offsets } }) =>
+      result={({ data: { offsets } }, { scope }) =>
         offsets === 0 ? (
-          <Notice>No records match, so nothing is sent.</Notice>
+          <Notice title="Nothing to replay">
+            {scope === 'failed'
+              ? 'No failed records remain in this time range. Records that a retry has delivered are not sent again.'
+              : 'The topics have no records in this time range.'}
+          </Notice>
         ) : (
           <Notice tone="good" title={`${formatCount(offsets, 'record')} queued`}>
-            Delivery waits while the webhook is stopped or its circuit breaker is open.
+            The webhook's filter still applies. Delivery waits while the webhook is stopped or its circuit
+            breaker is open.
           </Notice>
         )
       }

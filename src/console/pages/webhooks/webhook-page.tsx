@@ -30,7 +30,7 @@ const STOP_REASONS = {
 } as const
 const BREAKER_STATES = {
   closed: { value: 'Closed', note: 'Requests are allowed' },
-  open: { value: 'Open', note: 'Records wait for the next probe', tone: 'bad' },
+  open: { value: 'Open', note: 'On hold until a trial request succeeds', tone: 'bad' },
   half_open: { value: 'Half-open', note: 'Probing the receiver', tone: 'warning' },
 } as const
 
@@ -132,8 +132,8 @@ function LatestFailure({ webhook }: Props) {
     <Notice tone="bad" title={cause} actions={<Replay id={webhook.id} label="Replay failed" />}>
       {failure?.response && <p class="mono">{failure.response.slice(0, 200)}</p>}
       <p>
-        Failing since <Time value={webhook.state.failing_since!} />. {advice} Then send a test, and replay the
-        failed records.
+        Failing since <Time value={webhook.state.failing_since!} />. {advice} Queued records are retried
+        automatically while the webhook is enabled. Replay any dead-lettered records after the fix.
       </p>
     </Notice>
   )
