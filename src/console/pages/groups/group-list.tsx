@@ -1,5 +1,6 @@
 import type { GroupSummary } from '../../../sdk/http/client.ts'
 import { api } from '../../lib/api.ts'
+import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount, formatDuration, formatNumber, ifKnown } from '../../lib/format.ts'
 import { href, parameter, setParameters } from '../../lib/router.ts'
 import { useDetailedList } from '../../lib/use-detailed-list.ts'
@@ -70,7 +71,10 @@ export function GroupList({ topic = '' }) {
               ) : (
                 <EmptyList title={topic ? 'No group consumes this topic' : 'No consumer groups yet'}>
                   <p>A group appears when a consumer connects with a group ID.</p>
-                  <Code label="command" text={`millrace consume ${topic || 'orders'} --group my-group`} />
+                  <Code
+                    label="command"
+                    text={cliCommand('consume', [topic || 'orders'], { group: 'my-group' })}
+                  />
                 </EmptyList>
               )
             }
