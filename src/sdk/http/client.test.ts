@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
+import { runCli } from '../../../test/support/clients/run-cli.ts'
 import { rateLimiterService } from '../../extensions/rate-limiter/service.ts'
 import { createClient, type HttpClient, HttpProblemError } from './client.ts'
 
@@ -105,4 +106,11 @@ it.each(['', '<html>'])('throws HttpProblemError for the invalid JSON error body
     new Response(body, { status: 502, headers: { 'content-type': 'application/json' } })
   const request = createClient('https://broker.example', { fetch }).GET('/v1/limits')
   await expect(request).rejects.toMatchObject({ name: 'HttpProblemError', status: 502, detail: body })
+})
+
+it.each(['.', '..'])('rejects the path parameter %s, which would select another route', async (name) => {
+  await expect(client.GET('/v1/limits/{name}', { params: { path: { name } } })).rejects.toThrow(
+    'cannot be part of a URL',
+  )
+  expect(await runCli(broker.port, `role delete ${name}`)).toMatchObject({ exitCode: 2 })
 })

@@ -38,6 +38,12 @@ export function createClient(
       },
     })
   client.use({
+    onRequest({ params }) {
+      // URL parsing resolves these segments even if they are escaped, so the request would reach another route.
+      for (const [name, value] of Object.entries(params.path ?? {}))
+        if (value === '.' || value === '..')
+          throw new URIError(`the ${name} '${value}' cannot be part of a URL: use another name`)
+    },
     async onResponse({ response }) {
       if (!response.ok) throw new HttpProblemError(await readProblem(response), response)
     },

@@ -61,8 +61,9 @@ export async function withSession<Result>(
   }
 }
 
-/** Prints a CliError or ClientError on stderr and returns its exit code. Rethrows any other error. */
+/** Prints a CliError, ClientError or URIError on stderr and returns its exit code. Rethrows other errors. */
 export function printError(io: Io, json: boolean, error: unknown): number {
+  if (error instanceof URIError) return printError(io, json, usageError(error.message))
   if (!(error instanceof CliError || error instanceof ClientError)) throw error
   const exitCode = exitCodeForError(error)
   const code = error instanceof KafkaError ? error.name : undefined
