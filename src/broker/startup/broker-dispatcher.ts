@@ -24,6 +24,7 @@ import { resolveByDns } from '../net/host-connection-limits.ts'
 import type { RequestDispatcher } from '../net/request-dispatcher.ts'
 import { createDispatcher } from '../net/request-dispatcher.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
+import { enabledSourceOptions } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
@@ -160,7 +161,13 @@ function createAdminPorts(
     validateCertificates: (configs, changedNames) =>
       validateListenerCertificates(options, configs, changedNames),
     prepareAlterations: async (alterations) => components.services?.removalGuard.prepare(alterations) ?? true,
-    ownerOf: (caller) => JSON.stringify(components.services?.owners.ownerOf(caller)),
+    ownerOf: (caller, topic, configs) => {
+      const values = new Map(configs.map(({ name, value }) => [name, value?.trim() ?? '']))
+      const permissions = enabledSourceOptions(values).flatMap((option) =>
+        option.permissions(topic, values.get(option.name)),
+      )
+      return JSON.stringify(components.services?.owners.ownerOf(caller, permissions))
+    },
     quotas,
     resolveHost: resolveByDns,
   }

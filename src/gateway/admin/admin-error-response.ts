@@ -1,5 +1,6 @@
 import type { ProblemResponse } from '../../extensions/api/http-problem.ts'
 import type { ErrorName } from '../../protocol/error-codes.ts'
+import { UnwritableError } from '../../protocol/writer.ts'
 import { type ClientError, InvalidOperationError, KafkaError } from '../../sdk/kafka/client-error.ts'
 import { kafkaErrorResponse, PROBLEM_BY_KAFKA_ERROR } from '../http/kafka-error-response.ts'
 import type { ProblemName } from '../http/problem.ts'
@@ -50,5 +51,7 @@ export function adminErrorResponse(error: unknown): ProblemResponse {
 function problemNameOf(error: ClientError): ProblemName {
   if (error instanceof KafkaError)
     return PROBLEMS[error.name] ?? (error.retriable ? 'unavailable' : 'conflict')
-  return error instanceof InvalidOperationError ? 'bad-request' : 'unavailable'
+  return error instanceof InvalidOperationError || error.cause instanceof UnwritableError
+    ? 'bad-request'
+    : 'unavailable'
 }

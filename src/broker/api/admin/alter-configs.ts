@@ -84,8 +84,13 @@ async function alterResources(
   for (const [position, resource] of requested.entries())
     outcomes[position] ??= await validateCertificateChanges(ports, resource)
   const results = await submitValidAlterations(outcomes, async (positions) => {
-    const owner = ports.ownerOf?.(context.connection)
-    const alterations = positions.map((position) => alterationOf(requested[position]!, owner))
+    const alterations = positions.map((position) => {
+      const resource = requested[position]!
+      return alterationOf(
+        resource,
+        ports.ownerOf?.(context.connection, resource.resourceName, resource.changes ?? []),
+      )
+    })
     if (!validateOnly && !(await ports.prepareAlterations(alterations))) return TIMED_OUT
     return ports.metadata.submit({ kind: 'alter-configs', alterations, validateOnly })
   })

@@ -56,11 +56,10 @@ export function createTopicsHandler(ports: AdminPorts): Handler<'CreateTopics'> 
       (topic) => (ports.metadata.image.topics.has(topic.name) ? 0 : partitionCountOf(ports, topic)),
     )
     for (const { name } of denied) topics.push(errorResult(name, QUOTA_EXCEEDED))
-    const owner = ports.ownerOf?.(context.connection)
-    const creations = granted.map((topic) => ({
-      ...creationOf(topic),
-      ...(owner !== undefined && { owner }),
-    }))
+    const creations = granted.map((topic) => {
+      const owner = ports.ownerOf?.(context.connection, topic.name, topic.configs)
+      return { ...creationOf(topic), ...(owner !== undefined && { owner }) }
+    })
     const chunks = submitTopicChunks(
       ports,
       creations,

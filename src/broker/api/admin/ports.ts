@@ -91,9 +91,14 @@ export interface AdminPorts {
   readonly prepareAlterations: (alterations: readonly ConfigAlteration[]) => Promise<boolean>
   /**
    * Returns the caller's identity as JSON, to be stored as the owner of topic configs that enable a built-in
-   * service. Returns undefined if there is no owner to store.
+   * service. Returns undefined if there is no owner to store. An API key's scope is reduced to the
+   * permissions that `configs` need.
    */
-  readonly ownerOf?: (caller: Caller) => string | undefined
+  readonly ownerOf?: (
+    caller: Caller,
+    topic: string,
+    configs: readonly { readonly name: string; readonly value: string | null }[],
+  ) => string | undefined
   readonly quotas: ClientQuotas
   readonly resolveHost: ResolveHost
 }

@@ -142,8 +142,8 @@ const abortById = defineRoute('POST', '/v1/transactions/:id/abort', {
   parameters: ID,
   responseSchemas: { 200: ABORTED },
   async handle(request, { cluster, backend }: AdminContext) {
-    const { isOpen } = await abortTransaction(cluster, request.parameters.id)
     backend.recordChange(request, 'AbortTransaction', [request.parameters.id])
+    const { isOpen } = await abortTransaction(cluster, request.parameters.id)
     return jsonResponse(200, { aborted: isOpen })
   },
 })
@@ -168,8 +168,9 @@ const abortByOffset = defineRoute('POST', '/v1/hanging-transactions/abort', {
   responseSchemas: { 200: ABORTED },
   async handle(request, { cluster, backend }: AdminContext) {
     const { topic, partition, start_offset: startOffset } = request.body
+    if (request.isVisible('read', 'topic', topic))
+      backend.recordChange(request, 'AbortHangingTransaction', [`${topic}-${partition}`])
     await abortHangingTransaction(cluster, { topic, partition, startOffset })
-    backend.recordChange(request, 'AbortHangingTransaction', [`${topic}-${partition}`])
     return jsonResponse(200, { aborted: true })
   },
 })

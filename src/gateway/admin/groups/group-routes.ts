@@ -118,8 +118,11 @@ export const groupRoutes = adminRouteGroup('Groups', DOCS, {
     responseSchemas: { 200: OFFSET_RESET_PLAN },
     async handle(request, { cluster, backend }: AdminContext) {
       const groupId = await resolveGroupKey(cluster, request.parameters.group)
-      const result = await resetOffsets(cluster, groupId, request.body)
-      if (!request.body.dry_run) backend.recordChange(request, 'ResetOffsets', [groupId])
+      const result = await resetOffsets(cluster, groupId, request.body, () => {
+        // Without this permission, the commit changes nothing and its denial is audited.
+        if (request.isVisible('read', 'group', groupId))
+          backend.recordChange(request, 'ResetOffsets', [groupId])
+      })
       return jsonResponse(200, result)
     },
   }),
@@ -144,7 +147,7 @@ export const groupRoutes = adminRouteGroup('Groups', DOCS, {
   }),
 })
 
-async function resetOffsets(cluster: Cluster, groupId: string, body: ResetBody) {
+async function resetOffsets(cluster: Cluster, groupId: string, body: ResetBody, beforeCommit: () => void) {
   const reset = { groupId, target: targetOf(body), selections: body.topics?.map(toSelection) ?? null }
   const memberCount = await countMembers(cluster, reset)
   const plan = await planOffsetReset(cluster, reset)
@@ -159,6 +162,7 @@ async function resetOffsets(cluster: Cluster, groupId: string, body: ResetBody) 
         'conflict',
         'found no committed offsets to reset or copy: select other topics or another position',
       )
+    beforeCommit()
     await applyOffsetReset(cluster, groupId, plan)
   }
   const partitions = plan.map(({ topic, partition, before, after, end }) => ({
