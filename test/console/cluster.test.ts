@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { FEATURES, RELEASE_FEATURE, SUPPORTED_FEATURE_RANGES } from '../../src/broker/metadata/features.ts'
+import type { Config } from '../../src/sdk/http/client.ts'
 import { listPlacements } from '../../src/sdk/kafka/partition-placement.ts'
 import { Producer } from '../../src/sdk/kafka/producer.ts'
 import { createTopic } from '../../src/sdk/kafka/topic-admin.ts'
@@ -50,6 +51,10 @@ test('throttles and cancels a move, and drains a broker after the page has close
   await ui.audit('cluster-moves')
   await ui.see(/^[1-9]\d?%$/, ui.row('orders:0'))
   await ui.act('Cancel move')
+  await expect.poll(() => replicaCountOf(2), EVENTUALLY).toBe(0)
+  await cli('partition move orders:0 --to 2')
+  await ui.page.reload()
+  await ui.act('Cancel all moves')
   await expect.poll(() => replicaCountOf(2), EVENTUALLY).toBe(0)
 
   await ui.click('Brokers')
@@ -116,6 +121,43 @@ test('moves leaders, explains an impossible drain, and removes a stopped broker'
   await ui.see('Decommissioning')
 })
 
+test('moves replicas to one broker, and changes the configs of one broker or all', async () => {
+  const { api, kafka, cli, replicaCountOf } = await start(3)
+  await cli('partition move orders --to 3 --wait 1m')
+  const ui = await open(api.httpUrl, 'cluster/brokers/2?tab=replicas')
+  await ui.see('No partitions')
+  await ui.act('Move replicas here')
+  await expect.poll(() => replicaCountOf(2), EVENTUALLY).toBeGreaterThan(0)
+  expect(await replicaCountOf(1)).toBe(0)
+
+  await cli('partition move orders --to 1,2,3 --wait 1m')
+  await ui.goto('cluster/brokers/2?tab=replicas')
+  await ui.row('orders:2').waitFor()
+  await ui.audit('broker-replicas')
+  await ui.act('Elect preferred leaders', {}, await ui.selectAll())
+  await expect
+    .poll(() => listPlacements(kafka), EVENTUALLY)
+    .toMatchObject([1, 2, 3].map((leaderId) => ({ leaderId })))
+
+  const name = 'message.max.bytes'
+  const valueOn = async (id: number) =>
+    (await api.call<{ configs: Config[] }>('GET', `/v1/configs/broker/${id}`)).body.configs.find(
+      (config) => config.name === name,
+    )!.value
+  const expectValues = (...values: unknown[]) =>
+    expect.poll(() => Promise.all([1, 2].map(valueOn)), EVENTUALLY).toEqual(values)
+  const initial = await valueOn(1)
+  await ui.goto(`cluster/brokers/2?tab=configuration&filter=${name}`)
+  await cli(await ui.act('Edit', { Value: '2000000', 'Apply to all brokers': true }, ui.row(name)))
+  await expectValues('2000000', '2000000')
+  await cli(await ui.act('Edit', { Value: '3000000', 'Apply to all brokers': false }, ui.row('2000000')))
+  await expectValues('2000000', '3000000')
+  expect(await ui.act('Reset', {}, ui.row('3000000'))).toBe(`millrace config unset broker 2 ${name}`)
+  await expectValues('2000000', '2000000')
+  expect(await ui.act('Reset', {}, ui.row('2000000'))).toBe(`millrace config unset broker all ${name}`)
+  await expectValues(initial, initial)
+})
+
 test('aborts transactions and edits quotas with hostile names', async () => {
   const { api, kafka, cli } = await start(1)
   for (const [partition, id] of [`a/${MARKUP}`, 'billing'].entries()) {
@@ -157,8 +199,15 @@ test('aborts transactions and edits quotas with hostile names', async () => {
     },
   ])
   await ui.audit('cluster-quotas')
-  await ui.act('Delete', { [`Type ${MARKUP} to confirm`]: MARKUP })
+  await ui.act('Delete', { 'Type 1 quota to confirm': '1 quota' })
   await ui.see('No quotas')
+
+  await ui.click('Clients')
+  const client_id = await ui.row('ANONYMOUS').getByRole('cell').first().innerText()
+  await cli(await ui.act('Set quota', { 'Produce per broker (MiB/s)': '1' }, ui.row(client_id)))
+  expect((await api.call('GET', '/v1/quotas')).body['quotas']).toEqual([
+    { entity: { client_id }, values: { producer_byte_rate: 1_048_576 } },
+  ])
 })
 
 test('finalizes an upgrade, and shows a standalone broker with its configs and how to add brokers', async () => {

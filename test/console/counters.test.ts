@@ -29,7 +29,7 @@ test('adds to a counter without rounding, and shows its windows and sketches', a
   await ui.see(/^1$/, ui.row('kettle'))
   await ui.see(/^2[45]\d$/, ui.row('p50'))
   await ui.audit('counter')
-  await ui.act('Reset', { [`Type ${MARKUP} to confirm`]: MARKUP })
+  await ui.act('Reset', { 'Type 1 counter to confirm': '1 counter' })
   await ui.see('No measurements')
 })
 

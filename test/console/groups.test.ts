@@ -103,6 +103,9 @@ test('opens and deletes groups with hostile IDs', async () => {
   await ui.click('Configuration')
   await ui.see('consumer.session.timeout.ms')
   await ui.audit('group-hostile')
+  await run(await ui.act('Edit', { Value: '51s' }, ui.row('consumer.session.timeout.ms')))
+  await ui.act('Reset', {}, ui.row('51000'))
+  await ui.row('51000').waitFor({ state: 'detached' })
   await ui.goto(list)
   await ui.click('..')
   // A poll can overlap with the deletion.

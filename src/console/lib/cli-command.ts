@@ -16,7 +16,9 @@ export function cliCommand(
   const flags = Object.entries(options).flatMap(([name, values]) =>
     [values ?? []].flat().flatMap((value) => {
       if (value === false || value === '') return []
-      return value === true ? `--${name}` : `--${name} ${shellQuote(value)}`
+      // As a separate word, a value such as `-b` would be read as a global option.
+      const separator = String(value).startsWith('-') ? '=' : ' '
+      return value === true ? `--${name}` : `--${name}${separator}${shellQuote(value)}`
     }),
   )
   const words = operands.map(shellQuote)

@@ -3,6 +3,8 @@ const COMPACT = new Intl.NumberFormat('en-US', { notation: 'compact', maximumSig
 const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
 const UNIT_MS: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 }
 
+export const MIB = 1024 ** 2
+
 /** Adds thousands separators. A decimal string keeps all of its integer digits. */
 export function formatNumber(value: number | bigint | string): string {
   return EXACT.format(value as number)
@@ -37,13 +39,16 @@ export function formatDuration(durationMs: number): string {
 }
 
 /**
- * Converts a duration such as `30s` to milliseconds.
+ * Converts a duration such as `1h30m` to milliseconds. Like the CLI, it accepts no fractions or spaces.
  * @throws Error with a message for the user if the text is invalid
  */
 export function parseDuration(text: string): number {
-  const match = /^(\d+(?:\.\d+)?)(ms|[smhd])$/.exec(text.trim())
-  if (match === null) throw new Error(`"${text}" is not a duration. Use a form such as 30s, 5m, 2h or 7d.`)
-  return Math.round(Number(match[1]) * UNIT_MS[match[2]!]!)
+  if (!/^(?:\d+(?:ms|[smhd]))+$/.test(text))
+    throw new Error(`"${text}" is not a duration. Use a form such as 30s, 5m, 1h30m or 7d.`)
+  return [...text.matchAll(/(\d+)(ms|[smhd])/g)].reduce(
+    (sum, [, count, unit]) => sum + Number(count) * UNIT_MS[unit!]!,
+    0,
+  )
 }
 
 /** Replaces control, bidirectional and zero-width characters with their code points. Keeps tabs and newlines. */
@@ -52,4 +57,9 @@ export function revealControls(text: string): string {
     /(?![\t\n])[\p{Cc}\p{Bidi_Control}\u200b\u2028\u2029\u2060\ufeff]/gu,
     (character) => `‹U+${character.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}›`,
   )
+}
+
+/** Returns the text that confirms a deletion: the name if there is only one and it is easy to type, or a count. */
+export function confirmationOf(names: readonly string[], noun: string): string {
+  return names.length === 1 && /^[!-~]{1,249}$/.test(names[0]!) ? names[0]! : formatCount(names.length, noun)
 }

@@ -10,6 +10,8 @@ export interface Section {
   readonly icon: IconNode
   /** Renders the page for the remaining path segments. */
   readonly View: ComponentType<{ readonly segments: readonly string[] }>
+  /** Returns the permission for the pages below `#/PATH/NAME`. Without it, they send no request and name it. */
+  readonly pagePermission?: (name: string, ...rest: string[]) => Permission | null
   /** Returns a few names that match the text of the global search. Each has a page at `#/PATH/NAME`. */
   readonly search?: (text: string, signal: AbortSignal) => Promise<readonly string[]>
   /** The permission without which `search` is skipped, so that typing causes no denials in the audit log. */

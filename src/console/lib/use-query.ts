@@ -63,3 +63,13 @@ export function useQuery<Data>(
   }, [id, revision.value, refreshMs])
   return state.id === id ? state : {}
 }
+
+/** Searches for names of one kind while the user types `text`. If `kind` is null, it sends no request. */
+export function useSuggestions(
+  kind: string | null,
+  text: string,
+  find: (text: string, signal: AbortSignal) => Promise<string[]>,
+): string[] | undefined {
+  const load = async (signal: AbortSignal) => ({ data: await find(text, signal) })
+  return useQuery(kind === null ? null : [kind, text], load, { refreshMs: null, debounceMs: 150 }).data
+}

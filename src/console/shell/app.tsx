@@ -1,13 +1,14 @@
 import { Menu, Waves } from 'lucide'
 import { useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { errorMessage, isOffline } from '../lib/api.ts'
+import { useMissingPermission } from '../lib/permissions.ts'
 import { href, route } from '../lib/router.ts'
 import { isUtc } from '../lib/time-zone.ts'
 import { Segmented } from '../ui/fields.tsx'
 import { Icon } from '../ui/icon.tsx'
 import { Page } from '../ui/layout.tsx'
 import { Overlays } from '../ui/overlays.tsx'
-import { Notice } from '../ui/status.tsx'
+import { Loaded, Notice } from '../ui/status.tsx'
 import { SearchButton } from './search.tsx'
 import { NAVIGATION, SECTIONS } from './sections.ts'
 import { Account } from './session-gate.tsx'
@@ -41,6 +42,8 @@ function CurrentPage() {
   const [error] = useErrorBoundary(reportError)
   const [first, ...segments] = route.value.segments
   const section = SECTIONS.find(({ path }) => path === first)
+  const [name, ...rest] = segments
+  const missing = useMissingPermission((name && section?.pagePermission?.(name, ...rest)) || null)
   if (error)
     return (
       <Page title="This page failed to display">
@@ -53,7 +56,16 @@ function CurrentPage() {
         <a href={href([])}>Go to the overview</a>
       </Page>
     )
-  return <section.View segments={segments} />
+  if (missing === null) return <section.View segments={segments} />
+  return (
+    <Loaded query={{ data: missing }}>
+      {() => (
+        <Page title="Permission required" parents={[[section.label, href([section.path])]]}>
+          <Notice tone="neutral">{missing}</Notice>
+        </Page>
+      )}
+    </Loaded>
+  )
 }
 
 function Sidebar() {

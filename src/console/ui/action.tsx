@@ -1,8 +1,10 @@
 import type { ComponentChildren } from 'preact'
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { errorMessage } from '../lib/api.ts'
+import { createSendEach, type IdempotencyHeader, type SendEach } from '../lib/bulk.ts'
 import { revealControls } from '../lib/format.ts'
 import { type Permissions, useDenial } from '../lib/permissions.ts'
+import { identity } from '../lib/session.ts'
 import { refreshQueries } from '../lib/use-query.ts'
 import { type Binding, TextField } from './fields.tsx'
 import { reportFormError } from './form-error.ts'
@@ -40,7 +42,7 @@ interface ActionProps<Values, Result> {
   /** Returns the equivalent command line. It may throw while the values are invalid. */
   readonly command: (values: Values) => string
   /** Makes the change. The dialog shows any error. Send `header` if the route accepts it. */
-  readonly submit: (values: Values, header: { readonly 'Idempotency-Key': string }) => Promise<Result>
+  readonly submit: (values: Values, header: IdempotencyHeader, sendEach: SendEach) => Promise<Result>
   /** The confirmation, such as "Topic created". */
   readonly success: string
   /** Replaces the form after the change, for example to show a new secret. Default: the dialog closes. */
@@ -75,10 +77,10 @@ function ActionForm<Values extends object, Result>(props: ActionProps<Values, Re
   const { fields: Fields, confirmText } = props
   const [values, setValues] = useState(props.initial ?? ({} as Values))
   const [typed, setTyped] = useState('')
-  const [state, setState] = useState<{ isPending?: true; error?: string; done?: { result: Result } }>({})
+  const [state, setState] = useState<{ isPending?: true; error?: string }>({})
   const form = useRef<HTMLFormElement>(null)
   // A retry with the same values must not apply the change twice.
-  const key = useMemo(() => crypto.getRandomValues(new Uint32Array(4)).join('-'), [values])
+  const [sendWhole, sendEach] = useMemo(() => [createSendEach(), createSendEach()] as const, [values])
   const set = (changes: object) => {
     setValues((last) => ({ ...last, ...changes }))
     setState(({ error: _, ...rest }) => rest)
@@ -99,11 +101,16 @@ function ActionForm<Values extends object, Result>(props: ActionProps<Values, Re
     event.preventDefault()
     if (state.isPending) return
     setState({ isPending: true })
+    const { user } = identity.value
     try {
-      const result = await props.submit(values, { 'Idempotency-Key': key })
+      const result = (await sendWhole([values], (_, header) => props.submit(values, header, sendEach)))[0]!
+      if (identity.value.user !== user) return
       showToast(props.success)
-      if (props.result !== undefined) setState({ done: { result } })
-      else if (form.current?.isConnected) finish(result)
+      if (props.result !== undefined) {
+        // The result can be a secret that is returned only once, so it opens even if the user has closed the form.
+        const content = <Outcome onDone={() => finish(result)}>{props.result(result, values)}</Outcome>
+        openDialog({ title: props.title ?? props.label, isWide: props.isWide, content })
+      } else if (form.current?.isConnected) finish(result)
     } catch (error) {
       if (form.current?.isConnected) setState({ error: reportFormError(error, form.current) })
       else showToast(errorMessage(error))
@@ -111,9 +118,6 @@ function ActionForm<Values extends object, Result>(props: ActionProps<Values, Re
     refreshQueries()
   }
 
-  const { done } = state
-  if (done !== undefined)
-    return <Outcome onDone={() => finish(done.result)}>{props.result!(done.result, values)}</Outcome>
   return (
     <form ref={form} class="stack" onSubmit={submit}>
       {props.description && <div class="muted">{props.description}</div>}
@@ -140,8 +144,6 @@ function ActionForm<Values extends object, Result>(props: ActionProps<Values, Re
   )
 }
 
-const focus = (element: HTMLElement | null) => element?.focus()
-
 function Outcome({
   onDone,
   children,
@@ -153,7 +155,7 @@ function Outcome({
     <>
       {children}
       <div class="dialog-footer">
-        <button ref={focus} type="button" class="primary" onClick={onDone}>
+        <button autofocus type="button" class="primary" onClick={onDone}>
           Done
         </button>
       </div>

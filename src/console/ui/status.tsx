@@ -107,3 +107,8 @@ export function Loaded<Data>({
     </>
   )
 }
+
+/** Renders only the error state of a query whose data is optional for the page. */
+export function QueryError({ of }: { readonly of: Query<unknown> }) {
+  return <Loaded query={{ data: null, error: of.error }}>{() => null}</Loaded>
+}

@@ -3,6 +3,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest'
+import { checkCommandSyntax } from './check-command-syntax.ts'
 import { launchChromium } from './chromium.ts'
 
 const AXE_SOURCE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
@@ -135,10 +136,22 @@ export class ConsolePage {
     return this.submit()
   }
 
-  /** Checks the accessibility of the open dialog, submits it and expects success. Resolves to its CLI command. */
+  /** Selects all rows of the table. Resolves to the bar with the bulk actions. */
+  async selectAll(): Promise<Locator> {
+    await this.fill({ 'Select all': true }, this.page)
+    return this.page.getByRole('group', { name: 'Selected rows' })
+  }
+
+  /** Checks the open dialog's accessibility and CLI command, submits it and expects success. Resolves to the command. */
   async submit(): Promise<string> {
     await this.#runAxe('document.querySelector("dialog")')
-    const command = await this.dialog.getByRole('figure', { name: 'CLI command' }).locator('pre').innerText()
+    // The visible text can be shortened, so take what the copy button writes.
+    const command = await this.page.evaluate<string>(`new Promise((writeText) => {
+      Object.defineProperty(navigator, 'clipboard', { value: { writeText }, configurable: true })
+      document.querySelector('dialog [aria-label="CLI command"] [aria-label="Copy command"]').click()
+      delete navigator.clipboard
+    })`)
+    await checkCommandSyntax(command)
     await this.dialog.locator('[type=submit]').click()
     await this.dialog
       .locator('.dialog-footer:not(:has([role=alert])) [type=submit]')

@@ -1,6 +1,6 @@
 import { api } from '../../lib/api.ts'
 import { useAllowed } from '../../lib/permissions.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useSuggestions } from '../../lib/use-query.ts'
 import { type Binding, CheckField, SelectField, TextField } from '../../ui/fields.tsx'
 import { TopicField } from '../topics/topic-field.tsx'
 import {
@@ -36,10 +36,10 @@ export function NameField({
   kind,
   ...props
 }: Binding<string> & { readonly kind: 'User' | 'Role'; readonly required?: boolean }) {
-  const { data } = useQuery(
-    useAllowed(VIEW_ACCESS) ? [kind, props.value] : null,
-    async (signal) => ({ data: await (kind === 'User' ? findUsers : findRoles)(props.value, signal) }),
-    { refreshMs: null, debounceMs: 150 },
+  const data = useSuggestions(
+    useAllowed(VIEW_ACCESS) ? kind : null,
+    props.value,
+    kind === 'User' ? findUsers : findRoles,
   )
   const isUnknown = props.required && !['', '*'].includes(props.value) && data?.length === 0
   const warning =

@@ -46,9 +46,9 @@ function RemoveRules({ rules }: { readonly rules: readonly AccessRule[] }) {
       permission={MANAGE_ACCESS}
       confirmText="remove"
       command={() => rules.map(removeCommand).join('\n')}
-      submit={async () => {
-        for (const query of rules) await api.DELETE('/v1/access/rules', { params: { query } })
-      }}
+      submit={(_, _header, sendEach) =>
+        sendEach(rules, (query) => api.DELETE('/v1/access/rules', { params: { query } }), describeRule)
+      }
       success={`${formatCount(rules.length, 'ACL')} removed`}
     />
   )

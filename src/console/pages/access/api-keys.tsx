@@ -106,9 +106,9 @@ function RevokeKeys({ keys }: { readonly keys: readonly ApiKey[] }) {
       }
       confirmText="revoke"
       command={() => cliCommand('apikey revoke', ids)}
-      submit={async () => {
-        for (const id of ids) await api.DELETE('/v1/api-keys/{id}', { params: { path: { id } } })
-      }}
+      submit={(_, _header, sendEach) =>
+        sendEach(ids, (id) => api.DELETE('/v1/api-keys/{id}', { params: { path: { id } } }))
+      }
       success={`${formatCount(keys.length, 'API key')} revoked`}
     />
   )

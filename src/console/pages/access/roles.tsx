@@ -1,6 +1,7 @@
 import type { RoleMember } from '../../../sdk/http/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
+import { confirmationOf } from '../../lib/format.ts'
 import { useAllowed } from '../../lib/permissions.ts'
 import { href, navigate } from '../../lib/router.ts'
 import { identity } from '../../lib/session.ts'
@@ -13,7 +14,7 @@ import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.
 import { NameField } from './access-fields.tsx'
 import { ACL_POLLING, AclList } from './acls.tsx'
 import { GrantAccess } from './grant-access.tsx'
-import { confirmationOf, MANAGE_ACCESS, VIEW_ACCESS } from './rules.ts'
+import { MANAGE_ACCESS, VIEW_ACCESS } from './rules.ts'
 import { WithAcls } from './setup.tsx'
 
 /** Links to the pages of roles. */

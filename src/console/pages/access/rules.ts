@@ -1,6 +1,5 @@
 import type { AccessCheck, AccessRule, ApiKeyPermission } from '../../../sdk/http/client.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
-import { formatCount } from '../../lib/format.ts'
 
 type ResourceType = AccessRule['type']
 export type Operation = AccessRule['operation']
@@ -99,9 +98,4 @@ export function describePattern({ type, pattern, name }: Pattern): string {
 export function describeRule(rule: AccessRule): string {
   const { permission, principal, operation, host } = rule
   return `${permission} ${principal} ${operation} on ${describePattern(rule)}${host === '*' ? '' : ` from ${host}`}`
-}
-
-/** Returns the text that confirms a deletion: the name if there is only one and it is easy to type. */
-export function confirmationOf(names: readonly string[], noun: string): string {
-  return names.length === 1 && /^[!-~]{1,80}$/.test(names[0]!) ? names[0]! : formatCount(names.length, noun)
 }

@@ -1,7 +1,7 @@
 import type { DeletedUser } from '../../../sdk/http/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
-import { formatCount } from '../../lib/format.ts'
+import { confirmationOf, formatCount } from '../../lib/format.ts'
 import { href, navigate } from '../../lib/router.ts'
 import { identity } from '../../lib/session.ts'
 import { Action } from '../../ui/action.tsx'
@@ -9,7 +9,7 @@ import { type Binding, TextField } from '../../ui/fields.tsx'
 import { closeDialog } from '../../ui/overlays.tsx'
 import { Notice } from '../../ui/status.tsx'
 import { Code } from '../../ui/values.tsx'
-import { confirmationOf, MANAGE_ACCESS } from './rules.ts'
+import { MANAGE_ACCESS } from './rules.ts'
 
 const PASSWORD_BYTES = 18
 
@@ -133,14 +133,11 @@ export function DeleteUsers({ names }: { readonly names: readonly string[] }) {
       disabledReason={names.includes(identity.value.user!) ? 'You cannot delete yourself.' : null}
       confirmText={confirmationOf(names, 'user')}
       command={() => cliCommand('user delete', names)}
-      submit={async () => {
-        const deleted = []
-        for (const user of names)
-          deleted.push((await api.DELETE('/v1/users/{user}', { params: { path: { user } } })).data)
-        return deleted
-      }}
+      submit={(_, _header, sendEach) =>
+        sendEach(names, (user) => api.DELETE('/v1/users/{user}', { params: { path: { user } } }))
+      }
       success={`${formatCount(names.length, 'user')} deleted`}
-      result={(deleted) => deleted.map((user) => <Leftovers key={user.name} {...user} />)}
+      result={(deleted) => deleted.map(({ data }) => <Leftovers key={data.name} {...data} />)}
       onDone={() => navigate(['access'])}
     />
   )

@@ -2,7 +2,7 @@ import { api } from '../../lib/api.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { Card } from '../../ui/layout.tsx'
-import { Badge, Loaded, Notice } from '../../ui/status.tsx'
+import { Badge, Loaded, Notice, QueryError } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
 import { Code } from '../../ui/values.tsx'
 import { DrainOrReturn } from './broker-actions.tsx'
@@ -70,10 +70,11 @@ export function BrokerList() {
 
 /** The health findings of the cluster, or the problems of one broker, each with its next step. */
 export function Findings({ brokerId }: { readonly brokerId?: number }) {
-  const { data } = useQuery([], (signal) => api.GET('/v1/cluster/health', { signal }))
+  const health = useQuery([], (signal) => api.GET('/v1/cluster/health', { signal }))
   return (
     <>
-      {data?.findings
+      <QueryError of={health} />
+      {health.data?.findings
         .filter(
           ({ broker, severity }) => brokerId === undefined || (broker === brokerId && severity !== 'info'),
         )

@@ -136,7 +136,7 @@ export function Rebalance({ brokerId }: { readonly brokerId?: number }) {
     <Action
       label={brokerId === undefined ? 'Rebalance' : 'Move replicas here'}
       description="Evens out data, replicas and preferred leaders across the active brokers. Partitions stay available."
-      permission={ALTER}
+      permission={[ALTER, ['describe-configs', 'cluster']]}
       fields={() => <RebalancePreview {...target} />}
       command={() =>
         brokerId === undefined

@@ -1,6 +1,7 @@
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
-import { formatBytes, formatCount } from '../../lib/format.ts'
+import { formatBytes, formatCount, MIB } from '../../lib/format.ts'
+import { useAllowed } from '../../lib/permissions.ts'
 import { href } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
@@ -11,7 +12,6 @@ import { listParameters, Pager, Table } from '../../ui/table.tsx'
 import { CancelMoves, Rebalance } from './move-actions.tsx'
 import { PartitionLink, partitionName } from './partitions.tsx'
 
-const MIB = 1024 ** 2
 const THROTTLE_CONFIG = 'replica.copy.bytes.per.second'
 
 const brokerNames = (ids: readonly number[]) => ids.map((id) => `Broker ${id}`).join(', ') || null
@@ -24,7 +24,9 @@ export function Moves({ brokerId }: { readonly brokerId?: number }) {
   const query = useQuery([filters], (signal) =>
     api.GET('/v1/cluster/reassignments', { params: { query: filters }, signal }),
   )
-  const rate = useQuery([], (signal) => api.GET('/v1/cluster/throttle', { signal })).data?.bytes_per_second
+  const rate = useQuery(useAllowed(['describe-configs', 'cluster']) ? [] : null, (signal) =>
+    api.GET('/v1/cluster/throttle', { signal }),
+  ).data?.bytes_per_second
   const total = query.data?.total ?? 0
   return (
     <Card

@@ -1,7 +1,7 @@
 import type { ClientQuota } from '../../../sdk/http/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
-import { formatBytes, formatNumber } from '../../lib/format.ts'
+import { confirmationOf, formatBytes, formatNumber, MIB } from '../../lib/format.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { Action, type Form } from '../../ui/action.tsx'
 import { SelectField, TextField } from '../../ui/fields.tsx'
@@ -24,7 +24,6 @@ const QUOTAS: Record<Key, readonly [label: string, unit: string]> = {
   controller_mutation_rate: ['Partition changes', 'per second'],
   connection_creation_rate: ['New connections', 'per second'],
 }
-const MIB = 1024 ** 2
 const PERMISSION = ['alter-configs', 'cluster'] as const
 
 const keysOf = Object.keys as <Fields extends object>(fields: Fields) => (keyof Fields)[]
@@ -194,7 +193,7 @@ function DeleteQuota({ entity, values }: Quota) {
       title={`Delete the quota of ${nameOf(entity)}`}
       variant="danger"
       permission={PERMISSION}
-      confirmText={Object.values(entity).find(Boolean) ?? 'default'}
+      confirmText={confirmationOf([Object.values(entity).find(Boolean) ?? 'default'], 'quota')}
       command={() =>
         commandOf({ entity, values: Object.fromEntries(keysOf(values).map((key) => [key, null])) })
       }

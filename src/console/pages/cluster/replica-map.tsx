@@ -1,7 +1,9 @@
+import { bindParameter } from '../../lib/router.ts'
+import { QueryError } from '../../ui/status.tsx'
 import './replica-map.css'
 import { Check, Crown, LogIn, LogOut, TriangleAlert, X } from 'lucide'
 import { api } from '../../lib/api.ts'
-import { parameter, setParameters } from '../../lib/router.ts'
+import { parameter } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { Segmented } from '../../ui/fields.tsx'
 import { Icon } from '../../ui/icon.tsx'
@@ -27,18 +29,15 @@ export function ReplicaMap({ brokerId }: { readonly brokerId?: number }) {
   const query = useQuery([filters], (signal) =>
     api.GET('/v1/cluster/partitions', { params: { query: filters }, signal }),
   )
-  const brokers = useBrokers().data?.brokers ?? []
+  const brokerQuery = useBrokers()
+  const brokers = brokerQuery.data?.brokers ?? []
   return (
     <>
       <div class="toolbar">
         <Filter label="Filter by topic prefix" />
-        <Segmented<string>
-          label="Partitions to show"
-          options={VIEWS}
-          value={show}
-          onChange={(show) => setParameters({ show, cursor: '' })}
-        />
+        <Segmented<string> label="Partitions to show" options={VIEWS} {...bindParameter('show')} />
       </div>
+      <QueryError of={brokerQuery} />
       <Loaded query={query}>
         {({ partitions }) => (
           <Table

@@ -18,6 +18,7 @@ export const CLUSTER_SECTION: Section = {
   path: 'cluster',
   label: 'Cluster',
   icon: Server,
+  pagePermission: () => DESCRIBE,
   View({ segments }) {
     // The global search links to "Broker 2", and other pages to "brokers/2".
     const id = /\d+$/.exec(segments.join('/'))?.[0]

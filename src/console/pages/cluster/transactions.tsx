@@ -1,7 +1,7 @@
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatDuration } from '../../lib/format.ts'
-import { parameter, setParameters } from '../../lib/router.ts'
+import { bindParameter, parameter } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
 import { Segmented, TextField } from '../../ui/fields.tsx'
@@ -34,12 +34,7 @@ export function Transactions() {
     <>
       <div class="toolbar">
         <Filter label="Filter by ID" />
-        <Segmented<string>
-          label="Transactions to show"
-          options={VIEWS}
-          value={show}
-          onChange={(show) => setParameters({ show, cursor: '' })}
-        />
+        <Segmented<string> label="Transactions to show" options={VIEWS} {...bindParameter('show')} />
         <AbortHanging />
       </div>
       <MissingBrokers ids={query.data?.unreachable_brokers} />

@@ -150,7 +150,7 @@ function EditConfig({ config, ...resource }: ConfigProps) {
           ) : (
             <TextField
               label="Value"
-              type={sensitive ? 'password' : 'text'}
+              {...(sensitive && { type: 'password', autocomplete: 'new-password', required: true })}
               hint={unitHint(name)}
               {...bind('value')}
             />

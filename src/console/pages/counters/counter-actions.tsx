@@ -1,9 +1,11 @@
 import type { CounterSettings } from '../../../sdk/http/client.ts'
 import { api } from '../../lib/api.ts'
+import type { SendEach } from '../../lib/bulk.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
-import { formatCount } from '../../lib/format.ts'
+import { confirmationOf, formatCount } from '../../lib/format.ts'
 import { navigate } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
+import { precondition } from '../../lib/versions.ts'
 import { Action } from '../../ui/action.tsx'
 import { CheckField, SelectField, TextField } from '../../ui/fields.tsx'
 
@@ -34,7 +36,6 @@ export function useSettings(namespace: string) {
 /** The button that edits the settings of a counter namespace. */
 export function EditSettings({ namespace, settings, version }: SavedSettings) {
   const { windows = false, zone = '', ttl = '', history_retention: history = '' } = settings
-  const condition = version === null ? { 'If-None-Match': '*' } : { 'If-Match': version }
   return (
     <Action
       label="Edit settings"
@@ -77,7 +78,7 @@ export function EditSettings({ namespace, settings, version }: SavedSettings) {
       }
       submit={({ windows, zone, ttl, history }, header) =>
         api.PUT('/v1/counter-namespaces/{namespace}', {
-          params: { path: { namespace }, header: { ...header, ...condition } },
+          params: { path: { namespace }, header: { ...header, ...precondition({ version }) } },
           body: {
             windows,
             zone: zone || undefined,
@@ -158,15 +159,14 @@ export function ClearCounters({
   const shared = (kind: 'reset' | 'delete') => ({
     variant: 'danger' as const,
     permission: ['delete', 'counter', namespace] as const,
-    confirmText: subject,
+    confirmText: confirmationOf(names, 'counter'),
     command: () => cliCommand(`counter ${kind}`, [namespace, ...names]),
-    async submit(_: object, { 'Idempotency-Key': key }: { 'Idempotency-Key': string }) {
-      for (const [index, name] of names.entries()) {
-        const params = { path: { namespace, name }, header: { 'Idempotency-Key': `${key}-${index}` } }
+    submit: (_: object, _header: object, sendEach: SendEach) =>
+      sendEach(names, async (name, header) => {
+        const params = { path: { namespace, name }, header }
         if (kind === 'reset') await api.POST('/v1/counters/{namespace}/{name}/reset', { params })
         else await api.DELETE('/v1/counters/{namespace}/{name}', { params })
-      }
-    },
+      }),
   })
   return (
     <>

@@ -102,7 +102,7 @@ function RateChart({ counter }: { readonly counter: { readonly value: string } |
 }
 
 function TimeWindows(path: CounterRef) {
-  const saved = useSettings(path.namespace).data
+  const { data: saved, error } = useSettings(path.namespace)
   // Requesting a window would start to track it, which uses the broker's memory.
   const query = useQuery(saved?.settings.windows ? [] : null, async (signal) => {
     const rows = Object.entries(WINDOWS).map(async ([window, label]) => {
@@ -121,7 +121,7 @@ function TimeWindows(path: CounterRef) {
           <EditSettings {...saved} />
         </Empty>
       ) : (
-        <Loaded query={query}>
+        <Loaded query={saved ? query : { error }}>
           {(rows) => (
             <Table
               label="Time windows"

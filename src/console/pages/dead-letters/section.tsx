@@ -7,7 +7,7 @@ import type { Section } from '../../lib/section.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { CheckField } from '../../ui/fields.tsx'
 import { Page, Properties, Stat, Stats } from '../../ui/layout.tsx'
-import { Badge, Empty, Loaded, Notice } from '../../ui/status.tsx'
+import { Badge, Empty, Loaded, Notice, QueryError } from '../../ui/status.tsx'
 import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
 import { Time } from '../../ui/values.tsx'
 import { recordId } from '../records/record-content.ts'
@@ -29,6 +29,7 @@ export const DEAD_LETTERS_SECTION: Section = {
   path: 'dead-letters',
   label: 'Dead letters',
   icon: MailWarning,
+  pagePermission: (topic) => ['read', 'topic', topic],
   View: ({ segments: [topic] }) => (topic ? <DeadLetterPage topic={topic} /> : <DeadLetterTopics />),
   async search(search, signal) {
     const { data } = await api.GET('/v1/dead-letters', { params: { query: { search, limit: 5 } }, signal })
@@ -66,11 +67,12 @@ function DeadLetterTopics() {
           onChange={(isOn) => setParameters({ inspect: isOn ? 1 : '', cursor: '' })}
         />
       </div>
+      <QueryError of={summaries} />
       <Loaded query={query}>
         {({ topics, next }) => (
           <Table
             label="Dead-letter topics"
-            rows={topics.map(({ name }) => ({ name, ...summaries.get(name) }))}
+            rows={topics.map(({ name }) => ({ name, ...summaries.data.get(name) }))}
             rowKey={({ name }) => name}
             empty={
               <EmptyList title={next ? 'None so far: select Next to check more topics' : 'No dead letters'}>

@@ -1,6 +1,6 @@
 import { api } from '../../lib/api.ts'
 import { cliCommand, shellQuote } from '../../lib/cli-command.ts'
-import { formatCount } from '../../lib/format.ts'
+import { confirmationOf, formatCount } from '../../lib/format.ts'
 import { navigate, route } from '../../lib/router.ts'
 import { Action } from '../../ui/action.tsx'
 
@@ -16,24 +16,6 @@ const EFFECTS = {
     resume: 'Runs start again at the next scheduled time. Use a backfill for skipped runs.',
     delete: 'Unfinished runs are cancelled.',
   },
-}
-
-/** A definition with the ETag of the response that returned it. */
-export interface Saved<Definition> {
-  readonly definition: Definition
-  readonly version: string
-}
-
-/** Adds the ETag to the data of a response. */
-export function withVersion<Definition>({ data, response }: { data: Definition; response: Response }): {
-  data: Saved<Definition>
-} {
-  return { data: { definition: data, version: response.headers.get('etag')! } }
-}
-
-/** Returns the header that keeps a PUT from overwriting a definition that the user has not seen. */
-export function precondition(saved: Saved<unknown> | undefined) {
-  return saved ? { 'If-Match': saved.version } : { 'If-None-Match': '*' }
 }
 
 /** Returns a shell pipeline that passes a definition to `command` as standard input. */
@@ -58,17 +40,16 @@ export function Change({ type, verb, of, version }: ChangeProps) {
       label={VERBS[verb]}
       title={`${VERBS[verb]} ${subject}`}
       description={EFFECTS[type][verb]}
-      {...(verb === 'delete' && { variant: 'danger', confirmText: subject })}
+      {...(verb === 'delete' && { variant: 'danger', confirmText: confirmationOf(ids, type) })}
       permission={ids.map((id) => [verb === 'delete' ? 'delete' : 'alter', type, id] as const)}
       command={() => cliCommand(`${type} ${verb}`, ids)}
-      submit={async (_, { 'Idempotency-Key': key }) => {
-        for (const [index, id] of ids.entries()) {
-          const header = { 'Idempotency-Key': `${key}-${index}`, ...(version && { 'If-Match': version }) }
-          const params = { path: { id }, header }
+      submit={(_, _header, sendEach) =>
+        sendEach(ids, async (id, header) => {
+          const params = { path: { id }, header: { ...header, ...(version && { 'If-Match': version }) } }
           if (verb === 'delete') await api.DELETE(`/v1/${type}s/{id}`, { params })
           else await api.POST(`/v1/${type}s/{id}/${verb}`, { params })
-        }
-      }}
+        })
+      }
       success={`${VERBS[verb]}d ${subject}`}
       onDone={() => verb === 'delete' && route.value.segments.length > 1 && navigate([`${type}s`])}
     />

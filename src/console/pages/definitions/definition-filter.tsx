@@ -1,4 +1,4 @@
-import { parameter, setParameters } from '../../lib/router.ts'
+import { bindParameter, parameter } from '../../lib/router.ts'
 import { Segmented } from '../../ui/fields.tsx'
 import { Filter, listParameters } from '../../ui/table.tsx'
 
@@ -16,8 +16,7 @@ export function DefinitionFilter() {
       <Segmented<string>
         label="Status"
         options={{ '': 'All', failing: 'Failing' }}
-        value={parameter('only')}
-        onChange={(only) => setParameters({ only, cursor: '' })}
+        {...bindParameter('only')}
       />
     </div>
   )

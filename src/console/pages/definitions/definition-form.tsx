@@ -37,7 +37,15 @@ export interface Field {
 export type FieldRows = readonly (readonly Field[])[]
 
 export const TEXT: Codec = { format: String, parse: String }
-export const JSON_VALUE: Codec = { format: JSON.stringify, parse: JSON.parse }
+export const JSON_VALUE: Codec = {
+  format: JSON.stringify,
+  parse: (text) =>
+    JSON.parse(text, (_, value) => {
+      if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER)
+        throw new Error(`A number above ${Number.MAX_SAFE_INTEGER} would be rounded.`)
+      return value
+    }),
+}
 
 export const NUMBER: Codec = {
   format: String,
@@ -86,13 +94,26 @@ export const NAMED_VALUES: Codec = {
   parse: (text) => Object.fromEntries(PAIRS.parse(text) as string[][]),
 }
 
+function valueAt(definition: object, path: string): unknown {
+  return path.split('.').reduce<unknown>((parent, key) => (parent as Texts | null)?.[key], definition)
+}
+
+/** Returns whether a field's text would parse to another value, as if a list element contains a comma. */
+function isAmbiguous({ path, codec = TEXT }: Field, definition: object): boolean {
+  const value = valueAt(definition, path)
+  const text = value && codec !== JSON_VALUE ? codec.format(value) : ''
+  try {
+    return text !== '' && JSON.stringify(codec.parse(text)) !== JSON.stringify(value)
+  } catch {
+    return true
+  }
+}
+
 /** Returns the text of each field for a definition. */
 export function textsOf(fields: readonly Field[], definition: object): Texts {
   return Object.fromEntries(
     fields.map(({ path, codec }) => {
-      const value = path
-        .split('.')
-        .reduce<unknown>((parent, key) => (parent as Texts | null)?.[key], definition)
+      const value = valueAt(definition, path)
       return [path, value === undefined ? '' : codec ? codec.format(value) : String(value ?? '')]
     }),
   )
@@ -117,6 +138,10 @@ export function applyTexts<Definition extends object>(
     if (when?.(texts) !== false && texts[path] === before[path]) return definition
     const text = visibleText(field, texts)
     try {
+      if (text !== '' && isAmbiguous(field, saved))
+        throw new Error(
+          'The saved value contains a separator that this form would misread. Edit it with the CLI.',
+        )
       return withValue(definition, path.split('.'), text === '' ? undefined : codec.parse(text)) ?? {}
     } catch (cause) {
       throw new Error(`${label}: ${(cause as Error).message}`, { cause })
@@ -132,10 +157,14 @@ function withValue(parent: unknown, [key, ...rest]: readonly string[], value: un
   return Object.values(result).some((each) => each !== undefined) ? result : undefined
 }
 
-/** Returns the CLI options for a form, or null if a field that has a value has no option. */
-export function flagsOf(fields: readonly Field[], texts: Texts): Record<string, string | string[]> | null {
+/** Returns the CLI options for a form, or null if options cannot express its `definition`. */
+export function flagsOf(
+  fields: readonly Field[],
+  texts: Texts,
+  definition: object,
+): Record<string, string | string[]> | null {
   const used = fields.filter((field) => visibleText(field, texts) !== '')
-  if (used.some(({ flag }) => flag === undefined)) return null
+  if (used.some((field) => field.flag === undefined || isAmbiguous(field, definition))) return null
   return Object.fromEntries(
     used.map(({ flag, path, codec = TEXT }) => {
       const value = codec.parse(texts[path]!)

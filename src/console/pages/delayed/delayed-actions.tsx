@@ -1,4 +1,5 @@
 import { api, hasStatus } from '../../lib/api.ts'
+import type { IdempotencyHeader } from '../../lib/bulk.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount } from '../../lib/format.ts'
 import { navigate } from '../../lib/router.ts'
@@ -104,26 +105,21 @@ export function SendDelayedRecord({ topic }: { readonly topic: string }) {
 
 /** The button that cancels delayed records by their schedule IDs. */
 export function CancelDelivery({ topic, ids }: { readonly topic: string; readonly ids: readonly string[] }) {
-  async function cancelAll(): Promise<void> {
-    const missed: string[] = []
-    for (const schedule_id of new Set(ids))
-      await api
-        .DELETE('/v1/delayed/{topic}/{schedule_id}', { params: { path: { topic, schedule_id } } })
-        .catch((error) => {
-          if (!hasStatus(error, 404)) throw error
-          missed.push(schedule_id)
-        })
-    if (missed.length > 0) throw new Error(`Already delivered or cancelled: ${missed.join(', ')}.`)
-  }
+  const cancel = (schedule_id: string, header: IdempotencyHeader) =>
+    api
+      .DELETE('/v1/delayed/{topic}/{schedule_id}', { params: { path: { topic, schedule_id }, header } })
+      .catch((error) => {
+        throw hasStatus(error, 404) ? new Error('The record was already delivered or cancelled.') : error
+      })
   return (
     <Action
       label="Cancel delivery"
       title={`Cancel ${ids.length === 1 ? ids[0] : formatCount(ids.length, 'record')}`}
       variant="danger"
-      description="A cancelled record is not delivered. You can resend it from the delay topic until retention deletes it."
+      description="Cancels every waiting record with the same schedule ID, in all partitions. You can resend it from the delay topic until retention deletes it."
       permission={['write', 'topic', topic]}
       command={() => cliCommand('delayed cancel', [topic, ...new Set(ids)])}
-      submit={cancelAll}
+      submit={(_, _header, sendEach) => sendEach([...new Set(ids)], cancel)}
       success="Delivery cancelled"
     />
   )

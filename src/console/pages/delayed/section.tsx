@@ -6,7 +6,7 @@ import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { Page, Stat, Stats } from '../../ui/layout.tsx'
-import { Badge, Empty, Loaded, Notice } from '../../ui/status.tsx'
+import { Badge, Empty, Loaded, Notice, QueryError } from '../../ui/status.tsx'
 import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
 import { Time } from '../../ui/values.tsx'
 import { recordId } from '../records/record-content.ts'
@@ -20,6 +20,7 @@ export const DELAYED_SECTION: Section = {
   path: 'delayed',
   label: 'Delayed records',
   icon: Hourglass,
+  pagePermission: (topic) => ['read', 'topic', topic],
   View: ({ segments: [topic] }) => (topic ? <DelayTopicPage topic={topic} /> : <DelayTopics />),
   async search(search, signal) {
     const { data } = await api.GET('/v1/delayed', { params: { query: { search, limit: 5 } }, signal })
@@ -51,11 +52,12 @@ function DelayTopics() {
       actions={<CreateDelayTopic />}
     >
       <Filter label="Filter by name" />
+      <QueryError of={states} />
       <Loaded query={query}>
         {({ topics }) => (
           <Table
             label="Delay topics"
-            rows={topics.map((topic) => ({ ...topic, state: states.get(topic.name) }))}
+            rows={topics.map((topic) => ({ ...topic, state: states.data.get(topic.name) }))}
             rowKey={({ name }) => name}
             empty={
               <EmptyList title="No delay topics">
@@ -159,40 +161,43 @@ function DelayedTable({
 }) {
   const payloads = useRowData(records.map(recordId), (id, signal) => loadPayload(topic, id, signal), null)
   return (
-    <Table
-      label="Delayed records"
-      rows={records.map((record) => ({ ...record, payload: payloads.get(recordId(record)) }))}
-      rowKey={recordId}
-      empty={
-        <Empty title="No records are waiting">
-          <p>Send a delayed record here, or produce one with a header such as deliver-after=5m.</p>
-        </Empty>
-      }
-      details={({ payload }) =>
-        payload ? (
-          <RecordDetails record={payload} />
-        ) : (
-          payload === null &&
-          'The delay topic no longer has this record. The broker delivers it from an internal copy.'
-        )
-      }
-      bulkActions={(rows) => <CancelDelivery topic={topic} ids={rows.map((row) => row.schedule_id)} />}
-      columns={[
-        { header: 'Schedule ID', cell: (row) => row.schedule_id },
-        { header: 'Due', cell: (row) => <Time value={row.scheduled_for} isRelative /> },
-        { header: 'Due at', cell: (row) => <Time value={row.scheduled_for} /> },
-        { header: 'Key', cell: ({ payload }) => payload && <Preview content={payload.key} length={20} /> },
-        {
-          header: 'Value',
-          kind: 'fill',
-          cell: ({ payload }) => payload && <Preview content={payload.value} />,
-        },
-        {
-          header: 'Actions',
-          kind: 'actions',
-          cell: (row) => <CancelDelivery topic={topic} ids={[row.schedule_id]} />,
-        },
-      ]}
-    />
+    <>
+      <QueryError of={payloads} />
+      <Table
+        label="Delayed records"
+        rows={records.map((record) => ({ ...record, payload: payloads.data.get(recordId(record)) }))}
+        rowKey={recordId}
+        empty={
+          <Empty title="No records are waiting">
+            <p>Send a delayed record here, or produce one with a header such as deliver-after=5m.</p>
+          </Empty>
+        }
+        details={({ payload }) =>
+          payload ? (
+            <RecordDetails record={payload} />
+          ) : (
+            payload === null &&
+            'The delay topic no longer has this record. The broker delivers it from an internal copy.'
+          )
+        }
+        bulkActions={(rows) => <CancelDelivery topic={topic} ids={rows.map((row) => row.schedule_id)} />}
+        columns={[
+          { header: 'Schedule ID', cell: (row) => row.schedule_id },
+          { header: 'Due', cell: (row) => <Time value={row.scheduled_for} isRelative /> },
+          { header: 'Due at', cell: (row) => <Time value={row.scheduled_for} /> },
+          { header: 'Key', cell: ({ payload }) => payload && <Preview content={payload.key} length={20} /> },
+          {
+            header: 'Value',
+            kind: 'fill',
+            cell: ({ payload }) => payload && <Preview content={payload.value} />,
+          },
+          {
+            header: 'Actions',
+            kind: 'actions',
+            cell: (row) => <CancelDelivery topic={topic} ids={[row.schedule_id]} />,
+          },
+        ]}
+      />
+    </>
   )
 }

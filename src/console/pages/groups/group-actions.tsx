@@ -1,18 +1,12 @@
 import type { Group, GroupPartition, GroupSummary } from '../../../sdk/http/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
-import { formatCount } from '../../lib/format.ts'
+import { confirmationOf, formatCount } from '../../lib/format.ts'
 import { navigate, route } from '../../lib/router.ts'
 import { Action } from '../../ui/action.tsx'
 import { groupName, partitionName } from './labels.ts'
 
 const CONSEQUENCE = 'A consumer then starts from the position in its auto.offset.reset setting.'
-
-/** Returns the text that confirms a deletion: the group ID if there is only one and it is easy to type. */
-function confirmationOf(groups: readonly GroupSummary[]): string {
-  const { id } = groups[0]!
-  return groups.length === 1 && /^[!-~]{1,80}$/.test(id) ? id : formatCount(groups.length, 'group')
-}
 
 /** The button that deletes one or more groups without members. */
 export function DeleteGroups({ groups }: { readonly groups: readonly GroupSummary[] }) {
@@ -23,14 +17,17 @@ export function DeleteGroups({ groups }: { readonly groups: readonly GroupSummar
       label={groups.length === 1 ? 'Delete group' : 'Delete groups'}
       variant="danger"
       description={`Deletes ${groups.map(groupName).join(', ')}, with all committed offsets. ${CONSEQUENCE}`}
-      permission={['delete', 'group', ids[0]!]}
+      permission={ids.map((id) => ['delete', 'group', id] as const)}
       disabledReason={active && `Stop the consumers of ${groupName(active)} first.`}
-      confirmText={confirmationOf(groups)}
+      confirmText={confirmationOf(ids, 'group')}
       command={() => cliCommand('group delete', ids)}
-      submit={async () => {
-        for (const { key } of groups)
-          await api.DELETE('/v1/groups/{group}', { params: { path: { group: key } } })
-      }}
+      submit={(_, _header, sendEach) =>
+        sendEach(
+          groups,
+          ({ key }) => api.DELETE('/v1/groups/{group}', { params: { path: { group: key } } }),
+          groupName,
+        )
+      }
       success={`${formatCount(groups.length, 'group')} deleted`}
       onDone={() => {
         const [section, key] = route.value.segments
@@ -56,7 +53,7 @@ export function DeleteOffsets({
       description={`Deletes the committed offsets of ${partitions.map(partitionName).join(', ')}. ${CONSEQUENCE}`}
       permission={['delete', 'group', group.id]}
       disabledReason={assigned && `Stop the consumers of ${assigned.topic} first.`}
-      confirmText={confirmationOf([group])}
+      confirmText={confirmationOf([group.id], 'group')}
       command={() =>
         cliCommand('group delete-offsets', [group.id], {
           topic: partitions.map(({ topic, partition }) => `${topic}:${partition}`),

@@ -2,6 +2,7 @@ import type { Limit, LimitDefinition } from '../../../sdk/http/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { navigate } from '../../lib/router.ts'
+import { precondition, type Saved } from '../../lib/versions.ts'
 import { Action, type Form } from '../../ui/action.tsx'
 import { CheckField, SelectField, TextField } from '../../ui/fields.tsx'
 
@@ -136,31 +137,26 @@ function commandOf(values: Values): string {
 }
 
 /** The button that creates a rate limit, or edits `saved`. */
-export function SaveLimit({
-  domain,
-  saved,
-}: {
-  readonly domain: string
-  readonly saved?: { limit: Limit; version: string }
-}) {
-  const condition = saved ? { 'If-Match': saved.version } : { 'If-None-Match': '*' }
+export function SaveLimit({ domain, saved }: { readonly domain: string; readonly saved?: Saved<Limit> }) {
   return (
     <Action
       {...(saved
-        ? { label: 'Edit', title: `Edit ${saved.limit.name}`, submitLabel: 'Save' }
+        ? { label: 'Edit', title: `Edit ${saved.definition.name}`, submitLabel: 'Save' }
         : { label: 'Create rate limit', variant: 'primary' })}
       permission={saved ? ['alter', 'limit', domain] : ['alter', 'limit']}
-      initial={valuesOf(domain, saved?.limit)}
+      initial={valuesOf(domain, saved?.definition)}
       fields={(form) => <LimitFields {...form} isNew={!saved} />}
       command={commandOf}
       submit={(values, header) => {
         const { name, domain } = values
-        const params = { path: { name }, query: { domain }, header: { ...header, ...condition } }
+        const params = { path: { name }, query: { domain }, header: { ...header, ...precondition(saved) } }
         // An empty `match` applies to every descriptor, but looks like a missing one in the form.
-        const match = formatPairs(saved?.limit.match) === values.match && { match: saved?.limit.match }
+        const match = formatPairs(saved?.definition.match) === values.match && {
+          match: saved?.definition.match,
+        }
         return api.PUT('/v1/limits/{name}', {
           params,
-          body: { ...definitionOf(values), ...match, envoy: saved?.limit.envoy },
+          body: { ...definitionOf(values), ...match, envoy: saved?.definition.envoy },
         })
       }}
       success="Rate limit saved"

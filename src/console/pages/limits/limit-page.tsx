@@ -5,9 +5,11 @@ import { shellQuote } from '../../lib/cli-command.ts'
 import { formatCompact, formatNumber } from '../../lib/format.ts'
 import { href, parameter, setParameters } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
+import { withVersion } from '../../lib/versions.ts'
 import { Chart, useHistory } from '../../ui/chart.tsx'
 import { Segmented } from '../../ui/fields.tsx'
 import { Card, Page, Properties, Stat, Stats } from '../../ui/layout.tsx'
+import { Requires } from '../../ui/requires.tsx'
 import { Badge, Empty, Loaded, Notice } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
 import { Code } from '../../ui/values.tsx'
@@ -31,13 +33,10 @@ export function LimitPage(props: LimitRef) {
   const { name, domain } = props
   const query = useQuery(
     [name, domain],
-    async (signal) => {
-      const { data, response } = await api.GET('/v1/limits/{name}', {
-        params: { path: { name }, query: { domain } },
-        signal,
-      })
-      return { data: { limit: data, version: response.headers.get('etag')! } }
-    },
+    (signal) =>
+      api
+        .GET('/v1/limits/{name}', { params: { path: { name }, query: { domain } }, signal })
+        .then(withVersion),
     LIVE,
   )
   const saved = query.data
@@ -45,11 +44,11 @@ export function LimitPage(props: LimitRef) {
     <Page
       title={name}
       parents={[['Rate limits', href(['limits'], { domain })]]}
-      status={saved && <LimitBadges limit={saved.limit} />}
+      status={saved && <LimitBadges limit={saved.definition} />}
       actions={
         saved && (
           <>
-            <TestLimit {...props} limit={saved.limit.limit} />
+            <TestLimit {...props} limit={saved.definition.limit} />
             <SaveLimit domain={domain} saved={saved} />
             <DeleteLimit {...props} version={saved.version} />
           </>
@@ -57,7 +56,7 @@ export function LimitPage(props: LimitRef) {
       }
     >
       <Loaded query={query}>
-        {({ limit }) => (
+        {({ definition: limit }) => (
           <>
             {limit.blocked_reason && (
               <Notice tone="warning" title="Events are paused">
@@ -75,7 +74,9 @@ export function LimitPage(props: LimitRef) {
             </Stats>
             <ChecksChart of={limit} />
             <div class="columns">
-              <TopKeys {...props} />
+              <Requires permission={['read', 'limit', domain]}>
+                <TopKeys {...props} />
+              </Requires>
               <Definition limit={limit} domain={domain} />
             </div>
           </>

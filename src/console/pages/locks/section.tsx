@@ -13,6 +13,7 @@ export const LOCKS_SECTION: Section = {
   path: 'locks',
   label: 'Locks',
   icon: Lock,
+  pagePermission: (name) => ['describe', 'lock', name],
   View: ({ segments: [name] }) => (name ? <LockPage name={name} /> : <LockList />),
   async search(prefix, signal) {
     const { data } = await api.GET('/v1/locks', { params: { query: { prefix, limit: 5 } }, signal })

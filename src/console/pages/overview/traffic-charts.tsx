@@ -3,14 +3,14 @@ import { formatBytes, formatCompact, formatDuration } from '../../lib/format.ts'
 import type { Query } from '../../lib/use-query.ts'
 import { Chart, useHistory } from '../../ui/chart.tsx'
 import { Card } from '../../ui/layout.tsx'
-import { Loaded } from '../../ui/status.tsx'
+import { QueryError } from '../../ui/status.tsx'
 
 /** Live charts of the cluster's throughput and latency since the page was opened. */
 export function TrafficCharts({ rates }: { readonly rates: Query<ClusterRates> }) {
   const points = useHistory(rates.data)
   return (
     <>
-      {rates.error !== undefined && <Loaded query={rates}>{() => null}</Loaded>}
+      <QueryError of={rates} />
       <div class="traffic-charts">
         <Card title="Records">
           <Chart

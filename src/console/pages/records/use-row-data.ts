@@ -11,22 +11,24 @@ export function useRowData<Data>(
   keys: readonly string[] = [],
   load: (key: string, signal: AbortSignal) => Promise<{ readonly data: Data }>,
   refreshMs: number | null,
-): ReadonlyMap<string, Data> {
+): { readonly data: ReadonlyMap<string, Data>; readonly error: unknown } {
   const [loaded, setLoaded] = useState(new Map<string, Data>())
   async function loadAll(signal: AbortSignal) {
     const queue = keys.filter((key) => refreshMs !== null || !loaded.has(key)).values()
+    const errors: unknown[] = []
     async function work(): Promise<void> {
       for (const key of queue) {
-        const response = await load(key, signal).catch(() => null)
+        const response = await load(key, signal).catch((error) => void errors.push(error))
         if (signal.aborted) return
-        if (response !== null)
+        if (response !== undefined)
           setLoaded((last) =>
             new Map([...last].filter(([each]) => keys.includes(each))).set(key, response.data),
           )
       }
     }
-    return { data: await Promise.all(Array.from({ length: CONCURRENCY }, work)) }
+    await Promise.all(Array.from({ length: CONCURRENCY }, work))
+    if (errors.length > 0) throw errors[0]
+    return { data: null }
   }
-  useQuery(keys, loadAll, { refreshMs })
-  return loaded
+  return { data: loaded, error: useQuery(keys, loadAll, { refreshMs }).error }
 }

@@ -3,7 +3,7 @@ import { api } from '../../lib/api.ts'
 import { href } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { Card } from '../../ui/layout.tsx'
-import { Loaded } from '../../ui/status.tsx'
+import { Loaded, QueryError } from '../../ui/status.tsx'
 import { scheduleStatus } from './schedule-status.tsx'
 
 const SCHEDULES_MAX = 200
@@ -53,7 +53,7 @@ export function Dependencies({ current }: { readonly current?: string }) {
   const groups = componentsOf(query.data?.schedules ?? []).filter(
     (group) => !current || group.some(({ id }) => id === current),
   )
-  if (groups.length === 0) return null
+  if (groups.length === 0) return <QueryError of={query} />
   return (
     <Card
       title="Dependencies"

@@ -3,11 +3,12 @@ import { api, hasStatus } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount } from '../../lib/format.ts'
 import { navigate } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useSuggestions } from '../../lib/use-query.ts'
+import { precondition, type Saved } from '../../lib/versions.ts'
 import { Action, type Form } from '../../ui/action.tsx'
 import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
 import { Notice } from '../../ui/status.tsx'
-import { pipeJson, precondition, type Saved } from '../definitions/definition-actions.tsx'
+import { pipeJson } from '../definitions/definition-actions.tsx'
 import { applyTexts, Fields, flagsOf, type Texts, textsOf } from '../definitions/definition-form.tsx'
 import { findTopics } from '../topics/topic-field.tsx'
 import { findWebhooks } from '../webhooks/section.tsx'
@@ -52,7 +53,8 @@ export function SaveSchedule({ saved }: { readonly saved?: Saved<Schedule> }) {
       }}
       fields={(form) => <ScheduleForm form={form} isNew={!saved} />}
       command={(texts) => {
-        const [definition, flags] = [build(texts), flagsOf(SCHEDULE_FIELDS, texts)]
+        const definition = build(texts)
+        const flags = flagsOf(SCHEDULE_FIELDS, texts, definition)
         const topic = newTopic(definition)
         const save = flags
           ? cliCommand('schedule set', [texts['id']!, definition.pattern], { ...flags, pattern: null })
@@ -86,11 +88,7 @@ async function createIfMissing(name: string): Promise<void> {
 function ScheduleForm({ form, isNew }: { readonly form: Form<Texts>; readonly isNew: boolean }) {
   const { values, bind, set } = form
   const { trigger = '', pattern = '', kind, 'target.webhook': webhook = '' } = values
-  const { data: suggestions = [] } = useQuery(
-    kind === 'webhook' ? [webhook] : null,
-    async (signal) => ({ data: await findWebhooks(webhook, signal) }),
-    { refreshMs: null, debounceMs: 150 },
-  )
+  const suggestions = useSuggestions(kind === 'webhook' ? kind : null, webhook, findWebhooks) ?? []
   return (
     <>
       <div class="field-row">
@@ -133,12 +131,11 @@ export function RunNow({ ids }: { readonly ids: readonly string[] }) {
       description={`Triggers one extra run of ${ids.join(', ')}. The regular run times do not change.`}
       permission={ids.map((id) => ['write', 'schedule', id] as const)}
       command={() => cliCommand('schedule trigger', ids)}
-      submit={async (_, { 'Idempotency-Key': key }) => {
-        for (const [index, id] of ids.entries())
-          await api.POST('/v1/schedules/{id}/trigger', {
-            params: { path: { id }, header: { 'Idempotency-Key': `${key}-${index}` } },
-          })
-      }}
+      submit={(_, _header, sendEach) =>
+        sendEach(ids, (id, header) =>
+          api.POST('/v1/schedules/{id}/trigger', { params: { path: { id }, header } }),
+        )
+      }
       success={`${formatCount(ids.length, 'run')} started`}
     />
   )

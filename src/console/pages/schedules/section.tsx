@@ -20,6 +20,7 @@ export const SCHEDULES_SECTION: Section = {
   path: 'schedules',
   label: 'Schedules',
   icon: CalendarClock,
+  pagePermission: (id) => ['describe', 'schedule', id],
   View: ({ segments: [id] }) => (id ? <SchedulePage id={id} /> : <ScheduleList />),
   async search(prefix, signal) {
     const { data } = await api.GET('/v1/schedules', { params: { query: { prefix, limit: 5 } }, signal })

@@ -1,6 +1,6 @@
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
-import { formatCount } from '../../lib/format.ts'
+import { confirmationOf, formatCount } from '../../lib/format.ts'
 import { navigate, route } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { Action, type Form } from '../../ui/action.tsx'
@@ -129,12 +129,12 @@ export function DeleteTopics({ names }: { readonly names: readonly string[] }) {
       label={isOne ? 'Delete topic' : 'Delete topics'}
       variant="danger"
       description={`Permanently deletes ${names.join(', ')}, with all records and committed offsets.`}
-      permission={['delete', 'topic', names[0]!]}
-      confirmText={isOne ? names[0]! : `${names.length} topics`}
+      permission={names.map((name) => ['delete', 'topic', name] as const)}
+      confirmText={confirmationOf(names, 'topic')}
       command={() => cliCommand('topic delete', names)}
-      submit={async () => {
-        for (const topic of names) await api.DELETE('/v1/topics/{topic}', { params: { path: { topic } } })
-      }}
+      submit={(_, _header, sendEach) =>
+        sendEach(names, (topic) => api.DELETE('/v1/topics/{topic}', { params: { path: { topic } } }))
+      }
       success={`${formatCount(names.length, 'topic')} deleted`}
       onDone={() => route.value.segments.length > 1 && navigate(['topics'])}
     />

@@ -1,6 +1,6 @@
 import type { ComponentProps } from 'preact'
 import { api } from '../../lib/api.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useSuggestions } from '../../lib/use-query.ts'
 import { TextField } from '../../ui/fields.tsx'
 
 const NAME_LENGTH_MAX = 249
@@ -18,11 +18,7 @@ export function TopicField({
   warnsIfUnknown,
   ...props
 }: ComponentProps<typeof TextField> & { readonly warnsIfUnknown?: boolean }) {
-  const { data } = useQuery(
-    [props.value],
-    async (signal) => ({ data: await findTopics(props.value, signal) }),
-    { refreshMs: null, debounceMs: 150 },
-  )
+  const data = useSuggestions('topic', props.value, findTopics)
   const isUnknown = data !== undefined && data.length < SUGGESTIONS_MAX && !data.includes(props.value)
   const isName = props.value !== '' && !props.value.endsWith('*')
   const hint =

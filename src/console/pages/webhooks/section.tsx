@@ -17,6 +17,7 @@ export const WEBHOOKS_SECTION: Section = {
   path: 'webhooks',
   label: 'Webhooks',
   icon: Webhook,
+  pagePermission: (id) => ['describe', 'webhook', id],
   View: ({ segments: [id] }) => (id ? <WebhookPage id={id} /> : <WebhookList />),
   search: findWebhooks,
 }

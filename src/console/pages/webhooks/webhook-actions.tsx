@@ -3,11 +3,12 @@ import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount, formatDuration, parseDuration } from '../../lib/format.ts'
 import { navigate } from '../../lib/router.ts'
+import { precondition, type Saved } from '../../lib/versions.ts'
 import { Action } from '../../ui/action.tsx'
 import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
 import { Notice } from '../../ui/status.tsx'
 import { Code } from '../../ui/values.tsx'
-import { pipeJson, precondition, type Saved } from '../definitions/definition-actions.tsx'
+import { pipeJson } from '../definitions/definition-actions.tsx'
 import { applyTexts, Fields, flagsOf, type Texts, textsOf } from '../definitions/definition-form.tsx'
 import { explainFailure } from './explain-failure.ts'
 import { BASIC_FIELDS, FIELD_GROUPS, WEBHOOK_FIELDS } from './webhook-fields.ts'
@@ -66,7 +67,7 @@ function saveCommand(texts: Texts, definition: NewWebhook): string {
     tls: tls && { ...tls, key: tls.key && REDACTED },
     secret: secret && REDACTED,
   }
-  const flags = flagsOf(WEBHOOK_FIELDS, texts)
+  const flags = flagsOf(WEBHOOK_FIELDS, texts, definition)
   const command = flags
     ? cliCommand('webhook add', [texts['id']!, redacted.url], { ...flags, url: null })
     : pipeJson(redacted, cliCommand('webhook add', [texts['id']!], { file: '/dev/stdin' }))

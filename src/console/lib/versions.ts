@@ -1,0 +1,17 @@
+/** A definition with the ETag of the response that returned it. */
+export interface Saved<Definition> {
+  readonly definition: Definition
+  readonly version: string
+}
+
+/** Adds the ETag to the data of a response. */
+export function withVersion<Definition>({ data, response }: { data: Definition; response: Response }): {
+  data: Saved<Definition>
+} {
+  return { data: { definition: data, version: response.headers.get('etag')! } }
+}
+
+/** Returns the header that keeps a PUT from overwriting a definition that the user has not seen. */
+export function precondition(saved: { readonly version: string | null } | undefined) {
+  return saved?.version ? { 'If-Match': saved.version } : { 'If-None-Match': '*' }
+}
