@@ -226,7 +226,9 @@ test('shows why records failed, and redrives one, a selection and all', async ()
   await ui.audit('dead-letters')
   await ui.fill({ 'Select 0/2': true, 'Select 0/3': true }, ui.page)
   for (const button of ['Redrive selected', 'Redrive all']) {
-    await ui.act(button)
+    await ui.click(button)
+    if (button === 'Redrive all') await ui.see('Send 2 records to billing.retry')
+    await ui.submit()
     await ui.see('Sent 2 records to billing.retry')
     await ui.click('Done')
   }
@@ -235,6 +237,27 @@ test('shows why records failed, and redrives one, a selection and all', async ()
     .toEqual([4, 2, 3, 0, 1].map((index) => `order-${index}`))
   await ui.fill({ 'Pending only': true }, ui.page)
   await ui.see('No records match')
+})
+
+test('redrives only to the destinations that the user saw and left checked', async () => {
+  const addressedTo = (topic: string) => ({
+    value: 'x',
+    headers: [{ key: '__connect.errors.topic', value: topic }],
+  })
+  const destinations = ['refunds', 'payouts', 'payroll']
+  for (const topic of destinations) await create(topic)
+  await write('refunds.dlq', addressedTo('refunds'), addressedTo('payouts'))
+  const ui = await open(api.httpUrl, 'dead-letters/refunds.dlq')
+  await ui.click('Redrive all')
+  await ui.fill({ 'Send 1 record to payouts': false })
+  await write('refunds.dlq', addressedTo('payroll'))
+  expect(await ui.submit()).toBe('millrace dlq redrive refunds.dlq --only-to refunds')
+  await expect
+    .poll(() => Promise.all(destinations.map(async (topic) => (await read(topic)).length)), WAIT)
+    .toEqual([1, 0, 0])
+  await ui.click('Done')
+  await ui.click('Redrive all')
+  await ui.see('Send 1 record to payroll')
 })
 
 test('creates a delay topic, and sends and cancels delayed records', async () => {

@@ -4,13 +4,14 @@ import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
-import { parseCount } from '../common/option-parsers.ts'
+import { collectStrings, parseCount } from '../common/option-parsers.ts'
 import { RateThrottle } from '../common/rate-throttle.ts'
 import { unlimitedScanner } from './unlimited-scanner.ts'
 
 /** The options of `dlq redrive`. */
 interface RedriveOptions {
   readonly to?: string
+  readonly onlyTo?: readonly string[]
   readonly reason?: string
   readonly record?: readonly RedriveRange[]
   readonly rate?: number
@@ -59,6 +60,11 @@ export function addRedriveCommand(group: CliCommand): void {
     .option(
       '--to <topic>',
       'send the dead-lettered records to this topic instead of their retry or source topic',
+    )
+    .option(
+      '--only-to <topic>',
+      'redrive only records whose destination is this topic; repeatable',
+      collectStrings,
     )
     .option('--reason <text>', 'redrive only records whose failure reason contains this text')
     .option(

@@ -37,7 +37,7 @@ export function Time({ value, isRelative = false, withMs = false }: TimeProps) {
 }
 
 /** An icon button that copies `text`. `label` completes its name, as in "Copy command". */
-export function CopyButton({ text, label }: { readonly text: string; readonly label: string }) {
+function CopyButton({ text, label }: { readonly text: string; readonly label: string }) {
   async function copy(): Promise<void> {
     try {
       await navigator.clipboard.writeText(text)

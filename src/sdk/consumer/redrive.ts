@@ -31,6 +31,8 @@ interface RedriveOptions {
   readonly to?: string | undefined
   /** Selects the records whose failure reason contains this text. */
   readonly reason?: string | undefined
+  /** Selects the records with these destinations, which come from untrusted headers. Default: any. */
+  readonly onlyTo?: readonly string[] | undefined
   readonly dryRun?: boolean
   /** Lowers the size of transactions, so that a throttled one does not time out. */
   readonly transactionRecordsMax?: number | undefined
@@ -218,13 +220,14 @@ export class Redrive {
 
   /** Returns the destination of each selected record. Fails before a transaction starts if a topic is missing. */
   async #route({ redriven }: DeadLetterPartition, records: readonly ConsumedRecord[]) {
-    const { reason, to = null } = this.#options
+    const { reason, to = null, onlyTo } = this.#options
     const hasReason = reasonFilter(reason)
     const targets = new Map<ConsumedRecord, ReturnType<typeof toRedriveRecord>>()
     for (const record of records) {
       if (this.#timeSlice.isExpired) await this.#timeSlice.next()
       if (redriven.has(record.offset) || !hasReason(record)) continue
       const target = toRedriveRecord(record, to)
+      if (target !== null && onlyTo?.includes(target.topic) === false) continue
       targets.set(record, target)
       if (this.#producer !== null && target !== null) await this.#cluster.topic(target.topic)
     }

@@ -1,11 +1,13 @@
+import { useLayoutEffect } from 'preact/hooks'
 import type { DeadLetter, RedriveRequest } from '../../../sdk/http/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
-import { Action } from '../../ui/action.tsx'
-import { TextField } from '../../ui/fields.tsx'
-import { Notice } from '../../ui/status.tsx'
+import { useQuery } from '../../lib/use-query.ts'
+import { Action, type Form } from '../../ui/action.tsx'
+import { CheckField, TextField } from '../../ui/fields.tsx'
+import { Loaded, Notice } from '../../ui/status.tsx'
 import { recordId } from '../records/record-content.ts'
 import { reloadRecords } from '../records/use-record-search.ts'
 import { TopicField } from '../topics/topic-field.tsx'
@@ -34,8 +36,8 @@ export function RedriveAction({ topic, label, letters, reason = '' }: RedrivePro
         ['read', 'group', `${topic}.redrive`],
       ]}
       disabledReason={pending?.length === 0 ? 'These records have already been redriven.' : null}
-      initial={{ to: '', reason }}
-      fields={({ bind }) => (
+      initial={{ to: '', reason, onlyTo: undefined as string[] | undefined }}
+      fields={({ bind, ...form }) => (
         <>
           {!pending && (
             <TextField label="Only if the reason contains" placeholder="Any reason" {...bind('reason')} />
@@ -51,40 +53,91 @@ export function RedriveAction({ topic, label, letters, reason = '' }: RedrivePro
             }
             {...bind('to')}
           />
+          {!pending && !form.values.to && <Destinations topic={topic} {...form} />}
         </>
       )}
-      command={(options) =>
-        cliCommand('dlq redrive', [topic], { ...options, record: pending?.map(recordId) })
+      command={({ to, reason, onlyTo }) =>
+        cliCommand('dlq redrive', [topic], {
+          to,
+          reason,
+          'only-to': !to && onlyTo,
+          record: pending?.map(recordId),
+        })
       }
-      submit={({ to, reason }) =>
-        redrive(topic, { reason, ...(to && { to }), ...(ranges && { ranges }) }).finally(reloadRecords)
-      }
+      submit={({ to, reason, onlyTo = [] }) => {
+        if (!to && !ranges && onlyTo.length === 0) throw new Error('Select or enter a destination.')
+        const selection = ranges ? { ranges } : !to && { only_to: onlyTo }
+        return redrive(topic, { reason, ...(to && { to }), ...selection }).finally(reloadRecords)
+      }}
       success="Redrive finished"
-      result={({ counts, unroutable }) => (
-        <>
-          {[...counts].map(([name, count]) => (
-            <Notice key={name} tone="good">
-              Sent {formatCount(count, 'record')} to <a href={href(['topics', name])}>{name}</a>.
-            </Notice>
-          ))}
-          {unroutable > 0 && (
-            <Notice tone="warning">
-              Skipped {formatCount(unroutable, 'record')} without a source topic. Redrive again with a
-              destination topic.
-            </Notice>
-          )}
-          {counts.size + unroutable === 0 && <Notice>No pending records matched.</Notice>}
-        </>
-      )}
+      result={(result) => <RedriveOutcome {...result} />}
     />
   )
 }
 
-async function redrive(topic: string, request: RedriveRequest) {
+/** Previews the destinations. Any writer of the topic can forge them, so the redrive uses only the checked ones. */
+function Destinations({
+  topic,
+  values: { reason, onlyTo = [] },
+  set,
+}: { readonly topic: string } & Omit<Form<{ reason: string; onlyTo: string[] | undefined }>, 'bind'>) {
+  const query = useQuery(
+    [reason],
+    async (signal) => ({ data: (await redrive(topic, { reason, dry_run: true }, signal)).counts }),
+    { refreshMs: null, debounceMs: 200 },
+  )
+  // A reload after a failed attempt must keep the user's selection.
+  useLayoutEffect(() => set({ onlyTo: query.data && [...query.data.keys()] }), [query.data === undefined])
+  return (
+    <Loaded query={query}>
+      {(counts) =>
+        counts.size === 0 ? (
+          <Notice>No pending record matches and has a source topic.</Notice>
+        ) : (
+          [...counts].map(([name, count]) => (
+            <CheckField
+              key={name}
+              label={`Send ${formatCount(count, 'record')} to ${name}`}
+              value={onlyTo.includes(name)}
+              onChange={(isChecked) =>
+                set({ onlyTo: isChecked ? [...onlyTo, name] : onlyTo.filter((other) => other !== name) })
+              }
+            />
+          ))
+        )
+      }
+    </Loaded>
+  )
+}
+
+function RedriveOutcome({ counts, unroutable }: Awaited<ReturnType<typeof redrive>>) {
+  return (
+    <>
+      {[...counts].map(([name, count]) => (
+        <Notice key={name} tone="good">
+          Sent {formatCount(count, 'record')} to <a href={href(['topics', name])}>{name}</a>.
+        </Notice>
+      ))}
+      {unroutable > 0 && (
+        <Notice tone="warning">
+          Skipped {formatCount(unroutable, 'record')} without a source topic. Redrive again with a destination
+          topic.
+        </Notice>
+      )}
+      {counts.size + unroutable === 0 && <Notice>No pending records matched.</Notice>}
+    </>
+  )
+}
+
+async function redrive(topic: string, request: RedriveRequest, signal: AbortSignal | null = null) {
   const counts = new Map<string, number>()
   let unroutable = 0
   for (let body = request; body.ranges?.length !== 0; ) {
-    const { data } = await api.POST('/v1/dead-letters/{topic}/redrive', { params: { path: { topic } }, body })
+    const { data } = await api.POST('/v1/dead-letters/{topic}/redrive', {
+      params: { path: { topic } },
+      body,
+      signal,
+    })
     for (const sent of data.sent) counts.set(sent.topic, (counts.get(sent.topic) ?? 0) + sent.records)
     unroutable += data.unroutable
     body = { ...body, ranges: data.remaining }

@@ -177,6 +177,7 @@ const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive'
     const deadlineMs = environment.monotonicMs() + WORK_MS_MAX
     const redrive = new Redrive(cluster, request.parameters.topic, {
       ...request.body,
+      onlyTo: request.body.only_to,
       dryRun: request.body.dry_run,
       scan: scannerOf(cluster, request),
       shouldStop: () => request.aborted.aborted || environment.monotonicMs() > deadlineMs,

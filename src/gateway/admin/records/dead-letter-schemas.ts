@@ -104,6 +104,11 @@ export const REDRIVE_REQUEST = exactObject('RedriveRequest', {
       ...TOPIC_PARAMETERS.topic,
       description: "The destination. Default: each record's `redrive_topic`.",
     },
+    only_to: arrayOf(
+      TEXT,
+      'Redrive only the records with one of these destinations. Others stay pending. Default: any destination.',
+      { maxItems: 1000 },
+    ),
     dry_run: boolean('Count the records without writing them.', { default: false }),
   },
 })

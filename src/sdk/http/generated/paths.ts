@@ -913,6 +913,8 @@ export type RedriveRequest = {
   "reason"?: string
   /** The destination. Default: each record's `redrive_topic`. */
   "to"?: string
+  /** Redrive only the records with one of these destinations. Others stay pending. Default: any destination. */
+  "only_to"?: (string)[]
   /** Count the records without writing them. */
   "dry_run"?: boolean
 }
