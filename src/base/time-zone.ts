@@ -26,6 +26,7 @@ const PROBE_INTERVAL_S = 3 * DAY_S
 /** Offset transitions are computed and cached in chunks of this duration, about one year. */
 const CHUNK_S = 122 * PROBE_INTERVAL_S
 const CACHED_CHUNKS_MAX = 256
+const CACHED_OFFSETS_MAX = 1_024
 /** An upper bound for any UTC offset and for any backward clock change. */
 const OFFSET_S_MAX = 15 * 3_600
 /** The range in which offsets are looked up, in epoch seconds: from 1900 to nearly the largest `Date`. */
@@ -41,6 +42,7 @@ export class TimeZone {
   /** Null for UTC, which needs no offset lookup. */
   readonly #format: Intl.DateTimeFormat | null
   readonly #chunks = new Map<number, readonly OffsetPeriod[]>()
+  readonly #offsets = new Map<number, number>()
   #lastPeriod: OffsetPeriod
 
   /** @throws RangeError if the time zone does not exist. Check with `isTimeZone` first. */
@@ -80,6 +82,29 @@ export class TimeZone {
     let period = this.periodAt(localS - OFFSET_S_MAX)
     while (period.endS + period.offsetS <= localS) period = this.periodAt(period.endS)
     return Math.max(period.startS, localS - period.offsetS)
+  }
+
+  /**
+   * Checks whether `localS` is skipped by a recurrence of the clock change that starts `period`: the same
+   * offsets at the same time of day. Returns the local end of that gap, or null. Takes two offset lookups,
+   * while `periodAt` takes about 160 for each new year.
+   */
+  recurringGapEnd(period: OffsetPeriod, localS: number): number | null {
+    const { startS, offsetBeforeS, offsetS } = period
+    if (offsetS <= offsetBeforeS) return null
+    const changeS = startS + Math.floor((localS - offsetBeforeS - startS) / DAY_S) * DAY_S
+    const isSkipped =
+      localS < changeS + offsetS &&
+      this.#cachedOffsetAt(changeS - 1) === offsetBeforeS &&
+      this.#cachedOffsetAt(changeS) === offsetS
+    return isSkipped ? changeS + offsetS : null
+  }
+
+  #cachedOffsetAt(atS: number): number {
+    if (this.#offsets.size >= CACHED_OFFSETS_MAX) this.#offsets.clear()
+    const offsetS = this.#offsets.get(atS) ?? this.#offsetAt(atS)
+    this.#offsets.set(atS, offsetS)
+    return offsetS
   }
 
   /**

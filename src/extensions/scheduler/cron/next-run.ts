@@ -75,13 +75,14 @@ function nextCronTimeS(schedule: ParsedSchedule, pattern: CronPattern, afterS: n
   const shouldSkipRepeats = shouldCatchUp || dst === 'skip'
   let fromS = afterS + 1
   for (;;) {
-    const { startS, endS, offsetS, offsetBeforeS, repeatsUntilLocalS } = zone.periodAt(fromS)
+    const period = zone.periodAt(fromS)
+    const { startS, endS, offsetS, offsetBeforeS, repeatsUntilLocalS } = period
     if (shouldCatchUp && fromS === startS && offsetBeforeS < offsetS) {
       const skippedS = pattern.nextLocalTime(startS + offsetBeforeS)
       if (skippedS !== null && skippedS < startS + offsetS) return startS
     }
     const wallS = fromS + offsetS
-    const nextS =
+    let nextS =
       pattern.nextLocalTime(shouldSkipRepeats ? Math.max(wallS, repeatsUntilLocalS) : wallS) ??
       Number.POSITIVE_INFINITY
     // If clocks go back at `endS`, Quartz ignores the first pass of the times that repeat.
@@ -90,6 +91,12 @@ function nextCronTimeS(schedule: ParsedSchedule, pattern: CronPattern, afterS: n
     // A clock change in the near future may repeat local times before `nextS`. Beyond that, the search can
     // jump to shortly before `nextS`.
     const isFar = fromS > afterS + 2 * DAY_S
+    // A pattern can fall in the daylight saving gap of every year. Computing all those periods takes 100 ms.
+    while (isFar && !shouldCatchUp && nextS < Number.POSITIVE_INFINITY) {
+      const gapEndS = zone.recurringGapEnd(period, nextS)
+      if (gapEndS === null) break
+      nextS = pattern.nextLocalTime(gapEndS) ?? Number.POSITIVE_INFINITY
+    }
     if (isFar && nextS === Number.POSITIVE_INFINITY) return null
     fromS = isFar ? Math.max(endS, nextS - OFFSET_DIFFERENCE_S_MAX) : endS
   }
