@@ -28,6 +28,7 @@ const ROUTES: readonly HttpRoute[] = [
   {
     method: 'POST',
     path: '/echo/:name',
+    query: { a: { type: 'string' } },
     requires: 'authentication',
     handle: ({ body, parameters, query, clientHost }) =>
       jsonResponse(200, { body: body ?? null, parameters, query, clientHost }),

@@ -1,8 +1,12 @@
 import type { HttpRoute } from '../../extensions/api/http-route.ts'
 import type { JsonSchema } from '../../extensions/api/json-schemas.ts'
 
+/** A change must not ignore query parameters, because the caller may rely on one such as `?dry_run=true`. */
+const EMPTY_QUERY = { querystring: { type: 'object', properties: {}, additionalProperties: false } }
+
 /** Returns the validation schemas of a route in Fastify's format. */
 export function fastifySchemaOf({
+  method,
   parameters,
   query,
   body,
@@ -14,6 +18,7 @@ export function fastifySchemaOf({
     ...(parameters === undefined || isValidatedByRoute
       ? {}
       : { params: { type: 'object', properties: parameters } }),
+    ...(method === 'GET' ? {} : EMPTY_QUERY),
     ...(properties === undefined
       ? {}
       : { querystring: { type: 'object', properties, additionalProperties: false } }),

@@ -100,3 +100,16 @@ test('reports a stopped broker, and then the loss of the quorum', async () => {
     brokers: [{ online: true }, { online: false }, { online: false }],
   })
 })
+
+test('rejects a change with an unknown query parameter instead of applying it', async () => {
+  const { api, get, kafka } = await start()
+  await createTopic(kafka, { name: 'orders' })
+  const reset = { to: 'latest', topics: [{ topic: 'orders' }] }
+  for (const { body } of [
+    await api.call('POST', '/v1/groups/billing/reset-offsets?dry_run=true', reset),
+    await api.call('DELETE', '/v1/topics/orders?dry_run=true'),
+  ])
+    expect(body).toMatchObject({ status: 400, detail: expect.stringContaining("unknown field 'dry_run'") })
+  expect(await get('topics/orders')).toMatchObject({ name: 'orders' })
+  expect(await get('groups')).toMatchObject({ groups: [] })
+})
