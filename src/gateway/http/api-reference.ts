@@ -15,29 +15,30 @@ const CONTENT_SECURITY_POLICY = [
   "frame-ancestors 'none'",
 ].join('; ')
 
+// All URLs are relative, so that a reverse proxy can add a path prefix.
 const PAGE_HTML = `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>Millrace HTTP API</title>
 <link rel="icon" href="data:,">
-<link rel="stylesheet" href="/docs/swagger-ui.css?v=${VERSION}">
-<noscript>This page needs JavaScript. The same content is in <a href="/openapi.json">/openapi.json</a>.</noscript>
+<link rel="stylesheet" href="docs/swagger-ui.css?v=${VERSION}">
+<noscript>This page needs JavaScript. The same content is in <a href="openapi.json">/openapi.json</a>.</noscript>
 <div id="reference"></div>
-<script src="/docs/swagger-ui-bundle.js?v=${VERSION}"></script>
-<script src="/docs/start.js?v=${VERSION}"></script>
+<script src="docs/swagger-ui-bundle.js?v=${VERSION}"></script>
+<script src="docs/start.js?v=${VERSION}"></script>
 </html>
 `
 
 // Without `validatorUrl: null`, Swagger UI would send the document's URL to validator.swagger.io.
-const START_SCRIPT = `SwaggerUIBundle({
-  url: '/openapi.json',
+const START_SCRIPT = `fetch('openapi.json').then(async (response) => SwaggerUIBundle({
+  spec: { ...(await response.json()), servers: [{ url: new URL('.', location).href }] },
   dom_id: '#reference',
   validatorUrl: null,
   deepLinking: true,
   tryItOutEnabled: true,
   defaultModelsExpandDepth: 0,
-})
+}))
 `
 
 const PUBLIC_ROUTE = { method: 'GET', requires: 'nothing', isPlain: true } as const

@@ -16,11 +16,11 @@ it('serves /docs with a policy that allows no other origin and no inline code', 
   expect(await response.text()).not.toMatch(/https?:/)
 })
 
-it('serves every asset that /docs loads, and lists none of them in the OpenAPI document', async () => {
+it('serves every asset that /docs loads by a relative URL, and lists none of them in the OpenAPI document', async () => {
   const page = await (await fetch(`${broker.httpUrl}/docs`)).text()
   const assets = []
-  for (const [, path] of page.matchAll(/(?:src|href)="(\/docs\/[^"]+)"/g)) {
-    const response = await fetch(`${broker.httpUrl}${path}`)
+  for (const [, path] of page.matchAll(/(?:src|href)="(docs\/[^"]+)"/g)) {
+    const response = await fetch(`${broker.httpUrl}/${path}`)
     assets.push([response.status, response.headers.get('content-type'), await response.text()])
   }
   expect(assets).toEqual([
