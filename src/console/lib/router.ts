@@ -39,10 +39,10 @@ export function parameter(name: string, fallback = ''): string {
   return route.value.query.get(name) ?? fallback
 }
 
-/** Changes query parameters of the current page without a new history entry. An empty value removes one. */
-export function setParameters(changes: Query): void {
+/** Changes query parameters of the current page. An empty value removes one. Back undoes only a `push`. */
+export function setParameters(changes: Query, mode: 'push' | 'replace' = 'replace'): void {
   const { segments, query } = route.peek()
-  history.replaceState(null, '', href(segments, { ...Object.fromEntries(query), ...changes }))
+  history[`${mode}State`](null, '', href(segments, { ...Object.fromEntries(query), ...changes }))
   route.value = parseLocation()
 }
 

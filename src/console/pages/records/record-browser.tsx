@@ -119,7 +119,7 @@ function SearchForm({ applied, isLive }: { readonly applied: Fields; readonly is
   })
   function apply(values: Record<string, string>, event?: Event): void {
     event?.preventDefault()
-    setParameters({ ...values, cursor: '', back: '' })
+    setParameters({ ...values, cursor: '', back: '' }, 'push')
     reloadRecords()
   }
   return (

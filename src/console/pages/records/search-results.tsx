@@ -70,7 +70,9 @@ export function SearchResults<Row>({ query, load, isLive = false, empty, childre
                     key={labels[index]}
                     type="button"
                     aria-disabled={!edge}
-                    onClick={() => edge && setParameters({ cursor: edge, back: index === 0 ? 1 : '' })}
+                    onClick={() =>
+                      edge && setParameters({ cursor: edge, back: index === 0 ? 1 : '' }, 'push')
+                    }
                   >
                     {labels[index]}
                   </button>
