@@ -77,7 +77,7 @@ const UNIT = readdirSync(new URL('src', import.meta.url), { recursive: true })
   )
   .filter(
     (path) =>
-      !/support\/(brokers\/|runtime\/child|fixtures\/(delay-topic|webhook)-fixture|data\/(property|seeded-random|random-bits))/.test(
+      !/support\/(brokers\/|runtime\/child|fixtures\/(delay-topic|webhook)-fixture|data\/(seeded-fast-check|seeded-random|random-bits))/.test(
         readFileSync(new URL(path, import.meta.url), 'utf8'),
       ),
   )
@@ -114,7 +114,7 @@ export default defineConfig({
   test: {
     testTimeout: 60_000,
     hookTimeout: 60_000,
-    globalSetup: ['test/support/runtime/clean-root.ts'],
+    globalSetup: ['test/support/runtime/stray-files-check.ts'],
     pool: 'forks',
     // More workers than cores, because many tests wait for other processes.
     maxWorkers: 3,

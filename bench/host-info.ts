@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { availableParallelism, cpus, release, totalmem } from 'node:os'
 import { join } from 'node:path'
-import { run } from '../test/support/runtime/child.ts'
+import { run } from '../test/support/runtime/child-process.ts'
 import { packageRoot } from '../test/support/runtime/package-root.ts'
 import type { HostInfo } from './report/result.ts'
 

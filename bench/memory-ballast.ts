@@ -1,4 +1,4 @@
-import { Child } from '../test/support/runtime/child.ts'
+import { Child } from '../test/support/runtime/child-process.ts'
 import { builtFile } from '../test/support/runtime/package-root.ts'
 
 const ALLOCATION_TIMEOUT_MS = 300_000

@@ -1,4 +1,4 @@
-import { runUnchecked } from '../test/support/runtime/child.ts'
+import { runUnchecked } from '../test/support/runtime/child-process.ts'
 
 /**
  * Runs all static checks in parallel. Prints the most useful failures first, then a summary. Runs from
@@ -34,13 +34,18 @@ const steps: readonly Step[] = [
   startStep('tidy', 'node', 'dist/scripts/tidy.js'),
   startStep('format and lint', 'biome', 'check', '.'),
   startStep('codecs', 'node', 'dist/scripts/generate-codecs.js', '--check'),
-  startStep('docs/reference/configuration.md', 'node', 'dist/scripts/generate-options.js', '--check'),
+  startStep(
+    'docs/reference/configuration.md',
+    'node',
+    'dist/scripts/generate-configuration-doc.js',
+    '--check',
+  ),
   startStep('docs/reference/cli.md', 'node', 'dist/scripts/generate-cli-doc.js', '--check'),
   startStep('docs/reference/protocol.md', 'node', 'dist/scripts/generate-protocol-doc.js', '--check'),
   startStep('docs/reference/openapi.json', 'node', 'dist/scripts/generate-openapi.js', '--check'),
   startStep('docs/reference/http.md', 'node', 'dist/scripts/generate-http-doc.js', '--check'),
   startStep('docs/reference/metrics.md', 'node', 'dist/scripts/generate-metrics-doc.js', '--check'),
-  startStep('types of the HTTP client', 'node', 'dist/scripts/generate-client.js', '--check'),
+  startStep('types of the HTTP client', 'node', 'dist/scripts/generate-http-client-types.js', '--check'),
   build,
 ]
 const passed: string[] = []

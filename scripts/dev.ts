@@ -2,7 +2,7 @@ import { watch } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type Child, runUnchecked, startChild } from '../test/support/runtime/child.ts'
+import { type Child, runUnchecked, startChild } from '../test/support/runtime/child-process.ts'
 import { builtFile, packageRoot } from '../test/support/runtime/package-root.ts'
 import { sleep } from '../test/support/runtime/wait.ts'
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import type { ProblemKind } from '../src/extensions/api/http-problem.ts'
-import { table, writePage } from './generated-page.ts'
+import { table, writePage } from './doc-page-writer.ts'
 
 /**
  * Generates docs/reference/http.md from docs/reference/openapi.json. `--check` fails if the page is out of

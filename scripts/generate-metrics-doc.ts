@@ -1,7 +1,7 @@
 import { BUILT_IN_SERVICES } from '../src/broker/service-host/hosted-services.ts'
 import { SERVICE_MANIFESTS } from '../src/extensions/services.ts'
 import { MemoryBroker } from '../test/support/brokers/memory-broker.ts'
-import { table, writePage } from './generated-page.ts'
+import { table, writePage } from './doc-page-writer.ts'
 
 /**
  * Generates docs/reference/metrics.md from the metrics of a broker. `--check` fails if the page is out of

@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { startBroker } from '../test/support/brokers/broker-process.ts'
-import { type RunOptions, run } from '../test/support/runtime/child.ts'
+import { type RunOptions, run } from '../test/support/runtime/child-process.ts'
 import { packageRoot } from '../test/support/runtime/package-root.ts'
 
 /**

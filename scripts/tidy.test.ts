@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { findFunctions } from './tidy/function-length-and-docstrings.ts'
 import { parseSource } from './tidy/source-file.ts'
-import { findFunctions } from './tidy/structure.ts'
-import { staleRows, unlistedFolders, unusedPermissions } from './tidy/tables.ts'
+import { staleRows, unlistedFolders, unusedPermissions } from './tidy/stale-layering-config.ts'
 import { tidy } from './tidy.ts'
 
 const PACKAGES = { dependencies: new Set(['lz4', '@node-rs/crc32']), devDependencies: new Set(['vitest']) }

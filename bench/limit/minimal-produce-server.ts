@@ -9,7 +9,7 @@
  */
 import { fdatasync, openSync, writev } from 'node:fs'
 import { createServer, type Socket } from 'node:net'
-import { type DirectReader, enableDirectRead } from '../../src/base/direct-read.ts'
+import { type DirectReader, enableDirectRead } from '../../src/base/socket-direct-read.ts'
 import { crc32c } from '../../src/protocol/crc32c.ts'
 
 const READ_BYTES = 256 * 1024

@@ -1,6 +1,6 @@
 import { fetchRequest } from './fetch-load.ts'
 import { openAll } from './open-connections.ts'
-import type { LoadControl, PullOutcome, PullTask } from './wire-tasks.ts'
+import type { LoadControl, PullOutcome, PullTask } from './wire-load-task-types.ts'
 
 /** Fetches from the baseline server at full speed, counting response bytes without parsing them. */
 export async function pullLoad(task: PullTask, control: LoadControl): Promise<PullOutcome> {

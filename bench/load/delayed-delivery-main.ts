@@ -1,7 +1,7 @@
-import { openCluster } from '../../test/support/clients/open-cluster.ts'
-import { ArrivalTracker } from './arrival-tracker.ts'
+import { openCluster } from '../../test/support/clients/connect-kafka-client.ts'
 import { runBullmq, runPgBoss } from './delayed-jobs.ts'
 import { consumeForever, produceDelayed } from './delayed-records.ts'
+import { ArrivalTracker } from './delivery-lateness-tracker.ts'
 import { NatsConnection } from './nats-connection.ts'
 
 /** The delayed delivery backend under test. */

@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { sleep } from '../../test/support/runtime/wait.ts'
-import type { ArrivalTracker } from './arrival-tracker.ts'
+import type { ArrivalTracker } from './delivery-lateness-tracker.ts'
 
 /** The parts of BullMQ that are used here. */
 interface Bullmq {

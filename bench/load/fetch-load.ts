@@ -6,7 +6,7 @@ import {
 import { batchBytes, batchNextOffset, batchRecordCount } from '../../src/protocol/record-batch.ts'
 import { openAll } from './open-connections.ts'
 import { parseResponse, prepareRequest, type Request, type WireConnection } from './wire-connection.ts'
-import type { FetchOutcome, FetchTask, LoadControl } from './wire-tasks.ts'
+import type { FetchOutcome, FetchTask, LoadControl } from './wire-load-task-types.ts'
 
 export const FETCH_VERSION = 12
 const HEADER_BYTES = 61

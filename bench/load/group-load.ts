@@ -15,7 +15,7 @@ import type {
   LoadControl,
   RebalanceOutcome,
   RebalanceTask,
-} from './wire-tasks.ts'
+} from './wire-load-task-types.ts'
 
 const JOIN_VERSION = 5
 const SYNC_VERSION = 3

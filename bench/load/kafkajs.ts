@@ -1,4 +1,4 @@
-import { run } from '../../test/support/runtime/child.ts'
+import { run } from '../../test/support/runtime/child-process.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
 import type { KafkajsTask } from './kafkajs-main.ts'
 import type { LoadGenerator } from './load-generator.ts'

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { ScramClient, ScramPassword } from '../../src/protocol/scram/client.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'
-import { type LoginOutcome, type LoginTask, userName } from './login-tasks.ts'
+import { type LoginOutcome, type LoginTask, userName } from './login-task-types.ts'
 import { WireConnection } from './wire-connection.ts'
 
 const HANDSHAKE_VERSION = 1

@@ -5,7 +5,7 @@ import { percentile } from '../../test/support/checkers/statistics.ts'
 import { patternBytes } from '../../test/support/data/unique-names.ts'
 import { openAll } from './open-connections.ts'
 import { parseResponse, prepareRequest, type Request } from './wire-connection.ts'
-import type { LoadControl, ProduceOutcome, ProduceTask } from './wire-tasks.ts'
+import type { LoadControl, ProduceOutcome, ProduceTask } from './wire-load-task-types.ts'
 
 const VERSION = 9
 const TIMEOUT_MS = 60_000

@@ -2,7 +2,7 @@ import { readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { uniqueName } from '../../test/support/data/unique-names.ts'
-import { run, runUnchecked } from '../../test/support/runtime/child.ts'
+import { run, runUnchecked } from '../../test/support/runtime/child-process.ts'
 import type { Load, LoadGenerator } from './load-generator.ts'
 
 const LOAD_MS = 600_000

@@ -1,6 +1,6 @@
-import { openCluster } from '../../test/support/clients/open-cluster.ts'
-import { ArrivalTracker } from './arrival-tracker.ts'
+import { openCluster } from '../../test/support/clients/connect-kafka-client.ts'
 import { consumeForever } from './delayed-records.ts'
+import { ArrivalTracker } from './delivery-lateness-tracker.ts'
 
 /** The JSON argument of this program: schedules that produce to a topic every second. */
 export interface SchedulesTask {

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { Pool } from 'undici'
 import { Producer } from '../../src/sdk/kafka/producer.ts'
 import { percentile } from '../../test/support/checkers/statistics.ts'
-import { openCluster } from '../../test/support/clients/open-cluster.ts'
+import { openCluster } from '../../test/support/clients/connect-kafka-client.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'
 
 /** A webhook benchmark, passed to this program as a JSON argument. The receiver runs in this process. */

@@ -1,6 +1,6 @@
-import { type Child, startChild } from '../../test/support/runtime/child.ts'
+import { type Child, startChild } from '../../test/support/runtime/child-process.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
-import type { OutcomeOf, WireTask } from './wire-tasks.ts'
+import type { OutcomeOf, WireTask } from './wire-load-task-types.ts'
 
 const READY_MS = 180_000
 const DONE_MS = 600_000

@@ -2,9 +2,9 @@ import { createInterface } from 'node:readline'
 import { pullLoad } from './baseline-fetch-load.ts'
 import { fetchLoad } from './fetch-load.ts'
 import { heartbeatLoad, rebalanceLoad } from './group-load.ts'
-import { idleLoad } from './idle-load.ts'
+import { idleLoad } from './idle-connections-load.ts'
 import { produceLoad } from './produce-load.ts'
-import type { LoadControl, WireTask } from './wire-tasks.ts'
+import type { LoadControl, WireTask } from './wire-load-task-types.ts'
 
 const lines = createInterface({ input: process.stdin })
 const started = waitForLine('start')

@@ -1,8 +1,8 @@
 import { median } from '../../test/support/checkers/statistics.ts'
 import { escapeXml } from './chart.ts'
+import { ratioOf } from './performance-targets.ts'
 import type { Row, SuiteResult } from './result.ts'
 import { formatNumber, formatSamples, markdownTable } from './table.ts'
-import { ratioOf } from './targets.ts'
 
 /** A row of a suite's results that docs/benchmarks.md publishes, under a label for users. */
 interface Measure {

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { chartSvg } from './chart.ts'
-import { benchmarkPage, partsByHeading, wrapText } from './page.ts'
+import { benchmarkPage, partsByHeading, wrapText } from './markdown-report.ts'
+import { checkTargets, countTargets } from './performance-targets.ts'
 import type { Curve, Row, Section, SuiteResult } from './result.ts'
 import { markdownTable, sectionCells, textTable } from './table.ts'
-import { checkTargets, countTargets } from './targets.ts'
 
 const FAST: Row = {
   what: '100 B',

@@ -1,6 +1,6 @@
 import { median } from '../../test/support/checkers/statistics.ts'
+import { checkTargets, ratioOf } from './performance-targets.ts'
 import type { Row, Section, Target } from './result.ts'
-import { checkTargets, ratioOf } from './targets.ts'
 
 /** Name and unit. */
 const TEXT_COLUMNS = 2

@@ -7,7 +7,7 @@ import { startKafkaCluster } from '../systems/kafka.ts'
 import { startMillraceCluster } from '../systems/millrace.ts'
 import { settleDisk } from '../systems/running-broker.ts'
 import { RunningCluster, type StartBrokers } from '../systems/running-cluster.ts'
-import { Samples } from './samples.ts'
+import { Samples } from './measurement-collector.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 const BROKERS = 3

@@ -4,7 +4,7 @@ import { runWireLoad, WireLoad } from '../load/wire-load.ts'
 import type { Row, Section, Target } from '../report/result.ts'
 import type { RunningPeer } from '../systems/running-broker.ts'
 import { settleDisk } from '../systems/running-broker.ts'
-import { Samples } from './samples.ts'
+import { Samples } from './measurement-collector.ts'
 import { contendersOf, type Plan, type Suite, type SuiteOutput, withPeers } from './suite.ts'
 
 const PARTITIONS = 4

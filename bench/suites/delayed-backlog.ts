@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { run, runJson } from '../../test/support/runtime/child.ts'
+import { run, runJson } from '../../test/support/runtime/child-process.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'

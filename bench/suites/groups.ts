@@ -1,7 +1,7 @@
 import { runWireLoad } from '../load/wire-load.ts'
 import type { Row, Section, Target } from '../report/result.ts'
 import { RunningPeer } from '../systems/running-broker.ts'
-import { Samples } from './samples.ts'
+import { Samples } from './measurement-collector.ts'
 import { contendersOf, type Plan, type Suite, type SuiteOutput } from './suite.ts'
 
 const GROUPS = 1_000

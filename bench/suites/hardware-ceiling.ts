@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { uniqueName } from '../../test/support/data/unique-names.ts'
 import { WireLoad } from '../load/wire-load.ts'
-import type { FetchTask, ProduceTask, PullTask } from '../load/wire-tasks.ts'
+import type { FetchTask, ProduceTask, PullTask } from '../load/wire-load-task-types.ts'
 import { threadSeconds } from '../process-stats.ts'
 import type { Row } from '../report/result.ts'
 import {
@@ -12,7 +12,7 @@ import {
   startBaseline,
 } from '../systems/baseline-io-server.ts'
 import { RunningPeer, settleDisk } from '../systems/running-broker.ts'
-import { Samples } from './samples.ts'
+import { Samples } from './measurement-collector.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 /** One batch per request. A saturated librdkafka producer builds 1 MB batches by default. */

@@ -3,11 +3,11 @@ import { join } from 'node:path'
 import { median, percentile } from '../../test/support/checkers/statistics.ts'
 import { uniqueName } from '../../test/support/data/unique-names.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'
-import { measureSyncLatencies } from '../load/device-sync.ts'
+import { measureSyncLatencies } from '../load/fsync-latency.ts'
 import { WireLoad } from '../load/wire-load.ts'
 import type { Section } from '../report/result.ts'
 import { RunningPeer, settleDisk } from '../systems/running-broker.ts'
-import { Samples } from './samples.ts'
+import { Samples } from './measurement-collector.ts'
 import { contendersOf, type Plan, type Suite, type SuiteOutput } from './suite.ts'
 
 const RECORDS_PER_SECOND = 1_000

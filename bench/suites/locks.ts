@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { uniqueName } from '../../test/support/data/unique-names.ts'
-import { run, runJson } from '../../test/support/runtime/child.ts'
+import { run, runJson } from '../../test/support/runtime/child-process.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
 import type { LocksOutcome, LocksTask } from '../load/locks-main.ts'
@@ -9,7 +9,7 @@ import type { Peer } from '../systems/broker-under-test.ts'
 import { startEtcd } from '../systems/etcd.ts'
 import { startRedis } from '../systems/rate-limiter-flexible.ts'
 import { RunningPeer } from '../systems/running-broker.ts'
-import { Samples } from './samples.ts'
+import { Samples } from './measurement-collector.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 const SECONDS = 6

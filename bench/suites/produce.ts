@@ -2,7 +2,7 @@ import { median } from '../../test/support/checkers/statistics.ts'
 import { uniqueName } from '../../test/support/data/unique-names.ts'
 import type { Row, Section, Target } from '../report/result.ts'
 import type { RunningPeer } from '../systems/running-broker.ts'
-import { Samples } from './samples.ts'
+import { Samples } from './measurement-collector.ts'
 import { contendersOf, type Plan, type Suite, type SuiteOutput, withPeers } from './suite.ts'
 
 const RECORD_BYTES = [100, 1024, 16_384]

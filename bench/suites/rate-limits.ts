@@ -1,13 +1,13 @@
 import { join } from 'node:path'
 import { uniqueName } from '../../test/support/data/unique-names.ts'
-import { runJson } from '../../test/support/runtime/child.ts'
+import { runJson } from '../../test/support/runtime/child-process.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
 import type { ChecksOutcome, ChecksTask } from '../load/rate-limit-checks-main.ts'
 import type { Row, Section } from '../report/result.ts'
 import { prepareRateLimiterFlexible, startRedis } from '../systems/rate-limiter-flexible.ts'
 import { RunningPeer } from '../systems/running-broker.ts'
-import { Samples } from './samples.ts'
+import { Samples } from './measurement-collector.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 const SECONDS = 6

@@ -1,12 +1,12 @@
 import { listOngoingReassignments, reassign } from '../../src/sdk/kafka/reassignments.ts'
-import { openCluster } from '../../test/support/clients/open-cluster.ts'
+import { openCluster } from '../../test/support/clients/connect-kafka-client.ts'
 import { uniqueName } from '../../test/support/data/unique-names.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'
 import type { Peer } from '../systems/broker-under-test.ts'
 import { startMillraceCluster } from '../systems/millrace.ts'
 import { settleDisk } from '../systems/running-broker.ts'
 import { RunningCluster } from '../systems/running-cluster.ts'
-import { Samples } from './samples.ts'
+import { Samples } from './measurement-collector.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 const BROKERS = 3

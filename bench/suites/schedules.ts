@@ -1,13 +1,13 @@
-import { runJson } from '../../test/support/runtime/child.ts'
+import { runJson } from '../../test/support/runtime/child-process.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
-import type { ArrivalsOutcome } from '../load/arrival-tracker.ts'
 import type { CronOutcome, CronTask } from '../load/cron-main.ts'
+import type { ArrivalsOutcome } from '../load/delivery-lateness-tracker.ts'
 import type { SchedulesTask } from '../load/schedules-main.ts'
 import type { Row, Section } from '../report/result.ts'
 import { type InstallResult, installPackages } from '../systems/npm-packages.ts'
 import { RunningPeer } from '../systems/running-broker.ts'
-import { Samples } from './samples.ts'
+import { Samples } from './measurement-collector.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 const RUNS_MAX = 3

@@ -1,11 +1,11 @@
 import { uniqueName } from '../../test/support/data/unique-names.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'
 import { WireLoad } from '../load/wire-load.ts'
-import type { ProduceTask } from '../load/wire-tasks.ts'
+import type { ProduceTask } from '../load/wire-load-task-types.ts'
 import { threadSeconds } from '../process-stats.ts'
 import type { Row } from '../report/result.ts'
 import type { RunningPeer } from '../systems/running-broker.ts'
-import { Samples } from './samples.ts'
+import { Samples } from './measurement-collector.ts'
 import { contendersOf, type Plan, type Suite, type SuiteOutput, withPeers } from './suite.ts'
 
 const RECORD_BYTES = 100

@@ -3,7 +3,7 @@ import { sleep } from '../../test/support/runtime/wait.ts'
 import { WireLoad } from '../load/wire-load.ts'
 import type { Row, Section } from '../report/result.ts'
 import { RunningPeer } from '../systems/running-broker.ts'
-import { Samples } from './samples.ts'
+import { Samples } from './measurement-collector.ts'
 import { dropCaches, startToFirstAck } from './startup-time.ts'
 import { contendersOf, type Plan, type Suite, type SuiteOutput } from './suite.ts'
 

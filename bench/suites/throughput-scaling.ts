@@ -1,11 +1,11 @@
 import { median } from '../../test/support/checkers/statistics.ts'
 import { uniqueName } from '../../test/support/data/unique-names.ts'
 import { WireLoad } from '../load/wire-load.ts'
-import type { FetchTask, ProduceTask } from '../load/wire-tasks.ts'
+import type { FetchTask, ProduceTask } from '../load/wire-load-task-types.ts'
 import { threadSeconds } from '../process-stats.ts'
 import type { Curve, Row, Section } from '../report/result.ts'
 import { RunningPeer, settleDisk } from '../systems/running-broker.ts'
-import { Samples } from './samples.ts'
+import { Samples } from './measurement-collector.ts'
 import { dropCaches } from './startup-time.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 

@@ -1,10 +1,10 @@
-import { runJson } from '../../test/support/runtime/child.ts'
+import { runJson } from '../../test/support/runtime/child-process.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
 import type { WebhooksOutcome, WebhooksTask } from '../load/webhooks-main.ts'
 import type { Section } from '../report/result.ts'
 import { RunningPeer } from '../systems/running-broker.ts'
-import { Samples } from './samples.ts'
+import { Samples } from './measurement-collector.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 const RUNS_MAX = 3

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { run, startChild } from '../../test/support/runtime/child.ts'
+import { run, startChild } from '../../test/support/runtime/child-process.ts'
 import { builtFile, packageRoot } from '../../test/support/runtime/package-root.ts'
-import { hashedName } from '../hashed-name.ts'
+import { hashedName } from '../content-hashed-filename.ts'
 import { benchCache } from './kafka.ts'
 
 const source = join(packageRoot, 'bench/limit/limit.c')

@@ -1,4 +1,4 @@
-import { startChild } from '../../test/support/runtime/child.ts'
+import { startChild } from '../../test/support/runtime/child-process.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import type { Peer } from './broker-under-test.ts'
 

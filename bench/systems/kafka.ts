@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
 import { homedir, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { run, startChild } from '../../test/support/runtime/child.ts'
+import { run, startChild } from '../../test/support/runtime/child-process.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import { type Contender, type Peer, type TlsListener, tlsListenerSettings } from './broker-under-test.ts'
 

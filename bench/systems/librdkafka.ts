@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { run } from '../../test/support/runtime/child.ts'
+import { run } from '../../test/support/runtime/child-process.ts'
 import { benchCache } from './kafka.ts'
 
 const directory = join(benchCache, 'librdkafka')

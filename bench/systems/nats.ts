@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { run, startChild } from '../../test/support/runtime/child.ts'
+import { run, startChild } from '../../test/support/runtime/child-process.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import type { Peer } from './broker-under-test.ts'
 import { benchCache } from './kafka.ts'

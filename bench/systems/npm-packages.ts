@@ -1,6 +1,6 @@
 import { mkdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { run } from '../../test/support/runtime/child.ts'
+import { run } from '../../test/support/runtime/child-process.ts'
 import { benchCache } from './kafka.ts'
 
 /** The install directory, or why the packages are unavailable. */

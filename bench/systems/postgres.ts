@@ -1,6 +1,6 @@
 import { chmod, mkdir, readdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { run, startChild } from '../../test/support/runtime/child.ts'
+import { run, startChild } from '../../test/support/runtime/child-process.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import type { Peer } from './broker-under-test.ts'
 

@@ -1,5 +1,5 @@
 import { mkdir } from 'node:fs/promises'
-import { run, startChild } from '../../test/support/runtime/child.ts'
+import { run, startChild } from '../../test/support/runtime/child-process.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import type { Peer } from './broker-under-test.ts'
 import { installPackages } from './npm-packages.ts'

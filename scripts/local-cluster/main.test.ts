@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { runCli } from '../../test/support/clients/run-cli.ts'
-import { type Child, runUnchecked, startChild } from '../../test/support/runtime/child.ts'
+import { type Child, runUnchecked, startChild } from '../../test/support/runtime/child-process.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
 
 const program = (...args: string[]): string[] => [builtFile('scripts/local-cluster/main.js'), ...args]

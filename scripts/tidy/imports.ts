@@ -14,7 +14,7 @@ import {
   SERVICE_IMPORTERS,
   serviceFolderOf,
   TEST_SUPPORT,
-} from './layout.ts'
+} from './layering-config.ts'
 import type { Finding, SourceFile } from './source-file.ts'
 
 /** The dependencies and entry points declared in package.json. */
@@ -114,7 +114,7 @@ function checkNodeImport(path: string, module: string, inTest: boolean): Violati
   if (allowed) return null
   return {
     rule: 'edge',
-    message: `${module} is not permitted in this file: see EDGES in scripts/tidy/layout.ts`,
+    message: `${module} is not permitted in this file: see EDGES in scripts/tidy/layering-config.ts`,
   }
 }
 

@@ -1,5 +1,5 @@
 import { resolveImport } from './imports.ts'
-import { EDGES, isTest, matches, PORTS, PURE, PURE_EXCEPTIONS, SERVICE_LIST } from './layout.ts'
+import { EDGES, isTest, matches, PORTS, PURE, PURE_EXCEPTIONS, SERVICE_LIST } from './layering-config.ts'
 import { type Finding, lineOf, type SourceFile } from './source-file.ts'
 
 /** Matches a class that implements a state machine interface, or a function that returns one. */

@@ -1,7 +1,7 @@
 import type { NamedPartition } from './cluster-source.ts'
 import type { BackupManifest, ManifestPartition } from './repository/manifest.ts'
-import type { PartitionRef } from './repository/pack.ts'
-import { partitionRefKey } from './repository/pack-maintenance.ts'
+import { partitionRefKey } from './repository/pack-file-compaction.ts'
+import type { PartitionRef } from './repository/pack-file-writer.ts'
 
 /** The offset range of a partition that the backup repository holds. */
 type StoredRange = Omit<ManifestPartition, keyof NamedPartition>

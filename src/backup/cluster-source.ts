@@ -1,4 +1,4 @@
-import type { PartitionRef } from './repository/pack.ts'
+import type { PartitionRef } from './repository/pack-file-writer.ts'
 
 export interface NamedPartition extends PartitionRef {
   readonly topic: string

@@ -15,8 +15,8 @@ import {
   type ManifestPartition,
   summarizeBehindPartitions,
 } from './repository/manifest.ts'
-import { comparePartitionRefs, type PackRef, PackWriter } from './repository/pack.ts'
-import { PackRewriter, partitionRefKey } from './repository/pack-maintenance.ts'
+import { PackRewriter, partitionRefKey } from './repository/pack-file-compaction.ts'
+import { comparePartitionRefs, type PackRef, PackWriter } from './repository/pack-file-writer.ts'
 import { mapConcurrently, type Repository } from './repository/repository.ts'
 import { StoreError, type StoreLock } from './store/object-store.ts'
 

@@ -1,6 +1,6 @@
 import type { BackupManifest, ManifestHeader } from './repository/manifest.ts'
-import { type Extent, type PackRef, readExtents } from './repository/pack.ts'
-import { LiveExtents, partitionRefKey } from './repository/pack-maintenance.ts'
+import { LiveExtents, partitionRefKey } from './repository/pack-file-compaction.ts'
+import { type Extent, type PackRef, readExtents } from './repository/pack-file-writer.ts'
 import { PackReader } from './repository/pack-reader.ts'
 import { mapConcurrently, type Repository } from './repository/repository.ts'
 import { StoreError } from './store/object-store.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import fc from '../../test/support/data/property.ts'
+import fc from '../../test/support/data/seeded-fast-check.ts'
 import { DescriptorBudget, type DescriptorKind } from './descriptor-budget.ts'
 
 const SHARES = { log: 4, connection: 2, other: 1 }

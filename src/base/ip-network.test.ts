@@ -1,6 +1,6 @@
 import { BlockList, isIP, isIPv4 } from 'node:net'
 import { expect, it } from 'vitest'
-import fc from '../../test/support/data/property.ts'
+import fc from '../../test/support/data/seeded-fast-check.ts'
 import { IpNetwork, parseIpAddress } from './ip-network.ts'
 
 const group = fc.oneof(

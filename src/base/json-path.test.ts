@@ -1,6 +1,6 @@
 import { JSONPathJS } from 'jsonpath-js'
 import { describe, expect, it } from 'vitest'
-import fc from '../../test/support/data/property.ts'
+import fc from '../../test/support/data/seeded-fast-check.ts'
 import { normalizeJsonPath, parseJsonPath, valueAt } from './json-path.ts'
 
 /**

@@ -1,4 +1,4 @@
-import type { DirectReader } from './direct-read.ts'
+import type { DirectReader } from './socket-direct-read.ts'
 
 /**
  * Receives the data of a `NetworkConnection`. Its methods are called from the event loop, never from within a

@@ -6,8 +6,8 @@ import {
   type Server,
   type Socket,
 } from 'node:net'
-import { type DirectReader, enableDirectRead, onreadOption } from './direct-read.ts'
 import type { ConnectionReader, Network, NetworkConnection, NetworkListener } from './network.ts'
+import { type DirectReader, enableDirectRead, onreadOption } from './socket-direct-read.ts'
 import type { MutualEncryption } from './tls-termination-types.ts'
 
 /**

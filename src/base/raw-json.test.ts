@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../test/support/data/property.ts'
+import fc from '../../test/support/data/seeded-fast-check.ts'
 import { type JsonPath, valueAt } from './json-path.ts'
 import { findRawJson } from './json-search.ts'
 import { misparsesEscapedKeys } from './json-text.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import fc from '../../test/support/data/property.ts'
+import fc from '../../test/support/data/seeded-fast-check.ts'
 import { yieldingEnvironment } from '../../test/support/fakes/yielding-environment.ts'
 import { TimeSlice } from './time-slice.ts'
 import { timeSlicedSort } from './time-sliced-sort.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../test/support/data/property.ts'
+import fc from '../../test/support/data/seeded-fast-check.ts'
 import { isTimeZone, TimeZone } from './time-zone.ts'
 
 const secondsOf = (time: string) => Date.parse(time) / 1_000

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import type { FakeHandlers } from '../../test/support/fakes/fake-broker.ts'
+import { FakeIo } from '../../test/support/fakes/fake-cli-io.ts'
 import { FakeCluster } from '../../test/support/fakes/fake-cluster.ts'
-import { FakeIo } from '../../test/support/fakes/fake-io.ts'
 import { systemEnvironment } from '../base/environment.ts'
 import type { ResponseOf } from '../protocol/api.ts'
 import { ERROR_CODES } from '../protocol/error-codes.ts'

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { MemoryBroker } from '../../test/support/brokers/memory-broker.ts'
 import { jsonOf, runCli } from '../../test/support/clients/run-cli.ts'
-import { FakeIo } from '../../test/support/fakes/fake-io.ts'
+import { FakeIo } from '../../test/support/fakes/fake-cli-io.ts'
 import { testDirectory } from '../../test/support/runtime/test-directory.ts'
 
 let broker: MemoryBroker

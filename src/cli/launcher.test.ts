@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { startBroker } from '../../test/support/brokers/broker-process.ts'
-import { Child } from '../../test/support/runtime/child.ts'
+import { Child } from '../../test/support/runtime/child-process.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
 import { testDirectory } from '../../test/support/runtime/test-directory.ts'
 

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import type { Command } from 'commander'
 import { describe, expect, it } from 'vitest'
-import { FakeIo } from '../../test/support/fakes/fake-io.ts'
+import { FakeIo } from '../../test/support/fakes/fake-cli-io.ts'
 import { advanceUntilSettled } from '../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../base/environment.ts'
 import { VERSION } from '../base/version.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { limitedMemory } from '../../test/support/fakes/memory-limits.ts'
 import { fakeServiceContext } from '../../test/support/fakes/service-context.ts'
-import { STORES, type Store } from '../../test/support/fixtures/service-state.ts'
+import { limitedMemory } from '../../test/support/fakes/service-memory-budget.ts'
+import { STORES, type Store } from '../../test/support/fixtures/service-item-stores.ts'
 import { MemoryBudget, type PartitionMemory } from '../state-machine/service/memory-budget.ts'
 import { CounterMachine } from './counters/state/counter-machine.ts'
 import {

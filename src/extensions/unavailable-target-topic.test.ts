@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { MemoryMachineLog } from '../../test/support/fakes/memory-machine-log.ts'
+import { MemoryMachineLog } from '../../test/support/fakes/memory-state-machine-log.ts'
 import { promisesSettled } from '../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../base/environment.ts'
 import { silentLogger } from '../base/logger.ts'

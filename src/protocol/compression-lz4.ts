@@ -5,8 +5,8 @@ import {
   loadBlockDecoder,
   loadBlockEncoder,
 } from './compression-lz4-block.ts'
-import type { DecompressionScratch } from './compression-scratch.ts'
 import { xxhash32 } from './compression-xxhash32.ts'
+import type { DecompressionScratch } from './decompression-buffer.ts'
 
 /**
  * The LZ4 frame format (github.com/lz4/lz4, lz4_Frame_format.md 1.6), little-endian:

@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module'
 import { readInt32, writeInt32 } from '../base/bytes.ts'
 import { corruptDataError, DecompressionError, outputTooLargeError } from './compression-error.ts'
-import type { DecompressionScratch } from './compression-scratch.ts'
+import type { DecompressionScratch } from './decompression-buffer.ts'
 
 /**
  * Kafka batches use Snappy in two forms: one raw block (librdkafka and most other clients), or the big-endian

@@ -1,11 +1,11 @@
 import * as zlib from 'node:zlib'
 import { corruptDataError, DecompressionError, outputTooLargeError } from './compression-error.ts'
-import type { DecompressionScratch } from './compression-scratch.ts'
 import {
   type NativeZstdDecoder,
   nativeZstdDecoder,
   ZSTD_DST_SIZE_TOO_SMALL,
 } from './compression-zstd-native.ts'
+import type { DecompressionScratch } from './decompression-buffer.ts'
 
 /**
  * Zstandard (RFC 8878). Uses node:zlib if it supports zstd (Node 22.15, 23.8), otherwise a WebAssembly module

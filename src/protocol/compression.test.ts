@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { createRequire } from 'node:module'
 import { beforeAll, describe, expect, it } from 'vitest'
-import { capturedBytes } from '../../test/support/data/captured.ts'
+import { capturedBytes } from '../../test/support/data/captured-file-reader.ts'
 import {
   type CompressionCodec,
   compress,

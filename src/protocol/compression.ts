@@ -3,13 +3,13 @@ import { constants, gunzip, gunzipSync, gzip, gzipSync } from 'node:zlib'
 import { SerialQueue } from '../base/serial-queue.ts'
 import { corruptDataError, type DecompressionError, outputTooLargeError } from './compression-error.ts'
 import { compressLz4, decompressLz4, decompressProducedLz4, lz4BytesBound } from './compression-lz4.ts'
-import type { DecompressionScratch } from './compression-scratch.ts'
 import { compressSnappy, decompressSnappy, snappyBytesBound } from './compression-snappy.ts'
 import { compressZstd, decompressZstd, isZstdLoaded, loadZstd, zstdBytesBound } from './compression-zstd.ts'
+import type { DecompressionScratch } from './decompression-buffer.ts'
 import type { Compression } from './record-batch.ts'
 
 export { DecompressionError, type DecompressionErrorKind, isDecompressionError } from './compression-error.ts'
-export { DecompressionScratch } from './compression-scratch.ts'
+export { DecompressionScratch } from './decompression-buffer.ts'
 
 /** Any compression type except `none`. */
 export type CompressionCodec = Exclude<Compression, 'none'>

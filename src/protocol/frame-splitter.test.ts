@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import fc from '../../test/support/data/property.ts'
+import fc from '../../test/support/data/seeded-fast-check.ts'
 import { FRAME_BYTES_MAX, type FrameAllocator, FrameSplitter, type FrameStep } from './frame-splitter.ts'
 
 function frame(body: Buffer): Buffer {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { capturedBytes } from '../../test/support/data/captured.ts'
+import { capturedBytes } from '../../test/support/data/captured-file-reader.ts'
 import { writeInt16, writeInt32, writeInt64 } from '../base/bytes.ts'
 import {
   addToSequence,

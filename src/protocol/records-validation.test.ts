@@ -1,6 +1,6 @@
 import { gzipSync } from 'node:zlib'
 import { beforeAll, describe, expect, it } from 'vitest'
-import { capturedBytes } from '../../test/support/data/captured.ts'
+import { capturedBytes } from '../../test/support/data/captured-file-reader.ts'
 import { writeInt32 } from '../base/bytes.ts'
 import { compress, DECOMPRESSION_LIMITS, DecompressionScratch, loadCompression } from './compression.ts'
 import {

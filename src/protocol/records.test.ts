@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, it } from 'vitest'
-import { capturedBytes } from '../../test/support/data/captured.ts'
+import { capturedBytes } from '../../test/support/data/captured-file-reader.ts'
 import { writeInt32, writeInt64 } from '../base/bytes.ts'
 import { DecompressionError, loadCompression } from './compression.ts'
 import { encodeEndTransactionMarker, readEndTransactionMarker } from './control-record.ts'

@@ -1,4 +1,4 @@
-import { SERVICE_CALLS_TOPICS, SERVICE_HISTORY_TOPICS } from '../extensions/declarations.ts'
+import { SERVICE_CALLS_TOPICS, SERVICE_HISTORY_TOPICS } from '../extensions/service-topics-and-configs.ts'
 import type { Operation, ResourceType } from './model/access-control.ts'
 import { AUDIT_TOPIC } from './model/audit-topic.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { MemoryMachineLog } from '../../test/support/fakes/memory-machine-log.ts'
+import { MemoryMachineLog } from '../../test/support/fakes/memory-state-machine-log.ts'
 import { ManualEnvironment } from '../base/environment.ts'
 import { type LogFields, type Logger, silentLogger } from '../base/logger.ts'
 import { type Caller, type HostedMachine, MachineRuntime } from './machine-runtime.ts'

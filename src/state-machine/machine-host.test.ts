@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { MemoryMachineLog } from '../../test/support/fakes/memory-machine-log.ts'
+import { MemoryMachineLog } from '../../test/support/fakes/memory-state-machine-log.ts'
 import {
   type Command,
   type Event,

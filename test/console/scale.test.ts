@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import { chunksOf } from '../../src/base/collections.ts'
 import { commitOffsets, toCommitTopics } from '../../src/sdk/kafka/committed-offsets.ts'
 import { useBrowser } from '../support/browser/console-page.ts'
-import { createTopics } from '../support/clients/data-requests.ts'
+import { createTopics } from '../support/clients/kafka-request-helpers.ts'
 import { AdminApi } from '../support/fixtures/admin-api.ts'
 
 const NUMBERS = Array.from({ length: 10_000 }, (_, index) => String(index).padStart(4, '0'))

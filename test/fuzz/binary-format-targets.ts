@@ -34,9 +34,9 @@ import { decodeJournalFrame } from '../../src/storage/journal/journal-record.ts'
 import { decodeJournalSnapshot } from '../../src/storage/journal/journal-snapshot.ts'
 import { decodeAbortedTransactions } from '../../src/storage/log/transaction-index.ts'
 import { readProducerSnapshot } from '../../src/storage/producers/producer-snapshot.ts'
-import { hostileBatch, recordsOf } from './batches.ts'
 import { mutated } from './mutate-bytes.ts'
 import type { Random } from './random.ts'
+import { hostileBatch, recordsOf } from './record-batch-generator.ts'
 import { type FuzzInputs, type FuzzTarget, invariant } from './target.ts'
 
 /** Fuzzes record batch validation with valid and mutated batches, with and without a matching CRC. */
@@ -138,7 +138,7 @@ interface SmallFile {
 }
 
 /**
- * Metadata file formats and their parsers. directory.ts covers realistic samples of those that use random
+ * Metadata file formats and their parsers. data-directory-corruption.ts covers realistic samples of those that use random
  * bytes here.
  */
 const SMALL_FILES: readonly SmallFile[] = [

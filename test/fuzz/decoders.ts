@@ -4,10 +4,10 @@ import { FAMILIES } from '../../src/protocol/messages/all-schemas.ts'
 import { MalformedError, Reader } from '../../src/protocol/reader.ts'
 import type { Message } from '../../src/protocol/schema.ts'
 import { UnwritableError, Writer } from '../../src/protocol/writer.ts'
-import { hostileBatch } from './batches.ts'
-import { type Dictionary, randomFields, type Values } from './message-values.ts'
+import { type Dictionary, randomFields, type Values } from './kafka-message-generator.ts'
 import { mutated } from './mutate-bytes.ts'
 import type { Random } from './random.ts'
+import { hostileBatch } from './record-batch-generator.ts'
 import { type FuzzTarget, invariant } from './target.ts'
 
 const MESSAGES: ReadonlyMap<string, Message> = new Map(

@@ -1,6 +1,6 @@
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { defineHarness } from '../harness/definition.ts'
+import { defineHarness } from '../harness/define-harness.ts'
 import { decimal, flag, integer, text } from '../harness/options.ts'
 import { clockSeed } from '../harness/seeds.ts'
 import { runCampaign } from './campaign.ts'

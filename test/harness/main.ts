@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { runUnchecked } from '../support/runtime/child.ts'
+import { runUnchecked } from '../support/runtime/child-process.ts'
 import { helpRow, UsageError } from './options.ts'
 import { HARNESSES } from './registry.ts'
 

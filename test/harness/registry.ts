@@ -1,4 +1,4 @@
-import type { Harness } from './definition.ts'
+import type { Harness } from './define-harness.ts'
 
 interface Entry {
   readonly summary: string

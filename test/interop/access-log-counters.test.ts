@@ -5,7 +5,7 @@ import { expect, it } from 'vitest'
 import { counterService } from '../../src/extensions/counters/service.ts'
 import { MemoryBroker } from '../support/brokers/memory-broker.ts'
 import { findKcat } from '../support/clients/external-clients.ts'
-import { run } from '../support/runtime/child.ts'
+import { run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 

@@ -9,7 +9,7 @@ import {
 } from '../support/clients/client-generator.ts'
 import { clientProgram, findJava, findPythonWith } from '../support/clients/external-clients.ts'
 import { uniqueName } from '../support/data/unique-names.ts'
-import { runJson } from '../support/runtime/child.ts'
+import { runJson } from '../support/runtime/child-process.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 
 const CONFLUENT = 'confluent-kafka==2.16.2'

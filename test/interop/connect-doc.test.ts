@@ -10,7 +10,7 @@ import {
 } from '../support/clients/client-generator.ts'
 import { findGo, findJava, findKcat, findPythonWith } from '../support/clients/external-clients.ts'
 import { runCli } from '../support/clients/run-cli.ts'
-import { run } from '../support/runtime/child.ts'
+import { run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 

@@ -11,7 +11,7 @@ import {
   preparePython,
 } from '../support/clients/client-generator.ts'
 import { clientProgram, findJava, findPythonWith } from '../support/clients/external-clients.ts'
-import { runJson } from '../support/runtime/child.ts'
+import { runJson } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
 import { clientProgram, findPythonWith } from '../support/clients/external-clients.ts'
 import { uniqueName } from '../support/data/unique-names.ts'
-import { Child, runJson } from '../support/runtime/child.ts'
+import { Child, runJson } from '../support/runtime/child-process.ts'
 
 const python = findPythonWith('kafka', 'python3-kafka')
 

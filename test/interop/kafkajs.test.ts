@@ -12,7 +12,7 @@ import {
 } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
-import { createTopic } from '../support/clients/topics.ts'
+import { createTopic } from '../support/clients/create-topic.ts'
 import { patternBytes, uniqueName } from '../support/data/unique-names.ts'
 
 let broker: BrokerProcess

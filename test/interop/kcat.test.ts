@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
 import { findKcat } from '../support/clients/external-clients.ts'
 import { patternBytes, uniqueName } from '../support/data/unique-names.ts'
-import { Child, run, runJson } from '../support/runtime/child.ts'
+import { Child, run, runJson } from '../support/runtime/child-process.ts'
 import { until } from '../support/runtime/wait.ts'
 
 const kcat = findKcat()

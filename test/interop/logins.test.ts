@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { MemoryBroker } from '../support/brokers/memory-broker.ts'
 import { findKcat } from '../support/clients/external-clients.ts'
 import { runCli } from '../support/clients/run-cli.ts'
-import { run } from '../support/runtime/child.ts'
+import { run } from '../support/runtime/child-process.ts'
 
 const kcat = findKcat()
 const MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512']

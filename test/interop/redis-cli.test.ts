@@ -7,7 +7,7 @@ import { rateLimiterService } from '../../src/extensions/rate-limiter/service.ts
 import { MemoryBroker } from '../support/brokers/memory-broker.ts'
 import { findRedisCli } from '../support/clients/external-clients.ts'
 import { runCli } from '../support/clients/run-cli.ts'
-import { run } from '../support/runtime/child.ts'
+import { run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
 
 const redisCli = findRedisCli()

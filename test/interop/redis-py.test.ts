@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { counterService } from '../../src/extensions/counters/service.ts'
 import { MemoryBroker } from '../support/brokers/memory-broker.ts'
 import { clientProgram, findPythonWith } from '../support/clients/external-clients.ts'
-import { runJson } from '../support/runtime/child.ts'
+import { runJson } from '../support/runtime/child-process.ts'
 
 const python = findPythonWith('redis', 'python3-redis')
 

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { MemoryBroker } from '../support/brokers/memory-broker.ts'
 import { startSecureBroker } from '../support/brokers/secure-broker.ts'
 import { findKcat } from '../support/clients/external-clients.ts'
-import { run } from '../support/runtime/child.ts'
+import { run } from '../support/runtime/child-process.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 
 const kcat = findKcat()

@@ -11,7 +11,7 @@ import {
 } from '../support/brokers/multi-auth-broker.ts'
 import { findCurl, findKcat, findRedisCli } from '../support/clients/external-clients.ts'
 import { uniqueName } from '../support/data/unique-names.ts'
-import { run, runJson, runUnchecked } from '../support/runtime/child.ts'
+import { run, runJson, runUnchecked } from '../support/runtime/child-process.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 
 const LOCALHOST = '127.0.0.1'

@@ -6,7 +6,7 @@ import { formatSigningSecret } from '../../src/extensions/webhooks/message/signi
 import { DownloadError, fetchFromPypi } from '../support/clients/client-generator.ts'
 import { clientProgram, findPythonWith } from '../support/clients/external-clients.ts'
 import { createSigningKeyPair } from '../support/data/signing-key-pair.ts'
-import { runJson } from '../support/runtime/child.ts'
+import { runJson } from '../support/runtime/child-process.ts'
 
 const python = findPythonWith('pip', 'python3-pip')
 const VERSION = '1.4.2'

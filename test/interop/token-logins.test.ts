@@ -6,7 +6,7 @@ import { Kafka, logLevel } from 'kafkajs'
 import { afterEach, describe, expect, it } from 'vitest'
 import { MemoryBroker } from '../support/brokers/memory-broker.ts'
 import { findKcat } from '../support/clients/external-clients.ts'
-import { run, runUnchecked } from '../support/runtime/child.ts'
+import { run, runUnchecked } from '../support/runtime/child-process.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 
 const kcat = findKcat()

@@ -1,10 +1,10 @@
 import { Kafka, logLevel, Partitioners } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
+import { createTopic } from '../support/clients/create-topic.ts'
 import { clientProgram, findPythonWith } from '../support/clients/external-clients.ts'
-import { createTopic } from '../support/clients/topics.ts'
 import { uniqueName } from '../support/data/unique-names.ts'
-import { runJson } from '../support/runtime/child.ts'
+import { runJson } from '../support/runtime/child-process.ts'
 
 let broker: BrokerProcess
 

@@ -1,10 +1,10 @@
 import { ManualEnvironment } from '../../src/base/environment.ts'
 import { silentLogger } from '../../src/base/logger.ts'
 import { TimerService } from '../../src/state-machine/timers/timer-service.ts'
-import { defineHarness } from '../harness/definition.ts'
-import { limitedMemory } from '../support/fakes/memory-limits.ts'
-import { STORES } from '../support/fixtures/service-state.ts'
-import { liveBytes } from './live-bytes.ts'
+import { defineHarness } from '../harness/define-harness.ts'
+import { limitedMemory } from '../support/fakes/service-memory-budget.ts'
+import { STORES } from '../support/fixtures/service-item-stores.ts'
+import { liveBytes } from './heap-usage.ts'
 
 const BUDGET_BYTES = 6 * 1024 * 1024
 

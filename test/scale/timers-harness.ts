@@ -10,9 +10,9 @@ import type { TimerQueueHandle } from '../../src/state-machine/timers/timer-queu
 import { TimerService } from '../../src/state-machine/timers/timer-service.ts'
 import { nodeFileSystem } from '../../src/storage/files/node-file-system.ts'
 import { SpillFile } from '../../src/storage/files/spill-file.ts'
-import { defineHarness } from '../harness/definition.ts'
+import { defineHarness } from '../harness/define-harness.ts'
 import { integer } from '../harness/options.ts'
-import { liveBytes } from './live-bytes.ts'
+import { liveBytes } from './heap-usage.ts'
 
 const HOUR_MS = 3_600_000
 

@@ -2,7 +2,7 @@ import { gzipSync } from 'node:zlib'
 import { FORMAT_VERSION, unsupportedFormatMessage } from '../../base/format-version.ts'
 import { validateTopicName } from '../../broker/metadata/topic-name.ts'
 import { StoreError } from '../store/object-store.ts'
-import { PACK_NAME, type PackRef, type PartitionRef, sha256Hex } from './pack.ts'
+import { PACK_NAME, type PackRef, type PartitionRef, sha256Hex } from './pack-file-writer.ts'
 import {
   BACKUP_OFFSET_MAX,
   DOCUMENT_BYTES_MAX,

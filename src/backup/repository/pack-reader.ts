@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { type ObjectStore, StoreError } from '../store/object-store.ts'
-import { corruptPackError, type Extent, PACKS_PREFIX, type PackRef } from './pack.ts'
+import { corruptPackError, type Extent, PACKS_PREFIX, type PackRef } from './pack-file-writer.ts'
 
 /**
  * Size of each read from the object store. The next window is prefetched while the current window is

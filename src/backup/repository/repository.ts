@@ -5,7 +5,7 @@ import {
   type StoredObject,
   StoreError,
 } from '../store/object-store.ts'
-import { listWrappedKeys, unwrapDataKey, wrapDataKey } from './data-key.ts'
+import { listWrappedKeys, unwrapDataKey, wrapDataKey } from './data-encryption-key.ts'
 import {
   type BackupManifest,
   decodeManifest,
@@ -17,7 +17,7 @@ import {
   type ManifestHeader,
   manifestKey,
 } from './manifest.ts'
-import { isPackKey, PACKS_PREFIX, type PackRef } from './pack.ts'
+import { isPackKey, PACKS_PREFIX, type PackRef } from './pack-file-writer.ts'
 import { DOCUMENT_BYTES_MAX } from './untrusted-json.ts'
 
 /** Maximum number of concurrent requests to the object store. */

@@ -6,7 +6,7 @@ import {
   fetchOne,
   offsetAt,
   produce,
-} from '../../../test/support/clients/data-requests.ts'
+} from '../../../test/support/clients/kafka-request-helpers.ts'
 import { TransactionalClient } from '../../../test/support/clients/transactional-client.ts'
 import { DirectorySource } from '../../../test/support/fakes/directory-backup-source.ts'
 import { MemoryBackups } from '../../../test/support/fixtures/memory-backups.ts'

@@ -1,7 +1,12 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { MemoryCluster } from '../../../test/support/brokers/memory-cluster.ts'
-import { batchOf, createTopics, fetchOne, produce } from '../../../test/support/clients/data-requests.ts'
+import {
+  batchOf,
+  createTopics,
+  fetchOne,
+  produce,
+} from '../../../test/support/clients/kafka-request-helpers.ts'
 import { runCli } from '../../../test/support/clients/run-cli.ts'
 import type { WireClient } from '../../../test/support/clients/wire-client.ts'
 import { DirectorySource } from '../../../test/support/fakes/directory-backup-source.ts'

@@ -12,8 +12,8 @@ import {
   stampBatch,
 } from '../../protocol/record-batch.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
-import { TERMS_SKIPPED } from '../../raft/model/skipped-terms.ts'
 import type { Mark } from '../../raft/model/term-marks.ts'
+import { TERMS_SKIPPED } from '../../raft/model/unsafe-recovery-term-gap.ts'
 import type { Log, LogHooks } from '../../storage/log/log.ts'
 import { BACKUP_EPOCH_MAX, type ManifestPartition } from '../repository/manifest.ts'
 import { StoreError } from '../store/object-store.ts'

@@ -13,7 +13,7 @@ import {
   type ManifestPartition,
   manifestKey,
 } from '../repository/manifest.ts'
-import { type PackRef, PackWriter, readExtents, sha256Hex } from '../repository/pack.ts'
+import { type PackRef, PackWriter, readExtents, sha256Hex } from '../repository/pack-file-writer.ts'
 import { DOCUMENT_BYTES_MAX } from '../repository/untrusted-json.ts'
 import { splitBatches } from './split-batches.ts'
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { ByteAccount } from '../byte-account.ts'
 import { hashSecret } from './key-hash.ts'
 import { KeyedLimit } from './keyed-limit.ts'

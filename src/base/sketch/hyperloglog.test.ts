@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { measureSketchErrors } from '../../../test/support/checkers/sketch-accuracy.ts'
-import fc from '../../../test/support/data/property.ts'
+import { measureSketchErrors } from '../../../test/support/checkers/hyperloglog-accuracy.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { elementHash } from './element-hash.ts'
 import { HyperLogLog } from './hyperloglog.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { seededRandom } from '../../../test/support/data/seeded-random.ts'
 import { compactHash, elementHash } from './element-hash.ts'
 import { HyperLogLog } from './hyperloglog.ts'

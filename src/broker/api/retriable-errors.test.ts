@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { throughCodecs } from '../../../test/support/clients/through-codecs.ts'
+import { throughCodecs } from '../../../test/support/clients/call-handler-via-codecs.ts'
 import { AdminFixture } from '../../../test/support/fixtures/admin-fixture.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'

@@ -7,11 +7,11 @@ import { targetReplicationFactor } from '../metadata/replica-changes.ts'
 import type { HealthProblem, HealthReport } from '../model/health-report.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ServiceHooks } from '../partition/service-hooks.ts'
-import { type AddressClaimReceiver, describeAddressConflict } from './address-claims.ts'
 import type { ClusterClock } from './cluster-clock.ts'
 import type { ClusterContext } from './cluster-context.ts'
 import type { ClusterMember } from './cluster-member.ts'
 import { HangingTransactions, type TransactionTracker } from './hanging-transactions.ts'
+import { type AddressClaimReceiver, describeAddressConflict } from './peer-address-conflicts.ts'
 import { countUnreadyReplicas, isCorrupt, laggingReplicas, missingReplicas } from './replica-health.ts'
 
 /** The maximum number of items listed in one health message. */

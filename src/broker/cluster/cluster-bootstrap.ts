@@ -8,8 +8,8 @@ import type { PeerContext, PeerIdentity } from '../peers/hello.ts'
 import { PeerNetwork } from '../peers/peer-network.ts'
 import { PeerRejectedError } from '../peers/peer-rejected-error.ts'
 import { anyValue, boundedString, type Infer, listOf, nullOr, objectOf } from '../peers/schemas.ts'
-import { rejectIfClaimed } from './address-claims.ts'
 import type { ClusterContext } from './cluster-context.ts'
+import { rejectIfClaimed } from './peer-address-conflicts.ts'
 
 const REQUEST = 'bootstrap-status'
 const REQUEST_MS_MAX = 2000

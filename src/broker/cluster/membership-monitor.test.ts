@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { directoryOf } from '../../../test/support/fixtures/metadata-cluster.ts'
+import { directoryOf } from '../../../test/support/fixtures/metadata-state-machine-fixture.ts'
 import { promisesSettled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { ReleaseTooOldError } from '../metadata/release-too-old-error.ts'

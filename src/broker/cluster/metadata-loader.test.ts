@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { directoryOf } from '../../../test/support/fixtures/metadata-cluster.ts'
 import { CLUSTER_ID, create, topic } from '../../../test/support/fixtures/metadata-fixture.ts'
+import { directoryOf } from '../../../test/support/fixtures/metadata-state-machine-fixture.ts'
 import { ReplicaGroup, type TestReplica } from '../../../test/support/fixtures/replica-group.ts'
 import { nextTurn } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { MemoryMachineLog } from '../../../test/support/fakes/memory-machine-log.ts'
+import { MemoryMachineLog } from '../../../test/support/fakes/memory-state-machine-log.ts'
 import { commitOf, joinOf, offsetOf } from '../../../test/support/fixtures/group-machine-fixture.ts'
 import { nextTurn } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'

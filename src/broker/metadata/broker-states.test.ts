@@ -1,5 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { directoryOf, MetadataCluster } from '../../../test/support/fixtures/metadata-cluster.ts'
+import {
+  directoryOf,
+  MetadataCluster,
+} from '../../../test/support/fixtures/metadata-state-machine-fixture.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { brokerStatesOf } from './broker-states.ts'
 

@@ -4,8 +4,8 @@ import { brokerOptions, isBrokerOption } from '../options/broker-option-table.ts
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { clientMetricsOptions } from '../options/client-metrics-options.ts'
 import { clientQuotaOptions } from '../options/client-quota-options.ts'
-import { NO_JVM } from '../options/compatibility-reasons.ts'
 import { groupOptions } from '../options/group-options.ts'
+import { NO_JVM } from '../options/ignored-option-reasons.ts'
 import { brokerOptionDefinitionOf, parseListenerOptionName } from '../options/listener-options.ts'
 import {
   type DynamicBrokerConfigs,

@@ -1,6 +1,9 @@
 import { Packr } from 'msgpackr'
 import { describe, expect, it } from 'vitest'
-import { directoryOf, MetadataCluster } from '../../../test/support/fixtures/metadata-cluster.ts'
+import {
+  directoryOf,
+  MetadataCluster,
+} from '../../../test/support/fixtures/metadata-state-machine-fixture.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { isAtLevel, SUPPORTED_FEATURE_RANGES } from './features.ts'
 import { metadataEventCodec } from './metadata-event.ts'

@@ -1,8 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { replayFromCheckpoint } from '../../../test/support/checkers/checkpoint-equivalence.ts'
-import fc from '../../../test/support/data/property.ts'
-import { directoryOf, MetadataCluster } from '../../../test/support/fixtures/metadata-cluster.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { CLUSTER_ID } from '../../../test/support/fixtures/metadata-fixture.ts'
+import {
+  directoryOf,
+  MetadataCluster,
+} from '../../../test/support/fixtures/metadata-state-machine-fixture.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { BrokerOptions } from '../options/broker-options.ts'
 import { diffImages } from './image-diff.ts'

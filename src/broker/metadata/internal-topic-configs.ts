@@ -1,4 +1,4 @@
-import { SERVICE_CALLS_TOPICS } from '../../extensions/declarations.ts'
+import { SERVICE_CALLS_TOPICS } from '../../extensions/service-topics-and-configs.ts'
 import { AUDIT_TOPIC } from '../../security/model/audit-topic.ts'
 import { HISTORY_TOPICS, isProtectedTopic } from '../../security/protected-topics.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'

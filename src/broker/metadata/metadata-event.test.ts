@@ -1,6 +1,6 @@
 import { Packr } from 'msgpackr'
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { type Uuid, uuidFromBytes, uuidFromString } from '../../base/uuid.ts'
 import { FIRST_GENERATION, nodeOfReplica, replicaIdOf } from '../../raft/model/replica-id.ts'
 import { type MetadataEvent, metadataEventCodec } from './metadata-event.ts'

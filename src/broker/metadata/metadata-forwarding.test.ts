@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { MemoryMachineLog } from '../../../test/support/fakes/memory-machine-log.ts'
+import { MemoryMachineLog } from '../../../test/support/fakes/memory-state-machine-log.ts'
 import {
   CLUSTER_ID,
   create,

@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { FIRST_GENERATION, replicaIdOf } from '../../raft/model/replica-id.ts'
-import { idFloorForTerm } from '../../raft/model/skipped-terms.ts'
+import { idFloorForTerm } from '../../raft/model/unsafe-recovery-term-gap.ts'
 import { isProtectedTopic } from '../../security/protected-topics.ts'
 import {
   type Decision,

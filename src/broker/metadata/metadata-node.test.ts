@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { replayFromCheckpoint } from '../../../test/support/checkers/checkpoint-equivalence.ts'
-import fc from '../../../test/support/data/property.ts'
-import { MemoryMachineLog } from '../../../test/support/fakes/memory-machine-log.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
+import { MemoryMachineLog } from '../../../test/support/fakes/memory-state-machine-log.ts'
 import {
   CLUSTER_ID,
   create,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { MemoryMachineLog } from '../../../test/support/fakes/memory-machine-log.ts'
+import { MemoryMachineLog } from '../../../test/support/fakes/memory-state-machine-log.ts'
 import { create, startMetadataNode, topic } from '../../../test/support/fixtures/metadata-fixture.ts'
 import { nextTurn } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'

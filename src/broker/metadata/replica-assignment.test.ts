@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { BrokerAssignment } from './metadata-command.ts'
 import { assignReplicas } from './replica-assignment.ts'

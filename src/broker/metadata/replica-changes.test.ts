@@ -1,5 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { directoryOf, MetadataCluster, replicaOn } from '../../../test/support/fixtures/metadata-cluster.ts'
+import {
+  directoryOf,
+  MetadataCluster,
+  replicaOn,
+} from '../../../test/support/fixtures/metadata-state-machine-fixture.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { OFFSETS_TOPIC } from './internal-topics.ts'
 import { reassignmentOf, retainedReplicas } from './partition-image.ts'

@@ -1,4 +1,4 @@
-import { SOURCE_OPTIONS } from '../../extensions/declarations.ts'
+import { SOURCE_OPTIONS } from '../../extensions/service-topics-and-configs.ts'
 import { sourceValueOf } from '../options/service-topic-configs.ts'
 import { requiresFence } from '../options/topic-config.ts'
 import { isReservedTopic } from './internal-topics.ts'

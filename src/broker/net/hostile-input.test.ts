@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import type { NetFixture, RawClient } from '../../../test/support/fixtures/net-fixture.ts'
 import {
   frameOf,

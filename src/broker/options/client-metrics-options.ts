@@ -1,5 +1,5 @@
 import { int, list, splitList } from '../../base/options.ts'
-import { NO_CLIENT_METRICS } from './compatibility-reasons.ts'
+import { NO_CLIENT_METRICS } from './ignored-option-reasons.ts'
 
 /** The configs of a client metrics subscription (KIP-714). */
 export const clientMetricsOptions = {

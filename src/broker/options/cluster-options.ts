@@ -9,7 +9,7 @@ import {
   SHARED_CHECKPOINT,
   SINGLE_DATA_DIR,
   TOKEN_BUCKET_QUOTAS,
-} from './compatibility-reasons.ts'
+} from './ignored-option-reasons.ts'
 
 /** The value of replica.selector.class with which consumers read from a replica in their rack. */
 export const RACK_AWARE_SELECTOR = 'org.apache.kafka.common.replica.RackAwareReplicaSelector'

@@ -1,4 +1,5 @@
 import { boolean, int, list, long, type OptionDetails, short, string } from '../../base/options.ts'
+import type { groupOptions } from './group-options.ts'
 import {
   COALESCED_WRITES,
   FIXED_LOAD_BUFFER,
@@ -9,8 +10,7 @@ import {
   NO_STREAMS_GROUPS,
   NO_THREAD_POOLS,
   NO_TWO_PHASE_COMMIT,
-} from './compatibility-reasons.ts'
-import type { groupOptions } from './group-options.ts'
+} from './ignored-option-reasons.ts'
 
 /** Returns a function that defines a broker option with the given relation to a group config. */
 function groupConfigOption(relation: string) {

@@ -7,7 +7,7 @@ import {
   NO_PURGATORY,
   NO_THREAD_POOLS,
   TOKEN_BUCKET_QUOTAS,
-} from './compatibility-reasons.ts'
+} from './ignored-option-reasons.ts'
 
 /** The general broker options: identity, topic creation, response limits, metrics and quotas. */
 export const generalOptions = {

@@ -1,5 +1,5 @@
 import { boolean, int, string } from '../../base/options.ts'
-import { ignored, NO_KIP_848, NO_SHARE_GROUPS, NO_STREAMS_GROUPS } from './compatibility-reasons.ts'
+import { ignored, NO_KIP_848, NO_SHARE_GROUPS, NO_STREAMS_GROUPS } from './ignored-option-reasons.ts'
 import { validateOffsetReset } from './validators.ts'
 
 /**

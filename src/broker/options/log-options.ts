@@ -6,7 +6,7 @@ import {
   SHARED_CHECKPOINT,
   SINGLE_DATA_DIR,
   USES_DURABILITY,
-} from './compatibility-reasons.ts'
+} from './ignored-option-reasons.ts'
 import { type TopicDefaultOptions, type TopicOption, topicOptions } from './topic-options.ts'
 import { validateUnlimitedOrPositive } from './validators.ts'
 

@@ -9,7 +9,7 @@ import {
   REQUIRES_RESTART,
   SEND_BUFFER_DIFFERS,
   USES_PEER_PROTOCOL,
-} from './compatibility-reasons.ts'
+} from './ignored-option-reasons.ts'
 import { validateHostCounts } from './validators.ts'
 
 /** The broker options for Kafka listeners, connections and request sizes. */

@@ -1,5 +1,5 @@
 import { int, list, long } from '../../base/options.ts'
-import { SINGLE_DATA_DIR } from './compatibility-reasons.ts'
+import { SINGLE_DATA_DIR } from './ignored-option-reasons.ts'
 import { validateBrokerIds } from './validators.ts'
 
 const UNLIMITED = '9223372036854775807'

@@ -10,7 +10,7 @@ import {
   SASL_DEFAULTS_DIFFER,
   STORE_FORMAT_DETECTED,
   USES_PEER_PROTOCOL,
-} from './compatibility-reasons.ts'
+} from './ignored-option-reasons.ts'
 import { validateJwksUrl } from './validators.ts'
 
 /** The broker options for authentication, encryption and authorization. */

@@ -1,5 +1,5 @@
 import type { SourceConfig, SourceOption } from '../../extensions/api/service-topic-option.ts'
-import { SOURCE_OPTIONS } from '../../extensions/declarations.ts'
+import { SOURCE_OPTIONS } from '../../extensions/service-topics-and-configs.ts'
 import type { Owner } from '../../security/model/owner.ts'
 
 /** The names of the topic configs that make a built-in service consume a topic. */

@@ -1,5 +1,5 @@
 import { boolean, int, long, string } from '../../base/options.ts'
-import { ignored, NO_TIERED_STORAGE } from './compatibility-reasons.ts'
+import { ignored, NO_TIERED_STORAGE } from './ignored-option-reasons.ts'
 import { mustBeFalse } from './validators.ts'
 
 /**

@@ -1,11 +1,11 @@
 import type { OptionDefinition, OptionDetails, OptionType, OptionValue } from '../../base/options.ts'
-import { SOURCE_OPTIONS } from '../../extensions/declarations.ts'
+import { SOURCE_OPTIONS } from '../../extensions/service-topics-and-configs.ts'
 import {
   NO_TIERED_STORAGE,
   NO_UNCLEAN_ELECTION,
   SINGLE_LZ4_LEVEL,
   USES_DURABILITY,
-} from './compatibility-reasons.ts'
+} from './ignored-option-reasons.ts'
 import { mustBeFalse, validateGzipLevel, validateThrottledReplicas } from './validators.ts'
 
 /** The optional attributes of a topic config. */

@@ -14,11 +14,11 @@ import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import type { ReplicaNetwork } from './consensus.ts'
 import { DamageReports } from './damage-reports.ts'
-import { logConfigOf } from './log-config-of.ts'
 import { Partition } from './partition.ts'
 import { createProducerHooks } from './producer-state-log-hooks.ts'
 import type { Replica } from './replica.ts'
 import type { ServiceHooks } from './service-hooks.ts'
+import { logConfigOf } from './topic-to-log-config.ts'
 
 export interface CurrentLeader {
   readonly leaderId: number

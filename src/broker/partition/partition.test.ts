@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { batchOf } from '../../../test/support/clients/data-requests.ts'
+import { batchOf } from '../../../test/support/clients/kafka-request-helpers.ts'
 import { openTestLog, startTerm } from '../../../test/support/fixtures/storage.ts'
 import { settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'

@@ -30,11 +30,11 @@ import {
   validateRecordsInline,
 } from './batch-validation.ts'
 import { FencingTokenValidator } from './fencing-token-validator.ts'
-import { logConfigOf } from './log-config-of.ts'
 import { PartitionTraffic } from './partition-traffic.ts'
 import { RecentRejections } from './recent-produce-rejections.ts'
 import { type Acknowledgement, type Isolation, NO_EPOCH, Replica, type ReplicaOptions } from './replica.ts'
 import { STORAGE_ERROR_MESSAGES } from './storage-error-messages.ts'
+import { logConfigOf } from './topic-to-log-config.ts'
 import {
   isAdmitted,
   type TransactionAdmission,

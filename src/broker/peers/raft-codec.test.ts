@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import { batchOf } from '../../../test/support/clients/data-requests.ts'
-import fc from '../../../test/support/data/property.ts'
+import { batchOf } from '../../../test/support/clients/kafka-request-helpers.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { BatchesEntry, RaftEntry, RaftMessage } from '../../raft/messages.ts'
 import type { Mark } from '../../raft/model/term-marks.ts'

@@ -1,5 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
-import { SERVICE_CALLS_TOPICS } from '../../extensions/declarations.ts'
+import { SERVICE_CALLS_TOPICS } from '../../extensions/service-topics-and-configs.ts'
 import type { RunningService } from '../../state-machine/service/define-service.ts'
 import type { SourceStart } from '../../state-machine/service/service-runtime-command.ts'
 import type { OwnerAuthorizer } from '../auth/owner-authorizer.ts'

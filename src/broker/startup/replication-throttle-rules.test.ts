@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { MemoryMachineLog } from '../../../test/support/fakes/memory-machine-log.ts'
+import { MemoryMachineLog } from '../../../test/support/fakes/memory-state-machine-log.ts'
 import { create, startMetadataNode, topic } from '../../../test/support/fixtures/metadata-fixture.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { BrokerOptions } from '../options/broker-options.ts'

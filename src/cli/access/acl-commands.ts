@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from 'commander'
-import { RESOURCE_TYPES, SERVICE_RESOURCES } from '../../extensions/declarations.ts'
+import { RESOURCE_TYPES, SERVICE_RESOURCES } from '../../extensions/service-topics-and-configs.ts'
 import type { AccessRule } from '../../sdk/http/generated/paths.ts'
 import type { AclOperation, PatternType } from '../../security/acl/acl-binding.ts'
 import {

@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
-import { batchOf, produce } from '../../../test/support/clients/data-requests.ts'
+import { batchOf, produce } from '../../../test/support/clients/kafka-request-helpers.ts'
 import { runCli } from '../../../test/support/clients/run-cli.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import { describe, expect, it } from 'vitest'
-import { FakeIo } from '../../../test/support/fakes/fake-io.ts'
+import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
 import { CommandRunner } from '../common/command-runner.ts'
 import { buildProgram } from '../program.ts'
 import { completionScript } from './completion-script.ts'

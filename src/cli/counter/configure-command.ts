@@ -4,7 +4,7 @@ import type { CliCommand } from '../common/command-runner.ts'
 import type { HttpOptions } from '../common/http/broker-http-client.ts'
 import { nullIfNotFound } from '../common/http/broker-http-error.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
-import { checkCounterName } from './counter-path.ts'
+import { checkCounterName } from './counter-url-params.ts'
 
 interface ConfigureOptions extends Pick<HttpOptions, 'http'> {
   readonly windows?: string

@@ -7,7 +7,7 @@ import { BrokerHttpClient } from '../common/http/broker-http-client.ts'
 import { hasHttpStatus, nullIfNotFound } from '../common/http/broker-http-error.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import { parseHttpBrokers } from '../common/option-parsers.ts'
-import { checkCounterName, counterPath } from './counter-path.ts'
+import { checkCounterName, counterPath } from './counter-url-params.ts'
 
 interface MergeOptions {
   readonly from: readonly Address[]

@@ -4,7 +4,7 @@ import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
-import { checkCounterName } from './counter-path.ts'
+import { checkCounterName } from './counter-url-params.ts'
 
 /**
  * Implements `counter recount`: recomputes counters from their increment history, and fails if a stored value

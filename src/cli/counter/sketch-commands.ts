@@ -2,7 +2,7 @@ import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { collectStrings, parseCount } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
-import { counterPath } from './counter-path.ts'
+import { counterPath } from './counter-url-params.ts'
 
 interface AddOption {
   readonly add?: readonly string[]

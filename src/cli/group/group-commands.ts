@@ -6,8 +6,8 @@ import type { CliSession } from '../common/connection/cli-session.ts'
 import { forEachName, REGEX_HELP } from '../common/names/name-arguments.ts'
 import { matchingNames } from '../common/names/name-selection.ts'
 import { collectStrings } from '../common/option-parsers.ts'
-import { addGroupChangeCommands } from './change-commands.ts'
 import { formatOffsetFile } from './offset-file.ts'
+import { addGroupChangeCommands } from './reset-and-delete-commands.ts'
 
 /** Implements `group list`: lists consumer groups with their state and type, optionally filtered by state. */
 async function groupList(session: CliSession, options: { state?: readonly string[] }): Promise<void> {

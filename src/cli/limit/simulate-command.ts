@@ -9,7 +9,7 @@ import { parseCount } from '../common/option-parsers.ts'
 import { formatTimestamp, parsePosition } from '../common/time-arguments.ts'
 import { type LimitRateOptions, limitRuleFromOptions, withRateOptions } from './limit-options.ts'
 import { LimitSimulator } from './limit-simulator.ts'
-import { readTopicHistory } from './topic-history.ts'
+import { readTopicHistory } from './read-topic-in-time-order.ts'
 
 /** Returns the rate limit key that a record is counted under. */
 type KeyExtractor = (record: ConsumedRecord) => string

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
-import { FakeIo } from '../../../test/support/fakes/fake-io.ts'
+import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
 import { until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { lockService } from '../../extensions/locks/service.ts'

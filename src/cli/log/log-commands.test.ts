@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { FakeIo } from '../../../test/support/fakes/fake-io.ts'
+import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
 import {
   append,
   baseOffsets,

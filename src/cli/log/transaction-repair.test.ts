@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { FakeIo } from '../../../test/support/fakes/fake-io.ts'
+import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
 import { CONFIG, flush, openCompacted } from '../../../test/support/fixtures/compacted-log.ts'
 import {
   appendKeyed,

@@ -1,5 +1,5 @@
-import { AddressConflictError } from '../../broker/cluster/address-claims.ts'
 import { ClusterBootstrapError } from '../../broker/cluster/cluster-bootstrap.ts'
+import { AddressConflictError } from '../../broker/cluster/peer-address-conflicts.ts'
 import { NotAMemberError } from '../../broker/metadata/not-a-member-error.ts'
 import { ReleaseTooOldError } from '../../broker/metadata/release-too-old-error.ts'
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'

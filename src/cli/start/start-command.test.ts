@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { FakeIo } from '../../../test/support/fakes/fake-io.ts'
+import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { until } from '../../../test/support/runtime/wait.ts'
 import { BrokerOptions } from '../../broker/options/broker-options.ts'

@@ -13,7 +13,7 @@ import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
 import { forEachName, REGEX_HELP, resolveTopicNames } from '../common/names/name-arguments.ts'
 import { collectKeyValues, parseCount } from '../common/option-parsers.ts'
-import { addTopicChangeCommands } from './change-commands.ts'
+import { addTopicChangeCommands } from './alter-commands.ts'
 
 /** The options of `topic create`. */
 interface TopicCreateOptions {

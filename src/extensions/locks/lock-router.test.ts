@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
+import { Scrape } from '../../../test/support/clients/metrics-scrape.ts'
 import { openApiFetch } from '../../../test/support/clients/openapi-fetch.ts'
-import { Scrape } from '../../../test/support/clients/scrape.ts'
 import { lockService } from './service.ts'
 
 let broker: MemoryBroker

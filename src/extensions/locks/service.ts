@@ -4,8 +4,8 @@ import { lockRoutes } from './http/lock-routes.ts'
 import { LockRouter } from './lock-router.ts'
 import { lockManifest } from './manifest.ts'
 import { lockCommands } from './resp/lock-commands.ts'
-import type { LockEvent } from './state/grant-store.ts'
 import type { LockCommand, LockQuery, LockReply } from './state/lock-command.ts'
+import type { LockEvent } from './state/lock-holder-store.ts'
 import { LockMachine } from './state/lock-machine.ts'
 
 /** The built-in distributed lock service. Locks are sharded across its state machines by name. */

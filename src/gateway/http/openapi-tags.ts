@@ -1,4 +1,4 @@
-import { SERVICE_TAGS } from '../../extensions/declarations.ts'
+import { SERVICE_TAGS } from '../../extensions/service-topics-and-configs.ts'
 
 /** The description of each OpenAPI tag, in the order in which the API reference shows them. */
 export const OPENAPI_TAGS: Readonly<Record<string, string>> = {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { CoalescedHeartbeat } from './coalesced-heartbeat.ts'
 import {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { comparePositions } from './log-position.ts'
 import { type Mark, Marks } from './term-marks.ts'
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import type { ConsumedRecord, OutgoingRecord } from '../kafka/record.ts'
 import { toDeadLetterRecord, toRedriveRecord } from './dead-letter.ts'
 import { restoreOriginalRecord, toRetryRecord } from './retry-record.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { containing } from './record-filter.ts'
 
 it('finds a long substring exactly if String.includes does', () => {

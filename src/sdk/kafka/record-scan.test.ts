@@ -1,5 +1,5 @@
 import { beforeAll, expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { ZERO_UUID } from '../../base/uuid.ts'
 import type { OutgoingRequestOf } from '../../protocol/api.ts'

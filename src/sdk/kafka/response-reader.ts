@@ -1,4 +1,4 @@
-import type { DirectReader } from '../../base/direct-read.ts'
+import type { DirectReader } from '../../base/socket-direct-read.ts'
 import { type FrameAllocator, FrameSplitter, type FrameStep } from '../../protocol/frame-splitter.ts'
 
 /**

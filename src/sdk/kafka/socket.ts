@@ -1,6 +1,6 @@
 import { connect, isIP, type Socket } from 'node:net'
-import { type DirectReader, onreadOption } from '../../base/direct-read.ts'
 import type { Environment } from '../../base/environment.ts'
+import { type DirectReader, onreadOption } from '../../base/socket-direct-read.ts'
 import { type Address, formatAddress } from './address.ts'
 import { ConnectionError, InvalidOperationError, SecurityError } from './client-error.ts'
 import type { TlsOptions } from './client-security.ts'

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
-import { openCluster } from '../../../test/support/clients/open-cluster.ts'
+import { openCluster } from '../../../test/support/clients/connect-kafka-client.ts'
 import type { Cluster } from './cluster.ts'
 import { fetchCommittedOffsets } from './committed-offsets.ts'
 import { Consumer } from './consumer.ts'

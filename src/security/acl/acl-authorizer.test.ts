@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { MemoryAccessStore } from '../../../test/support/fakes/memory-access-store.ts'
 import { createApiKeyScope } from '../api-keys/key-scope.ts'
 import { type ApiKeyScope, type Caller, OPERATIONS, type Operation } from '../model/access-control.ts'

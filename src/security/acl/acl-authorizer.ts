@@ -1,4 +1,4 @@
-import { RESOURCE_TYPES } from '../../extensions/declarations.ts'
+import { RESOURCE_TYPES } from '../../extensions/service-topics-and-configs.ts'
 import {
   type Authorizer,
   BROKER_PRINCIPAL,

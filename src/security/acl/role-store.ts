@@ -1,7 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import { PageCollector, type PageRequest } from '../../base/page-collector.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import { RESOURCE_TYPES } from '../../extensions/declarations.ts'
+import { RESOURCE_TYPES } from '../../extensions/service-topics-and-configs.ts'
 import { changeEntry, type SecurityStore } from '../security-store.ts'
 import type { AclStore } from './acl-store.ts'
 import {

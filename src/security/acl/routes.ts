@@ -2,7 +2,7 @@ import { bindRoutes, defineRoute, type QueryOf } from '../../extensions/api/defi
 import { defineProblems, failWith } from '../../extensions/api/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
 import { pageQuery } from '../../extensions/api/json-schemas.ts'
-import { RESOURCE_TYPES } from '../../extensions/declarations.ts'
+import { RESOURCE_TYPES } from '../../extensions/service-topics-and-configs.ts'
 import type { AuditLog } from '../audit/audit-log.ts'
 import { type AclBinding, aclIdOf, validateAcl } from './acl-binding.ts'
 import type { AclBindingFilter, AclStore } from './acl-store.ts'

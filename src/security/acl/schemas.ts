@@ -7,7 +7,7 @@ import {
   pageLimit,
   string,
 } from '../../extensions/api/json-schemas.ts'
-import { RESOURCE_TYPES } from '../../extensions/declarations.ts'
+import { RESOURCE_TYPES } from '../../extensions/service-topics-and-configs.ts'
 import { OPERATIONS } from '../model/access-control.ts'
 import { ACL_PERMISSION_TYPES, PATTERN_TYPES } from './acl-binding.ts'
 

@@ -11,7 +11,7 @@ import {
   saltPassword,
 } from '../../protocol/scram/keys.ts'
 import type { Principal } from '../model/access-control.ts'
-import { inheritedLimits, isWithinOwnerLimits } from '../owned-credentials.ts'
+import { inheritedLimits, isWithinOwnerLimits } from '../per-user-credential-limits.ts'
 import type { TokenCredential } from '../sasl/scram.ts'
 import {
   entryRemovals,

@@ -6,7 +6,7 @@ import {
   type ScramMechanism,
   scramKeyBytes,
 } from '../../protocol/scram/keys.ts'
-import { ownedCredentialRemovals } from '../owned-credentials.ts'
+import { ownedCredentialRemovals } from '../per-user-credential-limits.ts'
 import type { SaslSession } from '../sasl/mechanism.ts'
 import type { PasswordAuthenticator } from '../sasl/plain.ts'
 import type { SecurityStore } from '../security-store.ts'

@@ -12,7 +12,7 @@ import { type HttpRequest, type HttpRoute, jsonResponse } from '../../extensions
 import { type JsonOf, type JsonSchema, pageQuery, type Validated } from '../../extensions/api/json-schemas.ts'
 import type { Operation, ResourceType } from '../../security/model/access-control.ts'
 import { isRejected, type Rejected } from '../pending-requests.ts'
-import { type ItemPage, readAuthorizedPage } from './authorized-page.ts'
+import { type ItemPage, readAuthorizedPage } from './acl-filtered-pagination.ts'
 
 /** The JSON representation of a resource, and the version of its definition, which becomes the ETag. */
 interface Versioned<Json> {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { expectCheckpointEquivalence } from '../../../test/support/checkers/checkpoint-equivalence.ts'
-import { limitedMemory } from '../../../test/support/fakes/memory-limits.ts'
 import { fakeServiceContext } from '../../../test/support/fakes/service-context.ts'
+import { limitedMemory } from '../../../test/support/fakes/service-memory-budget.ts'
 import { silentLogger } from '../../base/logger.ts'
 import type { PartitionMemory } from './memory-budget.ts'
 import { PoisonPills } from './poison-pills.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { recordingLogger } from '../../../test/support/fakes/recording-logger.ts'
-import { MemoryBlocks, SteppedEnvironment } from '../../../test/support/fakes/timer-blocks.ts'
+import { MemoryBlocks, SteppedEnvironment } from '../../../test/support/fakes/timer-store-and-clock.ts'
 import type { TimerListener, TimerQueueHandle } from './timer-queue.ts'
 import { TimerService } from './timer-service.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { TIMERS_PER_BLOCK } from './timer-block-store.ts'
 import { NO_INDEX, TimerTable } from './timer-table.ts'
 import { TimingWheel } from './timing-wheel.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import {
   CONFIG,
   type CompactedLog,
@@ -30,7 +30,7 @@ import {
   batchRecordCount,
 } from '../../protocol/record-batch.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
-import { walkBatches } from '../log/batch-walk.ts'
+import { walkBatches } from '../log/batch-header-scan.ts'
 import type { Log } from '../log/log.ts'
 import { LogCompactor } from './log-compactor.ts'
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { collidingKey } from '../../../test/support/data/murmur-collision.ts'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { OffsetMap } from './offset-map.ts'
 
 const OPTIONS = { baseOffset: 1000, recordsMax: 10_000, bytesMax: 1 << 20, secret: Buffer.alloc(16, 5) }

@@ -7,7 +7,6 @@ import { PeriodicTask } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import { BLANK_MARK, type Mark } from '../../raft/model/term-marks.ts'
-import { boundedFileSystem } from '../files/bounded-file-system.ts'
 import { DirectoryHealth } from '../files/directory-health.ts'
 import { type DiskSpaceLimits, DiskSpaceMonitor } from '../files/disk-space-monitor.ts'
 import { DiskStallMonitor, type MonitoredLog } from '../files/disk-stall-monitor.ts'
@@ -20,6 +19,7 @@ import {
 import { type FileLock, syncDirectoryStrict } from '../files/file-system.ts'
 import { forEachConcurrently } from '../files/for-each-concurrently.ts'
 import { type FileDescriptorSlots, OpenFileCache, UNLIMITED_FILE_SLOTS } from '../files/open-file-cache.ts'
+import { boundedFileSystem } from '../files/open-file-limited-file-system.ts'
 import {
   asStorageError,
   ignoreResourceExhaustion,

@@ -1,6 +1,6 @@
 import { systemEnvironment } from '../../base/environment.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
-import { TERMS_SKIPPED } from '../../raft/model/skipped-terms.ts'
+import { TERMS_SKIPPED } from '../../raft/model/unsafe-recovery-term-gap.ts'
 import { DirectoryHealth } from '../files/directory-health.ts'
 import { partitionName } from '../files/file-names.ts'
 import type { FileSystem } from '../files/file-system.ts'

@@ -16,7 +16,7 @@ import { firstRecordAtOrAfter, maxTimestampRecord, type OffsetAndTimestamp } fro
 import { decompressBatchAsync, needsAsyncDecompression } from '../../protocol/records-body.ts'
 import type { RefCountedFile } from '../files/ref-counted-file.ts'
 import { isCorruptOrUnreadable, nullIfDamaged, StorageError } from '../files/storage-error.ts'
-import { readExactly, readHeaderAt, walkHeaders } from './batch-walk.ts'
+import { readExactly, readHeaderAt, walkHeaders } from './batch-header-scan.ts'
 import {
   bufferReadResult,
   emptyReadResult,

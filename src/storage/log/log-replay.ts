@@ -1,6 +1,6 @@
 import { batchBaseOffset } from '../../protocol/record-batch.ts'
 import { isStorageError } from '../files/storage-error.ts'
-import type { walkBatches } from './batch-walk.ts'
+import type { walkBatches } from './batch-header-scan.ts'
 import type { LogBatches } from './log-batches.ts'
 import { segmentIndexOf } from './log-reader.ts'
 import { OffsetOrderValidator } from './offset-order-validator.ts'

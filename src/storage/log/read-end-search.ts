@@ -6,7 +6,7 @@ import {
 } from '../../protocol/record-batch.ts'
 import type { OpenFile } from '../files/file-system.ts'
 import { nullIfDamaged, StorageError } from '../files/storage-error.ts'
-import { walkHeaders, walkHeadersAndMarkers } from './batch-walk.ts'
+import { walkHeaders, walkHeadersAndMarkers } from './batch-header-scan.ts'
 import { OffsetOrderValidator } from './offset-order-validator.ts'
 import type { Segment } from './segment.ts'
 

@@ -1,6 +1,6 @@
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { ignoreResourceExhaustion } from '../files/storage-error.ts'
-import { walkHeadersAndVerifiedMarkers } from './batch-walk.ts'
+import { walkHeadersAndVerifiedMarkers } from './batch-header-scan.ts'
 import type { LogBatches } from './log-batches.ts'
 import type { LogHooks } from './log-context.ts'
 import { replayBatches } from './log-replay.ts'

@@ -2,7 +2,7 @@ import { batchNextOffset } from '../../protocol/record-batch.ts'
 import { CLEANED_SUFFIX, formatFileOffset, SWAP_SUFFIX } from '../files/file-names.ts'
 import { type FileSystem, withFile } from '../files/file-system.ts'
 import { asFatalError, isResourceExhaustion, nullIfDamaged } from '../files/storage-error.ts'
-import { walkHeaders } from './batch-walk.ts'
+import { walkHeaders } from './batch-header-scan.ts'
 
 const SWAP_NAME = /^(\d{20})\.log\.swap$/
 const SEGMENT_NAME = /^(\d{20})\.(log|index|timeindex|txnindex)$/

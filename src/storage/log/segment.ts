@@ -21,7 +21,7 @@ import {
   isStorageError,
   StorageError,
 } from '../files/storage-error.ts'
-import { readHeaderAt, walkHeaders } from './batch-walk.ts'
+import { readHeaderAt, walkHeaders } from './batch-header-scan.ts'
 import { IndexFiles } from './index-files.ts'
 import type { LogConfig } from './log-config.ts'
 import { markSegmentDeleted, unlinkDeletedSegment } from './segment-deletion.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { OffsetIndex, TimeIndex } from './sparse-index.ts'
 
 function offsetIndex(...entries: [last: number, position: number, base: number][]): OffsetIndex {

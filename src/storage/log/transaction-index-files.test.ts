@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import { type AbortedTransaction, decodeAbortedTransactions, TransactionIndex } from './transaction-index.ts'

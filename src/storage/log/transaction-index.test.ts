@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { openAsLeader, openTestLog } from '../../../test/support/fixtures/storage.ts'
 import { createProducerHooks } from '../../broker/partition/producer-state-log-hooks.ts'
 import { encodeEndTransactionMarker } from '../../protocol/control-record.ts'

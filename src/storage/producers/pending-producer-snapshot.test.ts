@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { ProducerModel } from '../../../test/support/checkers/producer-model.ts'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { yieldingEnvironment } from '../../../test/support/fakes/yielding-environment.ts'
 import { snapshotFile } from '../../../test/support/fixtures/storage.ts'
 import { TimeSlice } from '../../base/time-slice.ts'

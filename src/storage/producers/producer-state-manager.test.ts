@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { producerSnapshotOf } from '../../../test/support/data/producer-snapshot.ts'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { yieldingEnvironment } from '../../../test/support/fakes/yielding-environment.ts'
 import { snapshotFile } from '../../../test/support/fixtures/storage.ts'
 import { TimeSlice } from '../../base/time-slice.ts'

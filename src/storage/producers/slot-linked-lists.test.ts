@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import fc from '../../../test/support/data/property.ts'
+import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { SlotLinkedLists } from './slot-linked-lists.ts'
 
 it('SlotLinkedLists agrees with an array model', () => {

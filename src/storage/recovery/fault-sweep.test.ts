@@ -1,12 +1,16 @@
 import { describe, expect, it } from 'vitest'
-import { CONFIG, checkDurability, type StorageRun } from '../../../test/simulation/storage/durability.ts'
 import {
   createRun,
   FAILURE_MODES,
   FAULTS,
   runWithFault,
   sweep,
-} from '../../../test/simulation/storage/sweep.ts'
+} from '../../../test/simulation/storage/disk-fault-sweep.ts'
+import {
+  CONFIG,
+  checkDurability,
+  type StorageRun,
+} from '../../../test/simulation/storage/durability-checker.ts'
 import { FULL_WORKLOAD, randomWorkload } from '../../../test/simulation/storage/workload.ts'
 import { seededRandom } from '../../../test/support/data/seeded-random.ts'
 import { openDirectory } from '../../../test/support/fixtures/storage.ts'

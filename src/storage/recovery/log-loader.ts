@@ -7,7 +7,7 @@ import {
 import { comparePositions, type LogPosition } from '../../raft/model/log-position.ts'
 import { isCorruptOrUnreadable, StorageError } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { walkHeadersAndMarkers } from '../log/batch-walk.ts'
+import { walkHeadersAndMarkers } from '../log/batch-header-scan.ts'
 import { Log } from '../log/log.ts'
 import type { LogConfig } from '../log/log-config.ts'
 import type { LogContext, LogHooks } from '../log/log-context.ts'

@@ -30,7 +30,7 @@ import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.
 import { recordingLogger } from '../../support/fakes/recording-logger.ts'
 import { nextTurn } from '../../support/runtime/wait.ts'
 import { messageOf } from '../decoders.ts'
-import { defaultOf, type Values } from '../message-values.ts'
+import { defaultOf, type Values } from '../kafka-message-generator.ts'
 import { invariant } from '../target.ts'
 import { MemorySocket } from './memory-socket.ts'
 

@@ -1,10 +1,10 @@
-import { defineHarness } from '../../harness/definition.ts'
-import { rerunMutated } from '../../harness/mutation.ts'
+import { defineHarness } from '../../harness/define-harness.ts'
+import { rerunMutated } from '../../harness/mutation-test-runner.ts'
 import { flag } from '../../harness/options.ts'
 import { runSeeds, seedOptions } from '../../harness/seeds.ts'
 import { Random } from '../random.ts'
+import { REQUESTS_MAX, sessions } from './auth-fuzz-target.ts'
 import { MUTANT_HINTS, MUTANTS } from './mutants.ts'
-import { REQUESTS_MAX, sessions } from './sessions.ts'
 
 /** Each seed that is a multiple of this also fuzzes the service endpoints. */
 const SERVICE_SEED_STEP = 40
@@ -25,7 +25,7 @@ export const harness = defineHarness({
         requests += REQUESTS_MAX
       }
       if (options.services || seed % SERVICE_SEED_STEP === 0) {
-        const { fuzzServices, SERVICE_STEPS } = await import('./service-run.ts')
+        const { fuzzServices, SERVICE_STEPS } = await import('./service-endpoint-fuzzer.ts')
         await fuzzServices(seed)
         requests += SERVICE_STEPS
       }

@@ -86,7 +86,7 @@ export const MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a lookup by ID reveals a hidden topic',
-    'src/broker/auth/request-checks/topic-visibility.js',
+    'src/broker/auth/request-checks/metadata-checks.js',
     'topic.topicId === ZERO_UUID ? topic.name : dependencies.topics.nameOf(topic.topicId)',
     'topic.name ?? dependencies.topics.nameOf(topic.topicId)',
   ),

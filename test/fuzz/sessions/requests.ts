@@ -1,10 +1,10 @@
 import type { ApiName } from '../../../src/protocol/api.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import type { AnyField, Fields } from '../../../src/protocol/schema.ts'
-import { hostileBatch } from '../batches.ts'
 import { messageOf } from '../decoders.ts'
-import { covers, defaultOf, type Values } from '../message-values.ts'
+import { covers, defaultOf, type Values } from '../kafka-message-generator.ts'
 import type { Random } from '../random.ts'
+import { hostileBatch } from '../record-batch-generator.ts'
 import { ALLOW, CLUSTER, DENY, LITERAL, PREFIXED } from './acl-model.ts'
 
 /**

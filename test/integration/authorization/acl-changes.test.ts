@@ -6,7 +6,7 @@ import {
   defaultFetchRequestTopicPartition,
 } from '../../../src/protocol/generated/index.ts'
 import type { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, createTopics, offsetAt, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, createTopics, offsetAt, produce } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { startAclBroker } from './acl-broker.ts'
 import { connectAs } from './connect-as.ts'

@@ -1,10 +1,10 @@
-import { defineHarness } from '../../harness/definition.ts'
-import { rerunMutated } from '../../harness/mutation.ts'
+import { defineHarness } from '../../harness/define-harness.ts'
+import { rerunMutated } from '../../harness/mutation-test-runner.ts'
 import { text } from '../../harness/options.ts'
 import { reportFinding } from '../../harness/seeds.ts'
-import { OwnerFixture } from './owner-fixture.ts'
-import { OWNER_MUTANTS } from './owner-mutants.ts'
-import { OWNER_SCENARIOS } from './owner-scenarios.ts'
+import { OwnerFixture } from './owner-permissions-fixture.ts'
+import { OWNER_MUTANTS } from './owner-permissions-mutants.ts'
+import { OWNER_SCENARIOS } from './owner-permissions-scenarios.ts'
 
 const HINTS = Object.fromEntries(OWNER_MUTANTS.map(({ name, scenario }) => [name, ['--only', scenario]]))
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { capturedText } from '../../support/data/captured.ts'
+import { capturedText } from '../../support/data/captured-file-reader.ts'
 import { startAclBroker } from './acl-broker.ts'
-import { AuthorizationSurvey } from './authorization-survey.ts'
+import { AuthorizationSurvey } from './kafka-api-acl-matrix.ts'
 
 test('responds like Kafka to a user with limited permissions, in every version of every API', async () => {
   const broker = await startAclBroker()

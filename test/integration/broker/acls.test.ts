@@ -1,7 +1,7 @@
 import { afterEach, expect, it } from 'vitest'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, produce } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 
 const { NONE, TOPIC_AUTHORIZATION_FAILED } = ERROR_CODES

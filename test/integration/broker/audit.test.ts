@@ -3,7 +3,7 @@ import { defaultListGroupsRequest, defaultMetadataRequest } from '../../../src/p
 import { AUDIT_TOPIC } from '../../../src/security/model/audit-topic.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { committedValues } from '../../support/clients/committed-values.ts'
-import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 
 const JAAS = 'PlainLoginModule required user_admin="admin-secret" user_alice="alice-secret";'

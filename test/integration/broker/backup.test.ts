@@ -5,10 +5,16 @@ import { runCli as runProgram } from '../../../src/cli/program.ts'
 import { EmbeddedBroker } from '../../../src/sdk/embedded/embedded-broker.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { startSecureBroker } from '../../support/brokers/secure-broker.ts'
-import { batchOf, createTopics, fetchOne, offsetAt, produce } from '../../support/clients/data-requests.ts'
+import {
+  batchOf,
+  createTopics,
+  fetchOne,
+  offsetAt,
+  produce,
+} from '../../support/clients/kafka-request-helpers.ts'
 import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
 import { WireClient } from '../../support/clients/wire-client.ts'
-import { FakeIo } from '../../support/fakes/fake-io.ts'
+import { FakeIo } from '../../support/fakes/fake-cli-io.ts'
 import { freePorts } from '../../support/runtime/free-ports.ts'
 import { testDirectory } from '../../support/runtime/test-directory.ts'
 import { until } from '../../support/runtime/wait.ts'

@@ -7,7 +7,7 @@ import {
 } from '../../../src/protocol/generated/index.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { produce } from '../../support/clients/data-requests.ts'
+import { produce } from '../../support/clients/kafka-request-helpers.ts'
 import { recordsOf } from '../../support/fixtures/delay-topic-fixture.ts'
 
 const MONTH_MS = 30 * 86_400_000

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { batchOf, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { WireClient } from '../../support/clients/wire-client.ts'
 import { freePorts } from '../../support/runtime/free-ports.ts'
 

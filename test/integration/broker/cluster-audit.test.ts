@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { AUDIT_TOPIC } from '../../../src/security/model/audit-topic.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { committedValues } from '../../support/clients/committed-values.ts'
-import { createTopics, fetchOne } from '../../support/clients/data-requests.ts'
+import { createTopics, fetchOne } from '../../support/clients/kafka-request-helpers.ts'
 
 it('all brokers of a cluster write to the same audit log', async () => {
   const cluster = await MemoryCluster.start({

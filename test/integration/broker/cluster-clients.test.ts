@@ -6,7 +6,7 @@ import {
   defaultFetchRequestTopicPartition,
 } from '../../../src/protocol/generated/produce-fetch.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, fetchOne, offsetAt } from '../../support/clients/data-requests.ts'
+import { batchOf, fetchOne, offsetAt } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { uniqueName } from '../../support/data/unique-names.ts'
 

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { counterService } from '../../../src/extensions/counters/service.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { produce } from '../../support/clients/data-requests.ts'
+import { produce } from '../../support/clients/kafka-request-helpers.ts'
 
 it('counters are consistent across brokers and survive a failover', async () => {
   const cluster = await MemoryCluster.start({ 'http.listener': '127.0.0.1:0' }, 3, [counterService])

@@ -3,7 +3,7 @@ import { delayedService } from '../../../src/extensions/delayed/service.ts'
 import { BATCH_HEADER_BYTES } from '../../../src/protocol/record-batch.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { produce } from '../../support/clients/data-requests.ts'
+import { produce } from '../../support/clients/kafka-request-helpers.ts'
 import { recordsOf } from '../../support/fixtures/delay-topic-fixture.ts'
 
 it('delayed records are delivered exactly once across a failover', async () => {

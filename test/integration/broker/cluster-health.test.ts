@@ -2,7 +2,7 @@ import { afterEach, expect, test, vi } from 'vitest'
 import { VoterReconciler } from '../../../src/broker/cluster/voter-reconciler.ts'
 import { MetadataNode } from '../../../src/broker/metadata/metadata-node.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { createTopics } from '../../support/clients/data-requests.ts'
+import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
 import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'
 

@@ -4,7 +4,7 @@ import { METADATA_TOPIC } from '../../../src/broker/metadata/internal-topics.ts'
 import { CLUSTER_MECHANISM, respondToClusterChallenge } from '../../../src/security/sasl/cluster-mechanism.ts'
 import { readFileIfExists } from '../../../src/storage/files/file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { createTopics, fetchOne, offsetAt } from '../../support/clients/data-requests.ts'
+import { createTopics, fetchOne, offsetAt } from '../../support/clients/kafka-request-helpers.ts'
 import { WireClient } from '../../support/clients/wire-client.ts'
 import { connectAs } from '../authorization/connect-as.ts'
 

@@ -4,7 +4,7 @@ import { METADATA_TOPIC, METADATA_TOPIC_ID } from '../../../src/broker/metadata/
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import type { Snapshot } from '../../../src/sdk/http/generated/paths.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { openApiFetch } from '../../support/clients/openapi-fetch.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 

@@ -9,7 +9,7 @@ import {
 import { batchBytes, batchNextOffset } from '../../../src/protocol/record-batch.ts'
 import { decodeRecords, encodeBatch } from '../../../src/protocol/records.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { fetchOne, produce } from '../../support/clients/data-requests.ts'
+import { fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { advanceUntilSettled, nextTurn } from '../../support/runtime/wait.ts'
 

@@ -4,8 +4,8 @@ import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { batchBaseOffset, batchBytes, batchNextOffset } from '../../../src/protocol/record-batch.ts'
 import { decodeRecords, encodeBatch } from '../../../src/protocol/records.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/data-requests.ts'
-import { FakeIo } from '../../support/fakes/fake-io.ts'
+import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
+import { FakeIo } from '../../support/fakes/fake-cli-io.ts'
 
 let cluster: MemoryCluster
 afterEach(() => cluster.stop())

@@ -12,9 +12,9 @@ import { formatBootstrapUsers } from '../../../src/security/users/bootstrap-user
 import { PasswordVerifier } from '../../../src/security/users/password-verifier.ts'
 import { UserAccounts } from '../../../src/security/users/user-accounts.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { scramKeys } from '../../support/data/scram-keys.ts'
-import { MemoryMachineLog } from '../../support/fakes/memory-machine-log.ts'
+import { MemoryMachineLog } from '../../support/fakes/memory-state-machine-log.ts'
 import { startMetadataNode } from '../../support/fixtures/metadata-fixture.ts'
 
 const SHA_256 = 'SCRAM-SHA-256'

@@ -3,7 +3,7 @@ import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { batchBytes } from '../../../src/protocol/record-batch.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, fetchOne, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 
 const LOG_PATH = '/data/t-0/00000000000000000000.log'
 

@@ -3,7 +3,7 @@ import { METADATA_TOPIC } from '../../../src/broker/metadata/internal-topics.ts'
 import { batchBytes } from '../../../src/protocol/record-batch.ts'
 import { NetworkedCluster } from '../../support/brokers/networked-cluster.ts'
 import { committedValues } from '../../support/clients/committed-values.ts'
-import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 
 const BROKERS = [1, 2, 3]
 const FIRST_SEGMENT = '00000000000000000000.log'

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { createTopics } from '../../support/clients/data-requests.ts'
+import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
 import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
 
 test.each([

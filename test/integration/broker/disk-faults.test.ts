@@ -5,7 +5,7 @@ import { batchBytes } from '../../../src/protocol/record-batch.ts'
 import { decodeRecords } from '../../../src/protocol/records.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, fetchOne, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { recordingLogger } from '../../support/fakes/recording-logger.ts'
 import { advanceUntilSettled, nextTurn, until } from '../../support/runtime/wait.ts'
 

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { createTopics } from '../../support/clients/data-requests.ts'
+import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
 
 let cluster: MemoryCluster
 afterEach(() => cluster.stop())

@@ -1,7 +1,7 @@
 import { pack } from 'msgpackr'
 import { expect, it } from 'vitest'
 import { manifestKey } from '../../../src/backup/repository/manifest.ts'
-import { PackWriter } from '../../../src/backup/repository/pack.ts'
+import { PackWriter } from '../../../src/backup/repository/pack-file-writer.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { encodeFormatFile } from '../../../src/storage/directory/directory-format.ts'
 import { writeFileAndSync } from '../../../src/storage/files/file-system.ts'

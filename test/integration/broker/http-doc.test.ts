@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { rateLimiterService } from '../../../src/extensions/rate-limiter/service.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { runUnchecked } from '../../support/runtime/child.ts'
+import { runUnchecked } from '../../support/runtime/child-process.ts'
 import { packageRoot } from '../../support/runtime/package-root.ts'
 
 const text = readFileSync(join(packageRoot, 'docs/guides/http-api.md'), 'utf8')

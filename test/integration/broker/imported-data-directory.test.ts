@@ -2,7 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { TopicDeletions } from '../../../src/broker/metadata/topic-deletions.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, fetchOne, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { settled } from '../../support/runtime/wait.ts'
 
 /** Builds a data directory like one copied from Kafka: the logs of topic `a`, without cluster metadata. */

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, fetchOne, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 
 const FILES = ['partition.metadata', '00000000000000000000.log']
 

@@ -6,7 +6,7 @@ import { StateMachinePartition } from '../../../src/broker/partition/state-machi
 import { lockService } from '../../../src/extensions/locks/service.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { createTopics } from '../../support/clients/data-requests.ts'
+import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { recordingLogger } from '../../support/fakes/recording-logger.ts'
 import { DelayTopicFixture, recordsOf } from '../../support/fixtures/delay-topic-fixture.ts'

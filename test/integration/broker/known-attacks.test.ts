@@ -5,7 +5,7 @@ import { BrokerOptions } from '../../../src/broker/options/broker-options.ts'
 import { decompress, EVENT_LOOP_LIMITS } from '../../../src/protocol/compression.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, fetchOne, offsetAt, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, fetchOne, offsetAt, produce } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 
 /*

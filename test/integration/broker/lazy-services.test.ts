@@ -17,7 +17,7 @@ import { lazyService } from '../../../src/state-machine/service/define-service.t
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { startBroker } from '../../support/brokers/broker-process.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { createTopics } from '../../support/clients/data-requests.ts'
+import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
 import { DelayTopicFixture } from '../../support/fixtures/delay-topic-fixture.ts'
 
 const BROKER_RESOURCE = 4

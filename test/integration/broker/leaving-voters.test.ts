@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { createTopics } from '../../support/clients/data-requests.ts'
+import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
 
 const SESSION_MS = 2000
 

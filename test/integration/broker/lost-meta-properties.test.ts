@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, produce } from '../../support/clients/kafka-request-helpers.ts'
 
 /** Returns a disk with one record and no meta.properties. */
 async function withoutMeta(settings: Readonly<Record<string, string>>): Promise<MemoryBroker['fileSystem']> {

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { NetworkedCluster } from '../../support/brokers/networked-cluster.ts'
-import { offsetAt } from '../../support/clients/data-requests.ts'
+import { offsetAt } from '../../support/clients/kafka-request-helpers.ts'
 
 let cluster: NetworkedCluster
 

@@ -3,7 +3,7 @@ import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { committedValues } from '../../support/clients/committed-values.ts'
-import { fetchOne, produce } from '../../support/clients/data-requests.ts'
+import { fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 
 let cluster: MemoryCluster
 afterEach(() => cluster.stop())

@@ -3,7 +3,7 @@ import { ZERO_UUID } from '../../../src/base/uuid.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { batchOf, createTopics, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, createTopics, produce } from '../../support/clients/kafka-request-helpers.ts'
 
 const { KAFKA_STORAGE_ERROR, NONE } = ERROR_CODES
 const MIB = 1024 * 1024

@@ -15,8 +15,8 @@ import {
 import type { FileLock } from '../../../src/storage/files/file-system.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, fetchOne, produce } from '../../support/clients/data-requests.ts'
-import { Scrape } from '../../support/clients/scrape.ts'
+import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
+import { Scrape } from '../../support/clients/metrics-scrape.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { recordingLogger } from '../../support/fakes/recording-logger.ts'
 

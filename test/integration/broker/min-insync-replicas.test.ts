@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { batchOf, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, produce } from '../../support/clients/kafka-request-helpers.ts'
 
 it('D12: min.insync.replicas above the replica count requires all replicas', async () => {
   const cluster = await MemoryCluster.start({ 'replica.lag.time.max.ms': '1000' })

@@ -2,8 +2,8 @@ import { afterEach, beforeEach, expect, test } from 'vitest'
 import { logRepair } from '../../../src/cli/log/log-commands.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, fetchOne, offsetAt, produce } from '../../support/clients/data-requests.ts'
-import { FakeIo } from '../../support/fakes/fake-io.ts'
+import { batchOf, fetchOne, offsetAt, produce } from '../../support/clients/kafka-request-helpers.ts'
+import { FakeIo } from '../../support/fakes/fake-cli-io.ts'
 
 const DIRECTORY = '/data/t-0'
 let broker: MemoryBroker

@@ -2,9 +2,9 @@ import { afterEach, expect, test } from 'vitest'
 import { unsafeRecover } from '../../../src/cli/log/unsafe-recover-command.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { fetchOne } from '../../support/clients/data-requests.ts'
+import { fetchOne } from '../../support/clients/kafka-request-helpers.ts'
 import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
-import { FakeIo } from '../../support/fakes/fake-io.ts'
+import { FakeIo } from '../../support/fakes/fake-cli-io.ts'
 
 let cluster: MemoryCluster
 afterEach(() => cluster.stop())

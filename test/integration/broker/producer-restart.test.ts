@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, produce } from '../../support/clients/kafka-request-helpers.ts'
 
 it("G1, G5: retries of a producer's last five batches are deduplicated after a restart", async () => {
   const broker = await MemoryBroker.start()

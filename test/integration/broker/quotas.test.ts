@@ -12,8 +12,8 @@ import {
 import { defaultCreateTopicsRequestTopic } from '../../../src/protocol/generated/topics.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { batchOf, createTopics } from '../../support/clients/data-requests.ts'
-import { Scrape } from '../../support/clients/scrape.ts'
+import { batchOf, createTopics } from '../../support/clients/kafka-request-helpers.ts'
+import { Scrape } from '../../support/clients/metrics-scrape.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { advanceUntilSettled } from '../../support/runtime/wait.ts'
 

@@ -8,7 +8,7 @@ import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.
 import { startWithFollower } from '../../support/brokers/lagging-metadata.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
-import { FakeIo } from '../../support/fakes/fake-io.ts'
+import { FakeIo } from '../../support/fakes/fake-cli-io.ts'
 
 const LOG = '/data/t-0/00000000000000000000.log'
 

@@ -11,7 +11,7 @@ import {
 } from '../../../src/protocol/record-batch.ts'
 import { type BatchInput, decodeRecords, encodeBatch } from '../../../src/protocol/records.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { fetchOne, offsetAt, produce } from '../../support/clients/data-requests.ts'
+import { fetchOne, offsetAt, produce } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 
 let broker: MemoryBroker

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { batchOf, createTopics, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, createTopics, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { openApiFetch } from '../../support/clients/openapi-fetch.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 

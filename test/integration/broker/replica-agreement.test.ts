@@ -3,7 +3,7 @@ import { batchBytes, batchNextOffset } from '../../../src/protocol/record-batch.
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { committedValues } from '../../support/clients/committed-values.ts'
-import { fetchOne, offsetAt, produce } from '../../support/clients/data-requests.ts'
+import { fetchOne, offsetAt, produce } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 
 let cluster: MemoryCluster

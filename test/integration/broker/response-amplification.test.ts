@@ -9,7 +9,7 @@ import {
 } from '../../../src/protocol/api.ts'
 import type { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { indexes, servedBy, startPopulatedBroker } from '../../support/brokers/populated-broker.ts'
-import { batchOf } from '../../support/clients/data-requests.ts'
+import { batchOf } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 
 /** How many times each array element is repeated. */

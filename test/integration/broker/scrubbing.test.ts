@@ -2,7 +2,7 @@ import { afterEach, describe, expect, test } from 'vitest'
 import { type LogFields, silentLogger } from '../../../src/base/logger.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, fetchOne, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 
 let broker: MemoryBroker
 

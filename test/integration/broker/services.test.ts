@@ -11,7 +11,7 @@ import { messagePackCodec } from '../../../src/state-machine/service/message-pac
 import type { EffectRoute } from '../../../src/state-machine/service/service-machine.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { createTopics, fetchOne, produce } from '../../support/clients/data-requests.ts'
+import { createTopics, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { recordingLogger } from '../../support/fakes/recording-logger.ts'
 import { wordCountService } from '../../support/fakes/word-count-service.ts'

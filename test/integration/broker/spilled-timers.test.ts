@@ -5,8 +5,8 @@ import type { TimerQueueHandle } from '../../../src/state-machine/timers/timer-q
 import { TimerService } from '../../../src/state-machine/timers/timer-service.ts'
 import { type DiskFault, MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { SpillFile } from '../../../src/storage/files/spill-file.ts'
-import fc from '../../support/data/property.ts'
-import { SteppedEnvironment } from '../../support/fakes/timer-blocks.ts'
+import fc from '../../support/data/seeded-fast-check.ts'
+import { SteppedEnvironment } from '../../support/fakes/timer-store-and-clock.ts'
 
 const COUNT = 10_000
 const HOUR_MS = 3_600_000

@@ -8,7 +8,7 @@ import { defaultCreateTopicsRequestTopic } from '../../../src/protocol/generated
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { startWithFollower } from '../../support/brokers/lagging-metadata.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { batchOf, offsetAt, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, offsetAt, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'
 import { recordsOf } from '../../support/fixtures/delay-topic-fixture.ts'
 

@@ -6,7 +6,7 @@ import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata
 import { defaultCreateTopicsRequestTopic } from '../../../src/protocol/generated/topics.ts'
 import { startWithFollower } from '../../support/brokers/lagging-metadata.ts'
 import { NetworkedCluster } from '../../support/brokers/networked-cluster.ts'
-import { batchOf, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, produce } from '../../support/clients/kafka-request-helpers.ts'
 
 const JOIN = { 'peer.join': 'h1:9192' }
 

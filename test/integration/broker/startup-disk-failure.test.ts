@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { METADATA_TOPIC } from '../../../src/broker/metadata/internal-topics.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { createTopics } from '../../support/clients/data-requests.ts'
+import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
 
 it('startup fails if the disk fails while the broker waits for its peers', async () => {
   const cluster = await MemoryCluster.start()

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, createTopics, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, createTopics, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { deferred } from '../../support/runtime/wait.ts'
 
 it('applies a config change that arrives while the partition is being opened', async () => {

@@ -6,7 +6,7 @@ import { batchIsControl, batchIsTransactional, batchLastOffset } from '../../../
 import { decodeRecords } from '../../../src/protocol/records.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { committedValues } from '../../support/clients/committed-values.ts'
-import { batchOf, fetchOne, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 

@@ -3,7 +3,7 @@ import { ManualEnvironment } from '../../../src/base/environment.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, fetchOne, offsetAt, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, fetchOne, offsetAt, produce } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { advanceUntilSettled } from '../../support/runtime/wait.ts'
 

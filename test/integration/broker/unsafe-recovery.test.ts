@@ -4,9 +4,9 @@ import { unsafeRecover } from '../../../src/cli/log/unsafe-recover-command.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { hasRemoteReplicas } from '../../../src/storage/inspection/force-single-voter.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { batchOf, fetchOne, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
-import { FakeIo } from '../../support/fakes/fake-io.ts'
+import { FakeIo } from '../../support/fakes/fake-cli-io.ts'
 
 let cluster: MemoryCluster
 afterEach(() => cluster.stop())

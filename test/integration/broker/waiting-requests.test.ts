@@ -7,7 +7,7 @@ import {
   defaultJoinGroupRequest,
 } from '../../../src/protocol/generated/index.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, produce } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 
 const MIB = 1024 * 1024

@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { batchOf, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, produce } from '../../support/clients/kafka-request-helpers.ts'
 
 let cluster: MemoryCluster
 afterEach(() => cluster.stop())

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { defaultListOffsetsRequest } from '../../../src/protocol/generated/produce-fetch.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, produce } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 
 // Only the broker may load zstd in this file, so the batches are precompressed.

@@ -5,7 +5,7 @@ import { systemEnvironment } from '../../../src/base/environment.ts'
 import { runCli } from '../../../src/cli/program.ts'
 import type { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { startSecureCluster } from '../../support/brokers/secure-broker.ts'
-import { FakeIo } from '../../support/fakes/fake-io.ts'
+import { FakeIo } from '../../support/fakes/fake-cli-io.ts'
 import { packageRoot } from '../../support/runtime/package-root.ts'
 import { testDirectory } from '../../support/runtime/test-directory.ts'
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { startBroker } from '../../support/brokers/broker-process.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
-import { Child } from '../../support/runtime/child.ts'
+import { Child } from '../../support/runtime/child-process.ts'
 import { builtFile } from '../../support/runtime/package-root.ts'
 import { testDirectory } from '../../support/runtime/test-directory.ts'
 

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { Kafka, logLevel, type Message } from 'kafkajs'
 import { afterAll, afterEach, describe, expect, test, vi } from 'vitest'
 import { Broker, type BrokerOptions, Cluster, MemoryFileSystem, OptionsError } from '../../../src/index.ts'
-import { run } from '../../support/runtime/child.ts'
+import { run } from '../../support/runtime/child-process.ts'
 import { builtFile } from '../../support/runtime/package-root.ts'
 import { testDirectory } from '../../support/runtime/test-directory.ts'
 

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { lockService } from '../../../src/extensions/locks/service.ts'
 import { rateLimiterService } from '../../../src/extensions/rate-limiter/service.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { run } from '../../support/runtime/child.ts'
+import { run } from '../../support/runtime/child-process.ts'
 import { packageRoot } from '../../support/runtime/package-root.ts'
 import { testDirectory } from '../../support/runtime/test-directory.ts'
 

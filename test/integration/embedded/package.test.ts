@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { run } from '../../support/runtime/child.ts'
+import { run } from '../../support/runtime/child-process.ts'
 import { packageRoot } from '../../support/runtime/package-root.ts'
 import { testDirectory } from '../../support/runtime/test-directory.ts'
 

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
 import { Reader } from '../../../src/protocol/reader.ts'
 import type { AnyField, Fields } from '../../../src/protocol/schema.ts'
-import { capturedLines } from '../../support/data/captured.ts'
-import type { Codec, Values } from './messages.ts'
-import { CODEC_OF, CODECS, decodes, encode, fieldsAt, isNullable } from './messages.ts'
+import { capturedLines } from '../../support/data/captured-file-reader.ts'
+import type { Codec, Values } from './message-codec-helpers.ts'
+import { CODEC_OF, CODECS, decodes, encode, fieldsAt, isNullable } from './message-codec-helpers.ts'
 
 /*
  * Tests every message version as encoded by Kafka's Java classes. In a `full` sample, each value is derived

@@ -1,6 +1,6 @@
 import type { AnyField, Fields, Message } from '../../../src/protocol/schema.ts'
-import type { Values } from './messages.ts'
-import { covers, fieldsAt, isNullable } from './messages.ts'
+import type { Values } from './message-codec-helpers.ts'
+import { covers, fieldsAt, isNullable } from './message-codec-helpers.ts'
 
 /*
  * A reference encoder that interprets the schema. It shares no code with the generated codecs or `Writer`,

@@ -3,8 +3,8 @@ import { Reader } from '../../../src/protocol/reader.ts'
 import type { AnyField, Fields } from '../../../src/protocol/schema.ts'
 import { UnwritableError } from '../../../src/protocol/writer.ts'
 import { seededRandom } from '../../support/data/seeded-random.ts'
-import type { Values } from './messages.ts'
-import { CODECS, covers, decodes, encode, isNullable } from './messages.ts'
+import type { Values } from './message-codec-helpers.ts'
+import { CODECS, covers, decodes, encode, isNullable } from './message-codec-helpers.ts'
 import { defaultOf, interpret } from './reference-encoder.ts'
 
 const TEXTS = ['', 'a', 'topic-1', 'ünï', '😀', 'x'.repeat(63), 'y'.repeat(130), 'ß'.repeat(70)]

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { capturedLines } from '../../support/data/captured.ts'
+import { capturedLines } from '../../support/data/captured-file-reader.ts'
 import { resetsOf, responsesOf, summaryOf, trialOf } from './random-configs.ts'
 
 it('imported configurations produce the responses captured from envoyproxy/ratelimit', async () => {

@@ -6,7 +6,7 @@ import { rlsJsonRoute } from '../../../src/extensions/rate-limiter/envoy/rls-jso
 import { limitCheckRoute } from '../../../src/extensions/rate-limiter/http/check-route.ts'
 import { LimitChecker } from '../../../src/extensions/rate-limiter/local/limit-checker.ts'
 import { parseLimitRule } from '../../../src/extensions/rate-limiter/rules/limit-rule.ts'
-import { callRoute } from '../../support/clients/limit-endpoints.ts'
+import { callRoute } from '../../support/clients/rate-limit-endpoints.ts'
 import { LimiterFixture } from '../../support/fixtures/limiter-fixture.ts'
 import { promisesSettled } from '../../support/runtime/wait.ts'
 

@@ -1,7 +1,7 @@
 import { convertEnvoyConfig } from '../../../src/cli/limit/envoy-config.ts'
 import { rlsJsonRoute } from '../../../src/extensions/rate-limiter/envoy/rls-json-route.ts'
 import { LimitChecker } from '../../../src/extensions/rate-limiter/local/limit-checker.ts'
-import { callRoute } from '../../support/clients/limit-endpoints.ts'
+import { callRoute } from '../../support/clients/rate-limit-endpoints.ts'
 import { seededRandom } from '../../support/data/seeded-random.ts'
 import { LimiterFixture } from '../../support/fixtures/limiter-fixture.ts'
 
@@ -121,7 +121,7 @@ class TrialGenerator {
   }
 }
 
-/** Generates a trial. After changing the generator, run capture.ts again. */
+/** Generates a trial. After changing the generator, run capture-envoy-responses.ts again. */
 export function trialOf(seed: number): Trial {
   const generator = new TrialGenerator(seed)
   const domain = `domain-${seed}`

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { runUnchecked } from '../../support/runtime/child.ts'
+import { runUnchecked } from '../../support/runtime/child-process.ts'
 import { builtFile } from '../../support/runtime/package-root.ts'
 
 /** A smoke test with one fault. For a full run, use `npm run harness -- chaos`. */

@@ -1,6 +1,6 @@
 import { readElectionTimes } from '../crash/election-times.ts'
 import { type FaultTimeline, monotonicEpochMs } from '../crash/service-workload.ts'
-import type { Clocks } from './clocks/clocks.ts'
+import type { Clocks } from './clocks/clock-skew-injector.ts'
 import type { Fault } from './fault-types.ts'
 
 /** The longest time for which a deposed leader may still act as leader. */

@@ -1,7 +1,7 @@
 import type { BrokerCluster } from '../../support/brokers/broker-cluster.ts'
-import type { Clocks } from './clocks/clocks.ts'
-import type { ChaosNetwork } from './namespaces.ts'
-import type { PowerFailures } from './power/power.ts'
+import type { Clocks } from './clocks/clock-skew-injector.ts'
+import type { ChaosNetwork } from './linux-namespaces.ts'
+import type { PowerFailures } from './power/power-loss-injector.ts'
 
 /** The cluster and the controls that a fault can use. */
 export interface FaultContext {

@@ -1,7 +1,7 @@
 import type { Fault, FaultContext, FaultFactory } from './fault-types.ts'
-import { CLIENTS } from './namespaces.ts'
+import { CLIENTS } from './linux-namespaces.ts'
 import { churnTopics, drainBroker, skewClock, wipeDisk } from './operational-faults.ts'
-import type { PowerFailures } from './power/power.ts'
+import type { PowerFailures } from './power/power-loss-injector.ts'
 import { crashLoop, exhaustDescriptors, resetConnections, slowLink, starveCpu } from './resource-faults.ts'
 import {
   addressesChanged,

@@ -2,7 +2,7 @@ import { isKafkaError } from '../../../src/sdk/kafka/client-error.ts'
 import type { Cluster } from '../../../src/sdk/kafka/cluster.ts'
 import { reassign } from '../../../src/sdk/kafka/reassignments.ts'
 import { createTopic, deleteTopic } from '../../../src/sdk/kafka/topic-admin.ts'
-import { openCluster } from '../../support/clients/open-cluster.ts'
+import { openCluster } from '../../support/clients/connect-kafka-client.ts'
 import type { FaultContext, FaultFactory } from './fault-types.ts'
 
 const TOPICS = 10

@@ -2,7 +2,7 @@ import { existsSync, rmSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { bundleProgram } from '../../../scripts/bundle-program.ts'
 import type { Mutant } from '../../harness/mutant.ts'
-import { BUILD_DIRECTORY, copyMutatedBuild } from '../../harness/mutation.ts'
+import { BUILD_DIRECTORY, copyMutatedBuild } from '../../harness/mutation-test-runner.ts'
 
 /** Builds a copy of the broker with a mutant's edits. Resolves to its entry point. */
 export async function buildMutantBroker(mutant: Mutant): Promise<string> {

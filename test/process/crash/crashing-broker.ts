@@ -1,8 +1,8 @@
 import { freePorts } from '../../support/runtime/free-ports.ts'
 import { sleep } from '../../support/runtime/wait.ts'
+import { standaloneServer } from './brokers-under-test.ts'
+import type { CrashPlan, CrashServer } from './crash-runner.ts'
 import { readElectionTimes } from './election-times.ts'
-import type { CrashPlan, CrashServer } from './rounds.ts'
-import { standaloneServer } from './servers.ts'
 import { monotonicEpochMs, type ServiceWorkloadContext } from './service-workload.ts'
 import type { Violation } from './violations.ts'
 

@@ -2,31 +2,31 @@ import { rmSync } from 'node:fs'
 import { mkdtemp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { defineHarness } from '../../harness/definition.ts'
+import { defineHarness } from '../../harness/define-harness.ts'
 import type { Mutant } from '../../harness/mutant.ts'
 import { flag, helpRow, integer, oneOf, type Values } from '../../harness/options.ts'
 import { clockSeed } from '../../harness/seeds.ts'
 import { findPythonWith } from '../../support/clients/external-clients.ts'
-import { runRestoreDrill } from './backup-restore/rounds.ts'
-import { runCounterRounds } from './counters/rounds.ts'
-import { runDrains } from './drain/rounds.ts'
-import { COPY_SETTINGS, type CopyPlan, runCopyRounds } from './exactly-once/rounds.ts'
-import { runLimitRounds } from './limits/rounds.ts'
-import { buildNextRelease, UNGATED_MUTANTS } from './rolling/releases.ts'
+import { runRestoreDrill } from './backup-restore/restore-runner.ts'
+import { clusterServer, kafkaServer, standaloneServer } from './brokers-under-test.ts'
+import { runCounterRounds } from './counters/crash-runner.ts'
+import { type CrashServer, runCrashRounds } from './crash-runner.ts'
+import { runDrains } from './drain/drain-runner.ts'
+import { COPY_SETTINGS, type CopyPlan, runCopyRounds } from './exactly-once/crash-runner.ts'
+import { runLimitRounds } from './limits/crash-runner.ts'
 import {
   detectUpgradeBug,
   type RollingPlan,
   type RollingReport,
   runRollingRestarts,
   runRollingUpgrade,
-} from './rolling/rounds.ts'
-import { type CrashServer, runCrashRounds } from './rounds.ts'
-import { runSchedulingRounds } from './scheduling/rounds.ts'
-import { clusterServer, kafkaServer, standaloneServer } from './servers.ts'
-import { runWordCountRounds } from './service/rounds.ts'
-import { LEAKING, runSoak } from './soak/rounds.ts'
+} from './rolling/restart-and-upgrade-runner.ts'
+import { buildNextRelease, UNGATED_MUTANTS } from './rolling/simulated-next-release.ts'
+import { runSchedulingRounds } from './scheduling/crash-runner.ts'
+import { runWordCountRounds } from './service/crash-runner.ts'
+import { LEAKING, runSoak } from './soak/soak-runner.ts'
 import type { Violation } from './violations.ts'
-import { runWebhookRounds } from './webhooks/rounds.ts'
+import { runWebhookRounds } from './webhooks/crash-runner.ts'
 
 const WORKLOADS: Readonly<Record<string, readonly [run: Workload, help: string]>> = {
   records: [records, 'kill the broker under producers and a committing consumer'],

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { findPythonWith } from '../../support/clients/external-clients.ts'
 import { testDirectory } from '../../support/runtime/test-directory.ts'
-import { runCrashRounds } from './rounds.ts'
-import { standaloneServer } from './servers.ts'
+import { standaloneServer } from './brokers-under-test.ts'
+import { runCrashRounds } from './crash-runner.ts'
 
 /** A smoke test. For a full run, use `npm run harness -- crash --runs 100`. */
 const ROUNDS = 3

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
 import { recordsOf } from '../../support/fixtures/delay-topic-fixture.ts'
-import { Child } from '../../support/runtime/child.ts'
+import { Child } from '../../support/runtime/child-process.ts'
 import { builtFile } from '../../support/runtime/package-root.ts'
 
 let broker: MemoryBroker

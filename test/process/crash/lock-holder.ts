@@ -1,5 +1,5 @@
 import { Producer } from '../../../src/sdk/kafka/producer.ts'
-import { openCluster } from '../../support/clients/open-cluster.ts'
+import { openCluster } from '../../support/clients/connect-kafka-client.ts'
 import { LOCK, WRITE_KINDS, type WriteKind, write } from './fenced-writes.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { openCluster } from '../../support/clients/open-cluster.ts'
+import { openCluster } from '../../support/clients/connect-kafka-client.ts'
 
 /** Returns the leader of a random partition of one of the topics. */
 export async function randomLeader(

@@ -1,11 +1,11 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { defineHarness } from '../../harness/definition.ts'
+import { defineHarness } from '../../harness/define-harness.ts'
 import { flag, integer, untimed, type Values } from '../../harness/options.ts'
 import { startBroker } from '../../support/brokers/broker-process.ts'
 import { median } from '../../support/checkers/statistics.ts'
-import { runUnchecked } from '../../support/runtime/child.ts'
+import { runUnchecked } from '../../support/runtime/child-process.ts'
 import { freePorts } from '../../support/runtime/free-ports.ts'
 import { basic, cpuMsOf, peakMemoryMib, startSecuredBroker } from './secured-broker.ts'
 

@@ -1,14 +1,14 @@
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { defineHarness } from '../../harness/definition.ts'
+import { defineHarness } from '../../harness/define-harness.ts'
 import { decimal, flag, integer, text } from '../../harness/options.ts'
 import { median } from '../../support/checkers/statistics.ts'
-import { createTopics } from '../../support/clients/data-requests.ts'
+import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
 import { WireClient } from '../../support/clients/wire-client.ts'
-import { Child } from '../../support/runtime/child.ts'
+import { Child } from '../../support/runtime/child-process.ts'
 import { builtFile, packageRoot } from '../../support/runtime/package-root.ts'
-import { ABUSES, type Abuse } from './abuses.ts'
+import { ABUSES, type Abuse } from './dos-attacks.ts'
 import { type Latencies, measureLatencies } from './latency-probe.ts'
 
 interface Costs {
@@ -51,7 +51,7 @@ async function measure(abuse: Abuse, durationMs: number): Promise<Result> {
     await createTopics(client, [TOPIC])
     await measureLatencies(client, TOPIC, 1000)
     const baseline = await measureLatencies(client, TOPIC, durationMs)
-    const abuser = start('abuser-main.js', [abuse.name, String(port)])
+    const abuser = start('dos-attacker-main.js', [abuse.name, String(port)])
     await readJsonLine(abuser)
     await costs()
     const underAbuse = await measureLatencies(client, TOPIC, durationMs)

@@ -13,7 +13,7 @@ import {
 } from '../../../src/protocol/generated/produce-fetch.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, fetchOne, offsetAt, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, fetchOne, offsetAt, produce } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { recordingLogger } from '../../support/fakes/recording-logger.ts'
 import { nextTurn } from '../../support/runtime/wait.ts'

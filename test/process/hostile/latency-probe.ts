@@ -1,5 +1,5 @@
 import { percentile } from '../../support/checkers/statistics.ts'
-import { batchOf, fetchOne, produce } from '../../support/clients/data-requests.ts'
+import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { sleep } from '../../support/runtime/wait.ts'
 

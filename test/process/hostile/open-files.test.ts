@@ -3,8 +3,8 @@ import { connect, type Socket } from 'node:net'
 import { afterEach, expect, test } from 'vitest'
 import { defaultListGroupsRequest } from '../../../src/protocol/generated/groups.ts'
 import { type BrokerProcess, startBroker } from '../../support/brokers/broker-process.ts'
-import { batchOf, produce } from '../../support/clients/data-requests.ts'
-import { createTopic } from '../../support/clients/topics.ts'
+import { createTopic } from '../../support/clients/create-topic.ts'
+import { batchOf, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { WireClient } from '../../support/clients/wire-client.ts'
 
 const OPEN_FILES = 200

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { startBroker } from '../../support/brokers/broker-process.ts'
-import { run } from '../../support/runtime/child.ts'
+import { run } from '../../support/runtime/child-process.ts'
 import { freePorts } from '../../support/runtime/free-ports.ts'
 import { builtFile } from '../../support/runtime/package-root.ts'
 

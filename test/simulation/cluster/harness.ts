@@ -1,10 +1,10 @@
-import { defineHarness } from '../../harness/definition.ts'
-import { rerunMutated, runMutants } from '../../harness/mutation.ts'
+import { defineHarness } from '../../harness/define-harness.ts'
+import { rerunMutated, runMutants } from '../../harness/mutation-test-runner.ts'
 import { decimal, flag, integer, listOf, oneOf, text, type Values } from '../../harness/options.ts'
 import { runSeeds, seedOptions } from '../../harness/seeds.ts'
 import type { ClusterSimulation } from './cluster-simulation.ts'
 import { SIM_MUTANTS, type SimMutant } from './mutants.ts'
-import { RareStates } from './rare-states.ts'
+import { RareStates } from './rare-state-counters.ts'
 import { describeScenario, type Scenario, scenarioOf } from './scenario.ts'
 import { simulate } from './simulate.ts'
 

@@ -10,7 +10,7 @@ import type { RoleName } from '../../../src/raft/role.ts'
 import { LogReplica } from '../../../src/storage/log/log-replica.ts'
 import { LogSegments } from '../../../src/storage/log/log-segments.ts'
 import type { LeaderEvent } from './leader-events.ts'
-import { RareStates } from './rare-states.ts'
+import { RareStates } from './rare-state-counters.ts'
 import { Violation } from './violation.ts'
 
 const LEADING: ReadonlySet<string> = new Set(['elected', 'leader', 'resigning'])

@@ -6,7 +6,7 @@ import { createTopic, metadataOf } from './cluster-state.ts'
 import { COMMITTED, readPartition } from './consumers.ts'
 import { committedOffset, tryCommitOffset } from './offset-commits.ts'
 import { IdempotentWriter, recordOf } from './producers.ts'
-import { submitToScheduler } from './schedules.ts'
+import { submitToScheduler } from './schedule-workload.ts'
 import { TransactionalProducer } from './transactional-producer.ts'
 import { Violation } from './violation.ts'
 

@@ -18,14 +18,14 @@ import {
   wordCodec,
 } from '../../support/fakes/word-count.ts'
 import { Clock } from './clock.ts'
-import { type LeaderLog, MachinePartition } from './machine-partition.ts'
 import { Network } from './network.ts'
 import { codec, Oracle } from './oracle.ts'
 import { OUTPUT, ResendingWordCount } from './resending-word-count.ts'
 import { SourcePartition } from './source-partition.ts'
+import { type LeaderLog, MachinePartition } from './state-machine-partition.ts'
 import { simpleTimerQueues } from './timer-queues.ts'
 import { TargetTopics } from './topics.ts'
-import { WordDigest } from './word-digest.ts'
+import { WordDigest } from './word-count-preaggregation.ts'
 
 type Host = ServiceHost<WordCommand, WordEvent, WordReply, WordQuery>
 

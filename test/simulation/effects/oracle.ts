@@ -13,9 +13,9 @@ import {
 import { ServiceWrapper } from '../../../src/state-machine/service/service-wrapper.ts'
 import { type WordEvent, wordCodec } from '../../support/fakes/word-count.ts'
 import { EffectHistory, keyOf } from './effect-history.ts'
-import type { MachineObserver, MachinePartition } from './machine-partition.ts'
 import { type DigestedEvent, OUTPUT, ResendingWordCount } from './resending-word-count.ts'
 import type { SourcePartition } from './source-partition.ts'
+import type { MachineObserver, MachinePartition } from './state-machine-partition.ts'
 import { Violation } from './violation.ts'
 
 export const codec = wrapperCodec(wordCodec)

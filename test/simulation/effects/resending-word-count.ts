@@ -9,7 +9,7 @@ import {
   type WordEvent,
   type WordReply,
 } from '../../support/fakes/word-count.ts'
-import type { DigestedWords } from './word-digest.ts'
+import type { DigestedWords } from './word-count-preaggregation.ts'
 
 export const OUTPUT = 'output'
 /** The value prefix of an effect that is resent after it was undeliverable. */

@@ -1,6 +1,6 @@
-import { defineHarness } from '../../harness/definition.ts'
+import { defineHarness } from '../../harness/define-harness.ts'
 import type { Mutant } from '../../harness/mutant.ts'
-import { rerunMutated } from '../../harness/mutation.ts'
+import { rerunMutated } from '../../harness/mutation-test-runner.ts'
 import { oneOf } from '../../harness/options.ts'
 import { reportFinding, runSeeds, seedOptions } from '../../harness/seeds.ts'
 import { DISK_MUTANTS } from './disk-mutants.ts'

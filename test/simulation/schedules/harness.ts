@@ -1,4 +1,4 @@
-import { defineHarness } from '../../harness/definition.ts'
+import { defineHarness } from '../../harness/define-harness.ts'
 import { integer, text } from '../../harness/options.ts'
 import { checkSchedules } from './cron-oracle.ts'
 import { UNUSUAL_ZONES } from './unusual-zones.ts'

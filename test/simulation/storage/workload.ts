@@ -2,7 +2,7 @@ import type { DataDirectory } from '../../../src/storage/directory/data-director
 import type { Log } from '../../../src/storage/log/log.ts'
 import { append, openDirectory, startTerm, TOPIC_ID } from '../../support/fixtures/storage.ts'
 import { nextTurn } from '../../support/runtime/wait.ts'
-import { CONFIG, type StorageRun } from './durability.ts'
+import { CONFIG, type StorageRun } from './durability-checker.ts'
 
 /** One step of a storage workload. `count` is a number of batches. */
 export type Step =

@@ -6,9 +6,9 @@ import { partitionKey } from '../../../src/state-machine/service/outbox.ts'
 import type { Effect } from '../../../src/state-machine/service/service-machine.ts'
 import { Random } from '../../fuzz/random.ts'
 import { SimulatedClock, SimulatedProcess } from '../cluster/clock.ts'
+import { BEHAVIOURS, Subscriber, type SubscriberContext } from './delivery-checker.ts'
 import { Receivers } from './receivers.ts'
 import { SimulatedLeader } from './simulated-leader.ts'
-import { BEHAVIOURS, Subscriber, type SubscriberContext } from './subscriber.ts'
 import { type Log, Topics } from './topics.ts'
 
 const TOPICS = ['orders', 'bills', 'mails']

@@ -1,5 +1,5 @@
-import { defineHarness } from '../../harness/definition.ts'
-import { rerunMutated } from '../../harness/mutation.ts'
+import { defineHarness } from '../../harness/define-harness.ts'
+import { rerunMutated } from '../../harness/mutation-test-runner.ts'
 import { integer } from '../../harness/options.ts'
 import { runSeeds, seedOptions } from '../../harness/seeds.ts'
 import { MUTANTS } from './mutants.ts'

@@ -1,7 +1,7 @@
 import type { HttpSender, OutboundRequest, OutboundResponse } from '../../../src/base/http-sender.ts'
 import type { Random } from '../../fuzz/random.ts'
 import type { SimulatedProcess } from '../cluster/clock.ts'
-import { BEHAVIOURS, type ReceiverBehaviour, type Subscriber } from './subscriber.ts'
+import { BEHAVIOURS, type ReceiverBehaviour, type Subscriber } from './delivery-checker.ts'
 
 const CONNECTION_REFUSED = { error: 'connection_refused' } as const
 const REJECTED: OutboundResponse = { status: 400, headers: {}, body: 'invalid' }

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Child, startChild } from '../runtime/child.ts'
+import { Child, startChild } from '../runtime/child-process.ts'
 import { builtFile } from '../runtime/package-root.ts'
 import { sleep } from '../runtime/wait.ts'
 

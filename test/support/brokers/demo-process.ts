@@ -1,4 +1,4 @@
-import { startChild } from '../runtime/child.ts'
+import { startChild } from '../runtime/child-process.ts'
 import { builtFile } from '../runtime/package-root.ts'
 
 /** The console pages that the demo fills: a name, the URL fragment, and text that shows that data has arrived. */

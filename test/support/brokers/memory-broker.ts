@@ -8,7 +8,7 @@ import { Broker } from '../../../src/broker/startup/broker.ts'
 import { errorName } from '../../../src/protocol/error-codes.ts'
 import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
-import { createTopics } from '../clients/data-requests.ts'
+import { createTopics } from '../clients/kafka-request-helpers.ts'
 import { WireClient } from '../clients/wire-client.ts'
 
 /** Broker dependencies that a test can replace. */

@@ -3,7 +3,7 @@ import { defaultApiVersionsRequest } from '../../../src/protocol/generated/conne
 import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata.ts'
 import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
-import { batchOf, createTopics, produce } from '../clients/data-requests.ts'
+import { batchOf, createTopics, produce } from '../clients/kafka-request-helpers.ts'
 import type { WireClient } from '../clients/wire-client.ts'
 import { recordingLogger } from '../fakes/recording-logger.ts'
 import { SkewedEnvironment } from '../fakes/skewed-environment.ts'

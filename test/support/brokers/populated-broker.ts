@@ -1,7 +1,7 @@
 import { type Environment, systemEnvironment } from '../../../src/base/environment.ts'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
 import { API_NAMES, API_TABLE, type ApiName } from '../../../src/protocol/api.ts'
-import { batchOf, produce } from '../clients/data-requests.ts'
+import { batchOf, produce } from '../clients/kafka-request-helpers.ts'
 import { TransactionalClient } from '../clients/transactional-client.ts'
 import type { WireClient } from '../clients/wire-client.ts'
 import { MemoryBroker } from './memory-broker.ts'

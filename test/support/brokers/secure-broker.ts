@@ -5,7 +5,7 @@ import { parseProperties } from '../../../src/broker/options/properties.ts'
 import { runCli } from '../../../src/cli/program.ts'
 import { brokerFileName } from '../../../src/cli/security/secure-broker-config.ts'
 import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
-import { FakeIo } from '../fakes/fake-io.ts'
+import { FakeIo } from '../fakes/fake-cli-io.ts'
 import { MemoryBroker } from './memory-broker.ts'
 
 /**

@@ -3,7 +3,7 @@ import { systemEnvironment } from '../../../src/base/environment.ts'
 import { COMMAND_CONFIG_ENV } from '../../../src/cli/common/connection/command-config.ts'
 import { runCli } from '../../../src/cli/program.ts'
 import { brokerFileName } from '../../../src/cli/security/secure-broker-config.ts'
-import { FakeIo } from '../fakes/fake-io.ts'
+import { FakeIo } from '../fakes/fake-cli-io.ts'
 
 /**
  * Runs `millrace security init` for each host, and configures this process and its children to authenticate

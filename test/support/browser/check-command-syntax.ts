@@ -4,7 +4,7 @@ import { systemEnvironment } from '../../../src/base/environment.ts'
 import { CommandRunner } from '../../../src/cli/common/command-runner.ts'
 import { buildProgram } from '../../../src/cli/program.ts'
 import { runProgram } from '../../../src/cli/root-command.ts'
-import { FakeIo } from '../fakes/fake-io.ts'
+import { FakeIo } from '../fakes/fake-cli-io.ts'
 
 /** A shell function that prints the number of its arguments and then the arguments, each ended by NUL. */
 const PRINT_ARGUMENTS = `millrace() { printf '%s\\0' "$#" "$@"; }`

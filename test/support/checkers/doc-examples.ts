@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import { runCli } from '../clients/run-cli.ts'
-import { Child } from '../runtime/child.ts'
+import { Child } from '../runtime/child-process.ts'
 import { packageRoot } from '../runtime/package-root.ts'
 import { testDirectory } from '../runtime/test-directory.ts'
 

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, mkdtemp, readdir, rename, rm } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { type RunOptions, run } from '../runtime/child.ts'
+import { type RunOptions, run } from '../runtime/child-process.ts'
 import { packageRoot } from '../runtime/package-root.ts'
 
 const ARTIFACT = 'org.openapitools:openapi-generator-cli'

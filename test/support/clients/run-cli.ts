@@ -1,6 +1,6 @@
 import { systemEnvironment } from '../../../src/base/environment.ts'
 import { runCli as runProgram } from '../../../src/cli/program.ts'
-import { FakeIo } from '../fakes/fake-io.ts'
+import { FakeIo } from '../fakes/fake-cli-io.ts'
 
 /** The stdin and terminal settings of a command. */
 interface RunCliOptions {

@@ -1,7 +1,7 @@
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
 import { type ErrorName, errorName } from '../../../src/protocol/error-codes.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
-import { fetchOne } from './data-requests.ts'
+import { fetchOne } from './kafka-request-helpers.ts'
 import type { WireClient } from './wire-client.ts'
 
 /** Per-request overrides of the client's fields. */

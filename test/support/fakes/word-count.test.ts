@@ -1,6 +1,6 @@
 import { it } from 'vitest'
 import { expectCheckpointEquivalence } from '../checkers/checkpoint-equivalence.ts'
-import fc from '../data/property.ts'
+import fc from '../data/seeded-fast-check.ts'
 import { WordCount, type WordEvent } from './word-count.ts'
 
 it('WordCount restores the same state from a checkpoint started at any point', () => {

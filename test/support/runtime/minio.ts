@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { Child } from './child.ts'
+import { Child } from './child-process.ts'
 import { freePorts } from './free-ports.ts'
 import { testDirectory } from './test-directory.ts'
 

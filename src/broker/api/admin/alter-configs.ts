@@ -8,7 +8,7 @@ import type { Handler, RequestContext } from '../../net/handler.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
 import { controllerResult, TIMED_OUT } from './controller-outcome.ts'
 import { CONFIG_RESOURCE } from './describe-configs.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
 import { CONFIG_CHANGES_PER_RESOURCE_MAX, REQUESTED_RESOURCES_MAX } from './request-limits.ts'
 
 /** The config operations, indexed by their Kafka protocol code. */

@@ -1,7 +1,7 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { Handler } from '../../net/handler.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
 
 /**
  * Handles AlterReplicaLogDirs (KIP-113). A broker has one data directory, so only a move to that directory

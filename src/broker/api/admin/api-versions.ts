@@ -2,7 +2,7 @@ import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { defaultApiVersionsResponse } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
 import { advertisedFeaturesOf } from './features.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
 
 const SOFTWARE_PATTERN = /^[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?$/
 const SOFTWARE_LENGTH_MAX = 1000

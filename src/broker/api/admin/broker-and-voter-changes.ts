@@ -2,7 +2,7 @@ import { apiError, type ErrorName } from '../../../protocol/error-codes.ts'
 import type { HandlersFor } from '../../net/handler.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
 import { controllerResult } from './controller-outcome.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
 
 /** The Kafka APIs that unregister brokers and add or remove metadata quorum voters (KIP-500, KIP-853). */
 type ClusterMemberApi = 'UnregisterBroker' | 'AddRaftVoter' | 'RemoveRaftVoter'

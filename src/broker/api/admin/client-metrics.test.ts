@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { MemoryMachineLog } from '../../../../test/support/fakes/memory-machine-log.ts'
+import { MemoryMachineLog } from '../../../../test/support/fakes/memory-state-machine-log.ts'
 import { AdminFixture } from '../../../../test/support/fixtures/admin-fixture.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { CLIENT_METRICS_MAX } from '../../metadata/metadata-machine.ts'

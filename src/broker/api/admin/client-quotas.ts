@@ -15,7 +15,7 @@ import {
   isQuotaEntityType,
   type QuotaEntity,
 } from '../../net/quotas/quota-entity.ts'
-import { mapTimeSliced } from '../time-sliced.ts'
+import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
 import { submitValidAlterations } from './alter-configs.ts'
 import {
@@ -25,7 +25,7 @@ import {
   validateQuotaFilter,
   validateQuotaOps,
 } from './client-quota-validation.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
 
 /** The maximum number of quota changes in one request. */
 const CHANGES_MAX = 10_000

@@ -1,7 +1,7 @@
 import { findDuplicates } from '../../../base/collections.ts'
 import type { CreatePartitionsRequestTopic } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
 import {
   applyMutationQuota,
   DUPLICATE_TOPIC,

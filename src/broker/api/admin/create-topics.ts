@@ -9,7 +9,7 @@ import { BROKER_DEFAULT, type TopicCreation } from '../../metadata/metadata-comm
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import type { Handler } from '../../net/handler.ts'
 import { TopicConfigEntries } from './config-entries.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
 import {
   applyMutationQuota,
   DUPLICATE_TOPIC,

@@ -9,7 +9,7 @@ import type {
 } from '../../../protocol/generated/index.ts'
 import type { TopicReference } from '../../metadata/metadata-command.ts'
 import type { Handler } from '../../net/handler.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
 import { applyMutationQuota, QUOTA_EXCEEDED, submitTopicChunks } from './topic-mutations.ts'
 
 const TOPIC_IDS_SINCE = 6

@@ -2,8 +2,8 @@ import { apiError, type ErrorName } from '../../../protocol/error-codes.ts'
 import { defaultDescribeClusterResponse } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
 import { AUTHORIZED_OPERATIONS_OMITTED, CLUSTER_OPERATIONS } from './authorized-operations.ts'
-import { brokersOnListener, reachableBrokers } from './cluster-view.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
+import { brokersOnListener, reachableBrokers } from './reachable-brokers.ts'
 
 /** Kafka's codes for the type of endpoint that the client expects to be connected to. */
 const ENDPOINT_TYPE = { broker: 1, controller: 2 } as const

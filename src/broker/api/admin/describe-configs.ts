@@ -20,7 +20,7 @@ import {
   loggerEntries,
   TopicConfigEntries,
 } from './config-entries.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
 
 /** Kafka's protocol codes for the types of config resource. */
 export const CONFIG_RESOURCE = { topic: 2, broker: 4, logger: 8, clientMetrics: 16, group: 32 } as const

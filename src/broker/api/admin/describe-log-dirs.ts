@@ -5,8 +5,8 @@ import type {
   DescribeLogDirsResponseResultTopic,
 } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { dedupeTopicPartitions, mapTimeSliced } from '../time-sliced.ts'
-import type { AdminPorts } from './ports.ts'
+import { dedupeTopicPartitions, mapTimeSliced } from '../time-sliced-iteration.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
 
 const UNKNOWN_BYTES = -1
 

@@ -11,9 +11,9 @@ import { directoryOfReplica, nodeOfReplica } from '../../../raft/model/replica-i
 import { KAFKA_METADATA_TOPIC } from '../../metadata/internal-topics.ts'
 import type { QuorumReplica, QuorumState } from '../../metadata/quorum-state.ts'
 import type { ConnectionInfo, Handler } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced.ts'
-import { brokersOnListener } from './cluster-view.ts'
-import type { AdminPorts } from './ports.ts'
+import { mapTimeSliced } from '../time-sliced-iteration.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
+import { brokersOnListener } from './reachable-brokers.ts'
 import { partitionLimitError } from './request-limits.ts'
 
 /** The first DescribeQuorum version that includes directory IDs and voter addresses. */

@@ -10,10 +10,10 @@ import {
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import type { PartitionImage } from '../../metadata/partition-image.ts'
 import type { Handler } from '../../net/handler.ts'
-import { sortedNamesFrom } from '../time-sliced.ts'
+import { sortedNamesFrom } from '../time-sliced-iteration.ts'
 import { TOPIC_OPERATIONS } from './authorized-operations.ts'
-import { partitionLeaderOf, replicaStatesOf, unknownTopicResult } from './cluster-view.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
+import { partitionLeaderOf, replicaStatesOf, unknownTopicResult } from './reachable-brokers.ts'
 
 type DescribeTopicPartitionsResponse = ResponseOf<'DescribeTopicPartitions'>
 

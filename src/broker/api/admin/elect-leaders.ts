@@ -9,9 +9,9 @@ import {
 } from '../../../protocol/error-codes.ts'
 import type { ElectLeadersResponseReplicaElectionResult } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced.ts'
-import { partitionLeaderOf } from './cluster-view.ts'
-import type { AdminPorts } from './ports.ts'
+import { mapTimeSliced } from '../time-sliced-iteration.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
+import { partitionLeaderOf } from './reachable-brokers.ts'
 import { partitionLimitError } from './request-limits.ts'
 
 const ELECTION_TYPE = { preferred: 0, unclean: 1 } as const

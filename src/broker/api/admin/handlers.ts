@@ -13,13 +13,13 @@ import { describeLogDirsHandler } from './describe-log-dirs.ts'
 import { describeQuorumHandler } from './describe-quorum.ts'
 import { describeTopicPartitionsHandler } from './describe-topic-partitions.ts'
 import { electLeadersHandler } from './elect-leaders.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
 import { listConfigResourcesHandler } from './list-config-resources.ts'
 import { metadataHandler } from './metadata.ts'
 import {
   alterPartitionReassignmentsHandler,
   listPartitionReassignmentsHandler,
 } from './partition-reassignments.ts'
-import type { AdminPorts } from './ports.ts'
 import { updateFeaturesHandler } from './update-features.ts'
 
 /** The Kafka APIs for discovery and for administering topics, configs, quotas and the cluster. */

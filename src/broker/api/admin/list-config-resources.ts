@@ -2,7 +2,7 @@ import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { ListConfigResourcesResponseConfigResource } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
 import { CONFIG_RESOURCE } from './describe-configs.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
 
 const ALL_RESOURCE_TYPES_SINCE = 1
 

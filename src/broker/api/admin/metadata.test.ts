@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { MemoryMachineLog } from '../../../../test/support/fakes/memory-machine-log.ts'
+import { MemoryMachineLog } from '../../../../test/support/fakes/memory-state-machine-log.ts'
 import { AdminFixture, CLUSTER_ID } from '../../../../test/support/fixtures/admin-fixture.ts'
 import { promisesSettled } from '../../../../test/support/runtime/wait.ts'
 import { uuidFromString, ZERO_UUID } from '../../../base/uuid.ts'

@@ -12,14 +12,19 @@ import {
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import type { PartitionImage } from '../../metadata/partition-image.ts'
 import type { ConnectionInfo, Handler, RequestContext } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced.ts'
+import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import {
   AUTHORIZED_OPERATIONS_OMITTED,
   CLUSTER_OPERATIONS,
   TOPIC_OPERATIONS,
 } from './authorized-operations.ts'
-import { partitionLeaderOf, reachableBrokers, replicaStatesOf, unknownTopicResult } from './cluster-view.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
+import {
+  partitionLeaderOf,
+  reachableBrokers,
+  replicaStatesOf,
+  unknownTopicResult,
+} from './reachable-brokers.ts'
 import { AUTO_CREATED_TOPICS_MAX, TopicAutoCreator } from './topic-auto-creator.ts'
 
 type MetadataRequest = RequestOf<'Metadata'>

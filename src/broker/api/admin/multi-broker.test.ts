@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { AdminFixture, createTopicsRequest } from '../../../../test/support/fixtures/admin-fixture.ts'
-import { directoryOf } from '../../../../test/support/fixtures/metadata-cluster.ts'
+import { directoryOf } from '../../../../test/support/fixtures/metadata-state-machine-fixture.ts'
 import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 

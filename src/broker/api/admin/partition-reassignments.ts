@@ -10,10 +10,10 @@ import { type CommandOf, NO_OP_COMMAND } from '../../metadata/metadata-command.t
 import type { MetadataImage, TopicImage } from '../../metadata/metadata-image.ts'
 import { reassignmentOf } from '../../metadata/partition-image.ts'
 import type { Handler } from '../../net/handler.ts'
-import { dedupeTopicPartitions, mapTimeSliced } from '../time-sliced.ts'
-import { replicaBrokerIdsOf } from './cluster-view.ts'
+import { dedupeTopicPartitions, mapTimeSliced } from '../time-sliced-iteration.ts'
 import { controllerResult, outcomeBy } from './controller-outcome.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
+import { replicaBrokerIdsOf } from './reachable-brokers.ts'
 import { partitionLimitError } from './request-limits.ts'
 
 type ChangeReplicasCommand = CommandOf<'change-replicas'>

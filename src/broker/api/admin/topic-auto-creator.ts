@@ -2,7 +2,7 @@ import { withTimeout } from '../../../base/timing.ts'
 import { isInternalTopic, isReservedTopic } from '../../metadata/internal-topics.ts'
 import { BROKER_DEFAULT, type TopicCreation } from '../../metadata/metadata-command.ts'
 import { validateTopicName } from '../../metadata/topic-name.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
 
 /**
  * The maximum number of topics that one Metadata request auto-creates. The rest are created when the client

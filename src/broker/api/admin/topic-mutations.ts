@@ -7,7 +7,7 @@ import type { TopicOutcome } from '../../metadata/metadata-command.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import type { ControllerMutationQuota } from '../../net/quotas/controller-mutation-quota.ts'
 import { controllerResult, outcomeBy } from './controller-outcome.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
 
 /** The number of topics per metadata command. Other requests are served between chunks. */
 const TOPICS_PER_CHUNK = 100

@@ -4,7 +4,7 @@ import type { Handler } from '../../net/handler.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
 import { controllerResult } from './controller-outcome.ts'
 import { advertisedFeaturesOf } from './features.ts'
-import type { AdminPorts } from './ports.ts'
+import type { AdminPorts } from './handler-dependencies.ts'
 import { REQUESTED_RESOURCES_MAX } from './request-limits.ts'
 
 /** Kafka's protocol codes for the type of a feature update. */

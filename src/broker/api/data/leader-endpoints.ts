@@ -1,5 +1,5 @@
 import type { ConnectionInfo } from '../../net/handler.ts'
-import type { ReachableBroker } from '../admin/cluster-view.ts'
+import type { ReachableBroker } from '../admin/reachable-brokers.ts'
 
 /** Returns the unfenced brokers with their addresses on the connection's listener. */
 export type BrokerEndpointLookup = (connection: ConnectionInfo) => readonly ReachableBroker[]

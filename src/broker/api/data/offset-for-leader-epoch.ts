@@ -2,7 +2,7 @@ import type { ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { Handler } from '../../net/handler.ts'
 import type { PartitionRegistry } from '../../partition/partition-registry.ts'
-import { findDeposedLeaders } from '../deposed-leaders.ts'
+import { findDeposedLeaders } from '../stale-leader-check.ts'
 
 type PartitionResult = ResponseOf<'OffsetForLeaderEpoch'>['topics'][number]['partitions'][number]
 

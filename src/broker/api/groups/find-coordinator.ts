@@ -2,8 +2,8 @@ import { TimeSlice } from '../../../base/time-slice.ts'
 import { apiError, ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
 import { defaultFindCoordinatorResponse } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced.ts'
-import type { CoordinatorEndpoint, GroupApiPorts } from './ports.ts'
+import { mapTimeSliced } from '../time-sliced-iteration.ts'
+import type { CoordinatorEndpoint, GroupApiPorts } from './handler-dependencies.ts'
 
 const BATCH_SINCE = 4
 

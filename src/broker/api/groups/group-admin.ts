@@ -8,9 +8,9 @@ import {
 } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
 import { GROUP_OPERATIONS } from '../admin/authorized-operations.ts'
-import { mapTimeSliced } from '../time-sliced.ts'
+import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import { coordinatorErrorCode } from './coordinator-error-code.ts'
-import type { GroupApiPorts } from './ports.ts'
+import type { GroupApiPorts } from './handler-dependencies.ts'
 
 const DESCRIBE_NOT_FOUND_SINCE = 6
 const ECHOED_ID_LENGTH_MAX = 255

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { MemoryMachineLog } from '../../../../test/support/fakes/memory-machine-log.ts'
+import { MemoryMachineLog } from '../../../../test/support/fakes/memory-state-machine-log.ts'
 import { GroupHandlersFixture, TOPIC_ID } from '../../../../test/support/fixtures/group-handlers-fixture.ts'
 import { subscription } from '../../../../test/support/fixtures/group-machine-fixture.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'

@@ -1,11 +1,11 @@
 import type { Handlers } from '../../net/handler.ts'
 import { findCoordinatorHandler } from './find-coordinator.ts'
 import { deleteGroupsHandler, describeGroupsHandler, listGroupsHandler } from './group-admin.ts'
+import type { GroupApiPorts } from './handler-dependencies.ts'
 import { heartbeatHandler, joinGroupHandler, leaveGroupHandler, syncGroupHandler } from './membership.ts'
 import { offsetCommitHandler } from './offset-commit.ts'
 import { offsetDeleteHandler } from './offset-delete.ts'
 import { offsetFetchHandler } from './offset-fetch.ts'
-import type { GroupApiPorts } from './ports.ts'
 import { unsupportedGroupHandlers } from './unsupported-group-types.ts'
 
 /** The Kafka APIs for consumer groups and committed offsets. */

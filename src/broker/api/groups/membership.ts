@@ -12,7 +12,7 @@ import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { JoinCommand, JoinReply, SyncCommand, SyncReply } from '../../coordinator/groups/group-types.ts'
 import type { ConnectionInfo, Handler, RequestContext } from '../../net/handler.ts'
 import { coordinatorErrorCode } from './coordinator-error-code.ts'
-import type { GroupApiPorts } from './ports.ts'
+import type { GroupApiPorts } from './handler-dependencies.ts'
 
 const JOIN_REBALANCE_TIMEOUT_SINCE = 1
 const JOIN_MEMBER_ID_REQUIRED_SINCE = 4

@@ -5,7 +5,7 @@ import type { OffsetCommitRequestTopic } from '../../../protocol/generated/index
 import type { CommitCommand, OffsetToCommit } from '../../coordinator/groups/group-types.ts'
 import type { Handler } from '../../net/handler.ts'
 import { coordinatorErrorCode } from './coordinator-error-code.ts'
-import type { GroupApiPorts, TopicResolver } from './ports.ts'
+import type { GroupApiPorts, TopicResolver } from './handler-dependencies.ts'
 
 const GROUP_NOT_FOUND_SINCE = 9
 const TOPIC_IDS_SINCE = 10

@@ -2,7 +2,7 @@ import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { defaultOffsetDeleteResponse } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
 import { coordinatorErrorCode } from './coordinator-error-code.ts'
-import type { GroupApiPorts } from './ports.ts'
+import type { GroupApiPorts } from './handler-dependencies.ts'
 
 /** Handles OffsetDelete. Returns a result for every requested partition, in request order. */
 export function offsetDeleteHandler({ coordinator, topics }: GroupApiPorts): Handler<'OffsetDelete'> {

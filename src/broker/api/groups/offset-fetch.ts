@@ -10,9 +10,9 @@ import {
 } from '../../../protocol/generated/index.ts'
 import type { FetchedOffset, TopicPartitions } from '../../coordinator/groups/group-types.ts'
 import type { Handler } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced.ts'
+import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import { coordinatorErrorCode } from './coordinator-error-code.ts'
-import type { GroupApiPorts, TopicResolver } from './ports.ts'
+import type { GroupApiPorts, TopicResolver } from './handler-dependencies.ts'
 
 const GROUP_ERROR_SINCE = 2
 const GROUP_LIST_SINCE = 8

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { throughCodecs, versionsOf } from '../../../../test/support/clients/through-codecs.ts'
+import { throughCodecs, versionsOf } from '../../../../test/support/clients/call-handler-via-codecs.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { throughCodecs, versionsOf } from '../../../../test/support/clients/through-codecs.ts'
+import { throughCodecs, versionsOf } from '../../../../test/support/clients/call-handler-via-codecs.ts'
 import { MemoryAccessStore } from '../../../../test/support/fakes/memory-access-store.ts'
 import { systemEnvironment } from '../../../base/environment.ts'
 import type { IncomingResponseOf, OutgoingRequestOf } from '../../../protocol/api.ts'

@@ -12,7 +12,7 @@ import { type AclBinding, validateAcl } from '../../../security/acl/acl-binding.
 import type { AclBindingFilter, AclStore } from '../../../security/acl/acl-store.ts'
 import { KAFKA_RESOURCE_TYPES } from '../../../security/model/access-control.ts'
 import type { HandlersFor } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced.ts'
+import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import {
   ACL_CODE_ANY,
   ACL_CODE_UNKNOWN,

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { throughCodecs } from '../../../../test/support/clients/through-codecs.ts'
+import { throughCodecs } from '../../../../test/support/clients/call-handler-via-codecs.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { silentLogger } from '../../../base/logger.ts'
 import { type Uuid, uuidToString } from '../../../base/uuid.ts'

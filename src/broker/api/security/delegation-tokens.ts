@@ -10,7 +10,7 @@ import { ANONYMOUS, type Authorizer } from '../../../security/model/access-contr
 import type { DelegationTokens, TokenRejection } from '../../../security/tokens/delegation-tokens.ts'
 import type { DelegationToken } from '../../../security/tokens/token-entry.ts'
 import type { ConnectionInfo, Handler, HandlersFor } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced.ts'
+import { mapTimeSliced } from '../time-sliced-iteration.ts'
 
 /** The Kafka APIs that manage delegation tokens. */
 export type DelegationTokenApi =

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { throughCodecs } from '../../../../test/support/clients/through-codecs.ts'
+import { throughCodecs } from '../../../../test/support/clients/call-handler-via-codecs.ts'
 import { scramKeys } from '../../../../test/support/data/scram-keys.ts'
 import { MemoryAccessStore } from '../../../../test/support/fakes/memory-access-store.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'

@@ -13,7 +13,7 @@ import {
 } from '../../../protocol/scram/keys.ts'
 import type { UserAccounts, UserChange } from '../../../security/users/user-accounts.ts'
 import type { Handler, HandlersFor } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced.ts'
+import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
 
 /** The Kafka APIs that manage SCRAM credentials (KIP-554). */

@@ -9,9 +9,9 @@ import { EPOCH_PER_TRANSACTION_SINCE } from '../../coordinator/transactions/tran
 import { OFFSETS_TOPIC } from '../../metadata/internal-topics.ts'
 import type { Handler } from '../../net/handler.ts'
 import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
-import { mapTimeSliced } from '../time-sliced.ts'
+import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import { transactionErrorCode } from './error-codes.ts'
-import type { TransactionApiPorts } from './ports.ts'
+import type { TransactionApiPorts } from './handler-dependencies.ts'
 
 const BATCH_SINCE = 4
 

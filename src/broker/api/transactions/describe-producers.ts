@@ -8,9 +8,9 @@ import {
 import type { Handler } from '../../net/handler.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { NO_EPOCH } from '../../partition/replica.ts'
-import { findDeposedLeaders } from '../deposed-leaders.ts'
-import { dedupeTopicPartitions } from '../time-sliced.ts'
-import type { TransactionApiPorts } from './ports.ts'
+import { findDeposedLeaders } from '../stale-leader-check.ts'
+import { dedupeTopicPartitions } from '../time-sliced-iteration.ts'
+import type { TransactionApiPorts } from './handler-dependencies.ts'
 
 /**
  * The limit on producers in one response, equal to the limit per partition. Once it is reached, the remaining

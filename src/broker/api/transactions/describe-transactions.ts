@@ -6,8 +6,8 @@ import {
 } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
 import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
-import { mapTimeSliced } from '../time-sliced.ts'
-import type { TransactionApiPorts } from './ports.ts'
+import { mapTimeSliced } from '../time-sliced-iteration.ts'
+import type { TransactionApiPorts } from './handler-dependencies.ts'
 
 /**
  * Handles DescribeTransactions: returns the coordinator's state for each transactional ID. A duplicate ID

@@ -2,7 +2,7 @@ import { defaultEndTxnResponse } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
 import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
 import { transactionErrorCode } from './error-codes.ts'
-import type { TransactionApiPorts } from './ports.ts'
+import type { TransactionApiPorts } from './handler-dependencies.ts'
 
 const NEW_EPOCH_SINCE = 5
 

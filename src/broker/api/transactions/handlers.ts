@@ -3,8 +3,8 @@ import { addOffsetsToTxnHandler, addPartitionsToTxnHandler } from './add-to-tran
 import { describeProducersHandler } from './describe-producers.ts'
 import { describeTransactionsHandler } from './describe-transactions.ts'
 import { endTxnHandler } from './end-transaction.ts'
+import type { TransactionApiPorts } from './handler-dependencies.ts'
 import { listTransactionsHandler } from './list-transactions.ts'
-import type { TransactionApiPorts } from './ports.ts'
 import { txnOffsetCommitHandler } from './transactional-offset-commit.ts'
 import { writeTxnMarkersHandler } from './write-markers.ts'
 

@@ -10,7 +10,7 @@ import {
 } from '../../coordinator/transactions/transaction-types.ts'
 import type { Handler } from '../../net/handler.ts'
 import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
-import type { TransactionApiPorts } from './ports.ts'
+import type { TransactionApiPorts } from './handler-dependencies.ts'
 import { compileTransactionalIdPattern } from './transactional-id-pattern.ts'
 
 /**

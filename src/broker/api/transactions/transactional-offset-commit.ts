@@ -7,7 +7,7 @@ import type { Handler } from '../../net/handler.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
 import { commitExistingPartitions } from '../groups/offset-commit.ts'
-import type { TransactionApiPorts } from './ports.ts'
+import type { TransactionApiPorts } from './handler-dependencies.ts'
 
 const ABORTABLE_SINCE = 4
 const IMPLICIT_ADD_SINCE = 5

@@ -2,8 +2,8 @@ import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { WriteTxnMarkersRequestMarker } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { dedupeTopicPartitions } from '../time-sliced.ts'
-import type { TransactionApiPorts } from './ports.ts'
+import { dedupeTopicPartitions } from '../time-sliced-iteration.ts'
+import type { TransactionApiPorts } from './handler-dependencies.ts'
 
 /**
  * Handles WriteTxnMarkers, sent by a remote coordinator or by an operator who aborts a hanging transaction

@@ -7,7 +7,7 @@ import {
   defaultStreamsGroupDescribeResponseGroup,
 } from '../../../protocol/generated/index.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
-import { mapTimeSliced } from '../../api/time-sliced.ts'
+import { mapTimeSliced } from '../../api/time-sliced-iteration.ts'
 import { checkOffsetFetch } from './offset-fetch.ts'
 import {
   byVersion,

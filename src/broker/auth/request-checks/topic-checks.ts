@@ -5,7 +5,12 @@ import {
   type CreateTopicsResponseTopic,
   defaultCreateTopicsResponseTopic,
 } from '../../../protocol/generated/index.ts'
-import { mapTimeSliced } from '../../api/time-sliced.ts'
+import { mapTimeSliced } from '../../api/time-sliced-iteration.ts'
+import {
+  checkDescribeCluster,
+  checkDescribeTopicPartitions,
+  checkMetadataRequest,
+} from './metadata-checks.ts'
 import {
   chainChecks,
   hasPermission,
@@ -20,11 +25,6 @@ import {
   unlessClusterPermission,
 } from './request-check.ts'
 import { checkServiceConfigsOnCreate } from './service-config-checks.ts'
-import {
-  checkDescribeCluster,
-  checkDescribeTopicPartitions,
-  checkMetadataRequest,
-} from './topic-visibility.ts'
 
 /**
  * Removes a topic's configs from the CreateTopics response if the client may create the topic but has no

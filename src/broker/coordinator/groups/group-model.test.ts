@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import fc from '../../../../test/support/data/property.ts'
+import fc from '../../../../test/support/data/seeded-fast-check.ts'
 import {
   commitOf,
   GroupMachineFixture,

@@ -1,6 +1,6 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
-import { belongsToCurrentTopic, belongsToDeletedTopic } from './deleted-topics.ts'
+import { belongsToCurrentTopic, belongsToDeletedTopic } from './deleted-topic-offsets.ts'
 import type { Group } from './group.ts'
 import type { GroupConfig } from './group-config.ts'
 import type { GroupDecisionBuilder } from './group-decision-builder.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import fc from '../../../../test/support/data/property.ts'
+import fc from '../../../../test/support/data/seeded-fast-check.ts'
 import { TransactionFixture } from '../../../../test/support/fixtures/transaction-fixture.ts'
 import { isPrepared, PRODUCER_EPOCH_MAX } from './transitions.ts'
 

@@ -10,7 +10,7 @@ import {
   SENDER_CERTIFICATE,
   SENDER_KEY,
 } from '../../../../test/support/data/certificates.ts'
-import { FakeIo } from '../../../../test/support/fakes/fake-io.ts'
+import { FakeIo } from '../../../../test/support/fakes/fake-cli-io.ts'
 import { testDirectory } from '../../../../test/support/runtime/test-directory.ts'
 import { runCli } from '../../program.ts'
 import { EXIT_UNREACHABLE } from '../cli-error.ts'

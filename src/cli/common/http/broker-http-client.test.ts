@@ -1,7 +1,7 @@
 import { createServer, type RequestListener, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, expect, it } from 'vitest'
-import { FakeIo } from '../../../../test/support/fakes/fake-io.ts'
+import { FakeIo } from '../../../../test/support/fakes/fake-cli-io.ts'
 import { advanceUntilSettled, until } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { parseHttpBrokers } from '../option-parsers.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { run } from '../../../../test/support/runtime/child.ts'
+import { run } from '../../../../test/support/runtime/child-process.ts'
 import { builtFile } from '../../../../test/support/runtime/package-root.ts'
 
 it.runIf(process.platform === 'linux')(

@@ -9,7 +9,7 @@ import { COUNTER_MACHINE_KEYS, counterMachineKey } from '../counter-name.ts'
 import type { CounterChange, CounterChangeResult } from '../state/counter-change-batch.ts'
 import type { CounterCommand, CounterQuery, CounterReply, CounterValue } from '../state/counter-command.ts'
 import type { CounterEntry } from '../state/counter-event.ts'
-import { mergeNamespacePages, type NamespaceSummary } from '../state/namespace-page.ts'
+import { mergeNamespacePages, type NamespaceSummary } from '../state/namespace-pagination.ts'
 import { submitCounterChanges } from '../submit-counter-changes.ts'
 
 export type CounterPort = RoutePort<CounterCommand, CounterReply, CounterQuery>

@@ -8,7 +8,7 @@ import type { CounterEntry } from './counter-event.ts'
 import type { CounterPageScan } from './counter-page-scan.ts'
 import type { CounterSnapshot } from './history/counter-history.ts'
 import type { Contributions } from './multi-cluster/contributions.ts'
-import type { NamespaceSummary } from './namespace-page.ts'
+import type { NamespaceSummary } from './namespace-pagination.ts'
 import type {
   ExpireIdleCommand,
   SettingsCommand,

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { limitedMemory } from '../../../../test/support/fakes/memory-limits.ts'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
+import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
 import { encodeBatch, RecordCursor } from '../../../protocol/records.ts'
 import { CounterMachine } from './counter-machine.ts'
 import { IncrementDigest } from './increment-aggregation.ts'

@@ -1,5 +1,5 @@
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import { trimPage } from '../../../state-machine/service/authorized-page.ts'
+import { trimPage } from '../../../state-machine/service/acl-filtered-pagination.ts'
 import { defineListRoute, replyUnwrapper } from '../../../state-machine/service/crud-routes.ts'
 import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
 import { bindRoutes, defineRoute, resourceAccess } from '../../api/define-route.ts'

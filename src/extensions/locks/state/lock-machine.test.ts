@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { expectCheckpointEquivalence } from '../../../../test/support/checkers/checkpoint-equivalence.ts'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
 import { ManualEnvironment, type Timer } from '../../../base/environment.ts'
-import type { LockEvent } from './grant-store.ts'
 import type { AcquireRequest, LockCommand, LockReply } from './lock-command.ts'
+import type { LockEvent } from './lock-holder-store.ts'
 import { LOCK_POLL_TIMEOUT_MS, LOCK_WAITERS_MAX, LockMachine } from './lock-machine.ts'
 
 type ReplyOfKind<Name extends LockReply['kind']> = Extract<LockReply, { kind: Name }>

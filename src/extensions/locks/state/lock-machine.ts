@@ -12,7 +12,6 @@ import {
 import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
 import type { RequestReply, TimerChange } from '../../../state-machine/state-machine.ts'
 import { LOCK_METRICS } from '../lock-metrics.ts'
-import { type LockEvent, LockGrantStore } from './grant-store.ts'
 import {
   type AcquireRequest,
   type ActiveGrant,
@@ -24,6 +23,7 @@ import {
   type LockState,
   lockRequestBytes,
 } from './lock-command.ts'
+import { type LockEvent, LockGrantStore } from './lock-holder-store.ts'
 import { type LockWaiter, LockWaitQueues } from './wait-queues.ts'
 
 /** The maximum number of requests that can wait for one lock. The queue is searched linearly. */

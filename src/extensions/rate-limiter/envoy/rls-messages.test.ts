@@ -1,6 +1,6 @@
 import protobuf from 'protobufjs'
 import { describe, expect, it } from 'vitest'
-import fc from '../../../../test/support/data/property.ts'
+import fc from '../../../../test/support/data/seeded-fast-check.ts'
 import { encodeProtobuf } from '../../../base/protobuf.ts'
 import { decodeRlsRequest, encodeRlsResponse, type RlsStatus } from './rls-messages.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { worstExcess } from '../../../../test/support/checkers/limit-excess.ts'
+import { worstExcess } from '../../../../test/support/checkers/rate-limit-overshoot.ts'
 import { LimiterFixture } from '../../../../test/support/fixtures/limiter-fixture.ts'
 import { promisesSettled } from '../../../../test/support/runtime/wait.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { worstExcess } from '../../../../test/support/checkers/limit-excess.ts'
-import fc from '../../../../test/support/data/property.ts'
+import { worstExcess } from '../../../../test/support/checkers/rate-limit-overshoot.ts'
+import fc from '../../../../test/support/data/seeded-fast-check.ts'
 import { ByteAccount } from '../../../base/byte-account.ts'
 import { parseLimitRule } from '../rules/limit-rule.ts'
 import { LeaderLimit, type QuotaGrant } from './leader-limit-state.ts'

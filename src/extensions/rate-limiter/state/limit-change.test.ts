@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { callRoute, limitEndpoints } from '../../../../test/support/clients/limit-endpoints.ts'
+import { callRoute, limitEndpoints } from '../../../../test/support/clients/rate-limit-endpoints.ts'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
 import { LimiterFixture } from '../../../../test/support/fixtures/limiter-fixture.ts'
 import { promisesSettled } from '../../../../test/support/runtime/wait.ts'

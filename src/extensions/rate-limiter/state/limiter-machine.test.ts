@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { expectCheckpointEquivalence } from '../../../../test/support/checkers/checkpoint-equivalence.ts'
-import fc from '../../../../test/support/data/property.ts'
+import fc from '../../../../test/support/data/seeded-fast-check.ts'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
 import { formatLeases, type LimitCheck, parseLimitCheck } from '../checks/limit-check.ts'
 import { parseLimitRule } from '../rules/limit-rule.ts'

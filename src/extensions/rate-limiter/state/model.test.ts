@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { LimitModel } from '../../../../test/support/checkers/limit-model.ts'
+import { LimitModel } from '../../../../test/support/checkers/rate-limit-model.ts'
 import {
   callCommand,
   type LimitEndpoint,
   limitEndpoints,
   type Outcome,
-} from '../../../../test/support/clients/limit-endpoints.ts'
+} from '../../../../test/support/clients/rate-limit-endpoints.ts'
 import { seededRandom } from '../../../../test/support/data/seeded-random.ts'
 import { LimiterFixture } from '../../../../test/support/fixtures/limiter-fixture.ts'
 import { promisesSettled } from '../../../../test/support/runtime/wait.ts'

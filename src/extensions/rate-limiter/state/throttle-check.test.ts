@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import fc from '../../../../test/support/data/property.ts'
+import fc from '../../../../test/support/data/seeded-fast-check.ts'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
 import { createEmptyRow } from '../../../base/rate/meter.ts'
 import { TokenBucketMeter } from '../../../base/rate/token-bucket-meter.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import fc from '../../../../test/support/data/property.ts'
+import fc from '../../../../test/support/data/seeded-fast-check.ts'
 import { ByteAccount } from '../../../base/byte-account.ts'
 import { TopKeys } from './top-keys.ts'
 

@@ -7,7 +7,7 @@ import { TimeZoneCache } from './time-zone-cache.ts'
 test.each([
   ['30 2 * 3 0L', 'Europe/Berlin', 'skip'],
   ['* * 2 * 3 0L', 'Europe/Berlin', 'vixie'],
-  ['30 2 * 3 0#2', 'America/New_York', 'quartz'],
+  ['30 2 * 3 0#2', 'America/New_York', 'literal'],
   ['15 2 * 10 0#1', 'Australia/Lord_Howe', 'skip'],
 ] as const)('needs few offset lookups to find that %s is always in a gap in %s', (pattern, zone, dst) => {
   const schedule = parseSchedule(pattern, { zone, dst }, new TimeZoneCache()) as ParsedSchedule

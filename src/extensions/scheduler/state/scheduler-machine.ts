@@ -30,13 +30,6 @@ import type {
 } from './commands.ts'
 import { applyUpstreamRun, validateDependencyGraph } from './dag/dependencies.ts'
 import { DependencyChecker } from './dag/dependency-checker.ts'
-import {
-  CLOCK_CHECK_TIMER,
-  progressEvent,
-  recomputeTimesTimer,
-  type SchedulerDecision,
-  withProgress,
-} from './decision.ts'
 import { NamedTimers } from './named-timers.ts'
 import { RunHistory } from './runs/run-history.ts'
 import { BLOCKED_RETRY_MS, RunLeases } from './runs/run-leases.ts'
@@ -68,6 +61,13 @@ import {
   type StoredSchedule,
   withPendingRun,
 } from './schedules/schedule-store.ts'
+import {
+  CLOCK_CHECK_TIMER,
+  progressEvent,
+  recomputeTimesTimer,
+  type SchedulerDecision,
+  withProgress,
+} from './state-transition-result.ts'
 
 /**
  * The number of schedules whose next run times are recomputed in one step, which takes a few milliseconds.

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { batchOf, produce } from '../../../../test/support/clients/data-requests.ts'
+import { batchOf, produce } from '../../../../test/support/clients/kafka-request-helpers.ts'
 import { WebhookFixture } from '../../../../test/support/fixtures/webhook-fixture.ts'
 import { readFileIfExists, replaceFileAtomically } from '../../../storage/files/file-system.ts'
 

@@ -1,6 +1,6 @@
 import { compareStrings, type PageRequest } from '../../../base/page-collector.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import type { ItemPage } from '../../../state-machine/service/authorized-page.ts'
+import type { ItemPage } from '../../../state-machine/service/acl-filtered-pagination.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import type { HttpRequest } from '../../api/http-route.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../formats/scheduled-webhook-records.ts'

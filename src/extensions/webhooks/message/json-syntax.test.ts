@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import fc from '../../../../test/support/data/property.ts'
+import fc from '../../../../test/support/data/seeded-fast-check.ts'
 import { isJson } from './json-syntax.ts'
 
 function isParsed(text: string): boolean {

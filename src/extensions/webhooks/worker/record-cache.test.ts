@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { limitedMemory } from '../../../../test/support/fakes/memory-limits.ts'
+import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import type { WebhookDelivery } from './partition-progress.ts'

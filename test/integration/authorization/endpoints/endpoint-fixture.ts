@@ -6,7 +6,7 @@ import { defaultInitProducerIdRequest } from '../../../../src/protocol/generated
 import type { saltPassword } from '../../../../src/protocol/scram/keys.ts'
 import { formatBootstrapUsers } from '../../../../src/security/users/bootstrap-users.ts'
 import { MemoryBroker } from '../../../support/brokers/memory-broker.ts'
-import { createTopics } from '../../../support/clients/data-requests.ts'
+import { createTopics } from '../../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../../support/clients/wire-client.ts'
 import { scramKeys } from '../../../support/data/scram-keys.ts'
 import { recordingLogger } from '../../../support/fakes/recording-logger.ts'

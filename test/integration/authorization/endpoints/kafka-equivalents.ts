@@ -6,7 +6,7 @@ import {
 } from '../../../../src/protocol/generated/index.ts'
 import { toCommitTopics } from '../../../../src/sdk/kafka/committed-offsets.ts'
 import type { RequestFields } from '../../../../src/sdk/kafka/connection.ts'
-import { batchOf } from '../../../support/clients/data-requests.ts'
+import { batchOf } from '../../../support/clients/kafka-request-helpers.ts'
 import { NAMES } from './resource-fixtures.ts'
 
 /** A Kafka request. Omitted fields have their defaults. */

@@ -20,7 +20,7 @@ import {
 import { encodeVersioned } from '../../../../src/protocol/version-prefix.ts'
 import { MachineRuntime } from '../../../../src/state-machine/machine-runtime.ts'
 import type { Rejected } from '../../../../src/state-machine/pending-requests.ts'
-import { MemoryMachineLog } from '../../../support/fakes/memory-machine-log.ts'
+import { MemoryMachineLog } from '../../../support/fakes/memory-state-machine-log.ts'
 import { nextTurn } from '../../../support/runtime/wait.ts'
 
 /**

@@ -2,9 +2,9 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { run } from '../../../support/runtime/child.ts'
+import { run } from '../../../support/runtime/child-process.ts'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
-import { preparePower } from './power.ts'
+import { preparePower } from './power-loss-injector.ts'
 
 const hasGcc = spawnSync('gcc', ['--version']).status === 0
 

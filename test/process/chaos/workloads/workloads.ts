@@ -1,12 +1,12 @@
 import { ClientError } from '../../../../src/sdk/kafka/client-error.ts'
 import type { Cluster } from '../../../../src/sdk/kafka/cluster.ts'
 import { DEFAULT_RETRY_POLICY } from '../../../../src/sdk/kafka/retry.ts'
-import { openCluster } from '../../../support/clients/open-cluster.ts'
+import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { type Violation, Violations } from '../../crash/violations.ts'
-import { CompactedTable } from './compacted-table.ts'
+import { CompactedTable } from './compacted-topic.ts'
+import { TrimmedLog } from './delete-records.ts'
 import { ShortLivedTopics } from './short-lived-topics.ts'
-import { TrimmedLog } from './trimmed-log.ts'
 import { eventually, type Workload, type WorkloadContext } from './workload.ts'
 
 /** Short, because a network partition drops packets without closing the connection. */

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
-import { runRestoreDrill } from './rounds.ts'
+import { runRestoreDrill } from './restore-runner.ts'
 
 /** A smoke test. For a full run, use `npm run harness -- crash --workload backup-restore --runs 100`. */
 const BACKUPS = 3

@@ -1,6 +1,6 @@
 """Copies one topic to another exactly once, using transactions, until stdin closes.
 
-Takes one JSON argument; see CopierSettings in test/process/crash/exactly-once/copier-program.ts.
+Takes one JSON argument; see CopierSettings in test/process/crash/exactly-once/copier-process-helpers.ts.
 Output lines:
   "ready" when the producer has acquired the transactional ID
   "committed PARTITION:FIRST:END ..." when a commit is acknowledged, with the source ranges

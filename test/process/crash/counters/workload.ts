@@ -1,4 +1,4 @@
-import { createTopic } from '../../../support/clients/topics.ts'
+import { createTopic } from '../../../support/clients/create-topic.ts'
 import type { ServiceWorkload, ServiceWorkloadContext } from '../service-workload.ts'
 import type { Violation } from '../violations.ts'
 import { CounterClients, type Totals } from './clients.ts'

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { findPythonWith } from '../../../support/clients/external-clients.ts'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
-import { runDrains } from './rounds.ts'
+import { runDrains } from './drain-runner.ts'
 
 /**
  * A smoke test. For a full run, use `npm run harness -- crash --workload drain --partitions 1000 --runs 1`.

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { findPythonWith } from '../../../support/clients/external-clients.ts'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
-import { standaloneServer } from '../servers.ts'
-import { COPY_SETTINGS, runCopyRounds } from './rounds.ts'
+import { standaloneServer } from '../brokers-under-test.ts'
+import { COPY_SETTINGS, runCopyRounds } from './crash-runner.ts'
 
 /** A smoke test. For a full run, use `npm run harness -- crash --workload exactly-once --runs 1000`. */
 const ROUNDS = 8

@@ -1,12 +1,12 @@
 import type { Cluster } from '../../../../src/sdk/kafka/cluster.ts'
 import { fetchCommittedOffsets } from '../../../../src/sdk/kafka/committed-offsets.ts'
 import { listTransactions } from '../../../../src/sdk/kafka/transaction-admin.ts'
-import { openCluster } from '../../../support/clients/open-cluster.ts'
+import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { readCommittedRecords, topicEnds } from '../committed-records.ts'
 import { type FinalRecord, parseValue } from '../history.ts'
 import { type BlockedPartition, type CopiedRecord, type FinalState, parseCopy } from './copied-record.ts'
-import type { Pipeline } from './pipeline.ts'
+import type { Pipeline } from './copier-supervisor.ts'
 
 const WAIT_MS = 100
 const OPEN_STATES = ['Ongoing', 'PrepareCommit', 'PrepareAbort']

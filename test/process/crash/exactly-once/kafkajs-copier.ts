@@ -11,7 +11,7 @@ import {
   printReady,
   RECORDS_PER_TRANSACTION_MAX,
   TRANSACTION_MS_MAX,
-} from './copier-program.ts'
+} from './copier-process-helpers.ts'
 
 interface Copied {
   readonly partition: number

@@ -1,7 +1,7 @@
 import type { Cluster } from '../../../../src/sdk/kafka/cluster.ts'
 import { fetchCommittedOffsets } from '../../../../src/sdk/kafka/committed-offsets.ts'
 import { Consumer } from '../../../../src/sdk/kafka/consumer.ts'
-import { openCluster } from '../../../support/clients/open-cluster.ts'
+import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { type SourceRange, targetPartition, writeCopy } from './copied-record.ts'
 import {
@@ -13,7 +13,7 @@ import {
   printReady,
   RECORDS_PER_TRANSACTION_MAX,
   TRANSACTION_MS_MAX,
-} from './copier-program.ts'
+} from './copier-process-helpers.ts'
 import { TransactionalWriter } from './transactional-writer.ts'
 
 /**

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
-import { runLimitRounds } from './rounds.ts'
+import { runLimitRounds } from './crash-runner.ts'
 
 /** A smoke test. For a full run, use `npm run harness -- crash --workload limits --runs 1000`. */
 const ROUNDS = 6

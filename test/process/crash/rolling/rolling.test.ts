@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { findPythonWith } from '../../../support/clients/external-clients.ts'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
-import { runRollingRestarts } from './rounds.ts'
+import { runRollingRestarts } from './restart-and-upgrade-runner.ts'
 
 /** A smoke test. For a full run, use `npm run harness -- crash --workload rolling --runs 50`. */
 const ROUNDS = 1

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { checkDeliveries, type DeliveredRecord, type DueRecord } from './checker.ts'
-import { runsOf } from './schedule-lifetime.ts'
+import { runsOf } from './expected-schedule-runs.ts'
 
 const DUE: readonly DueRecord[] = [
   { name: 'a', dueMs: 1_000, isRequired: true },

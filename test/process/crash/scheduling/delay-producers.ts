@@ -1,6 +1,6 @@
 import type { Cluster } from '../../../../src/sdk/kafka/cluster.ts'
 import { Producer } from '../../../../src/sdk/kafka/producer.ts'
-import { openCluster } from '../../../support/clients/open-cluster.ts'
+import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { TransactionalWriter } from '../exactly-once/transactional-writer.ts'
 import type { DueRecord } from './checker.ts'

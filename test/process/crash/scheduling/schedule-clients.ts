@@ -1,6 +1,6 @@
 import { sleep } from '../../../support/runtime/wait.ts'
 import { type HttpReply, httpRequest, randomAddress } from '../http-request.ts'
-import type { ScheduleLifetime } from './schedule-lifetime.ts'
+import type { ScheduleLifetime } from './expected-schedule-runs.ts'
 
 const CLIENTS = 36
 const PATTERNS = [

@@ -1,16 +1,16 @@
 import { serviceTopic } from '../../../../src/broker/metadata/internal-topics.ts'
 import { RUNS_TOPIC } from '../../../../src/extensions/scheduler/runs-topic.ts'
 import type { ConsumedRecord } from '../../../../src/sdk/kafka/record.ts'
-import { openCluster } from '../../../support/clients/open-cluster.ts'
-import { createTopic } from '../../../support/clients/topics.ts'
+import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
+import { createTopic } from '../../../support/clients/create-topic.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { readCommittedRecords } from '../committed-records.ts'
 import type { ServiceWorkload, ServiceWorkloadContext } from '../service-workload.ts'
 import type { Violation } from '../violations.ts'
 import { checkDeliveries, type DeliveredRecord, type DueRecord } from './checker.ts'
 import { DelayProducers } from './delay-producers.ts'
+import { runsOf, type ScheduleLifetime } from './expected-schedule-runs.ts'
 import { ScheduleClients } from './schedule-clients.ts'
-import { runsOf, type ScheduleLifetime } from './schedule-lifetime.ts'
 
 /** The workload for delayed records and schedules. */
 export interface SchedulingWorkload extends ServiceWorkload {

@@ -1,4 +1,4 @@
-import { openCluster } from '../../../support/clients/open-cluster.ts'
+import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { TransactionalWriter } from '../exactly-once/transactional-writer.ts'
 import { writeKey, writeValue } from '../history.ts'

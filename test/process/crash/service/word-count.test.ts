@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { findPythonWith } from '../../../support/clients/external-clients.ts'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
-import { runWordCountRounds } from './rounds.ts'
+import { runWordCountRounds } from './crash-runner.ts'
 
 /** A smoke test. For a full run, use `npm run harness -- crash --workload service --runs 1000`. */
 const ROUNDS = 8

@@ -1,4 +1,5 @@
 import { type Violation, Violations } from '../violations.ts'
+import { outOfOrder } from './delivery-order-checker.ts'
 import type {
   DeadLetter,
   LoggedAttempt,
@@ -7,8 +8,7 @@ import type {
   WebhookHistory,
   WrittenRecord,
 } from './history.ts'
-import { outOfOrder } from './order.ts'
-import { checkRedeliveries } from './redeliveries.ts'
+import { checkRedeliveries } from './redelivery-checker.ts'
 
 type Rule =
   | 'unwritten'

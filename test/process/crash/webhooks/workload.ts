@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { ORDERINGS } from '../../../../src/extensions/webhooks/definition.ts'
 import { webhooks } from '../../../../src/extensions/webhooks/service.ts'
 import { partitionOfKey } from '../../../../src/state-machine/partition-of-key.ts'
-import { openCluster } from '../../../support/clients/open-cluster.ts'
-import { createTopic } from '../../../support/clients/topics.ts'
+import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
+import { createTopic } from '../../../support/clients/create-topic.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { httpRequest } from '../http-request.ts'
 import {
@@ -14,9 +14,9 @@ import {
 } from '../service-workload.ts'
 import { checkWebhookHistory, type WebhookCheckResult } from './checker.ts'
 import type { WebhookHistory } from './history.ts'
-import { NumberWriter } from './number-writer.ts'
 import { readTopics } from './read-topics.ts'
 import { BEHAVIOURS, Receiver } from './receiver.ts'
+import { NumberWriter } from './source-topic-producer.ts'
 
 /** The workload for webhook delivery. */
 export interface WebhookWorkload extends ServiceWorkload {

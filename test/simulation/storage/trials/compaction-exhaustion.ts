@@ -8,10 +8,10 @@ import { StorageError } from '../../../../src/storage/files/storage-error.ts'
 import type { Log } from '../../../../src/storage/log/log.ts'
 import { compact, readCommitted } from '../../../support/fixtures/compaction.ts'
 import { readBytes } from '../../../support/fixtures/storage.ts'
-import { ExpectedState } from '../durability.ts'
+import { ExpectedState } from '../durability-checker.ts'
 import { withTime } from '../workload.ts'
+import { type Trial, variation } from './fault-scenario.ts'
 import { LogModel } from './log-model.ts'
-import { type Trial, variation } from './trial.ts'
 
 /** The operations that can fail with ENOSPC or EMFILE without side effects. */
 const AFFECTED_OPERATIONS = {

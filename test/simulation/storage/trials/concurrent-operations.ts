@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { MemoryFileSystem } from '../../../../src/storage/files/memory-file-system.ts'
 import { StorageError } from '../../../../src/storage/files/storage-error.ts'
 import { settled } from '../../../support/runtime/wait.ts'
-import { ExpectedState } from '../durability.ts'
+import { ExpectedState } from '../durability-checker.ts'
 import { withTime } from '../workload.ts'
+import { type Trial, variation } from './fault-scenario.ts'
 import { LogModel, START_MS } from './log-model.ts'
-import { type Trial, variation } from './trial.ts'
 
 const RUNS = 60
 const LARGE_RUNS = 20

@@ -5,8 +5,8 @@ import { MemoryFileSystem as Disk } from '../../../../src/storage/files/memory-f
 import { StorageError } from '../../../../src/storage/files/storage-error.ts'
 import { LogScrubber } from '../../../../src/storage/recovery/log-scrubber.ts'
 import { startTerm } from '../../../support/fixtures/storage.ts'
+import { type Trial, variation } from './fault-scenario.ts'
 import { LogModel } from './log-model.ts'
-import { type Trial, variation } from './trial.ts'
 
 const RECORDS = 60
 const POSITIONS_PER_FILE = 12

@@ -7,10 +7,10 @@ import {
   type Writer,
 } from '../../../support/fixtures/compaction.ts'
 import { nextTurn, settled } from '../../../support/runtime/wait.ts'
-import { ExpectedState } from '../durability.ts'
+import { ExpectedState } from '../durability-checker.ts'
 import { withTime } from '../workload.ts'
+import { type Trial, variation } from './fault-scenario.ts'
 import { LogModel } from './log-model.ts'
-import { type Trial, variation } from './trial.ts'
 
 const FREE_BYTES = [0, 30, 200, 1000, 3000]
 const UNSYNCED_RUNS = 8

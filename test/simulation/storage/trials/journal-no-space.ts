@@ -4,9 +4,9 @@ import { DirectoryHealth } from '../../../../src/storage/files/directory-health.
 import { MemoryFileSystem } from '../../../../src/storage/files/memory-file-system.ts'
 import { Journal } from '../../../../src/storage/journal/journal.ts'
 import { TOPIC_ID } from '../../../support/fixtures/storage.ts'
-import { ExpectedState } from '../durability.ts'
+import { ExpectedState } from '../durability-checker.ts'
 import { withTime } from '../workload.ts'
-import { type Trial, variation } from './trial.ts'
+import { type Trial, variation } from './fault-scenario.ts'
 
 const GROUPS = 9
 const RENAMES = 8

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { MemoryFileSystem } from '../../../../src/storage/files/memory-file-system.ts'
+import type { Trial } from './fault-scenario.ts'
 import { LogModel } from './log-model.ts'
-import type { Trial } from './trial.ts'
 
 const STARTS = 40
 

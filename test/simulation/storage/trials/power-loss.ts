@@ -1,6 +1,6 @@
 import { MemoryFileSystem } from '../../../../src/storage/files/memory-file-system.ts'
+import { type Trial, variation } from './fault-scenario.ts'
 import { LogModel } from './log-model.ts'
-import { type Trial, variation } from './trial.ts'
 
 const RUNS = 12
 

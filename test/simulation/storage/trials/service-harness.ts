@@ -7,7 +7,7 @@ import type { DiskFault, MemoryFileSystem } from '../../../../src/storage/files/
 import { MemoryBroker } from '../../../support/brokers/memory-broker.ts'
 import type { WireClient } from '../../../support/clients/wire-client.ts'
 import { advanceUntilSettled, until } from '../../../support/runtime/wait.ts'
-import { failOnUncaught, variation } from './trial.ts'
+import { failOnUncaught, variation } from './fault-scenario.ts'
 
 /** The number of operations to fail, one per run, for each fault and failure mode. */
 const SAMPLE_COUNT = 8

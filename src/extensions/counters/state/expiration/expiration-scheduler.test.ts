@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { expectCheckpointEquivalence } from '../../../../../test/support/checkers/checkpoint-equivalence.ts'
-import { reservationsWith } from '../../../../../test/support/fakes/memory-limits.ts'
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
+import { reservationsWith } from '../../../../../test/support/fakes/service-memory-budget.ts'
 import { ManualEnvironment } from '../../../../base/environment.ts'
 import { silentLogger } from '../../../../base/logger.ts'
 import type { TimerQueue } from '../../../../state-machine/timers/timer-queue.ts'

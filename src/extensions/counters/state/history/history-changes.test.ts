@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { reservationsWith } from '../../../../../test/support/fakes/memory-limits.ts'
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
+import { reservationsWith } from '../../../../../test/support/fakes/service-memory-budget.ts'
 import type { Uuid } from '../../../../base/uuid.ts'
 import type { CounterReply } from '../counter-command.ts'
 import { counterCodec } from '../counter-event.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { expectCheckpointEquivalence } from '../../../../../test/support/checkers/checkpoint-equivalence.ts'
-import { limitedMemory } from '../../../../../test/support/fakes/memory-limits.ts'
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
+import { limitedMemory } from '../../../../../test/support/fakes/service-memory-budget.ts'
 import { elementHash } from '../../../../base/sketch/element-hash.ts'
 import { HyperLogLog } from '../../../../base/sketch/hyperloglog.ts'
 import type { CounterChange } from '../counter-change-batch.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { reservationsWith } from '../../../../../test/support/fakes/memory-limits.ts'
+import { reservationsWith } from '../../../../../test/support/fakes/service-memory-budget.ts'
 import { NamespaceState } from '../namespace-state.ts'
 import { activateSettings } from '../settings/namespace-settings.ts'
 import { CalendarCache, WindowChanges } from './window-changes.ts'

@@ -4,7 +4,7 @@ import type { EffectRecord, ServiceContext } from '../../../../state-machine/ser
 import { runJson } from '../../run-json.ts'
 import { RUNS_TOPIC } from '../../runs-topic.ts'
 import type { RunHistoryEvent, ScheduledRun } from '../commands.ts'
-import type { SchedulerDecision } from '../decision.ts'
+import type { SchedulerDecision } from '../state-transition-result.ts'
 import { cancelRun } from './overlap-policy.ts'
 import { isActiveRun, type RunStore } from './run-store.ts'
 

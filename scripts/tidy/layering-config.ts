@@ -1,0 +1,464 @@
+/**
+ * The repository layout as data: allowed imports, edge files and exemptions. A pattern that ends in `/` is a
+ * folder. Any other pattern is a path, in which `*` matches part of one name.
+ */
+
+/** Returns whether `path` matches one of the patterns. */
+export function matches(path: string, patterns: readonly string[]): boolean {
+  return patterns.some((pattern) => {
+    if (pattern.endsWith('/')) return path.startsWith(pattern)
+    if (!pattern.includes('*')) return path === pattern
+    const expression = pattern.replace(/[.+?^${}()|[\]\\]/g, '\\$&').replaceAll('*', '[^/]*')
+    return new RegExp(`^${expression}$`).test(path)
+  })
+}
+
+/** A folder and the other project paths that it may import. */
+export interface Layer {
+  readonly folder: string
+  readonly mayImport: readonly string[]
+  /** Exceptions to `mayImport`. */
+  readonly mayNotImport?: readonly string[]
+}
+
+/** The paths outside src/storage/ that the storage engine may import. */
+const BELOW_STORAGE = [
+  'src/base/',
+  'src/raft/model/',
+  'src/protocol/record-batch*.ts',
+  'src/protocol/records*.ts',
+  'src/protocol/compression*.ts',
+  'src/protocol/control-record.ts',
+  'src/protocol/record-cursor.ts',
+  'src/protocol/crc32c.ts',
+]
+const LOG_AND_BELOW = [...BELOW_STORAGE, 'src/storage/files/', 'src/storage/journal/', 'src/storage/log/']
+
+/** Value types and contracts that all layers above the storage engine share. They perform no I/O. */
+export const CONTRACTS = [
+  'src/base/',
+  'src/raft/model/',
+  'src/broker/model/',
+  'src/security/model/',
+  'src/extensions/api/',
+  'src/extensions/formats/',
+]
+
+/** The file that lists each built-in service's manifest, and the function that loads its code. */
+export const SERVICE_LIST = 'src/extensions/services.ts'
+
+/** The list of built-in services, and the tables that are derived from their manifests (ADR 54). */
+export const DECLARATIONS = [
+  SERVICE_LIST,
+  'src/extensions/service-topics-and-configs.ts',
+  'src/security/protected-topics.ts',
+]
+
+/** The layers that may import `DECLARATIONS`, in addition to their `mayImport`. */
+export const DECLARATION_READERS = ['src/broker/', 'src/gateway/', 'src/security/']
+
+/** The only code under src/ that may import a file of a service from outside that service's folder. */
+export const SERVICE_IMPORTERS = [SERVICE_LIST, 'src/cli/', 'src/sdk/', 'src/index.ts']
+
+/** Returns the folder of the built-in service that contains `path`, or null. */
+export function serviceFolderOf(path: string): string | null {
+  return matches(path, CONTRACTS) ? null : (/^src\/extensions\/[^/]+\//.exec(path)?.[0] ?? null)
+}
+
+/** The web console. It runs in a browser, and its bundle includes the packages that it imports. */
+export const CONSOLE = 'src/console/'
+
+/** The import rules, one per folder. The most specific folder applies. */
+export const LAYERS: readonly Layer[] = [
+  { folder: 'src/', mayImport: ['src/'] },
+  { folder: 'src/base/', mayImport: [] },
+  { folder: 'src/protocol/', mayImport: ['src/base/'] },
+  { folder: 'src/raft/model/', mayImport: ['src/base/'] },
+  { folder: 'src/broker/model/', mayImport: ['src/base/'] },
+  {
+    folder: 'src/state-machine/',
+    mayImport: [
+      ...CONTRACTS,
+      'src/protocol/record-batch*.ts',
+      'src/protocol/records*.ts',
+      'src/protocol/control-record.ts',
+    ],
+  },
+  { folder: 'src/raft/', mayImport: ['src/base/'] },
+  { folder: 'src/raft/heartbeats/', mayImport: ['src/base/', 'src/raft/'] },
+  { folder: 'src/storage/', mayImport: BELOW_STORAGE },
+  { folder: 'src/storage/files/', mayImport: ['src/base/', 'src/protocol/crc32c.ts'] },
+  { folder: 'src/storage/journal/', mayImport: [...BELOW_STORAGE, 'src/storage/files/'] },
+  { folder: 'src/storage/log/', mayImport: LOG_AND_BELOW },
+  { folder: 'src/storage/producers/', mayImport: LOG_AND_BELOW },
+  { folder: 'src/storage/compaction/', mayImport: LOG_AND_BELOW },
+  { folder: 'src/storage/recovery/', mayImport: LOG_AND_BELOW },
+  { folder: 'src/storage/directory/', mayImport: [...LOG_AND_BELOW, 'src/storage/recovery/'] },
+  {
+    folder: 'src/storage/inspection/',
+    mayImport: [
+      ...LOG_AND_BELOW,
+      'src/storage/producers/',
+      'src/storage/recovery/',
+      'src/storage/directory/',
+    ],
+  },
+  { folder: 'src/sdk/kafka/', mayImport: [...CONTRACTS, 'src/protocol/'] },
+  { folder: 'src/sdk/consumer/', mayImport: [...CONTRACTS, 'src/protocol/', 'src/sdk/kafka/'] },
+  { folder: 'src/sdk/http/', mayImport: [] },
+  { folder: CONSOLE, mayImport: ['src/sdk/http/'] },
+  { folder: 'src/extensions/', mayImport: [...CONTRACTS, 'src/protocol/', 'src/state-machine/'] },
+  { folder: 'src/broker/options/', mayImport: [...CONTRACTS, 'src/protocol/'] },
+  {
+    folder: 'src/broker/net/',
+    mayImport: [...CONTRACTS, 'src/protocol/', 'src/security/sasl/mechanism.ts'],
+  },
+  {
+    folder: 'src/broker/peers/',
+    mayImport: [...CONTRACTS, 'src/protocol/record-batch*.ts', 'src/protocol/crc32c.ts', 'src/raft/'],
+  },
+  { folder: 'src/broker/coordinator/', mayImport: [...CONTRACTS, 'src/protocol/', 'src/state-machine/'] },
+  {
+    folder: 'src/broker/metadata/',
+    mayImport: [...CONTRACTS, 'src/protocol/', 'src/state-machine/', 'src/broker/options/'],
+  },
+  {
+    folder: 'src/broker/partition/',
+    mayImport: [
+      ...CONTRACTS,
+      'src/protocol/',
+      'src/state-machine/',
+      'src/raft/',
+      'src/storage/',
+      'src/broker/options/',
+      'src/broker/coordinator/',
+      'src/broker/metadata/',
+    ],
+  },
+  {
+    folder: 'src/broker/cluster/',
+    mayImport: [
+      ...CONTRACTS,
+      'src/protocol/',
+      'src/state-machine/',
+      'src/raft/',
+      'src/storage/',
+      'src/broker/options/',
+      'src/broker/metadata/',
+      'src/broker/partition/',
+      'src/broker/peers/',
+    ],
+  },
+  {
+    folder: 'src/broker/api/',
+    mayImport: [
+      ...CONTRACTS,
+      'src/protocol/',
+      'src/state-machine/',
+      'src/broker/options/',
+      'src/broker/net/',
+      'src/broker/coordinator/',
+      'src/broker/metadata/',
+      'src/broker/partition/',
+      'src/security/',
+    ],
+  },
+  {
+    folder: 'src/broker/auth/request-checks/',
+    mayImport: [...CONTRACTS, 'src/protocol/', 'src/broker/options/', 'src/broker/net/', 'src/broker/api/'],
+  },
+  {
+    folder: 'src/broker/metrics/',
+    mayImport: [
+      ...CONTRACTS,
+      'src/gateway/admission/',
+      'src/broker/cluster/',
+      'src/broker/metadata/internal-topics.ts',
+      'src/protocol/',
+      'src/state-machine/',
+      'src/storage/',
+      'src/broker/net/',
+      'src/broker/coordinator/',
+      'src/broker/partition/',
+    ],
+  },
+  { folder: 'src/broker/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
+  { folder: 'src/broker/auth/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
+  { folder: 'src/broker/service-host/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
+  { folder: 'src/broker/startup/', mayImport: ['src/'] },
+  { folder: 'src/sdk/embedded/', mayImport: ['src/'] },
+  { folder: 'src/sdk/limiter/', mayImport: ['src/'] },
+  { folder: 'src/cli/', mayImport: ['src/'] },
+  { folder: 'src/gateway/admission/', mayImport: [...CONTRACTS] },
+  {
+    folder: 'src/gateway/http/',
+    mayImport: [...CONTRACTS, 'src/protocol/', 'src/sdk/kafka/', 'src/gateway/admission/'],
+  },
+  {
+    folder: 'src/gateway/admin/',
+    mayImport: [...CONTRACTS, 'src/protocol/', 'src/sdk/kafka/', 'src/sdk/consumer/', 'src/gateway/http/'],
+  },
+  { folder: 'src/broker/envelope/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
+  { folder: 'src/gateway/rls/', mayImport: [...CONTRACTS, 'src/gateway/admission/'] },
+  { folder: 'src/gateway/resp/', mayImport: [...CONTRACTS, 'src/gateway/admission/'] },
+  { folder: 'src/egress/', mayImport: ['src/base/'] },
+  { folder: 'src/security/', mayImport: [...CONTRACTS, 'src/protocol/'] },
+  {
+    folder: 'src/backup/',
+    mayImport: [
+      ...CONTRACTS,
+      'src/protocol/',
+      'src/state-machine/',
+      'src/sdk/kafka/',
+      'src/storage/',
+      'src/broker/',
+    ],
+  },
+  { folder: 'bin/', mayImport: ['src/'] },
+  { folder: 'test/', mayImport: ['src/', 'bin/', 'scripts/', 'bench/systems/'] },
+  { folder: 'bench/', mayImport: ['src/', 'test/support/'] },
+  { folder: 'scripts/', mayImport: ['src/', 'bin/', 'test/support/'] },
+]
+
+export function isTest(path: string): boolean {
+  return path.endsWith('.test.ts')
+}
+
+/** Shared test code. Under src/, only tests may import it. */
+export const TEST_SUPPORT = 'test/support/'
+
+/** The entry points of the npm package. */
+export const ENTRIES = ['src/index.ts', 'src/sdk/consumer/consumer.ts', 'src/sdk/http/client.ts']
+
+/** Files that are offered to service authors, even if no built-in service uses them. */
+export const FOR_SERVICES = ['src/state-machine/service/message-pack-codec.ts']
+
+/** Paths that may use real clocks, processes and files directly. */
+export const OUTSIDE = ['bin/', 'src/cli/', CONSOLE, 'bench/', 'test/', 'scripts/', 'vitest.config.ts']
+
+/** Files under src/ that may access the operating system, and what they may use. */
+export interface Edge {
+  readonly files: readonly string[]
+  /** The permitted `node:` modules. */
+  readonly modules: readonly string[]
+  /** The permitted entries of `BANNED_CALLS`, by name. */
+  readonly calls?: readonly string[]
+}
+
+export const EDGES: readonly Edge[] = [
+  {
+    files: ['src/base/environment.ts'],
+    modules: ['node:crypto'],
+    calls: ['clock', 'random', 'timer'],
+  },
+  {
+    files: ['src/base/socket-direct-read.ts', 'src/base/node-network.ts'],
+    modules: ['node:net'],
+    calls: ['next-tick'],
+  },
+  { files: ['src/base/local-address.ts'], modules: ['node:dgram'] },
+  {
+    files: ['src/base/channel-binding.ts', 'src/base/tls-termination-types.ts'],
+    modules: ['node:net', 'node:tls'],
+  },
+  {
+    files: ['src/security/model/keyring.ts', 'src/broker/peers/handshake-proof.ts'],
+    modules: ['node:crypto'],
+  },
+  {
+    files: ['src/protocol/compression*.ts'],
+    modules: ['node:module', 'node:util', 'node:zlib'],
+  },
+  { files: ['src/protocol/crc32c.ts'], modules: ['node:module'] },
+  { files: ['src/protocol/scram/keys.ts'], modules: ['node:crypto', 'node:util'] },
+  {
+    files: ['src/security/jwt/jwks-source.ts'],
+    modules: ['node:fs', 'node:http', 'node:https', 'node:stream', 'node:url'],
+  },
+  {
+    files: [
+      'src/broker/net/connection.ts',
+      'src/broker/net/client-connection-info.ts',
+      'src/broker/net/kafka-listener.ts',
+      'src/broker/net/socket-response-writer.ts',
+    ],
+    modules: ['node:net'],
+    calls: ['next-tick'],
+  },
+  { files: ['src/broker/net/host-connection-limits.ts'], modules: ['node:dns/promises'] },
+  { files: ['src/broker/net/open-file-limit.ts'], modules: ['node:fs'] },
+  { files: ['src/broker/net/file-region-sender.ts'], modules: ['node:net'], calls: ['timer'] },
+  {
+    files: ['src/broker/net/sendfile-syscalls.ts'],
+    modules: ['node:fs', 'node:module', 'node:os'],
+    calls: ['process', 'bigint'],
+  },
+  { files: ['src/sdk/kafka/connection.ts'], modules: ['node:net'] },
+  {
+    files: ['src/sdk/kafka/client-security.ts', 'src/sdk/kafka/socket.ts'],
+    modules: ['node:net', 'node:tls'],
+  },
+  {
+    files: ['src/egress/origin-pool.ts', 'src/egress/connector.ts'],
+    modules: ['node:dns', 'node:module', 'node:net', 'node:tls'],
+  },
+  {
+    files: ['src/egress/system-dns-lookup.ts'],
+    modules: ['node:dns/promises', 'node:fs/promises', 'node:os'],
+  },
+  {
+    files: ['src/sdk/embedded/embedded-broker.ts'],
+    modules: ['node:fs/promises', 'node:os', 'node:path'],
+  },
+  { files: ['src/sdk/http/with-lock.ts'], modules: [], calls: ['clock', 'timer'] },
+  { files: ['src/sdk/limiter/limit-connection.ts'], modules: ['node:http', 'node:https', 'node:url'] },
+  {
+    files: [
+      'src/gateway/http/origin-guard.ts',
+      'src/gateway/http/revocation-monitor.ts',
+      'src/gateway/http/http-authentication.ts',
+      'src/gateway/http/fastify-router.ts',
+      'src/gateway/http/http-connection.ts',
+      'src/gateway/http/http-listener.ts',
+      'src/gateway/http/lazy-http-listener.ts',
+    ],
+    modules: ['node:http', 'node:net'],
+  },
+  {
+    files: [
+      'src/extensions/webhooks/message/headers.ts',
+      'src/extensions/webhooks/message/body-formats.ts',
+      'src/extensions/webhooks/message/json-syntax.ts',
+    ],
+    modules: ['node:buffer'],
+  },
+  {
+    files: ['src/extensions/webhooks/message/signatures.ts', 'src/extensions/webhooks/validate-webhook.ts'],
+    modules: ['node:crypto'],
+  },
+  {
+    files: [
+      'src/gateway/admin/groups/group-reader.ts',
+      'src/gateway/http/idempotency.ts',
+      'src/security/api-keys/api-keys.ts',
+    ],
+    modules: ['node:crypto'],
+  },
+  {
+    files: [
+      'src/broker/auth/cluster-key.ts',
+      'src/security/api-keys/api-keys.ts',
+      'src/security/sasl/cluster-mechanism.ts',
+      'src/security/sessions/sessions.ts',
+      'src/security/tokens/delegation-tokens.ts',
+      'src/security/users/*.ts',
+    ],
+    modules: ['node:crypto'],
+  },
+  {
+    files: ['src/security/tls/tls-stores.ts', 'src/security/tls/tls-terminator.ts'],
+    modules: ['node:crypto', 'node:fs/promises', 'node:net', 'node:tls'],
+  },
+  { files: ['src/security/users/password-hasher.ts'], modules: ['node:worker_threads'] },
+  { files: ['src/security/users/password-worker.ts'], modules: ['node:os', 'node:worker_threads'] },
+  { files: ['src/gateway/rls/rls-listener.ts'], modules: ['node:net'] },
+  {
+    files: ['src/gateway/resp/resp-connection.ts', 'src/gateway/resp/resp-listener.ts'],
+    modules: ['node:net'],
+  },
+  {
+    files: [
+      'src/extensions/api/server-sent-events.ts',
+      'src/extensions/api/http-route.ts',
+      'src/gateway/http/route-authorization.ts',
+    ],
+    modules: ['node:stream'],
+  },
+  {
+    files: ['src/gateway/http/api-reference.ts', 'src/gateway/http/console-routes.ts'],
+    modules: ['node:fs/promises', 'node:module', 'node:path', 'node:util', 'node:zlib'],
+  },
+  {
+    files: ['src/gateway/http/profiler.ts'],
+    modules: ['node:inspector', 'node:stream', 'node:v8'],
+  },
+  {
+    files: ['src/broker/metrics/process-metrics.ts'],
+    modules: ['node:fs/promises'],
+    calls: ['process'],
+  },
+  {
+    files: ['src/backup/repository/manifest.ts', 'src/backup/repository/untrusted-json.ts'],
+    modules: ['node:zlib'],
+  },
+  { files: ['src/backup/store/encrypted-store.ts'], modules: ['node:crypto'] },
+  { files: ['src/backup/repository/pack-file-writer.ts'], modules: ['node:crypto', 'node:zlib'] },
+  { files: ['src/backup/repository/pack-reader.ts'], modules: ['node:crypto'] },
+  { files: ['src/backup/store/s3-store.ts'], modules: ['node:stream'] },
+  {
+    files: ['src/broker/partition/batch-worker-pool.ts', 'src/broker/partition/batch-worker.ts'],
+    modules: ['node:worker_threads'],
+  },
+  { files: ['src/broker/partition/scrubber.ts'], modules: ['node:events'] },
+  {
+    files: ['src/storage/files/node-file-system.ts'],
+    modules: ['node:fs', 'node:path'],
+  },
+  { files: ['src/storage/files/flock.ts'], modules: ['node:module'] },
+]
+
+/** The data path, where code must not allocate or copy per record. */
+export const DATA_PLANE = [
+  'src/protocol/',
+  'src/storage/',
+  'src/broker/net/',
+  'src/broker/partition/',
+  'src/broker/peers/',
+  'src/broker/api/data/',
+]
+
+/** Code that must be synchronous and free of I/O. State machines are detected by their interface instead. */
+export const PURE = ['src/state-machine/', 'src/storage/recovery/recovery-decision.ts', 'src/raft/']
+
+/** The files in `PURE` folders that perform I/O for the pure code. */
+export const PURE_EXCEPTIONS = [
+  'src/state-machine/service/define-service.ts',
+  'src/state-machine/machine-host.ts',
+  'src/state-machine/machine-supervisor.ts',
+  'src/state-machine/timers/spilled-timers.ts',
+  'src/state-machine/timers/timer-service.ts',
+  'src/state-machine/machine-runtime.ts',
+  'src/state-machine/service/acl-filtered-pagination.ts',
+  'src/state-machine/service/crud-routes.ts',
+  'src/state-machine/service/timer-dispatcher.ts',
+  'src/state-machine/service/authorized-topics.ts',
+  'src/state-machine/service/outbox-sender.ts',
+  'src/state-machine/service/source-reader.ts',
+  'src/state-machine/service/source-log.ts',
+  'src/state-machine/service/service-host.ts',
+]
+
+/** The interfaces to time, randomness and files, which pure code must not import. */
+export const PORTS = ['src/base/environment.ts', 'src/storage/files/file-system.ts']
+
+/** Prefixes of Kafka's own names. They are exempt from the rule that a limit's name ends in Max or Min. */
+export const KAFKA_LIMITS = [
+  'MAX_TIMESTAMP',
+  'maxBytes',
+  'maxCompactionLagMs',
+  'maxTimestamp',
+  'maxVersion',
+  'maxWaitMs',
+  'minBytes',
+  'minCleanableDirtyRatio',
+  'minCompactionLagMs',
+  'minInsyncReplicas',
+  'minVersion',
+]
+
+/** Generated code and schema tables, which are exempt from size limits and need no docstrings. */
+export const DATA_FILES = ['src/sdk/http/generated/', 'src/protocol/generated/', 'src/protocol/messages/']
+
+export const FUNCTION_LINES_MAX = 70
+/** The line limit for a function in a test, which may cover a long scenario. */
+export const TEST_FUNCTION_LINES_MAX = 120

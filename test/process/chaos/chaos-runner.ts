@@ -1,0 +1,274 @@
+import { BrokerCluster } from '../../support/brokers/broker-cluster.ts'
+import { openCluster } from '../../support/clients/connect-kafka-client.ts'
+import { seededRandom } from '../../support/data/seeded-random.ts'
+import { sleep } from '../../support/runtime/wait.ts'
+import { ClusterLoad, type LoadReport } from '../crash/cluster-load.ts'
+import { webhookSettings } from '../crash/webhooks/workload.ts'
+import type { Clocks } from './clocks/clock-skew-injector.ts'
+import { compareReplicas } from './compare-replicas.ts'
+import { FaultRecorder } from './fault-recorder.ts'
+import type { Fault } from './fault-types.ts'
+import { chooseFaults } from './faults.ts'
+import type { ChaosNetwork } from './linux-namespaces.ts'
+import type { PowerFailures } from './power/power-loss-injector.ts'
+import { rackOf } from './restart-faults.ts'
+import { ServiceWorkloads } from './service-workloads.ts'
+import { describe, readReplica, replicasOf } from './workloads/replica-reader.ts'
+import { eventually } from './workloads/workload.ts'
+import { Workloads } from './workloads/workloads.ts'
+
+interface ChaosPlan {
+  readonly directory: string
+  readonly network: ChaosNetwork
+  readonly brokers: number
+  /** Decides whether to run another round. */
+  readonly shouldContinue: (rounds: number, elapsedMs: number) => boolean
+  readonly seed: number
+  readonly python: string | null
+  /** Returns the security config of a broker. Null if the cluster is not secured. */
+  readonly configOf: ((id: number) => string) | null
+  /** The services to test in addition to the topic. See `SERVICE_NAMES`. */
+  readonly services: readonly string[]
+  /** The broker entry point, or null for the local build. */
+  readonly entry: string | null
+  /** Only faults whose name contains this text are injected. */
+  readonly only: string
+  /** Whether the workloads that delete keys, records and topics run. */
+  readonly hasDeletions: boolean
+  /** The share of faults, from 0 to 1, that last longer than every timeout. */
+  readonly lastingShare: number
+  /** If set, every fault is a power failure. */
+  readonly power: PowerFailures | null
+  /** Null if clock faults are disabled. */
+  readonly clocks: Clocks | null
+  readonly log: (line: string) => void
+}
+
+/** `gapsMs` has one failover time for each partition whose leader was killed. */
+interface ChaosReport extends LoadReport {
+  readonly rounds: number
+  /** The number of responses per service, as text. */
+  readonly responseSummary: string
+}
+
+/** The topic of the main produce and consume workload. */
+export const TOPIC = 'chaos'
+const PARTITIONS = 6
+const CLIENT_PORT = 9092
+const PEER_PORT = 9192
+const HTTP_PORT = 9644
+const SETTINGS = {
+  'log.segment.bytes': '1048576',
+  'log.cleaner.backoff.ms': '1000',
+  'log.retention.check.interval.ms': '1000',
+  'log.scrub.interval.ms': '20000',
+  'offsets.topic.num.partitions': '3',
+  'transaction.state.log.num.partitions': '3',
+  'replica.lag.time.max.ms': '10000',
+  'group.initial.rebalance.delay.ms': '0',
+  'group.min.session.timeout.ms': '500',
+}
+/** Clients of the services log in, so that the runs cover authentication too. */
+const HTTP_LOGIN = 'chaos:chaos'
+const HTTP_SETTINGS = {
+  // Long runs store more responses for idempotency keys than the default budget holds.
+  'service.memory.bytes': String(4 * 1024 ** 3),
+  'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,HTTP:SASL_PLAINTEXT',
+  'listener.name.http.plain.sasl.jaas.config': 'x required user_chaos="chaos";',
+}
+/** Startup is slow on an overloaded host. */
+const READY_MS_MAX = 120_000
+const LOAD_MS_MAX = 1500
+const FAULT_MS_MAX = 5000
+/**
+ * Longer than `broker.session.timeout.ms` (9 s), `replica.lag.time.max.ms` above and `delete.retention.ms`.
+ */
+const LASTING_FAULT_MS = 12_000
+const REPAIR_MS_MAX = 90_000
+
+/** Injects a series of faults into a cluster under load, then checks all guarantees. */
+export async function runChaos(plan: ChaosPlan): Promise<ChaosReport> {
+  const { network, services } = plan
+  const hasServices = services.length > 0
+  const hosts = Array.from({ length: plan.brokers }, (_, index) => ({
+    host: network.hostOf(index + 1),
+    port: CLIENT_PORT,
+    peerPort: PEER_PORT,
+    ...(hasServices && { httpPort: HTTP_PORT }),
+    commandPrefix: network.commandPrefix(index + 1),
+    rack: rackOf(index + 1, plan.brokers),
+  }))
+  const crashes: ChaosReport['violations'][number][] = []
+  const cluster = new BrokerCluster({
+    directory: plan.directory,
+    hosts,
+    settings: {
+      ...SETTINGS,
+      ...(hasServices && { ...HTTP_SETTINGS, ...webhookSettings(network.clientHost) }),
+    },
+    // The debug log shows when a broker became the leader of a state machine.
+    ...(hasServices && { logLevel: 'debug' }),
+    configOf: plan.configOf,
+    readyMs: READY_MS_MAX,
+    onUnexpectedExit(id, log) {
+      const violation = { rule: 'broker-crashed', detail: `broker ${id} exited: ${log.slice(-2_000)}` }
+      plan.log(violation.detail)
+      crashes.push(violation)
+    },
+    ...(plan.entry !== null && { entryOf: () => plan.entry! }),
+    ...(plan.power !== null && { environmentOf: plan.power.environmentOf }),
+    ...(plan.clocks !== null && { environmentOf: plan.clocks.environmentOf }),
+  })
+  const run = new ChaosRun(plan, cluster)
+  try {
+    await cluster.startAll()
+    await run.start()
+    await run.injectFaults()
+    const report = await run.end()
+    return { ...report, violations: [...crashes, ...report.violations] }
+  } catch (error) {
+    for (const { rule, detail } of run.violations) plan.log(`${rule}: ${detail}`)
+    throw error
+  } finally {
+    run.abandon()
+    await cluster.killAll()
+  }
+}
+
+class ChaosRun {
+  readonly #plan: ChaosPlan
+  readonly #cluster: BrokerCluster
+  readonly #random: () => number
+  readonly #load: ClusterLoad
+  readonly #workloads = new Workloads()
+  readonly #timeline: FaultRecorder
+  readonly #startedMs = performance.now()
+  #services: ServiceWorkloads | null = null
+  #rounds = 0
+
+  constructor(plan: ChaosPlan, cluster: BrokerCluster) {
+    const { directory, python, brokers, clocks } = plan
+    this.#plan = plan
+    this.#cluster = cluster
+    this.#random = seededRandom(plan.seed)
+    this.#load = new ClusterLoad({ cluster, topic: TOPIC, partitions: PARTITIONS, directory, python })
+    this.#timeline = new FaultRecorder(directory, brokers, clocks)
+  }
+
+  #log(line: string): void {
+    this.#plan.log(`${((performance.now() - this.#startedMs) / 1000).toFixed(2).padStart(7)} ${line}`)
+  }
+
+  async start(): Promise<void> {
+    const { network, directory, services } = this.#plan
+    this.#services = await ServiceWorkloads.start(services, {
+      bootstrap: this.#cluster.bootstrap,
+      http: this.#cluster.ids.map((id) => `${HTTP_LOGIN}@${network.hostOf(id)}:${HTTP_PORT}`),
+      clientHost: network.clientHost,
+      directory,
+      random: seededRandom(this.#plan.seed),
+      timeline: this.#timeline,
+    })
+    await this.#load.start()
+    if (this.#plan.hasDeletions)
+      await this.#workloads.start(this.#cluster.bootstrap, seededRandom(this.#plan.seed))
+    this.#log('all brokers are in sync')
+  }
+
+  /** Violations found before the end of the run. */
+  get violations(): ChaosReport['violations'] {
+    return this.#workloads.violations
+  }
+
+  abandon(): void {
+    this.#workloads.close()
+    this.#services?.abandon()
+  }
+
+  async injectFaults(): Promise<void> {
+    const sinceMs = performance.now()
+    while (this.#plan.shouldContinue(this.#rounds, performance.now() - sinceMs)) {
+      await sleep(this.#random() * LOAD_MS_MAX)
+      await this.#round(++this.#rounds)
+    }
+  }
+
+  async #round(round: number): Promise<void> {
+    const random = this.#random
+    const leaders = await this.#load.leaders()
+    const victim = leaders.get(Math.floor(random() * PARTITIONS))!
+    const { network, only, power, clocks } = this.#plan
+    const log = (line: string): void => this.#log(line)
+    const inSync = (): Promise<void> => this.#load.inSync()
+    const shared = { cluster: this.#cluster, network, only, power, clocks }
+    const verifyReplicas = (): Promise<void> => this.#verifyReplicas()
+    const context = { ...shared, random, log, inSync, verifyReplicas, topic: TOPIC }
+    const faults = chooseFaults(context, victim > 0 ? victim : 1)
+    const victims = faults.flatMap((fault) => fault.victims)
+    const leaderless = [...leaders]
+      .filter(([, leader]) => victims.includes(leader))
+      .map(([partition]) => partition)
+    if (faults.length === 1 && faults[0]!.measuresFailover) this.#load.gaps.watch(leaderless)
+    const names = faults.map(({ name }) => name).join(' and ')
+    this.#log(`${round}: ${names}; partitions that lose their leader: ${leaderless.join(' ') || 'none'}`)
+    for (const fault of faults) await this.#timeline.begin(fault)
+    await this.#hold(round, faults)
+    await Promise.all(faults.map((fault) => this.#timeline.end(fault)))
+    this.#log(`${round}: fault removed`)
+    await this.#load.checkCommits()
+    this.#log(`${round}: read the committed offsets`)
+    const last = await this.#load.progress()
+    await Promise.all([this.#services!.progress(), this.#workloads.progress()])
+    const gaps = [...this.#load.gaps.settle(performance.now())].map(
+      ([partition, ms]) => `${partition}: ${ms.toFixed(0)}`,
+    )
+    const gapSummary = gaps.length > 0 ? `; failover time in ms: ${gaps.join(', ')}` : ''
+    this.#log(
+      `${round}: ${this.#load.acknowledged} records acknowledged; last to recover: ${last}${gapSummary}`,
+    )
+    if (this.#plan.services.length > 0) this.#log(`${round}: responses: ${this.#services!.responseSummary}`)
+  }
+
+  /**
+   * Keeps the faults active. During a lasting fault that leaves a majority connected, clients must make
+   * progress.
+   */
+  async #hold(round: number, faults: readonly Fault[]): Promise<void> {
+    const shortMs = this.#random() * FAULT_MS_MAX
+    const isLasting = this.#random() < this.#plan.lastingShare || faults.some((fault) => fault.isLasting)
+    await sleep(isLasting ? LASTING_FAULT_MS : shortMs)
+    if (!isLasting || faults.length > 1 || faults[0]!.allowsProgress !== true) return
+    this.#log(`${round}: waiting for progress during the fault`)
+    await Promise.all([this.#load.progress(), this.#workloads.progress(), this.#services!.progress()])
+  }
+
+  async #verifyReplicas(): Promise<void> {
+    const client = await openCluster(this.#cluster.bootstrap)
+    try {
+      for (const replica of await replicasOf(client, TOPIC)) {
+        const failure = await eventually(async () => {
+          const { records, endOffset } = await readReplica(client, replica)
+          return records.length === endOffset ? null : `${describe(replica)} has a gap`
+        }, REPAIR_MS_MAX)
+        if (failure !== null) throw new Error(`not repaired within ${REPAIR_MS_MAX} ms: ${failure}`)
+      }
+    } finally {
+      client.close()
+    }
+    await this.#workloads.verify()
+    await this.#load.inSync()
+  }
+
+  async end(): Promise<ChaosReport> {
+    const replicaViolations = await this.#workloads.finish()
+    // Settle sequentially to limit the load on a busy host.
+    await this.#load.settle()
+    await this.#services!.settle()
+    const report = await this.#load.end()
+    const directories = this.#cluster.ids.map((id) => this.#cluster.dataDirectoryOf(id))
+    const differences = await compareReplicas(directories, TOPIC, PARTITIONS)
+    const serviceViolations = await this.#services!.check()
+    const violations = [...report.violations, ...replicaViolations, ...differences, ...serviceViolations]
+    return { ...report, rounds: this.#rounds, responseSummary: this.#services!.responseSummary, violations }
+  }
+}
