@@ -1,5 +1,5 @@
+import { filterInBackground, scanInBackground } from '../../base/background-scan.ts'
 import { isSameSet } from '../../base/collections.ts'
-import { TimeSlice } from '../../base/time-slice.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import { placeableBrokers } from '../metadata/broker-states.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
@@ -49,16 +49,10 @@ export class BrokerHealth {
   /** Runs all health checks. Takes up to a second if a replica is behind. */
   async report(): Promise<HealthReport> {
     const { registry, metadata, environment, claims, clock } = this.#dependencies
-    // Each of these checks visits every partition.
-    const timeSlice = new TimeSlice(environment)
     const hanging = await this.#hanging.find()
-    if (timeSlice.isExpired) await timeSlice.next()
     const lagging = await laggingReplicas(registry, environment)
-    if (timeSlice.isExpired) await timeSlice.next()
-    const missing = missingReplicas(registry, metadata.image)
-    if (timeSlice.isExpired) await timeSlice.next()
-    const corrupt = [...registry.partitions()].filter(isCorrupt).map(nameOf)
-    if (timeSlice.isExpired) await timeSlice.next()
+    const missing = await missingReplicas(registry, metadata.image, environment)
+    const corrupt = (await filterInBackground(environment, registry.partitions(), isCorrupt)).map(nameOf)
     const isController = registry.privatePartition(METADATA_TOPIC)!.replica.isReadyLeader
     const conflict = claims?.conflict ?? null
     const behind = lagging.map(nameOf)
@@ -76,7 +70,7 @@ export class BrokerHealth {
       ...problemIfAny('clock', clock.problem),
       ...problemIfAny('secrets-key', this.#dependencies.secretsKey.problem),
       ...problemIfAny('address-conflict', conflict && describeAddressConflict(conflict)),
-      ...(isController ? [...this.#replicaCountProblems(), ...this.#quorumProblems()] : []),
+      ...(isController ? [...(await this.#replicaCountProblems()), ...this.#quorumProblems()] : []),
     ]
     return { isController, problems }
   }
@@ -99,15 +93,15 @@ export class BrokerHealth {
    * Reports partitions with too few replicas, including replicas that the controller has yet to assign to
    * newly joined brokers.
    */
-  #replicaCountProblems(): HealthProblem[] {
-    const { metadata, options } = this.#dependencies
+  async #replicaCountProblems(): Promise<HealthProblem[]> {
+    const { metadata, options, environment } = this.#dependencies
     const brokerCount = placeableBrokers(metadata.image).filter(({ isFenced }) => !isFenced).length
     const pending: string[] = []
-    for (const topic of metadata.image.topics.values()) {
+    await scanInBackground(environment, metadata.image.topics.values(), (topic) => {
       const factor = targetReplicationFactor(topic, options, brokerCount)
       for (const { index, replicas, voters } of topic.partitions)
         if (voters.length < Math.max(factor, replicas.length)) pending.push(`${topic.name} [${index}]`)
-    }
+    })
     return problemListing('replicas-pending', 'partitions that do not have all their replicas yet', pending)
   }
 

@@ -1,4 +1,4 @@
-import { TimeSlice } from '../../base/time-slice.ts'
+import { scanInBackground } from '../../base/background-scan.ts'
 import { TRANSACTION_TOPIC } from '../metadata/internal-topics.ts'
 import type { Partition } from '../partition/partition.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
@@ -61,12 +61,10 @@ export class HangingTransactions {
    */
   async find(): Promise<readonly OpenTransaction[]> {
     const { registry, metadata, environment } = this.#options
-    const timeSlice = new TimeSlice(environment)
     const candidates: OpenTransaction[] = []
-    for (const partition of [...registry.partitions()]) {
-      if (candidates.push(...oldestOpenTransaction(partition)) === CANDIDATES_MAX) break
-      if (timeSlice.isExpired) await timeSlice.next()
-    }
+    await scanInBackground(environment, registry.partitions(), (partition) => {
+      if (candidates.length < CANDIDATES_MAX) candidates.push(...oldestOpenTransaction(partition))
+    })
     if (candidates.length === 0) return []
     const producerIds = candidates.map(({ producerId }) => producerId)
     const brokers = [...metadata.image.brokers.keys()]

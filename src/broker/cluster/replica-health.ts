@@ -1,5 +1,5 @@
+import { scanInBackground } from '../../base/background-scan.ts'
 import type { Environment } from '../../base/environment.ts'
-import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { allVoters } from '../../raft/quorum.ts'
@@ -27,21 +27,19 @@ export async function laggingReplicas(
   registry: PartitionRegistry,
   environment: Environment,
 ): Promise<readonly Partition[]> {
-  const timeSlice = new TimeSlice(environment)
-  const deadlineMs = environment.monotonicMs() + CATCH_UP_MS
   // The target is fixed, so that a partition under constant load can reach it.
   const pending = new Map<Partition, number>()
-  for (const partition of [...registry.partitions()]) {
+  await scanInBackground(environment, registry.partitions(), (partition) => {
     const { highWatermark, consensus } = partition.replica
-    pending.set(partition, Math.max(highWatermark, consensus.leaderCommit?.offset ?? 0))
-    if (timeSlice.isExpired) await timeSlice.next()
-  }
+    const offset = Math.max(highWatermark, consensus.leaderCommit?.offset ?? 0)
+    if (!hasReached(partition, offset)) pending.set(partition, offset)
+  })
+  const deadlineMs = environment.monotonicMs() + CATCH_UP_MS
   for (;;) {
-    for (const [partition, offset] of pending) {
+    await scanInBackground(environment, pending, ([partition, offset]) => {
       const isOpen = registry.replicaOf(partition.topicId, partition.index) !== undefined
       if (!isOpen || hasReached(partition, offset)) pending.delete(partition)
-      if (timeSlice.isExpired) await timeSlice.next()
-    }
+    })
     if (pending.size === 0 || environment.monotonicMs() >= deadlineMs) return [...pending.keys()]
     await sleep(environment, POLL_MS)
   }
@@ -64,15 +62,20 @@ function hasReached({ topic, replica, log }: Partition, offset: number): boolean
 }
 
 /** Returns the partitions, as `topic [index]`, for which this broker is a voter but has no open log. */
-export function missingReplicas(registry: PartitionRegistry, image: MetadataImage): string[] {
+export async function missingReplicas(
+  registry: PartitionRegistry,
+  image: MetadataImage,
+  environment: Environment,
+): Promise<string[]> {
   const missing: string[] = []
-  for (const { id, name, partitions } of image.topics.values())
+  await scanInBackground(environment, image.topics.values(), ({ id, name, partitions }) => {
     for (const { index, voters } of partitions)
       if (
         registry.getById(id, index) === undefined &&
         voters.some((voter) => nodeOfReplica(voter) === image.nodeId)
       )
         missing.push(`${name} [${index}]`)
+  })
   return missing
 }
 

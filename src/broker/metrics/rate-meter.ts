@@ -1,5 +1,5 @@
+import { scanInBackground } from '../../base/background-scan.ts'
 import type { Environment } from '../../base/environment.ts'
-import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
 import { isReservedTopic } from '../metadata/internal-topics.ts'
 import type { Traffic } from '../model/broker-activity.ts'
@@ -76,15 +76,13 @@ export class RateMeter {
       requests: -this.excludedRequestCount,
       errors: 0,
     }
-    const timeSlice = new TimeSlice(this.#environment)
-    for (const { topic, traffic } of this.#registry.partitions()) {
-      if (traffic.producedBytes + traffic.fetchedBytes === 0 || isReservedTopic(topic)) continue
+    await scanInBackground(this.#environment, this.#registry.partitions(), ({ topic, traffic }) => {
+      if (traffic.producedBytes + traffic.fetchedBytes === 0 || isReservedTopic(topic)) return
       totals.recordsIn += traffic.producedRecords
       totals.recordsOut += traffic.fetchedRecords
       totals.bytesIn += traffic.producedBytes
       totals.bytesOut += traffic.fetchedBytes
-      if (timeSlice.isExpired) await timeSlice.next()
-    }
+    })
     for (const { requests, failures, errors } of this.#apis) {
       totals.requests += requests
       totals.errors += failures

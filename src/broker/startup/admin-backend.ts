@@ -1,6 +1,6 @@
 import { ByteBudget } from '../../base/byte-budget.ts'
 import type { Environment } from '../../base/environment.ts'
-import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
+import type { AdminBackend, LocalGroups } from '../../gateway/admin/admin-backend.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
 import { memberEntryName } from '../../security/acl/role-entries.ts'
 import { aclFilterForPrincipal } from '../../security/acl/role-store.ts'
@@ -14,6 +14,7 @@ import { RateMeter } from '../metrics/rate-meter.ts'
 import type { ActivityQuery, BrokerActivity } from '../model/broker-activity.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
 import type { RequestDispatcher } from '../net/request-dispatcher.ts'
+import { readLocalGroups, readPlacements } from './admin-views.ts'
 import type { BrokerComponents, ResolvedSettings, ServingComponents } from './broker-components.ts'
 import { createBrokerDispatcher } from './broker-dispatcher.ts'
 
@@ -34,6 +35,7 @@ export class BrokerAdminBackend implements AdminBackend {
   readonly environment: Environment
   readonly apiKeys: readonly AdvertisedApi[]
   readonly acceptsAnonymous: boolean
+  readonly placementsOf: AdminBackend['placementsOf']
   readonly receiver: EnvelopeReceiver
   readonly #settings: ResolvedSettings
   readonly #components: AdminComponents
@@ -51,6 +53,8 @@ export class BrokerAdminBackend implements AdminBackend {
     this.environment = environment
     this.apiKeys = components.dispatcher.served.advertised
     this.acceptsAnonymous = options.listeners.some(({ name }) => !options.requiresAuthentication(name))
+    const ports = { metadata: components.metadata, partitions: components.localTopics }
+    this.placementsOf = (topics) => readPlacements(ports, topics)
     this.#rates = new RateMeter(environment, components.registry, components.dispatcher.counters)
     this.receiver = new EnvelopeReceiver(environment, (...envelope) => this.send(this.nodeId, ...envelope))
   }
@@ -61,6 +65,10 @@ export class BrokerAdminBackend implements AdminBackend {
 
   get users(): AdminBackend['users'] {
     return this.#components.security.tables.entries('user')
+  }
+
+  localGroups(): LocalGroups {
+    return readLocalGroups(this.#components)
   }
 
   rolesOf(user: string): string[] {

@@ -1,4 +1,6 @@
 import { assert } from '../../base/assert.ts'
+import { filterInBackground } from '../../base/background-scan.ts'
+import type { Environment } from '../../base/environment.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
 import { ALLOW_ALL_AUTHORIZER } from '../../security/model/access-control.ts'
@@ -153,7 +155,13 @@ function createAdminPorts(
     environment,
     partitions: localTopics,
     elections,
-    logDirectory: createLogDirectory(options.dataDirectory, fileSystem, registry, metadataPartition),
+    logDirectory: createLogDirectory(
+      environment,
+      options.dataDirectory,
+      fileSystem,
+      registry,
+      metadataPartition,
+    ),
     describeQuorum: () => quorum.describe(),
     checkHealth: () => components.health.report(),
     advertisedApis,
@@ -174,15 +182,13 @@ function createAdminPorts(
 }
 
 function createLogDirectory(
+  environment: Environment,
   path: string,
   fileSystem: FileSystem,
   registry: PartitionRegistry,
   metadataPartition: Partition,
 ): LogDirectory {
-  const isFull = (): boolean =>
-    [metadataPartition, ...registry.partitions()].some(
-      ({ log }) => log.appendRejection() === 'full' || log.isLowOnSpace,
-    )
+  const isFull = ({ log }: Partition): boolean => log.appendRejection() === 'full' || log.isLowOnSpace
   return {
     path,
     sizeOf: (topic, index) => registry.get(topic, index)?.log.sizeBytes ?? null,
@@ -192,10 +198,11 @@ function createLogDirectory(
           fileSystem.totalBytes(path),
           fileSystem.freeBytes(path),
         ])
+        const full = await filterInBackground(environment, registry.partitions(), isFull)
         // An in-memory file system may report an infinite size, which the Kafka protocol cannot encode.
         return {
           totalBytes: clampToSafeInteger(totalBytes),
-          usableBytes: isFull() ? 0 : clampToSafeInteger(usableBytes),
+          usableBytes: full.length > 0 ? 0 : clampToSafeInteger(usableBytes),
         }
       } catch (error) {
         if (error instanceof StorageError) return null

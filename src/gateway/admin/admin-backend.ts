@@ -1,7 +1,22 @@
 import type { Environment } from '../../base/environment.ts'
 import type { ActivityQuery, BrokerActivity } from '../../broker/model/broker-activity.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
+import type { Placement } from '../../sdk/kafka/partition-placement.ts'
 import type { Caller } from '../../security/model/access-control.ts'
+
+/** A group and the broker that coordinates it. */
+export interface ListedGroup {
+  readonly groupId: string
+  readonly state: string
+  readonly nodeId: number
+  /** Only for a local group: returns the lag of each partition, or null unless this broker leads them all. */
+  readLags?(): readonly { readonly topic: string; readonly lag: number }[] | null
+}
+
+/** The groups that this broker coordinates. The list is incomplete while a coordinator partition is loading. */
+export interface LocalGroups extends Iterable<ListedGroup> {
+  readonly isComplete: boolean
+}
 
 /** The broker's interface for the admin API. Only `send` authorizes the caller. */
 export interface AdminBackend {
@@ -15,6 +30,9 @@ export interface AdminBackend {
     string,
     { readonly name: string; readonly internal: boolean; readonly configs: ReadonlyMap<string, string> }
   >
+  /** Yields the partitions of those topics that exist, in order. */
+  placementsOf(topics: Iterable<string>): Iterable<Placement>
+  localGroups(): LocalGroups
   /** The users that have a password, each with its SCRAM mechanisms as keys. */
   readonly users: ReadonlyMap<string, { keys(): Iterable<string> }>
   rolesOf(user: string): string[]

@@ -1,6 +1,6 @@
+import { scanInBackground } from '../../base/background-scan.ts'
 import type { Environment } from '../../base/environment.ts'
 import { PageCollector } from '../../base/page-collector.ts'
-import { TimeSlice } from '../../base/time-slice.ts'
 import type { QueryOf } from '../../extensions/api/define-route.ts'
 import {
   CURSOR_SCHEMA,
@@ -9,8 +9,6 @@ import {
   pageLimit,
   string,
 } from '../../extensions/api/json-schemas.ts'
-
-const NAMES_PER_CLOCK_CHECK = 64
 
 /** Returns the schemas of the query parameters that `selectPage` takes. */
 export function searchQuery(pluralNoun: string) {
@@ -38,16 +36,13 @@ export async function selectNames<Item>(
   accepts: (item: Item) => boolean = () => true,
 ) {
   const collector = new PageCollector({ prefix: '', after: cursor, limit: limit + 1 })
-  const timeSlice = new TimeSlice(environment)
   const text = search.toLowerCase()
   let total = 0
-  let visitedCount = 0
-  for (const [name, item] of byName) {
-    if (++visitedCount % NAMES_PER_CLOCK_CHECK === 0 && timeSlice.isExpired) await timeSlice.next()
-    if ((text !== '' && !name.toLowerCase().includes(text)) || !accepts(item)) continue
+  await scanInBackground(environment, byName, ([name, item]) => {
+    if ((text !== '' && !name.toLowerCase().includes(text)) || !accepts(item)) return
     total++
     collector.add(name)
-  }
+  })
   const names = collector.sortedNames()
   return { names: names.slice(0, limit), total, next: names.length > limit ? names[limit - 1]! : null }
 }

@@ -6,8 +6,10 @@ import {
   type FastifyRequest,
   fastify,
 } from 'fastify'
+import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import { ProblemError } from '../../extensions/api/http-problem.ts'
 import type { HttpRequest, HttpResponse, HttpRoute } from '../../extensions/api/http-route.ts'
 import { createPermissionCheck, createVisibilityCheck } from '../../security/model/permissions.ts'
@@ -29,7 +31,10 @@ import { internalErrorResponse, SECURITY_HEADERS, serveRoute } from './serve-rou
 
 interface FastifyRouterOptions {
   readonly routes: Iterable<HttpRoute>
+  readonly environment: Environment
   readonly logger: Logger
+  /** Whether the router is created before the broker serves clients. */
+  readonly isRouterPreloaded?: boolean
   readonly bodyBytesMax: number
   readonly isConsoleReadOnly?: boolean
   /** Provides the principal of each request. Requests are authenticated before they reach the router. */
@@ -72,6 +77,9 @@ const PROBLEM_BY_STATUS: { readonly [status: number]: ProblemName } = {
 /** Creates a Fastify instance that serves the given routes. The instance does not listen on a port itself. */
 export async function createFastifyRouter(options: FastifyRouterOptions): Promise<FastifyRouter> {
   const { routes, bodyBytesMax } = options
+  const timeSlice = new TimeSlice(options.environment)
+  const { createValidatorCompiler } = await import('./validator-compiler.ts')
+  if (timeSlice.isExpired) await timeSlice.next()
   const app = fastify({
     logger: false,
     bodyLimit: Math.max(1, bodyBytesMax),
@@ -79,25 +87,22 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
     routerOptions: { maxParamLength: PARAMETER_LENGTH_MAX },
     frameworkErrors: ({ code, message }, _request, reply) =>
       send(reply, gatewayProblemResponse('bad-request', code === 'FST_ERR_BAD_URL' ? INVALID_PATH : message)),
-    ajv: {
-      customOptions: {
-        removeAdditional: false,
-        coerceTypes: false,
-        allowUnionTypes: true,
-        verbose: true,
-        // This pass only removes unused variables from the generated validators, and slows down compilation.
-        code: { optimize: false },
-      },
+    // Prevents Fastify from loading its own compilers.
+    schemaController: {
+      compilersFactory: { buildValidator: unusedCompiler, buildSerializer: unusedCompiler },
     },
     schemaErrorFormatter: ([error], location) => new Error(formatValidationError(error!, location)),
   })
   parseJsonInSlices(app)
-  for (const route of routes)
+  const validatorCompiler = createValidatorCompiler(options.isRouterPreloaded === true)
+  for (const route of routes) {
+    if (timeSlice.isExpired) await timeSlice.next()
     app.route<RouteTypes>({
       method: route.method,
       url: route.path,
       exposeHeadRoute: route.longPolls !== true,
       schema: fastifySchemaOf(route),
+      validatorCompiler,
       preValidation: async (request) => {
         request.params = coerceParameters(request.params, route.parameters)
         request.query = coerceParameters(request.query, route.query)
@@ -107,6 +112,7 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
       },
       handler: (request, reply) => handle(route, request, reply, options),
     })
+  }
   // Runs before body parsing, so that 404 and 405 are returned regardless of the content type.
   app.addHook('onRequest', async (request, reply) => {
     // Many clients send Content-Type even if there is no body.
@@ -135,6 +141,10 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
     },
     close: () => app.close(),
   }
+}
+
+function unusedCompiler(): never {
+  throw new Error('a route must have its own validator compiler, and no response schema')
 }
 
 function registerErrorHandler(app: FastifyInstance, { logger, bodyBytesMax }: FastifyRouterOptions): void {

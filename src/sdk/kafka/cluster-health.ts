@@ -1,3 +1,4 @@
+import { filterInBackground } from '../../base/background-scan.ts'
 import { groupBy } from '../../base/collections.ts'
 import { withTimeout } from '../../base/timing.ts'
 import type { BrokerState } from '../../broker/model/broker-state.ts'
@@ -99,9 +100,12 @@ export async function checkClusterHealth(
     brokers.filter(({ brokerId }) => views.has(brokerId)),
   )
   const hasOfflineReplica = ({ offline }: Placement): boolean => offline.some((id) => views.has(id))
+  const select = (accepts: (entry: Placement) => boolean) =>
+    filterInBackground(cluster.environment, partitions, accepts)
+  const degraded = await select(isDegraded)
   return {
     brokers: brokers.length,
-    topics: partitions.filter(({ partition }) => partition === 0).length,
+    topics: (await select(({ partition }) => partition === 0)).length,
     partitions: partitions.length,
     hasController:
       brokers.some(({ controller }) => controller) &&
@@ -111,9 +115,9 @@ export async function checkClusterHealth(
     isolated: findDivergentBrokers(views),
     unreachable: unfenced.filter((brokerId) => !views.has(brokerId)),
     disks: disks.flat(),
-    leaderless: partitions.filter(({ leaderId }) => leaderId < 0).map(toTopicPartition),
-    offline: partitions.filter(hasOfflineReplica).map(toTopicPartition),
-    underReplicated: partitions
+    leaderless: degraded.filter(({ leaderId }) => leaderId < 0).map(toTopicPartition),
+    offline: degraded.filter(hasOfflineReplica).map(toTopicPartition),
+    underReplicated: degraded
       .filter((entry) => {
         const missing = entry.replicas.length - entry.inSync.length
         if (missing <= 0 || hasOfflineReplica(entry)) return false
@@ -145,6 +149,10 @@ async function fetchHealthReport(cluster: Cluster, brokerId: number): Promise<Pa
       problems: [{ kind: 'unchecked', message: `its replicas could not be checked: ${error.message}` }],
     }
   }
+}
+
+function isDegraded({ leaderId, replicas, inSync, offline }: Placement): boolean {
+  return leaderId < 0 || offline.length > 0 || inSync.length < replicas.length
 }
 
 function findDuplicateAddresses(brokers: readonly BrokerDescription[]): number[][] {

@@ -166,7 +166,8 @@ export function fromClassicGroup(group: DescribeGroupsResponseGroup): GroupMembe
   }
 }
 
-function assignmentOrEmpty(bytes: Buffer): TopicPartition[] {
+/** Decodes a consumer's assignment. The group leader supplies the bytes, so they may be malformed. */
+export function assignmentOrEmpty(bytes: Buffer): TopicPartition[] {
   try {
     return decodeAssignment(bytes)
   } catch (error) {

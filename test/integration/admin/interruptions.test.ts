@@ -100,6 +100,13 @@ test('a reset to a time does not skip a newer record that arrives during the loo
 test('a list by lag is incomplete if the end of a partition is unavailable', async () => {
   await write('offline', 1)
   await applyOffsetReset(kafka, 'stuck', [{ topic: 'offline', partition: 0, before: null, after: 0, end: 1 }])
+  // As if another broker led the partition: only then is its end read with ListOffsets.
+  vi.spyOn(BrokerAdminBackend.prototype, 'localGroups').mockImplementationOnce(function (
+    this: BrokerAdminBackend,
+  ) {
+    const groups = Array.from(this.localGroups(), (group) => ({ ...group, readLags: () => null }))
+    return Object.assign(groups, { isComplete: true })
+  })
   afterResponse('ListOffsets', () => Promise.reject(new KafkaError(ERROR_CODES.LEADER_NOT_AVAILABLE, 'list')))
   const list = async () => (await api.call('GET', '/v1/groups?sort=lag&topic=offline')).body
   expect(await list()).toMatchObject({ groups: [], complete: false })

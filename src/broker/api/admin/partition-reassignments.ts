@@ -1,3 +1,4 @@
+import { scanInBackground } from '../../../base/background-scan.ts'
 import { chunksOf, isSameList } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { type ApiError, apiError } from '../../../protocol/error-codes.ts'
@@ -115,11 +116,12 @@ export function listPartitionReassignmentsHandler(ports: AdminPorts): Handler<'L
     const timeSlice = new TimeSlice(ports.environment)
     const { topics: images } = ports.metadata.image
     const requested = request.topics && (await dedupeTopicPartitions(timeSlice, request.topics))
-    const reassignments = await mapTimeSliced(timeSlice, requested?.keys() ?? [...images.keys()], (name) => {
+    const topics: ListPartitionReassignmentsResponseTopic[] = []
+    await scanInBackground(ports.environment, (requested ?? images).keys(), (name) => {
       const topic = images.get(name)
-      return topic === undefined ? [] : ongoingReassignments(topic, requested?.get(name) ?? null)
+      if (topic !== undefined) topics.push(...ongoingReassignments(topic, requested?.get(name) ?? null))
     })
-    return { throttleTimeMs: 0, ...apiError('NONE'), topics: reassignments.flat() }
+    return { throttleTimeMs: 0, ...apiError('NONE'), topics }
   }
 }
 

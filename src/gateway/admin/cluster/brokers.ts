@@ -1,4 +1,4 @@
-import { chunksOf, sumBy } from '../../../base/collections.ts'
+import { chunksOf, getOrCreate, sumBy } from '../../../base/collections.ts'
 import { defineRoute } from '../../../extensions/api/define-route.ts'
 import { jsonResponse } from '../../../extensions/api/http-route.ts'
 import {
@@ -72,6 +72,9 @@ const BROKER = object('ClusterBroker', {
   },
 })
 
+/** The counts of each broker, keyed by the result of `recentPlacements`. */
+const replicaCounts = new WeakMap<object, Map<number, ReturnType<typeof countReplicas>>>()
+
 const listBrokers = defineRoute('GET', '/v1/cluster/brokers', {
   summary: 'List brokers',
   description:
@@ -119,8 +122,10 @@ const listBrokers = defineRoute('GET', '/v1/cluster/brokers', {
         ),
       ),
     ])
+    const counts = replicaCounts.get(placements) ?? new Map<number, ReturnType<typeof countReplicas>>()
+    replicaCounts.set(placements, counts)
     const brokers = members.brokers.map(({ brokerId: id, host, port, rack }, index) => {
-      const { leaderCount, replicas, inSync } = countReplicas(placements, id)
+      const { leaderCount, replicas, inSync } = getOrCreate(counts, id, () => countReplicas(placements, id))
       return {
         id,
         host,

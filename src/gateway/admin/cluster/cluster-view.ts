@@ -1,9 +1,11 @@
+import { filterInBackground, scanInBackground, sortInBackground } from '../../../base/background-scan.ts'
 import { withTimeout } from '../../../base/timing.ts'
+import type { HttpRequest } from '../../../extensions/api/http-route.ts'
 import { describeBrokerStates } from '../../../sdk/kafka/broker-state-admin.ts'
 import { ignoreClientError } from '../../../sdk/kafka/client-error.ts'
 import type { Cluster } from '../../../sdk/kafka/cluster.ts'
 import { describeBrokers } from '../../../sdk/kafka/cluster-admin.ts'
-import { type Placement, scanPlacements } from '../../../sdk/kafka/partition-placement.ts'
+import type { Placement } from '../../../sdk/kafka/partition-placement.ts'
 import type { Caller } from '../../../security/model/access-control.ts'
 import { httpProblemError } from '../../http/problem.ts'
 import type { AdminContext } from '../admin-route.ts'
@@ -46,7 +48,7 @@ export function findBroker({ brokers }: Members, id: number) {
  * a time in proportion to its size, or until a broker's state changes. Do not base a change on it.
  */
 export async function recentPlacements(
-  { principal: { name, scope }, clientHost }: Caller,
+  { principal: { name, scope }, clientHost, isVisible }: Caller & Pick<HttpRequest, 'isVisible'>,
   { cluster, backend }: AdminContext,
   { brokers, states }: Members,
 ): Promise<readonly Placement[]> {
@@ -55,7 +57,14 @@ export async function recentPlacements(
   const validLists = () => caches.get(backend)?.filter(({ expiresMs }) => nowMs < expiresMs) ?? []
   const cached = validLists().find((each) => each.key === key && each.scope === scope)
   if (cached !== undefined) return cached.placements
-  const placements = await scanPlacements(cluster)
+  // Each page of DescribeTopicPartitions would sort and authorize all remaining topics again.
+  const { environment, topics } = backend
+  const visible = await filterInBackground(environment, topics.keys(), (topic) =>
+    isVisible('describe', 'topic', topic),
+  )
+  const placements: Placement[] = []
+  const names = await sortInBackground(environment, visible)
+  await scanInBackground(environment, backend.placementsOf(names), (placement) => placements.push(placement))
   const expiresMs = nowMs + Math.min(placements.length * CACHE_MS_PER_PARTITION, CACHE_MS_MAX)
   if (placements.length >= CACHED_PARTITIONS_MIN)
     caches.set(backend, [{ key, scope, placements, expiresMs }, ...validLists()].slice(0, CACHED_LISTS_MAX))

@@ -1,3 +1,4 @@
+import { filterInBackground } from '../../../base/background-scan.ts'
 import { partitionPoint } from '../../../base/collections.ts'
 import { compareStrings } from '../../../base/page-collector.ts'
 import { defineRoute, type QueryOf } from '../../../extensions/api/define-route.ts'
@@ -76,7 +77,7 @@ const listPlacements = defineRoute('GET', '/v1/cluster/partitions', {
       (query.internal || !internal) &&
       (!query.unhealthy || leaderId < 0 || inSync.length < replicas.length)
     const all = await recentPlacements(request, context, await describeMembers(cluster))
-    const { page, next } = pageOf(all.filter(matches), query)
+    const { page, next } = pageOf(await filterInBackground(cluster.environment, all, matches), query)
     const [current, moves] = await Promise.all([
       scanPlacements(cluster, [...new Set(page.map(({ topic }) => topic))]),
       listOngoingReassignments(cluster, page),

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import { chunksOf, groupBy } from '../../../base/collections.ts'
-import { TimeSlice } from '../../../base/time-slice.ts'
+import { scanInBackground } from '../../../base/background-scan.ts'
+import { groupBy } from '../../../base/collections.ts'
 import { defaultOffsetFetchRequestGroup } from '../../../protocol/generated/offsets.ts'
 import {
   batchBaseTimestamp,
@@ -20,6 +20,7 @@ import {
   withLag,
 } from '../../../sdk/kafka/group-admin.ts'
 import { partitionKey } from '../../../sdk/kafka/topic-partition.ts'
+import type { AdminBackend, ListedGroup } from '../admin-backend.ts'
 import { PartitionReader } from '../topics/partition-reader.ts'
 
 const GROUPS_PER_REQUEST = 50
@@ -29,13 +30,6 @@ const HASH_SUFFIX = /~[0-9a-f]{32}$/
 /** The budget of one response for reading the timestamps of unconsumed records. */
 const AGE_FETCHES_MAX = 64
 const AGE_BYTES_MAX = 4 * 1024 * 1024
-
-/** A group and the broker that coordinates it. */
-export interface ListedGroup {
-  readonly groupId: string
-  readonly state: string
-  readonly nodeId: number
-}
 
 /**
  * Returns the name of a group in URLs and cursors, which is normally its ID. A URL cannot hold the path
@@ -54,24 +48,31 @@ export async function resolveGroupKey(cluster: Cluster, key: string): Promise<st
   return groups.get(key)?.groupId ?? key
 }
 
-/** Lists the groups of all brokers that respond, by `groupKey`. */
-export async function listAvailableGroups(reader: PartitionReader) {
+/**
+ * Lists the groups of all brokers that respond, by `groupKey`. ListGroups has no paging, so its cost cannot be
+ * split into short slices.
+ * @param backend replaces ListGroups on this broker. The caller must then check permissions itself.
+ */
+export async function listAvailableGroups(reader: PartitionReader, backend?: AdminBackend) {
   const { cluster } = reader
   // Refreshes the list of brokers.
   await cluster.withRetries({}, () => cluster.describeTopics([]))
   const groups = new Map<string, ListedGroup>()
-  const timeSlice = new TimeSlice(cluster.environment)
+  const add = (group: ListedGroup) => groups.set(groupKey(group.groupId), group)
   let isComplete = true
   for (const nodeId of cluster.nodeIds) {
+    if (nodeId === backend?.nodeId) {
+      const local = backend.localGroups()
+      await scanInBackground(cluster.environment, local, add)
+      isComplete &&= local.isComplete
+      continue
+    }
     const response = await reader.tryBroker(nodeId, () => cluster.sendToNode(nodeId, 'ListGroups', {}))
     isComplete &&= response?.errorCode === 0
-    for (const chunk of chunksOf(response?.groups ?? [], GROUPS_PER_REQUEST)) {
-      if (timeSlice.isExpired) await timeSlice.next()
-      for (const { groupId, groupState } of chunk)
-        groups.set(groupKey(groupId), { groupId, state: groupState, nodeId })
-    }
+    await scanInBackground(cluster.environment, response?.groups ?? [], ({ groupId, groupState }) =>
+      add({ groupId, state: groupState, nodeId }),
+    )
   }
-  await timeSlice.next()
   return { groups, isComplete }
 }
 

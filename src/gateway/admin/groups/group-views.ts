@@ -11,18 +11,13 @@ import {
   withLag,
 } from '../../../sdk/kafka/group-admin.ts'
 import { indexesByTopic } from '../../../sdk/kafka/topic-partition.ts'
+import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import type { PermissionCheck } from '../../../security/model/permissions.ts'
-import type { AdminBackend } from '../admin-backend.ts'
+import type { AdminBackend, ListedGroup } from '../admin-backend.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { selectPage } from '../name-page.ts'
 import { PartitionReader } from '../topics/partition-reader.ts'
-import {
-  describeAvailableGroups,
-  groupKey,
-  type ListedGroup,
-  listAvailableGroups,
-  measureLagAges,
-} from './group-reader.ts'
+import { describeAvailableGroups, groupKey, listAvailableGroups, measureLagAges } from './group-reader.ts'
 import { type GROUP_LIST_QUERY, PARTITIONS_MAX, TOPICS_MAX } from './group-schemas.ts'
 import { surveyLags } from './lag-survey.ts'
 
@@ -36,7 +31,7 @@ export async function groupPage(request: ListRequest, { cluster, backend }: Admi
   const needsSurvey = query.topic !== undefined || query.sort === 'lag'
   const { items, ...page } = await (needsSurvey
     ? selectSurveyed(request, backend)
-    : selectListed(request, reader))
+    : selectListed(request, reader, backend))
   const wanted = items.filter(({ groupId }) => query.details && isVisible('describe', 'group', groupId))
   const described = new Map<string, GroupDescription>()
   for await (const group of describeAvailableGroups(reader, wanted)) {
@@ -54,9 +49,21 @@ export async function groupPage(request: ListRequest, { cluster, backend }: Admi
   return { groups, ...page }
 }
 
-async function selectListed({ query }: ListRequest, reader: PartitionReader) {
-  const { groups, isComplete } = await listAvailableGroups(reader)
-  return { ...(await selectPage(reader.cluster.environment, groups, query)), complete: isComplete }
+async function selectListed(
+  { query, isVisible }: ListRequest,
+  reader: PartitionReader,
+  backend: AdminBackend,
+) {
+  const { groups, isComplete } = await listAvailableGroups(reader, backend)
+  // The same rule as for ListGroups.
+  const seesAll = isVisible('describe', 'cluster', CLUSTER_RESOURCE_NAME)
+  const page = await selectPage(
+    backend.environment,
+    groups,
+    query,
+    ({ groupId }) => seesAll || isVisible('describe', 'group', groupId),
+  )
+  return { ...page, complete: isComplete }
 }
 
 async function selectSurveyed({ query, isVisible }: ListRequest, backend: AdminBackend) {

@@ -1,12 +1,12 @@
-import { getOrCreate } from '../../../base/collections.ts'
+import { scanInBackground } from '../../../base/background-scan.ts'
+import { getOrCreate, groupBy } from '../../../base/collections.ts'
 import { withTimeout } from '../../../base/timing.ts'
-import { totalLag } from '../../../sdk/kafka/group-admin.ts'
-import { groupByTopic } from '../../../sdk/kafka/topic-partition.ts'
+import { type PartitionLag, totalLag } from '../../../sdk/kafka/group-admin.ts'
 import { BROKER_PRINCIPAL } from '../../../security/model/access-control.ts'
-import type { AdminBackend } from '../admin-backend.ts'
+import type { AdminBackend, ListedGroup } from '../admin-backend.ts'
 import { openCallerCluster } from '../caller-cluster.ts'
 import { PartitionReader } from '../topics/partition-reader.ts'
-import { describeAvailableGroups, groupKey, type ListedGroup, listAvailableGroups } from './group-reader.ts'
+import { describeAvailableGroups, groupKey, listAvailableGroups } from './group-reader.ts'
 
 /** A survey is reused for this long per group and offset, so surveys take a bounded share of the CPU. */
 const LIFETIME_MS_PER_ENTRY = 5
@@ -53,29 +53,33 @@ export async function surveyLags(backend: AdminBackend): Promise<Survey> {
 async function runSurvey(backend: AdminBackend, aborted: AbortSignal) {
   const caller = { principal: BROKER_PRINCIPAL, clientHost: '127.0.0.1', aborted }
   const reader = new PartitionReader(await openCallerCluster(backend, caller, 'read'))
-  const listed = await listAvailableGroups(reader)
+  const listed = await listAvailableGroups(reader, backend)
   const groups = new Map<string, ListedGroup & { readonly lags: readonly TopicLag[] }>()
   const byTopic = new Map<string, TopicLag[]>()
   let entryCount = listed.groups.size
   let measuredCount = 0
-  for await (const { groupId, progress } of describeAvailableGroups(reader, listed.groups.values())) {
-    const lags = Array.from(groupByTopic(progress), ([topic, partitions]) => ({
-      groupId,
-      topic,
-      lag: totalLag(partitions),
-    }))
-    const key = groupKey(groupId)
-    groups.set(key, { ...listed.groups.get(key)!, lags })
+  const add = (
+    { groupId, state, nodeId }: ListedGroup,
+    progress: readonly Pick<PartitionLag, 'topic' | 'lag'>[],
+  ) => {
+    const lags: TopicLag[] = []
+    for (const [topic, partitions] of groupBy(progress, (entry) => entry.topic))
+      lags.push({ groupId, topic, lag: totalLag(partitions) })
+    groups.set(groupKey(groupId), { groupId, state, nodeId, lags })
     for (const entry of lags) getOrCreate(byTopic, entry.topic, () => []).push(entry)
     entryCount += progress.length
+  }
+  const remote: ListedGroup[] = []
+  await scanInBackground(backend.environment, listed.groups.values(), (group) => {
+    const progress = group.readLags?.()
+    if (progress) add(group, progress)
+    else remote.push(group)
+  })
+  for await (const { groupId, progress } of describeAvailableGroups(reader, remote)) {
+    add(listed.groups.get(groupKey(groupId))!, progress)
     if (progress.every(({ committed, lag }) => committed === null || lag !== null)) measuredCount++
   }
   const expiresAtMs =
     backend.environment.monotonicMs() + (entryCount - UNCACHED_ENTRIES_MAX) * LIFETIME_MS_PER_ENTRY
-  return {
-    groups,
-    byTopic,
-    isComplete: listed.isComplete && measuredCount === listed.groups.size,
-    expiresAtMs,
-  }
+  return { groups, byTopic, isComplete: listed.isComplete && measuredCount === remote.length, expiresAtMs }
 }
