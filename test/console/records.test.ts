@@ -285,3 +285,21 @@ test('creates a delay topic, and sends and cancels delayed records', async () =>
   await ui.see('Active', ui.row('reminders.delay'))
   await ui.audit('delay-topics')
 })
+
+test('shows dead letters with hostile names, and links only to console pages', async () => {
+  await create('hostile.dlq')
+  // The broker shortens the last name in the middle of a surrogate pair.
+  const names = ['javascript:alert(1)', '//evil.example', '__proto__', '%', `x${'😀'.repeat(600)}`]
+  const records = names.map((name) => ({
+    value: '['.repeat(5000) + ']'.repeat(5000),
+    headers: Object.entries({ topic: name, partition: '0', offset: '0', 'exception.message': name }).map(
+      ([key, value]) => ({ key: `__connect.errors.${key}`, value }),
+    ),
+  }))
+  await write('hostile.dlq', ...records)
+  const { page } = await open(api.httpUrl, 'dead-letters/hostile.dlq')
+  const collapsed = page.getByRole('table', { name: 'Dead letters' }).getByRole('button', { expanded: false })
+  for (const _ of names) await collapsed.first().click(WAIT)
+  await page.getByRole('link', { name: /^x😀/ }).first().waitFor(WAIT)
+  expect(await page.locator('main a:not([href^="#/"])').count()).toBe(0)
+})

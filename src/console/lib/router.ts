@@ -7,6 +7,11 @@ function parseLocation() {
   return { segments: path.split('/').map(decodeSegment), query: new URLSearchParams(query) }
 }
 
+/** Replaces unpaired surrogates, on which `encodeURIComponent` throws. */
+function encodeSegment(segment: string | number): string {
+  return encodeURIComponent(String(segment).replace(/\p{Surrogate}/gu, '\ufffd'))
+}
+
 function decodeSegment(segment: string): string {
   try {
     return decodeURIComponent(segment)
@@ -25,7 +30,7 @@ addEventListener('hashchange', () => {
 export function href(segments: readonly (string | number)[], query: Query = {}): string {
   const entries = Object.entries(query).map(([name, value]) => [name, String(value ?? '')])
   const search = new URLSearchParams(entries.filter(([, value]) => value !== '')).toString()
-  return `#/${segments.map(encodeURIComponent).join('/')}${search && `?${search}`}`
+  return `#/${segments.map(encodeSegment).join('/')}${search && `?${search}`}`
 }
 
 /** Opens a console page. Takes the same arguments as `href`. */

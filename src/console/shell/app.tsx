@@ -39,7 +39,8 @@ export function App() {
 }
 
 function CurrentPage() {
-  const [error] = useErrorBoundary(reportError)
+  // Preact calls the callback as a method, and `reportError` throws unless its receiver is the window.
+  const [error] = useErrorBoundary((cause) => reportError(cause))
   const [first, ...segments] = route.value.segments
   const section = SECTIONS.find(({ path }) => path === first)
   const [name, ...rest] = segments
