@@ -219,6 +219,30 @@ describe('browser requests', () => {
     expect(await post({ host: 'evil.example', origin: 'http://evil.example' })).toMatch(/^HTTP\/1.1 403 /)
   })
 
+  it('rejects a form that the plain HTTP site of the same host name submits', async () => {
+    const form = {
+      host: 'localhost',
+      origin: 'http://localhost',
+      'sec-fetch-site': 'cross-site',
+      'sec-fetch-dest': 'document',
+      'sec-fetch-user': '?1',
+    }
+    expect(await post(form)).toMatch(/^HTTP\/1.1 403 .*problem:cross-origin/s)
+  })
+
+  it.each([
+    [403, 'cross-site', 'image', '?0'],
+    [403, 'same-site', 'empty', '?0'],
+    [403, 'cross-site', 'iframe', '?1'],
+    [403, 'cross-site', 'document', '?0'],
+    [200, 'cross-site', 'document', '?1'],
+    [200, 'same-origin', 'empty', '?0'],
+    [200, 'none', 'document', '?0'],
+  ])('returns %i for a GET with the fetch metadata %s, %s, %s', async (status, site, dest, user) => {
+    const headers = { 'sec-fetch-site': site, 'sec-fetch-dest': dest, 'sec-fetch-user': user }
+    expect((await fetch(`${await open()}/private`, { headers })).status).toBe(status)
+  })
+
   it('serves same-origin requests', async () => {
     expect(await post({ host: 'localhost:9644', origin: 'http://localhost:9644' })).toMatch(/^HTTP\/1.1 200 /)
     expect(await post({ host: '[::1]:9644', origin: 'http://[::1]:9644' })).toMatch(/^HTTP\/1.1 200 /)

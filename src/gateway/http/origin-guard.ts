@@ -28,15 +28,12 @@ export class OriginGuard {
   }
 
   /** Returns a 403 response if the request is blocked, or null if it is allowed. */
-  check({ origin, host }: IncomingHttpHeaders): HttpResponse | null {
-    if (
-      origin !== undefined &&
-      origin.replace(/^https?:\/\//, '') !== host?.toLowerCase() &&
-      !this.#publicOrigins.includes(origin)
-    )
+  check(headers: IncomingHttpHeaders): HttpResponse | null {
+    const { origin, host } = headers
+    if (isCrossOrigin(headers) && !this.#publicOrigins.includes(origin ?? ''))
       return gatewayProblemResponse(
         'cross-origin',
-        `browser request from ${origin} blocked: the page must be served by this listener, or by a proxy that is listed in http.public.origins`,
+        `browser request from ${origin ?? 'another origin'} blocked: the page must be served by this listener, or by a proxy that is listed in http.public.origins`,
       )
     if (host === undefined || this.#names.has('*') || IP_OR_LOCALHOST.test(host)) return null
     const name = host.toLowerCase().replace(/\.?(?::\d+)?$/, '')
@@ -46,4 +43,16 @@ export class OriginGuard {
       `the host name ${name} is not allowed (DNS rebinding protection): add it to the broker config http.allowed.hosts, or connect by IP address`,
     )
   }
+}
+
+/**
+ * Browsers attach client certificates and cached Basic credentials to the requests of any page, and omit Origin
+ * from many GET requests. Without the Fetch Metadata headers, a page could start record searches and time them.
+ */
+function isCrossOrigin(headers: IncomingHttpHeaders): boolean {
+  const { origin, host, 'sec-fetch-site': site } = headers
+  const isForeign = site === 'cross-site' || site === 'same-site'
+  if (origin !== undefined) return isForeign || origin.replace(/^https?:\/\//, '') !== host?.toLowerCase()
+  const isClickedLink = headers['sec-fetch-dest'] === 'document' && headers['sec-fetch-user'] === '?1'
+  return isForeign && !isClickedLink
 }
