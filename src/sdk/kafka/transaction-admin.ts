@@ -1,4 +1,11 @@
-import { InvalidOperationError, missingEntryError, throwOnError } from './client-error.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import {
+  InvalidOperationError,
+  KafkaError,
+  missingEntryError,
+  throwOnError,
+  unknownPartitionMessage,
+} from './client-error.ts'
 import type { Cluster } from './cluster.ts'
 import type { ProducerIdentity } from './producer-batch.ts'
 import { findTopic } from './topic-admin.ts'
@@ -158,8 +165,13 @@ export async function describeProducers(
   cluster: Cluster,
   { topic, partition }: TopicPartition,
 ): Promise<PartitionProducer[]> {
-  // Fail immediately instead of retrying if the topic does not exist.
-  await findTopic(cluster, topic)
+  // Fail immediately instead of retrying if the topic or partition does not exist.
+  const { partitions } = await findTopic(cluster, topic)
+  const operation = `list the producers of ${topic} [${partition}]`
+  if (partitions[partition] === undefined)
+    throw new KafkaError(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, operation, {
+      brokerMessage: unknownPartitionMessage(topic, partitions.length, partition),
+    })
   return cluster.withRetries({ topics: [topic] }, async () => {
     const { nodeId } = await cluster.leader(topic, partition)
     const response = await cluster.sendToNode(nodeId, 'DescribeProducers', {
@@ -167,7 +179,7 @@ export async function describeProducers(
     })
     const found = response.topics.find(({ name }) => name === topic)?.partitions[0]
     if (found === undefined) throw missingEntryError(`${topic} [${partition}]`)
-    throwOnError(found.errorCode, `list the producers of ${topic} [${partition}]`, found.errorMessage)
+    throwOnError(found.errorCode, operation, found.errorMessage)
     return found.activeProducers.map((producer) => ({
       producerId: producer.producerId,
       producerEpoch: producer.producerEpoch,

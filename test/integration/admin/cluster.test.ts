@@ -51,6 +51,13 @@ test('rejects invalid and impossible changes with their reason', async () => {
       400,
       'no open transaction',
     ],
+    [
+      'POST',
+      'hanging-transactions/abort',
+      { topic: 'orders', partition: 99, start_offset: 5 },
+      404,
+      'partition 99 does not exist',
+    ],
   ] as const)
     expect((await api.call(method, `/v1/${path}`, body)).body).toMatchObject({
       status,
