@@ -36,6 +36,16 @@ export class ByteBudget {
     return false
   }
 
+  /** Waits for `bytes`, and keeps them reserved until `work` settles. */
+  async run<Result>(bytes: number, work: () => Promise<Result>): Promise<Result> {
+    await new Promise<void>((granted) => this.acquire(bytes, granted) && granted())
+    try {
+      return await work()
+    } finally {
+      this.release(bytes)
+    }
+  }
+
   /**
    * Accounts for bytes that are already allocated, even beyond the capacity. Queued callers then wait longer.
    */

@@ -72,3 +72,10 @@ export function partitionPoint<Item>(items: readonly Item[], isBefore: (item: It
   }
   return low
 }
+
+/** Adds `change` to the count of `key`, and removes a count that reaches zero. */
+export function addTo(counts: Map<string, number>, key: string, change: number): void {
+  const count = (counts.get(key) ?? 0) + change
+  if (count === 0) counts.delete(key)
+  else counts.set(key, count)
+}

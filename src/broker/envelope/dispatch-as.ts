@@ -53,12 +53,7 @@ export async function dispatchAs(
     releaseSource(exchange)
     throw new Error('the broker did not complete the request: see its log')
   }
-  await new Promise<void>((granted) => reading.acquire(exchange.byteLength, granted) && granted())
-  try {
-    return (await readByteSource(exchange)).subarray(SIZE_BYTES)
-  } finally {
-    reading.release(exchange.byteLength)
-  }
+  return reading.run(exchange.byteLength, async () => (await readByteSource(exchange)).subarray(SIZE_BYTES))
 }
 
 function connectionOf(

@@ -63,7 +63,26 @@ test('rejects transfers above the memory limit until an earlier one ends', async
     chunk: Buffer.alloc(1),
   }
   await request(2, '', { ...start, id: 1 })
-  await expect(request(2, '', { ...start, id: 2 })).rejects.toThrow('memory limit')
+  await expect(request(2, '', { ...start, user: 'bob', id: 2 })).rejects.toThrow('memory limit')
   await expect(request(2, '', { ...start, kind: 'cancel', id: 1 })).rejects.toThrow('cancelled')
   expect(await request(2, '', { ...start, id: 3 })).toBeNull()
+})
+
+test("one user's unread responses leave memory for other users", async () => {
+  const response = Buffer.alloc(8_000_000)
+  const { request, environment } = connect(async () => response)
+  const start = {
+    kind: 'start',
+    actor: 'client',
+    clientHost: '',
+    scope: null,
+    size: 1,
+    chunk: Buffer.alloc(1),
+  }
+  const send = (user: string, id: number) => request(2, '', { ...start, user, id })
+  await Promise.allSettled(Array.from({ length: 20 }, (_, id) => send('alice', id)))
+  await expect(send('alice', 20)).rejects.toThrow('memory limit')
+  expect(await send('bob', 21)).toMatchObject({ size: response.length })
+  environment.advance(60_000)
+  expect(await send('alice', 22)).toMatchObject({ size: response.length })
 })

@@ -1,4 +1,5 @@
 import { AssertionError } from '../../base/assert.ts'
+import { addTo } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { API_TABLE } from '../../protocol/api.ts'
 import { createApiKeyScope } from '../../security/api-keys/key-scope.ts'
@@ -21,6 +22,8 @@ import {
 const TRANSFER_TIMEOUT_MS = 60_000
 /** The limit for the requests and responses that a broker holds for other brokers. */
 const HELD_BYTES_MAX = 128 * 1024 * 1024
+/** A transfer cannot start or grow while the user's other transfers hold this much. */
+const USER_HELD_BYTES_MAX = HELD_BYTES_MAX / 4
 const EMPTY = Buffer.alloc(0)
 
 let lastTransferId = 0
@@ -91,6 +94,7 @@ export class EnvelopeReceiver {
   readonly #environment: Environment
   readonly #dispatch: Dispatch
   readonly #transfers = new WeakMap<RequesterConnection, Map<number, Transfer>>()
+  readonly #heldBytesByUser = new Map<string, number>()
   #heldBytes = 0
 
   constructor(environment: Environment, dispatch: Dispatch) {
@@ -123,9 +127,9 @@ export class EnvelopeReceiver {
     { id, user, actor, clientHost, scope, size, chunk }: EnvelopeStart,
     peer: RequesterConnection,
   ): Transfer {
-    this.#hold(size)
     const client = user === null ? ANONYMOUS : { name: user, scope: scope && createApiKeyScope(scope.rules) }
     const principal = actor === 'broker' ? brokerPrincipalFor(chunk) : client
+    this.#resize(principal, 0, size)
     const ended = new AbortController()
     const transfer = { caller: { principal, clientHost }, ended, frame: Buffer.alloc(size), position: 0 }
     const transfers = this.#transfers.get(peer) ?? new Map<number, Transfer>()
@@ -136,7 +140,7 @@ export class EnvelopeReceiver {
       timer.cancel()
       unsubscribe()
       transfers.delete(id)
-      this.#heldBytes -= transfer.frame.length
+      this.#resize(principal, transfer.frame.length, 0)
     })
     return transfer
   }
@@ -145,17 +149,21 @@ export class EnvelopeReceiver {
     const { caller, frame, ended } = transfer
     const response = await this.#dispatch(caller, frame, ended.signal)
     ended.signal.throwIfAborted()
-    this.#hold(response.length - frame.length)
+    this.#resize(caller.principal, frame.length, response.length)
     transfer.frame = response
     transfer.position = 0
   }
 
-  #hold(bytes: number): void {
-    if (this.#heldBytes + bytes > HELD_BYTES_MAX)
+  /** Accounts for a change in the size of one transfer. Throws if it grows beyond a limit. */
+  #resize({ name }: Principal, oldBytes: number, newBytes: number): void {
+    const bytes = newBytes - oldBytes
+    const otherBytes = (this.#heldBytesByUser.get(name) ?? 0) - oldBytes
+    if (bytes > 0 && (this.#heldBytes + bytes > HELD_BYTES_MAX || otherBytes >= USER_HELD_BYTES_MAX))
       throw new PeerRequestRejection(
         'overloaded',
         'the memory limit for forwarded requests was reached: retry shortly',
       )
     this.#heldBytes += bytes
+    addTo(this.#heldBytesByUser, name, bytes)
   }
 }

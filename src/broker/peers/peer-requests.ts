@@ -1,4 +1,5 @@
 import { AssertionError } from '../../base/assert.ts'
+import { addTo } from '../../base/collections.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import { RoundRobin } from '../../base/round-robin.ts'
 import { type Frame, FrameError, packr, TRANSPORT_FRAME_KINDS } from './frame.ts'
@@ -309,12 +310,6 @@ export class PeerRequests implements RequesterConnection {
 /** Returns the key under which an in-flight request is counted, and the limit for that count. */
 function inFlightLimitOf(name: string, client?: string): readonly [key: string, countMax: number] {
   return client === undefined ? [name, OUTSTANDING_MAX] : [`${name} ${client}`, FORWARDED_MAX]
-}
-
-function addTo(counts: Map<string, number>, key: string, change: number): void {
-  const count = (counts.get(key) ?? 0) + change
-  if (count === 0) counts.delete(key)
-  else counts.set(key, count)
 }
 
 /**

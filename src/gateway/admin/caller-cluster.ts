@@ -1,7 +1,10 @@
 import { ByteAccount } from '../../base/byte-account.ts'
+import { ByteBudget } from '../../base/byte-budget.ts'
+import { getOrCreate } from '../../base/collections.ts'
 import type { Timer } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
 import type { HttpRequest } from '../../extensions/api/http-route.ts'
+import { API_TABLE } from '../../protocol/api.ts'
 import { ConnectionError } from '../../sdk/kafka/client-error.ts'
 import { Cluster } from '../../sdk/kafka/cluster.ts'
 import { Connection, type ConnectionOptions, type RoundTrip } from '../../sdk/kafka/connection.ts'
@@ -15,6 +18,12 @@ const UNCHARGED_BYTES_MAX = 64 * 1024
 /** Limits the work that disconnected callers can leave behind. */
 const DISCONNECTED_CHANGE_MS_MAX = 15_000
 const CONNECT_TIMEOUT_MS = 2_000
+/** The assumed size of a Fetch response, which cannot be charged before it has arrived. */
+const FETCH_BYTES = 1024 * 1024
+const FETCHING_BYTES_MAX = 4 * FETCH_BYTES
+
+/** Keyed by user, and then by broker ID, so that a hung broker does not delay fetches from the others. */
+const fetchBudgets = new WeakMap<object, Map<number, ByteBudget>>()
 
 type Sender = Pick<HttpRequest, 'principal' | 'clientHost' | 'aborted' | 'traffic'>
 
@@ -61,6 +70,11 @@ export async function runChange<Result>(
   }
 }
 
+function fetchBudgetOf(user: object, nodeId: number): ByteBudget {
+  if (!fetchBudgets.has(user)) fetchBudgets.set(user, new Map())
+  return getOrCreate(fetchBudgets.get(user)!, nodeId, () => new ByteBudget(FETCHING_BYTES_MAX))
+}
+
 async function connect(
   backend: AdminBackend,
   request: Sender,
@@ -71,6 +85,7 @@ async function connect(
   // The handler is assumed to retain the latest response of each connection.
   const retained = new ByteAccount(Number.POSITIVE_INFINITY, memory)
   const roundTrip: RoundTrip = async (frame, aborted) => {
+    aborted.throwIfAborted()
     if (request.principal.isRevoked?.() === true) throw new Error('the credentials expired or were revoked')
     const response = await backend.send(nodeId, request, frame, aborted)
     aborted.throwIfAborted()
@@ -85,7 +100,12 @@ async function connect(
       : request.traffic.nextSlice(response.length))
     return response
   }
-  const connection = Connection.over(roundTrip, options)
+  const fetching = fetchBudgetOf(request.traffic ?? request, nodeId)
+  const limitedRoundTrip: RoundTrip = (frame, aborted) =>
+    frame.readInt16BE() === API_TABLE.Fetch.key
+      ? fetching.run(FETCH_BYTES, () => roundTrip(frame, aborted))
+      : roundTrip(frame, aborted)
+  const connection = Connection.over(limitedRoundTrip, options)
   connection.onClose(() => retained.clear())
   if (nodeId === backend.nodeId) {
     connection.setVersions(toVersionRanges(backend))

@@ -4,6 +4,7 @@ import { ByteAccount } from '../../../src/base/byte-account.ts'
 import { BrokerHttpServer } from '../../../src/broker/startup/broker-http-server.ts'
 import type { HttpRequest } from '../../../src/extensions/api/http-route.ts'
 import { openCallerCluster } from '../../../src/gateway/admin/caller-cluster.ts'
+import { scannerOf } from '../../../src/gateway/admin/records/record-search.ts'
 import { errorName } from '../../../src/protocol/error-codes.ts'
 import type { Cluster } from '../../../src/sdk/kafka/cluster.ts'
 import { fetchCommittedOffsets } from '../../../src/sdk/kafka/committed-offsets.ts'
@@ -39,7 +40,7 @@ async function start(options: Parameters<typeof AdminApi.start>[0]) {
       'change',
     )
   }
-  return { api, as }
+  return { api, as, backend }
 }
 
 /** Tries to delete a topic that does not exist. */
@@ -51,6 +52,17 @@ async function mayDelete(cluster: Cluster, nodeId: number, topic: string): Promi
     { versionMax: 5 },
   )
   return errorName(responses[0]!.errorCode) !== 'TOPIC_AUTHORIZATION_FAILED'
+}
+
+/** `counts` has the number of pending promises at each call of `track`. */
+function concurrencyMeter() {
+  const counts: number[] = []
+  let pendingCount = 0
+  function track<Result>(work: Promise<Result>): Promise<Result> {
+    counts.push(++pendingCount)
+    return work.finally(() => pendingCount--)
+  }
+  return { counts, track }
 }
 
 describe('three secured brokers', { timeout: 60_000 }, () => {
@@ -142,6 +154,34 @@ describe('three secured brokers', { timeout: 60_000 }, () => {
     await expect
       .poll(async () => (await cluster.sendToNode(2, 'ListGroups', {})).throttleTimeMs, WAIT)
       .toBeGreaterThan(0)
+  })
+
+  test('limits the concurrent fetches of one user', async () => {
+    const traffic = { nextSlice: async () => {} }
+    const clusters = await Promise.all(Array.from({ length: 12 }, () => setup.as(ADMIN, { traffic })))
+    await Promise.all(clusters.map((cluster) => cluster.sendToNode(2, 'Fetch', {})))
+    const { counts, track } = concurrencyMeter()
+    const send = setup.backend.send.bind(setup.backend)
+    const spy = vi.spyOn(setup.backend, 'send').mockImplementation((...request) => track(send(...request)))
+    onTestFinished(() => spy.mockRestore())
+    await Promise.all(clusters.map((cluster) => cluster.sendToNode(2, 'Fetch', {})))
+    expect(Math.max(...counts)).toBe(4)
+  })
+
+  test('limits the concurrent scans of all users', async () => {
+    const cluster = await setup.as(ADMIN)
+    const { counts, track } = concurrencyMeter()
+    const topic = cluster.topic.bind(cluster)
+    vi.spyOn(cluster, 'topic').mockImplementation((name) => track(topic(name)))
+    const scanAsNewUser = () =>
+      scannerOf(cluster, { traffic: {} } as HttpRequest)({
+        topic: 'not valid',
+        direction: 'forward',
+        recordsMax: 1,
+      })
+    await Promise.allSettled(Array.from({ length: 20 }, scanAsNewUser))
+    expect(counts).toHaveLength(20)
+    expect(Math.max(...counts)).toBe(8)
   })
 
   test('stops when the credentials are revoked or the request ends', async () => {

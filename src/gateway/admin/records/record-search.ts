@@ -24,6 +24,8 @@ import { RECORD, type TOPIC_PARAMETERS } from '../../http/record-schemas.ts'
 const SCAN_BYTES_MAX = 32 * 1024 * 1024
 /** The total budget of one user's concurrent scans. Further scans wait. */
 const USER_BYTES_MAX = 2 * SCAN_BYTES_MAX
+/** The budget of all users. A scan takes its user's budget first, so one user cannot fill this queue. */
+const TOTAL_BYTES_MAX = 8 * SCAN_BYTES_MAX
 const PREVIEW_BYTES_MAX = 1024
 const PREVIEW_HEADERS_MAX = 32
 /** The approximate cost of serializing a header, in addition to its content. */
@@ -133,18 +135,23 @@ export const EXAMPLE_PAGE = {
 
 const budgets = new WeakMap<object, ByteBudget>()
 
+function budgetOf(owner: object, bytesMax: number): ByteBudget {
+  if (!budgets.has(owner)) budgets.set(owner, new ByteBudget(bytesMax))
+  return budgets.get(owner)!
+}
+
 /** Returns a scanner that stays within the caller's share of memory, and stops if the caller disconnects. */
 export function scannerOf(
   cluster: Cluster,
   { traffic, aborted }: Pick<HttpRequest, 'traffic' | 'aborted'>,
 ): Scanner {
-  const budget = budgets.get(traffic!) ?? new ByteBudget(USER_BYTES_MAX)
-  budgets.set(traffic!, budget)
-  return async (options) => {
-    // One batch can exceed a small budget, so every scan reserves the same amount.
-    await new Promise<void>((resolve) => budget.acquire(SCAN_BYTES_MAX, resolve) && resolve())
-    return scanRecords(cluster, { ...options, aborted }).finally(() => budget.release(SCAN_BYTES_MAX))
-  }
+  const user = budgetOf(traffic!, USER_BYTES_MAX)
+  const total = budgetOf(cluster.environment, TOTAL_BYTES_MAX)
+  // One batch can exceed a small budget, so every scan reserves the same amount.
+  return (options) =>
+    user.run(SCAN_BYTES_MAX, () =>
+      total.run(SCAN_BYTES_MAX, () => scanRecords(cluster, { ...options, aborted })),
+    )
 }
 
 /** Runs a search request. `accepts` is an additional filter, and `describe` adds fields to each record. */
