@@ -170,7 +170,7 @@ export async function describeProducers(
   const operation = `list the producers of ${topic} [${partition}]`
   if (partitions[partition] === undefined)
     throw new KafkaError(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, operation, {
-      brokerMessage: unknownPartitionMessage(topic, partitions.length, partition),
+      hint: unknownPartitionMessage(topic, partitions.length, partition),
     })
   return cluster.withRetries({ topics: [topic] }, async () => {
     const { nodeId } = await cluster.leader(topic, partition)
