@@ -1,7 +1,10 @@
 import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 
-/** Half a huge page, so that the gap between two retained chunks never contains a whole one. */
+/**
+ * Spacing of the memory chunks that stay allocated. It is half a huge page, so that no gap contains a whole
+ * huge page.
+ */
 const HOLE_BYTES = 1024 * 1024
 /** Memory left unallocated. This exceeds the reserve that the kernel keeps free. */
 const FREE_BYTES = 400 * 1024 * 1024

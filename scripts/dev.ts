@@ -14,7 +14,10 @@ import { sleep } from '../test/support/runtime/wait.ts'
  */
 const START_MS = 60_000
 const BUILD_MS = 300_000
-/** An editor, or git, may write more than one file at once. */
+/**
+ * How long source files must stay unchanged before a rebuild. An editor or git may write several files at
+ * once.
+ */
 const DEBOUNCE_MS = 100
 
 const data = await mkdtemp(join(tmpdir(), 'millrace-dev-'))
@@ -83,7 +86,10 @@ async function tryBuild(): Promise<boolean> {
   return code === 0
 }
 
-/** A second call sends a second signal, which makes the broker exit immediately. */
+/**
+ * Stops the development broker, deletes its data and exits. A second call sends a second signal, which makes
+ * the broker exit immediately.
+ */
 async function shutDown(): Promise<void> {
   isShuttingDown = true
   await stop()

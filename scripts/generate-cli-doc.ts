@@ -10,7 +10,7 @@ import { buildProgram } from '../src/cli/program.ts'
  */
 
 const PATH = 'docs/reference/cli.md'
-/** Defined on many commands, so it is documented once, with the global options. */
+/** The CLI's `--http` flag. Many commands define it, so it is documented once, with the global options. */
 const HTTP_OPTION = '--http <host:port,...>'
 
 const INTRODUCTION = `# Command-line reference

@@ -13,7 +13,10 @@ import { packageRoot } from '../test/support/runtime/package-root.ts'
  *     npm run build && node dist/scripts/pack-check.js [20 22 24 26]
  */
 const VERSIONS = ['20', '22', '24', '26']
-/** Allows time to compile native packages that have no prebuilt binary. */
+/**
+ * Timeout for npm installs and smoke-test commands. Allows time to compile native packages that have no
+ * prebuilt binary.
+ */
 const INSTALL_MS = 900_000
 
 const EMBEDDED_SCRIPT = `

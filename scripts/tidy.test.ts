@@ -6,7 +6,9 @@ import { tidy } from './tidy.ts'
 
 const PACKAGES = { dependencies: new Set(['lz4', '@node-rs/crc32']), devDependencies: new Set(['vitest']) }
 
-/** `line rule` of every finding in one file, or `path line rule` in several. */
+/**
+ * Lints the given files. Returns each finding as `line rule` for one file, or `path line rule` for several.
+ */
 function lint(files: Record<string, string> | string, path = 'src/broker/thing.ts'): string[] {
   if (typeof files === 'string') {
     return tidy([{ path, text: files }], PACKAGES).map(({ line, rule }) => `${line} ${rule}`)
@@ -53,7 +55,7 @@ describe('layering', () => {
       expect(lint(manifest, `src/${folder}/thing.ts`)).toEqual(['1 layering'])
     for (const folder of ['cli/lock', 'extensions/locks'])
       expect(lint(manifest, `src/${folder}/thing.ts`)).toEqual([])
-    const declarations = importing('../../extensions/declarations.ts')
+    const declarations = importing('../../extensions/service-topics-and-configs.ts')
     expect(lint(declarations, 'src/security/acl/thing.ts')).toEqual([])
     for (const folder of ['security/model', 'protocol/scram', 'state-machine/service'])
       expect(lint(declarations, `src/${folder}/thing.ts`)).toEqual(['1 layering'])

@@ -44,7 +44,7 @@ const REJECTION_SAMPLES = 1_000
 
 const { by, directory, pattern, zone, seconds } = JSON.parse(process.argv[2]!) as CronTask
 
-/** Shared by all schedules, as in a broker. */
+/** The time zone cache that all benchmarked cron schedules share, as in a broker. */
 const zones = new TimeZoneCache()
 
 const open = {

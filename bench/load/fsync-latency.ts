@@ -3,7 +3,10 @@ import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { uniqueName } from '../../test/support/data/unique-names.ts'
 
-/** The file is sized in advance, like a preallocated log segment. */
+/**
+ * Size of the file on which fsync latency is measured. It is set in advance, as for a preallocated log
+ * segment.
+ */
 const FILE_BYTES = 64 * 1024 * 1024
 
 /** Returns the latency in ms of each of `tries` appends followed by fdatasync. */

@@ -57,7 +57,10 @@ function httpCycle(send: SendRequest): Cycle {
   }
 }
 
-/** Uses one lease for all of a client's locks, as etcd's own clients do. */
+/**
+ * Returns a function that acquires and releases an etcd lock. All its locks share one lease, as in etcd's own
+ * clients.
+ */
 async function etcdCycle(send: SendRequest): Promise<Cycle> {
   const granted = await send(requestOf('POST', '/v3/lease/grant', `{"TTL":${TTL_SECONDS}}`))
   const lease = fieldOf(granted, /"ID":"(\d+)"/)

@@ -12,7 +12,7 @@ const POLL_INTERVAL_MS = 5
 const IN_FLIGHT_MAX = 200
 
 const task = JSON.parse(process.argv[2]!) as LoginTask
-/** These cache the salted password, as real clients do. */
+/** The SCRAM password of each benchmark user. Each caches its salted form, as real clients do. */
 const passwords = Array.from(
   { length: task.users },
   (_none, index) => new ScramPassword('SCRAM-SHA-256', userName(index)),

@@ -18,7 +18,7 @@ export class NatsConnection {
     socket.write(`CONNECT {"verbose":false,"headers":true}\r\nSUB ${this.#inbox} ${INBOX}\r\n`)
   }
 
-  /** `name` must be unique per connection. */
+  /** Connects to a local NATS server. `name` must be unique per connection. */
   static async open(port: number, name: string): Promise<NatsConnection> {
     const socket = connect({ port, host: '127.0.0.1', noDelay: true })
     await new Promise<void>((resolve, reject) => socket.once('connect', resolve).once('error', reject))

@@ -23,8 +23,8 @@ export function rdkafkaPerformance(program: string): LoadGenerator {
     return stdout + stderr
   }
   /**
-   * Resolves to the elapsed seconds. Ignores the exit code, which is also 1 if an internal event is still
-   * queued at exit.
+   * Produces the load with rdkafka_performance and resolves to the elapsed seconds. Ignores the exit code,
+   * which is also 1 if an internal event is still queued at exit.
    */
   const deliver = async (extraArgs: readonly string[], load: Load, linger: string): Promise<number> => {
     const mode = ['-P', '-q', '-a', '-1', '-s', String(load.recordBytes), ...extraArgs]

@@ -11,10 +11,16 @@ import {
 
 const SIZE_BYTES = 4
 const CLIENT_ID = 'bench'
-/** Constant, so that an encoded request can be reused. Responses are matched by order. */
+/**
+ * The correlation ID of every request. It is constant so that an encoded request can be reused; responses are
+ * matched by order.
+ */
 const CORRELATION_ID = 1
 
-/** Shared by all connections. This is safe because each read is processed before the next one. */
+/**
+ * The socket read buffer of all connections. Sharing is safe because each read is processed before the next
+ * one.
+ */
 const readBuffer = Buffer.allocUnsafeSlow(512 * 1024)
 
 /** An encoded request that can be sent repeatedly. */

@@ -28,7 +28,7 @@ export interface ProduceTask {
   readonly adds?: 'by value' | 'by header'
   /** Number of batches to send. Default: until stopped. */
   readonly batches?: number
-  /** Default: as fast as possible. */
+  /** The target produce rate. Default: as fast as possible. */
   readonly batchesPerSecond?: number
   /** Precompresses batches of text values. Default: uncompressed batches of incompressible values. */
   readonly compression?: Compression

@@ -7,7 +7,7 @@ const RIGHT = 150
 const TOP = 44
 const BOTTOM = 48
 
-/** Each style has a distinct dash pattern, for colour-blind readers. */
+/** Colours and dash patterns of chart lines. Each pattern is distinct, for colour-blind readers. */
 const LINE_STYLES = [
   { light: '#0b62c4', dark: '#6cb0ff', dash: '' },
   { light: '#c2410c', dark: '#ff9e64', dash: '6 3' },

@@ -31,7 +31,10 @@ export function benchmarkPage(
   return lines.join('\n').trimEnd().concat('\n')
 }
 
-/** The version is listed per suite, because stored results can come from different commits. */
+/**
+ * The host information entry that holds the broker version. The report lists it per suite, because stored
+ * results can come from different commits.
+ */
 const VERSION_KEY = 'Millrace'
 
 function hostInfoLines(results: readonly SuiteResult[]): string[] {

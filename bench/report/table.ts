@@ -2,7 +2,7 @@ import { median } from '../../test/support/checkers/statistics.ts'
 import { checkTargets, ratioOf } from './performance-targets.ts'
 import type { Row, Section, Target } from './result.ts'
 
-/** Name and unit. */
+/** Number of leading table columns that are left-aligned text: the metric's name and unit. */
 const TEXT_COLUMNS = 2
 
 /** Formats a section as table cells, starting with the header: median, range, ratio, target and result. */

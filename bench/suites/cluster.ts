@@ -13,7 +13,7 @@ import type { Plan, Suite, SuiteOutput } from './suite.ts'
 const BROKERS = 3
 const PARTITIONS = 6
 const RECORD_BYTES = [100, 1024]
-/** Many small requests warm up each broker's JIT compiler. */
+/** Produce rate before the measurement. Many small requests warm up each broker's JIT compiler. */
 const WARM_UP_PER_SECOND = 3_000
 const WARM_UP_SECONDS = 15
 const WARM_UP_BYTES = 300e6

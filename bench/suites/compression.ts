@@ -9,7 +9,7 @@ import type { RunningPeer } from '../systems/running-broker.ts'
 import { Samples } from './measurement-collector.ts'
 import { contendersOf, type Plan, type Suite, type SuiteOutput, withPeers } from './suite.ts'
 
-/** Batches are about 100 kB before compression. */
+/** Record sizes for the compression benchmark. Batches are about 100 kB before compression. */
 const SIZES = [
   { name: '100 B', recordBytes: 100, batchRecords: 1_000 },
   { name: '1 KiB', recordBytes: 1024, batchRecords: 100 },

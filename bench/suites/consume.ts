@@ -8,7 +8,10 @@ import { Samples } from './measurement-collector.ts'
 import { contendersOf, type Plan, type Suite, type SuiteOutput, withPeers } from './suite.ts'
 
 const PARTITIONS = 4
-/** Each read takes a few seconds on the faster broker. */
+/**
+ * Record sizes and data volumes for the consume benchmark. Each case takes a few seconds on the faster
+ * broker.
+ */
 const SIZES = [
   { name: '100 B', recordBytes: 100, bytes: 500e6 },
   { name: '1 KiB', recordBytes: 1024, bytes: 2500e6 },
@@ -17,7 +20,7 @@ const SIZES = [
 const BARE_BYTES = 3e9
 const LAG_BYTES = 1200e6
 const LAG_RECORD_BYTES = 1024
-/** 40 MB/s. */
+/** The background produce load in the consume benchmark: 40 MB/s. */
 const WRITER = { batchRecords: 64, batchesPerSecond: 610 }
 const WRITER_LEAD_MS = 500
 
@@ -25,7 +28,10 @@ const TARGETS = {
   throughput: { of: 'ratio', atLeast: 1.3 },
   cpu: { of: 'ratio', atMost: 0.5 },
 } as const satisfies Record<string, Target>
-/** The CPU target for large records is in the `limit` suite, relative to the baseline server. */
+/**
+ * Performance targets for consuming large records. Their CPU target is in the `limit` benchmark suite,
+ * relative to a minimal I/O server.
+ */
 const LARGE_RECORD_TARGETS = { throughput: TARGETS.throughput }
 const LARGE_BYTES_MIN = 1024
 

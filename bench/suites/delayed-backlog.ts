@@ -12,7 +12,10 @@ import type { Plan } from './suite.ts'
 const RECORDS = 1_000_000
 const DAY_MS = 86_400_000
 const DAYS = 30
-/** Long enough that no record falls due during the measurement. */
+/**
+ * Delay until the benchmark's delayed records are due. Long enough that none falls due during the
+ * measurement.
+ */
 const LEAD_MS = 3_600_000
 const STARTS_MAX = 3
 const POLL_INTERVAL_MS = 5

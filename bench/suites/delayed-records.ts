@@ -26,7 +26,8 @@ interface Workload {
 const [STEADY, STREAM, BURST] = ['steady', 'stream', 'burst']
 const STEADY_WORKLOAD = { what: STEADY, count: 5_000, spreadMs: 5_000 }
 /**
- * Smaller than Millrace's burst, because the reference queues reach their steady rate in the first second.
+ * The burst of delayed jobs for third-party queues. It is smaller than Millrace's, because they reach their
+ * steady rate in the first second.
  */
 const REFERENCE_BURST = { what: BURST, count: 20_000, spreadMs: 1_000 }
 const MILLRACE_WORKLOADS: readonly Workload[] = [
@@ -133,7 +134,10 @@ async function measureOurs(plan: Plan, samples: Samples): Promise<void> {
   }
 }
 
-/** Starts a fresh server for each workload, so that no state carries over. */
+/**
+ * Benchmarks a third-party delay queue. Starts a fresh server for each workload, so that no state carries
+ * over.
+ */
 async function measurePeer(plan: Plan, samples: Samples, peer: ReferenceQueue): Promise<void> {
   for (const workload of peer.workloads) {
     const server = await peer.start(join(plan.directory, uniqueName('peer')))

@@ -15,7 +15,10 @@ import { RunningPeer, settleDisk } from '../systems/running-broker.ts'
 import { Samples } from './measurement-collector.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
-/** One batch per request. A saturated librdkafka producer builds 1 MB batches by default. */
+/**
+ * Record and batch sizes to benchmark, with one batch per request. A saturated librdkafka producer builds 1
+ * MB batches by default.
+ */
 const SIZES = [
   { name: '1 KiB, batches of 1 MB', recordBytes: 1024, batchRecords: 950, inFlight: 8 },
   { name: '1 KiB, batches of 100 KiB', recordBytes: 1024, batchRecords: 100, inFlight: 32 },
@@ -66,8 +69,8 @@ async function runLimit(plan: Plan): Promise<SuiteOutput> {
 }
 
 /**
- * Uses a new topic each time, as the baseline uses a new file, because untouched pages cost more than reused
- * ones.
+ * Measures the broker's CPU cost for one record size. Uses a new topic each time, as the baseline server uses
+ * a new file, because untouched pages cost more than reused ones.
  */
 async function measureBroker(
   broker: RunningPeer,

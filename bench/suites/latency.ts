@@ -18,7 +18,10 @@ const SECONDS = 8
 const DEVICE_TRIES = 1_000
 const BACKGROUND_LEAD_MS = 3_000
 
-/** Small segments and frequent checks keep compaction and retention constantly active. */
+/**
+ * Broker configs for the latency benchmark. Small segments and frequent checks keep compaction and retention
+ * constantly active.
+ */
 const SETTINGS = {
   'log.cleaner.backoff.ms': '200',
   'log.retention.check.interval.ms': '500',
@@ -28,7 +31,7 @@ const BACKGROUND = {
   compacted: { ...SEGMENTS, 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01' },
   expiring: { ...SEGMENTS, 'cleanup.policy': 'delete', 'retention.bytes': '4194304' },
 }
-/** 4 MB/s to each background topic. */
+/** The produce load on each background topic while latency is measured: 4 MB/s. */
 const WRITER = { recordBytes: 1024, batchRecords: 16, batchesPerSecond: 250, connections: 1, inFlight: 50 }
 
 /** Measures produce latency at a low rate, on an idle broker and during compaction and retention. */

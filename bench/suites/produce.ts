@@ -9,7 +9,10 @@ const RECORD_BYTES = [100, 1024, 16_384]
 const PARTITIONS = [1, 4, 100]
 const MEASURE_SECONDS = 3
 const WARM_UP_SECONDS = 3
-/** Above this much new page cache, the result is dominated by the VM's memory allocation. */
+/**
+ * Maximum bytes produced per benchmark case. With more new page cache, the VM's memory allocation dominates
+ * the result.
+ */
 const CASE_BYTES_MAX = 2e9
 const WARM_UP_BYTES = 250e6
 const PROBE_BYTES = 30e6

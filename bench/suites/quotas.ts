@@ -22,7 +22,10 @@ const SECONDS = 60
 const TIMEOUT_MS = 300_000
 const RELATIVE_ERROR_MAX = 0.05
 
-/** Large records keep the send rate low enough for the client to maintain it accurately. */
+/**
+ * Record size in the cluster quota benchmark. Large records keep the send rate low enough for the client to
+ * maintain it accurately.
+ */
 const CLUSTER_RECORD_BYTES = 10_000
 const SHARES = [0.8, 0.15, 0.05]
 /** Total offered load in the cluster case, as a multiple of the quota. */

@@ -109,7 +109,10 @@ async function measure(cluster: RunningCluster, plan: Plan, samples: Samples): P
   )
 }
 
-/** Uses the harmonic mean, because every round writes the same number of bytes. */
+/**
+ * Averages the throughput of produce rounds. Uses the harmonic mean, because every round writes the same
+ * number of bytes.
+ */
 function meanRate(rates: readonly number[]): number {
   return rates.length / rates.reduce((sum, rate) => sum + 1 / rate, 0)
 }

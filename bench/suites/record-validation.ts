@@ -16,7 +16,7 @@ const CASES = [
   { recordBytes: 1024, records: 15 },
   { recordBytes: 1024, records: 900 },
 ] as const
-/** Larger than a core's CPU caches. */
+/** Target total size of the batches that the benchmark validates. It exceeds a core's CPU caches. */
 const WORKING_SET_BYTES = 8e6
 const MEASURED_MS = 400
 const PLAIN_NS_MAX = 40

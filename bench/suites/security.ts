@@ -26,7 +26,7 @@ const BYTES = 1e9
 /** Rate of the producer whose latency is measured. Each request has one small record and acks=all. */
 const WRITES_PER_SECOND = 500
 const SECONDS = 8
-/** Logins begin before the writes, and end after them. */
+/** How long the login load runs before and after the measured produce requests. */
 const LEAD_SECONDS = 1
 const TIMEOUT_MS = 120_000
 const ITERATIONS = 4096

@@ -32,7 +32,7 @@ export function tlsListenerSettings(
 
 interface StartOptions {
   readonly dataDirectory: string
-  /** Default: a free port. */
+  /** The broker's Kafka port. Default: a free port. */
   readonly port?: number
   readonly settings?: Readonly<Record<string, string>>
   readonly encrypted?: TlsListener | undefined

@@ -3,7 +3,7 @@ import { findPostgresBinDirectory } from './postgres.ts'
 import { hasRedis } from './rate-limiter-flexible.ts'
 
 const BULLMQ = { bullmq: '6.9.0', ioredis: '6.2.0' }
-/** The latest version that supports Node 20. */
+/** The pg-boss job queue package to benchmark, at the latest version that supports Node 20. */
 const PG_BOSS = { 'pg-boss': '10.4.2' }
 
 /** Installs BullMQ if needed, or returns why it is unavailable. */

@@ -11,7 +11,7 @@ interface KafkaOptions {
   readonly port?: number
   readonly settings?: Readonly<Record<string, string>>
   readonly encrypted?: TlsListener | undefined
-  /** Default: a new cluster ID. */
+  /** The ID of the Kafka node's cluster. Default: a new ID. */
   readonly clusterId?: string
 }
 

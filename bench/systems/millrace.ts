@@ -5,7 +5,10 @@ import { type Contender, type Peer, tlsListenerSettings } from './broker-under-t
 
 const READY_MS = 120_000
 
-/** Some suites hold more state than the default budget allows. */
+/**
+ * Broker config that raises the memory budget of built-in services, because some benchmarks hold more state
+ * than the default allows.
+ */
 export const SERVICE_MEMORY = { 'service.memory.bytes': String(8 * 1024 ** 3) }
 
 /** The Millrace build in dist/. */

@@ -6,11 +6,11 @@ import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import type { Peer } from './broker-under-test.ts'
 import { benchCache } from './kafka.ts'
 
-/** The first version with counters. It builds with Go 1.24. */
+/** The Go module of the NATS server, at the first version with counters. It builds with Go 1.24. */
 const MODULE = 'github.com/nats-io/nats-server/v2@v2.12.0'
 const directory = join(benchCache, 'nats-server')
 const program = join(directory, 'nats-server')
-/** The build compiles several hundred files. */
+/** Timeout for downloading and building the NATS server, which compiles several hundred files. */
 const FETCH_MS = 600_000
 const START_MS = 10_000
 

@@ -7,7 +7,7 @@ import type { Peer } from './broker-under-test.ts'
 const DEBIAN_DIRECTORY = '/usr/lib/postgresql'
 const INIT_MS = 60_000
 const START_MS = 30_000
-/** PostgreSQL does not run as root. */
+/** Command prefix that switches to the `postgres` user, because PostgreSQL does not run as root. */
 const AS_POSTGRES_USER = ['setpriv', '--reuid=postgres', '--regid=postgres', '--clear-groups']
 
 /** Returns the bin directory of the newest Debian PostgreSQL, or null if none is installed. */

@@ -10,7 +10,10 @@ import type { Contender, Peer, TlsListener } from './broker-under-test.ts'
 
 const MIB = 1024 * 1024
 const CREATE_TIMEOUT_MS = 60_000
-/** Both brokers limit a request to 10,000 metadata records. */
+/**
+ * Maximum number of partitions created per request. Millrace and Kafka both limit a request to 10,000
+ * metadata records.
+ */
 const PARTITIONS_PER_REQUEST = 5_000
 const DELETE_TIMEOUT_MS = 60_000
 const POLL_INTERVAL_MS = 50

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
 
 const READY_MS_MAX = 60_000
-/** A broker that has not stopped gracefully by then is killed. */
+/** How long a broker has to stop gracefully before it receives SIGKILL. */
 const STOP_MS_MAX = 30_000
 
 /** State of a broker process. `failed` means that it exited unexpectedly. */

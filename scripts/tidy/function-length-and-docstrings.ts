@@ -37,7 +37,7 @@ export function checkFileName(path: string): Finding[] {
 const EXPORT =
   /^export (?:declare )?(?:abstract )?(?:(?:async )?(function)\*?|(class)|(interface|type(?! [{*]))|(const) (?=\w+(?:: [^=\n]+)? = (?:async )?(?:\(|<|function))) ?(\w+)/gm
 
-/** One-statement functions and small types need no doc comment. */
+/** The longest exported function, in lines, for which the linter requires no doc comment. */
 const UNDOCUMENTED_FUNCTION_LINES_MAX = 3
 const UNDOCUMENTED_TYPE_LINES_MAX = 6
 

@@ -26,8 +26,8 @@ export interface DeclaredPackages {
 }
 
 /**
- * Reports layering violations, `node:` imports outside `EDGES`, undeclared packages, cycles and test-only
- * files in src/.
+ * Lints imports. Reports layering violations, `node:` imports in files without operating system access (see
+ * `EDGES`), undeclared packages, cycles and test-only files in src/.
  */
 export function checkImports(files: readonly SourceFile[], packages: DeclaredPackages): Finding[] {
   const findings: Finding[] = []

@@ -79,7 +79,7 @@ function namesIn(statement: string): Pick<ImportLine, 'names' | 'isTypeOnly'> {
   }
 }
 
-/** A regular expression may start after these words; a division may not. */
+/** Matches the JavaScript keywords after which a slash starts a regular expression instead of a division. */
 const WORD_BEFORE_EXPRESSION =
   /(?:^|[^\w$.])(?:return|typeof|case|in|of|delete|void|throw|new|else|do|await|yield|instanceof)$/
 

@@ -58,7 +58,10 @@ export function staleRows(patterns: readonly string[], paths: readonly string[])
     .map((row) => ({ row, message: 'matches no file' }))
 }
 
-/** Returns the modules and calls that edge files are permitted to use but do not. */
+/**
+ * Returns the `node:` modules and platform calls that the lint config permits files to use, but that they do
+ * not use.
+ */
 export function unusedPermissions(edges: readonly Edge[], sources: readonly SourceFile[]): StaleRow[] {
   return edges.flatMap(({ files, modules, calls = [] }) => {
     const edgeSources = sources.filter(({ path }) => matches(path, files) && !isTest(path))
@@ -70,7 +73,7 @@ export function unusedPermissions(edges: readonly Edge[], sources: readonly Sour
   })
 }
 
-/** Returns the folders that have no layer although a sibling folder has one. */
+/** Returns the folders that have no import rule in the lint config although a sibling folder has one. */
 export function unlistedFolders(layers: readonly Layer[], paths: readonly string[]): string[] {
   const listed = new Set(layers.map(({ folder }) => folder))
   const parents = new Set(layers.map(({ folder }) => parentOf(folder)))

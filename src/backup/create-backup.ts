@@ -88,12 +88,12 @@ class BackupRun {
   #nextReadMs = 0
   #stored = new StoredPartitions(null)
   /**
-   * Partitions that this run has read to their end offset. A retry need not reread them even if they are
-   * stale.
+   * Partitions that this backup run has read to their end offset. A retry need not reread them, even if their
+   * previous backup is stale.
    */
   readonly #fullyRead = new Set<string>()
   readonly #compactedTopics = new Set<string>()
-  /** The packs that this run has written. */
+  /** The pack files (bundles of record batches) that this backup run has written. */
   readonly #packs: PackRef[] = []
   #writer: PackWriter | null = null
   #nextOrder = 1
@@ -134,7 +134,9 @@ class BackupRun {
       )
   }
 
-  /** Initializes the stored offset ranges and the next pack order from the previous backup. */
+  /**
+   * Initializes the stored offset ranges and the next pack file's sequence number from the previous backup.
+   */
   #resumeFrom(previous: BackupManifest): void {
     const { partitions, packs } = previous
     this.#stored = new StoredPartitions(previous)

@@ -32,8 +32,8 @@ import {
 import { StoreError } from './store/object-store.ts'
 
 /**
- * Sized so that a Fetch response fits a 1 MiB buffer, which stays in the CPU cache while it is checked,
- * hashed and written.
+ * The Fetch size for backups. A response fits a 1 MiB buffer, which stays in the CPU cache while it is
+ * checked, hashed and written.
  */
 const FETCH_BYTES_MAX = 1020 * 1024
 const FETCH_TIMEOUT_MS = 60_000

@@ -3,7 +3,7 @@ import { type BackupRetentionPolicy, selectBackupsToPrune } from './retention.ts
 
 const NONE: BackupRetentionPolicy = { last: 0, withinMs: 0, hourly: 0, daily: 0, weekly: 0, monthly: 0 }
 const HOUR_MS = 3_600_000
-/** A Thursday. */
+/** The current time in the backup retention tests, a Thursday. */
 const NOW_MS = Date.parse('2026-12-24T12:00:00Z')
 
 /**

@@ -1,6 +1,6 @@
 /**
- * Pooled sizes range from 16 KiB to 2 MiB. Smaller buffers are cheap to allocate, and larger buffers are
- * rare.
+ * Log2 of the smallest pooled buffer size. The pool covers 16 KiB to 2 MiB: smaller buffers are cheap to
+ * allocate, and larger ones are rare.
  */
 const SIZE_BITS_MIN = 14
 const SIZE_BITS_MAX = 21

@@ -10,8 +10,8 @@ export class ByteAccount {
   #usedBytes = 0
 
   /**
-   * `parent` is also charged for this account's bytes. Up to `guaranteedBytes` fit even if the parent is
-   * full.
+   * Creates a tracker of memory use with a limit. `parent` is also charged for its bytes. Up to
+   * `guaranteedBytes` fit even if the parent is full.
    */
   constructor(capacityBytes: number, parent: ByteAccount | null = null, guaranteedBytes = 0) {
     this.capacityBytes = capacityBytes

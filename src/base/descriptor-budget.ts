@@ -27,7 +27,10 @@ export class DescriptorBudget {
   readonly shares: DescriptorShares
   readonly #used: { [Kind in DescriptorKind]: number } = { log: 0, connection: 0, other: 0 }
 
-  /** The sum of `shares` must not exceed `capacity`. */
+  /**
+   * Creates a budget of `capacity` file descriptors. `shares` reserves some for each kind of use, and its sum
+   * must not exceed `capacity`.
+   */
   constructor(capacity: number, shares: DescriptorShares) {
     assert(
       shares.log + shares.connection + shares.other <= capacity,

@@ -13,7 +13,7 @@ export class Histogram {
   readonly counts: Float64Array
   sum = 0
 
-  /** `bounds` is a short, ascending list of bucket upper bounds. */
+  /** Creates an empty histogram. `bounds` is a short, ascending list of bucket upper bounds. */
   constructor(bounds: readonly number[] = DURATION_BOUNDS_MS) {
     this.bounds = bounds
     this.counts = new Float64Array(bounds.length + 1)

@@ -15,8 +15,8 @@ export class RoundRobin {
   #isRunning = false
 
   /**
-   * `timeSliceMs` limits the time that jobs may use per event loop iteration. Call `run` whenever `isPaused`
-   * may have become false.
+   * Creates a round-robin job scheduler. `timeSliceMs` limits the time that jobs may use per event loop
+   * iteration. Call `run` whenever `isPaused` may have become false.
    */
   constructor(environment: Environment, timeSliceMs: number, isPaused = () => false) {
     this.#timeSliceMs = timeSliceMs

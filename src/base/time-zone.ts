@@ -39,13 +39,16 @@ const SUPPORTED_RANGE_S = [-2_208_988_800, 8_600_000_000_000] as const
  */
 export class TimeZone {
   readonly name: string
-  /** Null for UTC, which needs no offset lookup. */
+  /** The formatter used to look up the time zone's UTC offset. Null for UTC, which needs no lookup. */
   readonly #format: Intl.DateTimeFormat | null
   readonly #chunks = new Map<number, readonly OffsetPeriod[]>()
   readonly #offsets = new Map<number, number>()
   #lastPeriod: OffsetPeriod
 
-  /** @throws RangeError if the time zone does not exist. Check with `isTimeZone` first. */
+  /**
+   * Creates a converter for the IANA time zone `name`.
+   * @throws RangeError if the time zone does not exist. Check with `isTimeZone` first.
+   */
   constructor(name: string) {
     this.name = name
     this.#format = name === 'UTC' ? null : createFormatter(name)

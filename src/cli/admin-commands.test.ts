@@ -171,7 +171,9 @@ describe('topic alter and add-partitions', () => {
   })
 })
 
-/** Every partition has offsets 10 to 99. Every timestamp lookup returns 40. */
+/**
+ * A fake ListOffsets handler: every partition has offsets 10 to 99, and every timestamp lookup returns 40.
+ */
 const OFFSETS: FakeHandlers = {
   ListOffsets: ({ topics }) => ({
     ...defaultListOffsetsResponse(),

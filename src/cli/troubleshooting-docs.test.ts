@@ -5,7 +5,10 @@ import { packageRoot } from '../../test/support/runtime/package-root.ts'
 
 const page = readFileSync(join(packageRoot, 'docs/operations/troubleshooting.md'), 'utf8')
 
-/** The page quotes messages in two places: each line of a `text` block, and the first cell of a table row. */
+/**
+ * The messages quoted in the troubleshooting guide: each line of a `text` block, and the first cell of a
+ * table row.
+ */
 const messages = [
   ...Array.from(page.matchAll(/^```text\n(.*?)\n```/gms), ([, block]) => block!.split('\n')).flat(),
   ...Array.from(page.matchAll(/^\| `([^`]+)` +\|/gm), ([, cell]) => cell!),

@@ -2,8 +2,8 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { CountingServer, EgressFixture } from '../../test/support/fixtures/egress-fixture.ts'
 
 /**
- * Networks that exclude loopback. With these allowed, a loopback URL that is not recognized as one would
- * reach the sentinel.
+ * An egress allowlist of networks that exclude loopback. If the SSRF check failed to recognize a loopback
+ * URL, the request would reach the test's local server.
  */
 const ALL_BUT_LOOPBACK = [
   ...['0.0.0.0/2', '64.0.0.0/3', '96.0.0.0/4', '112.0.0.0/5', '120.0.0.0/6', '124.0.0.0/7', '126.0.0.0/8'],

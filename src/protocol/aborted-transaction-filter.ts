@@ -17,7 +17,10 @@ export class AbortedTransactionFilter {
   readonly #upcoming: AbortedTransaction[] | null
   readonly #abortedProducerIds = new Set<number>()
 
-  /** If `aborted` is null (`read_uncommitted`), only control batches are filtered out. */
+  /**
+   * Creates a filter that hides control batches and aborted transactions in fetched data. If `aborted` is
+   * null (`read_uncommitted`), it hides only control batches.
+   */
   constructor(aborted: readonly AbortedTransaction[] | null) {
     this.#upcoming = aborted === null ? null : [...aborted].sort((a, b) => a.firstOffset - b.firstOffset)
   }

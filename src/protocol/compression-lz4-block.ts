@@ -29,8 +29,8 @@ const SYSTEM_VERSION_MIN = 10904
 /** lz4-napi puts the decoded size in front of each block, as a uint32. */
 const SIZE_PREFIX_BYTES = 4
 /**
- * The end-of-block conditions: a block ends with 5 literals, and its last match starts 12 bytes before the
- * end.
+ * The minimum number of literal bytes that end an LZ4 block. The format also requires the last match to start
+ * at least 12 bytes before the end.
  */
 const LAST_LITERALS_MIN = 5
 const LAST_MATCH_DISTANCE_MIN = 12
@@ -43,7 +43,7 @@ export function encodedBytesMax(bytes: number): number {
   return bytes + Math.ceil(bytes / 10) + 32
 }
 
-/** Loads the preferred block encoder. Throws DecompressionError (`unavailable`) if there is none. */
+/** Loads the preferred LZ4 block encoder. Throws DecompressionError (`unavailable`) if there is none. */
 export function loadBlockEncoder(load: PackageLoader = requirePackage): BlockFunction {
   try {
     return (load('lz4') as { encodeBlock: BlockFunction }).encodeBlock
@@ -52,7 +52,7 @@ export function loadBlockEncoder(load: PackageLoader = requirePackage): BlockFun
   }
 }
 
-/** Loads the preferred block decoder. Throws DecompressionError (`unavailable`) if there is none. */
+/** Loads the preferred LZ4 block decoder. Throws DecompressionError (`unavailable`) if there is none. */
 export function loadBlockDecoder(load: PackageLoader = requirePackage): BlockFunction {
   return (systemCodec(load) ?? prebuiltCodec(load)).decode
 }

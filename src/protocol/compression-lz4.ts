@@ -34,7 +34,10 @@ const BLOCK_BYTES = 64 * 1024
 const WRITTEN_HEADER_BYTES = 7
 /** Maximum LZ4 compression ratio: each byte of a length field adds at most 255 output bytes. */
 const EXPANSION_MAX = 255
-/** Shorter runs are copied in a byte loop instead of with a native call. */
+/**
+ * The minimum number of bytes that the LZ4 decoder copies with a native call. Shorter runs are copied in a
+ * byte loop.
+ */
 const COPY_BYTES_MIN = 24
 
 let encodeBlock: BlockFunction | undefined

@@ -21,7 +21,10 @@ const BLOCK_BYTES = 32 * 1024
 /** Maximum Snappy compression ratio: a 3-byte copy element produces at most 64 bytes. */
 const EXPANSION_MAX = 22
 
-/** Copying the output is two to five times cheaper than transferring ownership of the addon's memory. */
+/**
+ * Options that make the native Snappy addon copy its output, which is two to five times cheaper than
+ * transferring ownership of its memory.
+ */
 const COPY_OUTPUT_OPTIONS = { asBuffer: true, copyOutputData: true } as const
 
 interface SnappyAddon {

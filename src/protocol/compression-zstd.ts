@@ -18,7 +18,10 @@ import type { DecompressionScratch } from './decompression-buffer.ts'
  */
 
 const WINDOW_BYTES_MAX = 128 * 1024 * 1024
-/** Windows up to this size are left unchanged. RFC 8878 recommends that every decoder support them. */
+/**
+ * The largest declared zstd window size that is never reduced before decoding. RFC 8878 recommends that every
+ * decoder support it.
+ */
 const UNCLAMPED_WINDOW_BYTES_MAX = 8 * 1024 * 1024
 /** `ZSTD_c_compressionLevel` in zstd.h. */
 const LEVEL_PARAMETER = 100

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { crc32c, crc32cPortable, isCrc32cNative } from './crc32c.ts'
 
-/** RFC 3720, appendix B.4. */
+/** The CRC-32C test vectors of RFC 3720, appendix B.4. */
 const VECTORS: readonly (readonly [string, Buffer, number])[] = [
   ['zeros', Buffer.alloc(32), 0x8a9136aa],
   ['ones', Buffer.alloc(32, 0xff), 0x62a8ab43],

@@ -1,4 +1,7 @@
-/** `retriable` marks an error after which the same request may be sent again. */
+/**
+ * A Kafka protocol error's code and message. `retriable` marks an error after which the same request may be
+ * sent again.
+ */
 type ErrorDefinition = readonly [code: number, message: string, retriable?: 'retriable']
 
 const ERRORS = {

@@ -68,7 +68,7 @@ export class FrameSplitter {
   readonly #pool: FrameAllocator
   readonly #chunks: Buffer[] = []
   #head = 0
-  /** The position in the chunk at `#head`. */
+  /** The read position in the oldest queued chunk of socket input, which is at index `#head`. */
   #position = 0
   /** Whether the last chunk came from `pushBorrowed` and has not been copied yet. */
   #isBorrowed = false

@@ -298,7 +298,10 @@ export function stampCreateTime(buffer: Buffer, position: number, maxTimestamp: 
   writeBatchCrc(buffer, position)
 }
 
-/** Relative rounding error of a sum above 2^53. */
+/**
+ * The relative rounding error allowed when comparing record timestamps above 2^53, where JavaScript numbers
+ * are inexact.
+ */
 const ROUNDING_TOLERANCE = 2 ** -51
 
 /** The input fields of `writeBatchHeader`. */

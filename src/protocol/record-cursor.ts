@@ -37,7 +37,10 @@ export type RecordFormatErrorKind =
   | 'trailing-bytes'
   | 'bad-compression'
 
-/** One byte each for the attributes, two deltas, key length, value length and header count. */
+/**
+ * The minimum size of a Kafka record after its length field: one byte each for the attributes, two deltas,
+ * key length, value length and header count.
+ */
 const RECORD_BYTES_MIN = 6
 /** One byte each for a header's name length and value length. */
 const HEADER_BYTES_MIN = 2
@@ -99,7 +102,8 @@ export class RecordCursor {
   #headerIndex = 0
 
   /**
-   * Decompresses the records if necessary. The header of the batch at `position` must already be validated.
+   * Creates a cursor over a batch's records, and decompresses them if necessary. The header of the batch at
+   * `position` must already be validated.
    */
   constructor(batch: Buffer, position = 0, limits: DecompressionLimits = DECOMPRESSION_LIMITS) {
     this.#limits = limits

@@ -46,7 +46,10 @@ export interface ServiceRecordRules {
   /** Identifies the rules to a worker thread, which cannot receive functions. */
   readonly id: number
   readonly checks: readonly RecordCheck[]
-  /** The names of service headers that have no effect on this topic. They are reported, not rejected. */
+  /**
+   * The record headers that normally control a built-in service but have no effect on this topic. They are
+   * reported, not rejected.
+   */
   readonly ignoredHeaders: readonly string[]
 }
 
@@ -67,7 +70,7 @@ export const STORED_RECORD_CONSTRAINTS: RecordConstraints = { ...NO_RECORD_CONST
 /** A well-formed record that violates the topic's constraints. */
 interface RejectedRecord {
   readonly index: number
-  /** `no-key`, `timestamp`, or a reason from a `RecordCheck`. */
+  /** Why the record was rejected: `no-key`, `timestamp`, or a reason from a `RecordCheck`. */
   readonly reason: string
   readonly timestamp: number
 }
@@ -89,7 +92,10 @@ export interface RecordValidationResult {
   readonly maxTimestamp: number
   /** Uncompressed size of the records, or 0 after a format error. */
   readonly bytes: number
-  /** A header of these records that is listed in `ServiceRecordRules.ignoredHeaders`. */
+  /**
+   * A header found in these records that normally controls a built-in service but has no effect on this
+   * topic. See `ServiceRecordRules.ignoredHeaders`.
+   */
   readonly ignoredHeader?: string
   /** The underlying cause if `error` is `bad-compression`. */
   readonly decompressionError: Pick<DecompressionError, 'kind' | 'message'> | null
@@ -102,7 +108,10 @@ export interface RecordValidationResult {
 export const REJECTED_RECORDS_MAX = 1000
 
 const NONE_REJECTED: readonly RejectedRecord[] = []
-/** One byte each for the length, attributes, two deltas, key length, value length and header count. */
+/**
+ * The minimum size of a Kafka record: one byte each for the length, attributes, two deltas, key length, value
+ * length and header count.
+ */
 const RECORD_BYTES_MIN = 7
 /** One byte each for a header's name length and value length. */
 const HEADER_BYTES_MIN = 2
@@ -242,7 +251,10 @@ export function validateUncompressedRecords(
   return withFindings(validRecordsResult(maxTimestamp, end - start), rejected)
 }
 
-/** Adds the rejected records or the ignored header to `result`. Allocates only if there is either. */
+/**
+ * Adds to a batch's validation result the rejected records, or a header that has no effect on the topic.
+ * Allocates only if there is either.
+ */
 function withFindings(
   result: RecordValidationResult,
   rejected: readonly RejectedRecord[],
@@ -380,7 +392,10 @@ function varlong(bytes: Buffer, position: number, limit: number): number {
   return 0
 }
 
-/** The last of the topic's ignored headers that `skipHeaders` has found in the current batch. */
+/**
+ * The last record header found in the current batch that normally controls a built-in service but has no
+ * effect on the topic. Set by `skipHeaders`.
+ */
 let ignoredHeader: string | null = null
 
 /**

@@ -167,7 +167,7 @@ export interface BatchInput {
   readonly isControl?: boolean
   readonly timestampType?: 'CreateTime' | 'LogAppendTime'
   readonly compression?: Compression
-  /** Must not be empty. */
+  /** The records to encode in the batch. Must not be empty. */
   readonly records: readonly RecordInput[]
 }
 

@@ -105,7 +105,10 @@ interface StructField<Members, Null> extends AnyField {
   readonly value?: [Members, Null]
 }
 
-/** Never imported directly, but exported because the inferred type of every message refers to them. */
+/**
+ * The field types of Kafka message schemas. Never imported directly, but exported because the inferred type
+ * of every message refers to them.
+ */
 export type { ArrayField, RecordsField, ScalarField, StructField }
 
 type FieldValue<F, Records> = F extends {

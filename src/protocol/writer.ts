@@ -38,7 +38,8 @@ const STRING_BYTES_MAX = 0x7fff
 const EMPTY: Buffer = Buffer.alloc(0)
 
 /**
- * Unused tails of slabs. A new writer takes a tail from this pool, and `finish` returns the unused remainder.
+ * The unused tails of the shared buffers (slabs) in which Kafka frames are encoded. A new writer takes a
+ * tail, and `finish` returns the unused remainder.
  */
 const spareSlabs: Buffer[] = []
 const SPARE_SLABS_MAX = 4
@@ -52,13 +53,16 @@ export class Writer {
   readonly #pieces: (Buffer | RecordsSource)[] = []
   #sealedBytes = 0
   #buffer: Buffer
-  /** The start of the piece that is being written. */
+  /** The buffer position at which the current contiguous piece of the encoded frame starts. */
   #start = 0
   #position = 0
   #openTagCount = 0
   #errorCodes: number[] | null = null
 
-  /** If `isContiguous` is true, all output is copied into a single buffer, and records must be Buffers. */
+  /**
+   * Creates an encoder of Kafka protocol types. If `isContiguous` is true, all output is copied into a single
+   * buffer, and records must be Buffers.
+   */
   constructor(isContiguous = false) {
     this.#isContiguous = isContiguous
     this.#buffer = spareSlabs.pop() ?? EMPTY

@@ -45,8 +45,8 @@ export class FollowerState {
   #hasDroppedEntries = false
 
   /**
-   * The match position starts from `commit`, because every later leader has all committed entries (Leader
-   * Completeness).
+   * Creates a Raft follower's state for one term and leader. The log is known to match up to `commit`,
+   * because every later leader has all committed entries (Leader Completeness).
    */
   constructor(
     self: ReplicaId,

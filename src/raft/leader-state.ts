@@ -20,7 +20,7 @@ export class LeaderState {
   readonly #progress = new Map<ReplicaId, FollowerProgress>()
   #learners: readonly ReplicaId[] = []
   #followers: readonly ReplicaId[] = []
-  /** The term mark from whose voters the follower list was built. */
+  /** The Raft log entry from whose voter configuration the follower list was built. */
   #configMark: Mark | null = null
   /** The target of the leadership transfer in progress, or null. Nothing is appended while it is set. */
   transferee: ReplicaId | null = null

@@ -110,7 +110,10 @@ function positionOf({ term, minor, startOffset }: Mark): LogPosition {
   return { term, minor, offset: startOffset }
 }
 
-/** Returns the term marks that precede the first batch in `entries`. */
+/**
+ * Returns the term marks (Raft entries that start a term or change the voters) that precede the first record
+ * batch in `entries`.
+ */
 export function leadingMarks(entries: readonly RaftEntry[]): MarkEntry[] {
   const marks: MarkEntry[] = []
   for (const entry of entries) {

@@ -53,7 +53,10 @@ interface RaftGroupOptions {
    * `onLogProgress` when it may proceed.
    */
   readonly canCommit: () => boolean
-  /** Like `canCommit`, for leaving a joint configuration. Default: always allowed. */
+  /**
+   * Called before a Raft leader completes a membership change by leaving the joint configuration. Return
+   * false to delay that, as with `canCommit`. Default: always allowed.
+   */
   readonly canLeaveJoint?: () => boolean
 }
 

@@ -25,7 +25,10 @@ export interface ReplicatedLog {
   readonly isTruncating: boolean
   /** Whether the log temporarily rejects batches because the disk is full or unresponsive. */
   readonly isRejecting: boolean
-  /** Whether the log accepts term marks while it rejects batches. */
+  /**
+   * Whether the log still accepts Raft entries that start a term or change the voters while it rejects record
+   * batches.
+   */
   readonly acceptsMarks?: boolean
   /** Whether another replica should lead because the local disk is unreliable. */
   readonly isYieldingLeadership: boolean
@@ -38,18 +41,21 @@ export interface ReplicatedLog {
 
 /** A change that `RaftGroup` requires its caller to apply to the log. */
 export type LogChange =
-  /** Appends a term mark. */
+  /** Appends a term mark: a Raft entry without records that starts a term or changes the voters. */
   | { readonly type: 'mark'; readonly mark: Mark }
   /** Appends entries, skipping the offsets before `from`, which the log already has. */
   | { readonly type: 'append'; readonly entries: readonly RaftEntry[]; readonly from: number }
   /** Truncates the conflicting entries after `keep` and appends `marks`, in one Raft journal record. */
   | { readonly type: 'truncate'; readonly keep: LogPosition; readonly marks: readonly Mark[] }
   /**
-   * Deletes all entries and restarts the log at `startOffset` with `mark`. An unmet durability claim is
-   * preserved.
+   * Deletes all entries and restarts the log at `startOffset`, with the term and voters of `mark`. The
+   * replica still remembers any acknowledged position that its log does not reach.
    */
   | { readonly type: 'reset'; readonly mark: Mark; readonly startOffset: number }
-  /** Raises the durability claim to at least `position`, which the replica has acknowledged before. */
+  /**
+   * Records that the replica has acknowledged the log up to at least `position`, so that a shorter log counts
+   * as data loss.
+   */
   | { readonly type: 'claim'; readonly position: LogPosition }
 
 /** Returns the position of the end of the log. */

@@ -11,7 +11,7 @@ export class VoteTracker {
   #hasRival = false
   #mostUpToDate: { readonly replica: ReplicaId; readonly position: LogPosition } | null = null
 
-  /** `position` is the end of the candidate's log. */
+  /** Starts an empty vote tally for a Raft candidate whose log ends at `position`. */
   constructor(position: LogPosition) {
     this.#position = position
   }

@@ -6,13 +6,10 @@ import {
   type SecurityStore,
 } from './security-store.ts'
 
-/**
- * The limits on one user's API keys or delegation tokens: the number of entries, and the total characters in
- * their values.
- */
+/** The maximum number of API keys, or of delegation tokens, that one user may have. */
 const ENTRIES_PER_OWNER_MAX = 1_000
 const LENGTH_PER_OWNER_MAX = 512 * 1024
-/** The tables whose entries belong to a user. */
+/** The security tables in the cluster metadata whose entries belong to a user. */
 const OWNED_TABLES = ['api-key', 'delegation-token', 'session'] as const
 
 /**

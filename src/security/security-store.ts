@@ -53,7 +53,10 @@ export async function syncSecurityStore(store: SecurityStore, nonce: string): Pr
   return changeEntry(store, { table: 'cluster-key', name: 'mark', fields: [['mark', nonce]] })
 }
 
-/** Applies one change. Resolves to null on success, or to an error message. */
+/**
+ * Updates one security entry, such as a user or ACL, in the cluster metadata. Resolves to null on success, or
+ * to an error message.
+ */
 export async function changeEntry(store: SecurityStore, change: SecurityEntryChange): Promise<string | null> {
   return (await store.change([change]))[0] ?? null
 }

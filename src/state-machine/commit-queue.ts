@@ -5,7 +5,10 @@ export class CommitQueue<Item> {
   #highWatermark = 0
   #isReleasing = false
 
-  /** @param release Called synchronously for each committed item. It may add more items. */
+  /**
+   * Creates a queue that holds items until the high watermark reaches their offsets.
+   * @param release Called synchronously for each committed item. It may add more items.
+   */
   constructor(release: (item: Item, endOffset: number) => void) {
     this.#release = release
   }

@@ -57,7 +57,10 @@ export class EventBatcher<Event> {
     return this.#records.length === 0 && this.#sealed.length === 0
   }
 
-  /** Adds all events of one decision. Equivalent to `write` followed by `endDecision`. */
+  /**
+   * Adds all events of one state machine decision (the result of a command) to the pending record batches.
+   * Equivalent to `write` followed by `endDecision`.
+   */
   add(events: readonly Event[], wallMs: number): void {
     this.write(events, wallMs)
     this.endDecision()

@@ -182,7 +182,10 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
   readonly #requests: PendingRequests<Reply>
   readonly #effects: CommitQueue<Effect>
   readonly #timers: MachineTimers<Command>
-  /** Null if the state machine does not support checkpoints. */
+  /**
+   * Writes snapshots of the state into the state machine's log. Null if the state machine does not support
+   * checkpoints.
+   */
   readonly #checkpoints: RollingCheckpoint<Event> | null
   /**
    * Events to pass to the `subscribeCommitted` listener once they are committed. Null if there is no

@@ -57,6 +57,7 @@ export class RollingCheckpoint<Event> {
   #bytesSinceCheckpoint = 0
 
   /**
+   * Creates a writer of incremental state machine snapshots.
    * @param iterateState Yields an event with the current value of each key, or null to let other work run.
    * @param onError Called once if the iterator throws.
    */

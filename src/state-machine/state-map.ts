@@ -1,7 +1,10 @@
 /** A sentinel key that follows all keys that existed when an iteration started. */
 class EndMarker {}
 
-/** Shared by all maps that were never written to, because an empty Map takes about 200 bytes. */
+/**
+ * The empty map shared by every `StateMap` that was never written to, because an empty Map takes about 200
+ * bytes.
+ */
 const EMPTY = new Map<never, never>()
 
 /**

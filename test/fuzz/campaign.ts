@@ -60,7 +60,10 @@ const FINDINGS_MAX = 50
 /** The timeout for one asynchronous execution or close. */
 const WAIT_MS_MAX = 20_000
 const SLICE_MS = 50
-/** Executions per slice in an untimed campaign, so that a short campaign reaches every target. */
+/**
+ * Executions per turn of a fuzz target, per unit of its weight, when timing checks are off. The cap lets a
+ * short run reach every target.
+ */
 const SLICE_EXECUTIONS = 50
 const REPORT_MS = 15_000
 

@@ -29,7 +29,7 @@ import { mutated } from './mutate-bytes.ts'
 import type { Random } from './random.ts'
 import { type FuzzTarget, invariant } from './target.ts'
 
-/** Record header names. The counter service ignores the last ones. */
+/** Header names for generated records of counter topics. The counter service ignores the last ones. */
 const HEADERS = ['counter.incr', 'counter.uniq', 'counter.topk', 'counter.value', 'counter.inc', 'other']
 const START_MS = 1_767_225_600_000
 const STEP_MS_MAX = 90_000
@@ -330,7 +330,10 @@ class CounterModel {
     return replies
   }
 
-  /** Returns false if no checkpoint events remain. */
+  /**
+   * Applies the next checkpoint event to the replica that is being restored. Returns false if no events
+   * remain.
+   */
   #applyCheckpointEvent(): boolean {
     const next = this.#joined?.state.next()
     if (next === undefined || next.done === true) return false

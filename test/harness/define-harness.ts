@@ -6,7 +6,7 @@ interface Definition<Declared extends Options, Kind extends Mutant> {
   /** Further help text, such as requirements and pass criteria. */
   readonly details?: string
   readonly options: Declared
-  /** Fails by throwing or by resolving to false. */
+  /** Runs the test harness with its parsed options. Fails by throwing or by resolving to false. */
   readonly run: (options: Values<Declared>) => Promise<boolean> | Promise<void>
   /** Adds the options --mutants, --mutant and --every. */
   readonly mutants?: (options: Values<Declared>) => MutantSuite<Kind>

@@ -13,7 +13,10 @@ function entryOf(name: string) {
   return HARNESSES[name]!
 }
 
-/** More processes than cores, because the harnesses that use real brokers often wait. */
+/**
+ * How many short harness runs execute at once. More processes than cores, because the harnesses that use real
+ * brokers often wait.
+ */
 const SHORT_RUN_CONCURRENCY = 3
 const SHORT_RUN_MS_MAX = 600_000
 

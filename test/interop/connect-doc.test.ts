@@ -19,7 +19,7 @@ const [, expected] = /^```text\n(.*?)^```/ms.exec(page)!
 const [, createTopic] = /^millrace (topic create .*)$/m.exec(page)!
 const python = findPythonWith('confluent_kafka', 'python3-confluent-kafka')
 const [java, go, kcat] = [findJava(), findGo(), findKcat()]
-/** A first run downloads the client, and for Go also compiles it. */
+/** The test timeout. A first run downloads the client library, and for Go also compiles it. */
 const COLD_MS = 240_000
 // Inside the package, so that Node finds kafkajs.
 const directory = testDirectory(join(packageRoot, 'dist'))

@@ -19,8 +19,8 @@ export interface ManifestPartition extends PartitionRef {
   readonly startOffset: number
   readonly endOffset: number
   /**
-   * Packs with a lower `order` hold only obsolete records of this partition, because the partition was later
-   * reread from the start or reset.
+   * The lowest sequence number (`order`) of a backup pack file with valid records of this partition. Earlier
+   * records are obsolete, because the partition was reread from the start or reset.
    */
   readonly packOrderMin: number
   /** The leader epoch of the last backed-up record, or -1 if there is no record. */
@@ -60,7 +60,7 @@ export interface BackupManifest extends ManifestHeader {
   readonly partitions: readonly ManifestPartition[]
   /** The referenced pack files, sorted by `order`. */
   readonly packs: readonly PackRef[]
-  /** Wall-clock time at which all packs were last scanned for obsolete data. */
+  /** Wall-clock time at which all of the backup's pack files were last scanned for obsolete records. */
   readonly sweptAtMs: number
 }
 
@@ -76,7 +76,10 @@ const MANIFEST_KEY = new RegExp(`^${MANIFESTS_PREFIX}\\d{${SEQUENCE_DIGITS}}$`)
 const PRINTABLE = /^\P{C}{1,300}$/u
 /** The last time that a Date can hold. */
 const TIME_MS_MAX = 8.64e15
-/** Leaves space in an int32 for the terms that a restore skips. */
+/**
+ * The highest leader epoch that a backup may contain. Leaves space in an int32 for the epochs that a restore
+ * skips.
+ */
 export const BACKUP_EPOCH_MAX = 2 ** 31 - 1_000_000
 /**
  * Maximum number of offsets in one partition. A restore writes an empty batch for every 2^31 offsets that

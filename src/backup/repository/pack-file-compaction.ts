@@ -11,13 +11,16 @@ import {
 import { PackReader } from './pack-reader.ts'
 import { mapConcurrently } from './repository.ts'
 
-/** Maximum number of packs in one merge. Packs of `LARGE_PACK_BYTES` or more are not merged. */
+/**
+ * Maximum number of backup pack files that are merged into one. Files of `LARGE_PACK_BYTES` or more are not
+ * merged.
+ */
 const PACKS_PER_MERGE_MAX = 16
 const LARGE_PACK_BYTES = 128 * 1024 * 1024
 const MERGE_WINDOW_BYTES = 1024 * 1024
 /**
- * Interval between scans of all packs for obsolete data. Each scan rewrites up to `REWRITES_PER_SWEEP_MAX`
- * packs.
+ * Interval between scans of all backup pack files for obsolete records. Each scan rewrites up to
+ * `REWRITES_PER_SWEEP_MAX` files.
  */
 const SWEEP_INTERVAL_MS = 3_600_000
 const REWRITES_PER_SWEEP_MAX = 4
@@ -35,7 +38,10 @@ export class LiveExtents {
     this.#partitions = new Map(partitions.map((partition) => [partitionRefKey(partition), partition]))
   }
 
-  /** Returns the manifest entry of the extent's partition, or null if the extent is obsolete. */
+  /**
+   * Returns the backup manifest's entry for the partition whose records are in this range of a pack file, or
+   * null if those records are obsolete.
+   */
   ownerOf(pack: PackRef, extent: Extent): ManifestPartition | null {
     const owner = this.#partitions.get(partitionRefKey(extent))
     const isLive = owner !== undefined && pack.order >= owner.packOrderMin && extent.to > owner.startOffset
@@ -67,7 +73,10 @@ export class PackRewriter {
   readonly #randomBytes: (count: number) => Buffer
   readonly #live: LiveExtents
 
-  /** `partitions` must include every partition whose records are to be retained. */
+  /**
+   * Creates a rewriter of backup pack files. `partitions` must include every partition whose records are to
+   * be retained.
+   */
   constructor(store: ObjectStore, randomBytes: (count: number) => Buffer, partitions: ManifestPartition[]) {
     this.#store = store
     this.#randomBytes = randomBytes
@@ -88,7 +97,10 @@ export class PackRewriter {
     return { packs: await this.#sweep(retained), sweptAtMs: nowMs }
   }
 
-  /** Drops packs without live data, and rewrites a limited number of packs that are less than half live. */
+  /**
+   * Drops backup pack files whose records are all obsolete, and rewrites a limited number that are more than
+   * half obsolete.
+   */
   async #sweep(packs: readonly PackRef[]): Promise<readonly PackRef[]> {
     const liveBytes = await mapConcurrently(packs, async (pack) => {
       let byteLength = 0
@@ -119,7 +131,10 @@ export class PackRewriter {
     return retained
   }
 
-  /** Merges the live extents of consecutive packs into one new pack, or into none if no extent is live. */
+  /**
+   * Merges consecutive backup pack files into one, keeping only the records that are still needed. Creates no
+   * file if there are none.
+   */
   async #merge(packs: readonly PackRef[], excluded?: ReadonlySet<string>): Promise<readonly PackRef[]> {
     const store = this.#store
     const last = packs.at(-1)!

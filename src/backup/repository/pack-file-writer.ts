@@ -26,7 +26,7 @@ export interface Extent extends PartitionRef {
   readonly to: number
   readonly position: number
   readonly byteLength: number
-  /** Hex SHA-256 of the extent's bytes. */
+  /** Hex SHA-256 of this range of a backup pack file. */
   readonly digest: string
 }
 
@@ -40,9 +40,9 @@ export interface PackRef {
   readonly name: string
   /** Sequence number of the pack. For any partition, a pack with a lower order holds earlier records. */
   readonly order: number
-  /** Number of merges that the pack's records have been through. */
+  /** Number of merges that the records in this backup pack file have been through. */
   readonly level: number
-  /** Size of the record data. The index of extents starts at this position. */
+  /** Size of the record data in a backup pack file. The file's index starts at this position. */
   readonly byteLength: number
   readonly indexLength: number
   /** Hex SHA-256 of the pack's index. */
@@ -52,7 +52,7 @@ export interface PackRef {
 /** Key prefix of the pack files in an object store. */
 export const PACKS_PREFIX = 'packs/'
 const NAME_BYTES = 12
-/** Pack names are random, so they reveal nothing about the content. */
+/** Matches the name of a backup pack file. Names are random, so they reveal nothing about the content. */
 export const PACK_NAME = new RegExp(`^[0-9a-f]{${2 * NAME_BYTES}}$`)
 
 /** Orders partitions as they are laid out in a pack file: by topic ID, then by partition number. */
@@ -98,14 +98,17 @@ export class PackWriter {
     return this.#byteLength
   }
 
-  /** Starts an extent for the partition's records from offset `from`. Close it with `endExtent`. */
+  /**
+   * Starts an extent: the range of a backup pack file that holds one partition's records from offset `from`.
+   * Close it with `endExtent`.
+   */
   beginExtent(ref: PartitionRef, from: number): void {
     this.#openExtent = { ref, from, position: this.#byteLength, hash: createHash('sha256') }
   }
 
   /**
-   * Appends `bytes` to the open extent. The buffer must not be modified until `release` is called. Resolves
-   * when the upload can accept more.
+   * Appends `bytes` to the current partition's range of the backup pack file. The buffer must not be modified
+   * until `release` is called. Resolves when the upload can accept more.
    */
   async write(bytes: Buffer, release?: () => void): Promise<void> {
     this.#openExtent!.hash.update(bytes)
@@ -113,7 +116,7 @@ export class PackWriter {
     await this.#channel.write(bytes, release)
   }
 
-  /** Closes the open extent. `to` is its exclusive end offset. */
+  /** Ends the current partition's range of the backup pack file. `to` is its exclusive end offset. */
   endExtent(to: number): void {
     const { ref, from, position, hash } = this.#openExtent!
     const byteLength = this.#byteLength - position

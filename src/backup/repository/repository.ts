@@ -68,7 +68,10 @@ async function nullIfCorrupt<Result>(
 interface OpenOptions {
   /** The operator's encryption key, or null for an unencrypted repository. */
   readonly key: Buffer | null
-  /** Creates the data key of an empty repository. The caller must hold the store's lock. */
+  /**
+   * If true, opening an empty backup repository with an encryption key creates its data key. The caller must
+   * hold the store's lock.
+   */
   readonly isForBackup: boolean
   readonly randomBytes: (count: number) => Buffer
 }
@@ -78,7 +81,10 @@ interface OpenOptions {
  * the store's lock.
  */
 export class Repository {
-  /** Encrypts and decrypts transparently if the repository is encrypted. */
+  /**
+   * The backup repository's object store. It encrypts and decrypts transparently if the repository is
+   * encrypted.
+   */
   readonly store: ObjectStore
 
   /** Uses `store` without decryption. Call `open` instead if the repository may be encrypted. */

@@ -3,7 +3,9 @@ import { StoreError } from '../store/object-store.ts'
 
 /** The largest manifest or pack index, stored or decompressed. Enough for about a million partitions. */
 export const DOCUMENT_BYTES_MAX = 64 * 1024 * 1024
-/** Leaves space below 2^53 for the offsets that a restore skips. */
+/**
+ * The highest offset that a backup may contain. Leaves space below 2^53 for the offsets that a restore skips.
+ */
 export const BACKUP_OFFSET_MAX = 2 ** 52
 export const PARTITION_INDEX_MAX = 2 ** 31 - 1
 export const TOPIC_ID_PATTERN = /^[A-Za-z0-9_-]{22}$/
@@ -17,7 +19,9 @@ export const SHA256_HEX_PATTERN = /^[0-9a-f]{64}$/
 export class UntrustedJson {
   readonly #name: string
 
-  /** `name` identifies the object in errors. */
+  /**
+   * Creates a validator for the JSON of one backup repository object. `name` identifies the object in errors.
+   */
   constructor(name: string) {
     this.#name = name
   }

@@ -15,7 +15,7 @@ const BATCH_BYTES_MAX = 1024 * 1024
 export class OpenTransactions {
   readonly #ongoing = new Map<string, TransactionRecord>()
 
-  /** Applies the next batch of the partition. */
+  /** Updates the open transactions from the next batch of a __transaction_state partition. */
   apply(batch: Buffer): void {
     const event = ({ transactionalId, record }: TransactionEvent): void => {
       if (record?.state === 'Ongoing') this.#ongoing.set(transactionalId, record)

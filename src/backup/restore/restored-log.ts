@@ -24,7 +24,10 @@ import { StoreError } from '../store/object-store.ts'
  * larger, the gap has that size instead.
  */
 const OFFSETS_SKIPPED_MIN = 1_000_000_000
-/** Bounds the empty batches that fill the skipped offsets. */
+/**
+ * Maximum offset gap that a restore leaves after an incompletely backed-up partition. Bounds the number of
+ * empty batches that fill the gap.
+ */
 const OFFSETS_SKIPPED_MAX = 2 ** 40
 
 /** A transaction that has no commit or abort marker yet. */
@@ -46,7 +49,10 @@ export class RestoredLog {
   readonly #openTransactions = new Map<number, OpenTransaction>()
   #isInitialized: boolean
 
-  /** `log` must be newly created, with `self` as its only Raft voter. */
+  /**
+   * Prepares to restore a partition from a backup into `log`, which must be newly created, with `self` as its
+   * only Raft voter.
+   */
   constructor(log: Log, hooks: LogHooks, partition: ManifestPartition, self: ReplicaId) {
     this.log = log
     this.#hooks = hooks

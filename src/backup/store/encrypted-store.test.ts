@@ -13,7 +13,7 @@ function stores() {
   return { raw, store: new EncryptedStore(raw, randomBytes(32), randomBytes) }
 }
 
-/** Reuses one buffer for all pieces, as a backup does. */
+/** Yields `bytes` in pieces that reuse one buffer, as a backup does. */
 async function* piecesInSharedBuffer(bytes: Buffer): AsyncGenerator<Buffer> {
   const piece = Buffer.alloc(50_000)
   for (let at = 0; at < bytes.length; at += piece.length) yield piece.subarray(0, bytes.copy(piece, 0, at))

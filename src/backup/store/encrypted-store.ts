@@ -106,7 +106,7 @@ class ChunkWriter {
     this.#randomBytes = randomBytes
   }
 
-  /** Returns the parts of the chunks that `bytes` completes. */
+  /** Encrypts `bytes`, and returns the buffers of the encrypted chunks that are now complete. */
   write(bytes: Buffer): Buffer[] {
     const parts: Buffer[] = []
     for (let position = 0; position < bytes.length; ) {
@@ -118,7 +118,7 @@ class ChunkWriter {
     return parts
   }
 
-  /** Returns the last chunk. */
+  /** Finishes encrypting the object and returns its last chunk. */
   end(): Buffer {
     return Buffer.concat(this.#seal())
   }
@@ -142,7 +142,7 @@ async function* encryptStream(content: AsyncIterable<Buffer>, writer: ChunkWrite
   yield writer.end()
 }
 
-/** Returns null if the chunk is not authentic. */
+/** Decrypts one chunk of a backup object. Returns null if the chunk fails authentication. */
 function decrypt(key: Buffer, index: number, chunk: Buffer): Buffer | null {
   if (chunk.length < OVERHEAD_BYTES) return null
   const decipher = createDecipheriv(CIPHER, key, chunk.subarray(0, NONCE_BYTES), { authTagLength: TAG_BYTES })

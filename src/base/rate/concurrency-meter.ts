@@ -20,7 +20,10 @@ export class ConcurrencyMeter implements Meter {
   readonly limit: number
   readonly #leaseMs: number
 
-  /** `debtMax`: slots beyond the limit, for leases that were granted before the limit was lowered. */
+  /**
+   * Creates a concurrency limit with `limit` slots, each leased for at most `leaseMs`. `debtMax` adds slots
+   * for leases that were granted before the limit was lowered.
+   */
   constructor(limit: number, leaseMs: number, debtMax = 0) {
     this.width = limit + debtMax + 1
     this.limit = limit

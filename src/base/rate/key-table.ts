@@ -25,7 +25,10 @@ export interface DrainedKey {
   readonly isChanged: boolean
 }
 
-/** Copying and rehashing a shard of this size takes less than a millisecond. */
+/**
+ * Target maximum of keys per hash table shard. Copying and rehashing a shard of this size takes less than a
+ * millisecond.
+ */
 const SHARD_KEYS_MAX = 8_192
 /**
  * A shard's extra capacity, in standard deviations of its key count. About one shard in 30,000 exceeds it.

@@ -18,12 +18,15 @@ export interface StoredRow {
   readonly cells: readonly number[]
 }
 
-/** A block row has two cells: the end time of the block and its original duration. */
+/**
+ * Number of values stored for a key that a rate limit has blocked: the end time of the block and its original
+ * duration.
+ */
 const BLOCK_WIDTH = 2
 
 /**
- * A usage table from an earlier definition of the limit, with the meters and the time needed to convert its
- * rows.
+ * Per-key usage recorded under an earlier definition of a rate limit, with the algorithms and the timestamp
+ * needed to convert it.
  */
 interface RetiredTable {
   readonly table: KeyTable
@@ -33,11 +36,17 @@ interface RetiredTable {
   readonly atMs: number
 }
 
-/** The fixed cost of converting one key, in work units. Each cell adds one unit. */
+/**
+ * The fixed cost of converting one key's usage to a changed rate limit, in work units. Each stored number
+ * adds one unit.
+ */
 const KEY_WORK = 40
 /** The work units per call to `convertBatch`, which take one or two milliseconds. */
 const CONVERT_WORK_MAX = 40_000
-/** The maximum number of pending conversions. Bounded because a lookup may pass through all of them. */
+/**
+ * The maximum number of rate limit changes whose per-key usage still awaits conversion. Bounded because a
+ * lookup may pass through all of them.
+ */
 const RETIRED_MAX = 4
 
 /**
@@ -49,9 +58,12 @@ export class KeyedLimit {
   #meter: Meter
   #emptyRow: MeterRow
   #usage: KeyTable
-  /** The tables that await conversion, oldest first. The newest table that has a key holds its usage. */
+  /**
+   * Usage tables of earlier rate limit definitions that await conversion, oldest first. The newest table that
+   * has a key holds its usage.
+   */
   readonly #retired: RetiredTable[] = []
-  /** The number of evictions from retired tables. */
+  /** The number of keys evicted from the usage tables of earlier rate limit definitions. */
   #evictionCount = 0
   /** The blocked keys, or null if no key has been blocked yet. */
   #blocks: KeyTable | null = null
@@ -72,7 +84,7 @@ export class KeyedLimit {
     return this.#evictionCount + this.#usage.evictionCount
   }
 
-  /** The number of cells in a key's usage row. */
+  /** How many numbers the rate limit stores for each key's usage. */
   get width(): number {
     return this.#meter.width
   }
@@ -93,12 +105,18 @@ export class KeyedLimit {
     return this.#meter
   }
 
-  /** Replaces the meter without touching the rows. The new meter must have the same row layout. */
+  /**
+   * Replaces the rate-limiting algorithm without converting the per-key state. The new algorithm must have
+   * the same state layout.
+   */
   changeMeter(meter: Meter): void {
     this.#meter = meter
   }
 
-  /** Runs `work` under another meter with the same row layout, for callers that bring their own limit. */
+  /**
+   * Runs `work` under another rate-limiting algorithm with the same per-key state layout, for callers that
+   * supply their own limit.
+   */
   withMeter<Result>(meter: Meter, work: (keyed: this) => Result): Result {
     const previous = this.#meter
     this.#meter = meter
@@ -126,13 +144,17 @@ export class KeyedLimit {
     return this.#retired.length > 0
   }
 
-  /** False while too many conversions are pending: postpone the next `convertTo`. */
+  /**
+   * Whether `convertTo` can change the rate limit's algorithm now. False while too many earlier changes still
+   * have usage to convert.
+   */
   get canConvert(): boolean {
     return this.#retired.length < RETIRED_MAX
   }
 
   /**
-   * Continues pending conversions for a few milliseconds at most. Drops keys that have no usage at `nowMs`.
+   * Continues converting per-key usage to a changed rate limit, for a few milliseconds at most. Drops keys
+   * that have no usage at `nowMs`.
    */
   convertBatch(nowMs: number): void {
     const keyWork = this.#retired.reduce((work, { from, to }) => work + KEY_WORK + from.width + to.width, 0)
@@ -147,7 +169,10 @@ export class KeyedLimit {
     }
   }
 
-  /** A copy of a key's row in the retired tables, converted to the current meter; null if there is none. */
+  /**
+   * Returns a copy of a key's usage under an earlier rate limit definition, converted to the current
+   * algorithm. Null if there is none.
+   */
   #convertedRow(key: string): MeterRow | null {
     let row: MeterRow | null = null
     for (const { table, from, to, atMs } of this.#retired) {
@@ -167,7 +192,10 @@ export class KeyedLimit {
     return this.#meter.available(row, nowMs) < this.#meter.limit
   }
 
-  /** Returns the table of usage, after moving the key into it if its conversion was pending. */
+  /**
+   * Returns the rate limit's current usage table, after moving the key into it from an earlier definition's
+   * table if needed.
+   */
   #usageTableFor(key: string): KeyTable {
     if (this.#retired.length === 0 || this.#usage.peek(key) !== null) return this.#usage
     const row = this.#convertedRow(key)
@@ -289,7 +317,10 @@ export class KeyedLimit {
     }
   }
 
-  /** Returns a key's usage row, even if it is empty, and its block row if there is one. */
+  /**
+   * Returns a key's rate limit state for storage: its usage, even if empty, and its temporary block if there
+   * is one.
+   */
   rowsOf(key: string, nowMs: number): readonly StoredRow[] {
     const rows = [this.#toStoredRow('use', key, this.#usageTableFor(key).find(key) ?? this.#emptyRow, nowMs)]
     const block = this.#blocks?.find(key) ?? null
@@ -297,7 +328,10 @@ export class KeyedLimit {
     return rows
   }
 
-  /** Restores a persisted row. Ignores a row whose size does not fit the current algorithm. */
+  /**
+   * Restores one key's persisted rate limit state. Ignores state whose size does not fit the current
+   * algorithm.
+   */
   restore({ kind, key, cells }: StoredRow): void {
     const meter = this.#meter
     if (kind === 'block') this.#blockTable().restore(key, cells)

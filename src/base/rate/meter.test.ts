@@ -19,7 +19,10 @@ const LIMITS: readonly (readonly [name: string, definition: LimitDefinition])[] 
   ['concurrency', { algorithm: 'concurrency', limit: 30, lease: '10s' }],
 ]
 
-/** Charges each step's cost after its delay, if the meter allows it. Returns the time of the last step. */
+/**
+ * Runs steps against a rate limit, charging each step's cost after its delay if the limit allows it. Returns
+ * the time of the last step.
+ */
 function replay(
   meter: Meter,
   row: MeterRow,

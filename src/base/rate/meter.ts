@@ -21,11 +21,13 @@ export interface Meter {
    * use, or on release.
    */
   readonly kind: 'bucket' | 'fixed' | 'sliding' | 'lease'
-  /** The number of cells in each key's row. */
+  /** How many numbers this rate-limiting algorithm stores per key. */
   readonly width: number
   /** The maximum number of units that can be in use at once. */
   readonly limit: number
-  /** Updates a row to the time `nowMs`. Call it before any other method with that time. */
+  /**
+   * Updates one key's rate limit state to the time `nowMs`. Call it before any other method with that time.
+   */
   advance(row: MeterRow, nowMs: number): void
   /** Returns the number of available units, rounded down. Negative if the limit is overdrawn. */
   available(row: MeterRow, nowMs: number): number
@@ -51,7 +53,7 @@ export interface Meter {
    * compact form.
    */
   encode?(row: MeterRow, nowMs: number): readonly number[]
-  /** Fills a zeroed row from the output of `encode`. */
+  /** Restores one key's rate limit state from the output of `encode`. `row` must be zeroed. */
   decode?(row: MeterRow, encoded: readonly number[]): void
   /** Returns the ID of the most recently granted lease. Only concurrency limits have this method. */
   latestLease?(row: MeterRow): number
@@ -114,7 +116,7 @@ export function convertRow(from: Meter, row: MeterRow, to: Meter, nowMs: number)
   return converted
 }
 
-/** Allocates a standalone row with no usage. */
+/** Allocates standalone rate limit state for one key, with no usage. */
 export function createEmptyRow(meter: Meter): MeterRow {
   return { cells: new Float64Array(meter.width), at: 0 }
 }

@@ -16,10 +16,16 @@ export class TokenBucketMeter implements Meter {
   readonly limit: number
   readonly #stepsPerMs: number
   readonly #stepsPerToken: number
-  /** The maximum token deficit, in steps. It bounds the wait after a penalty or a backward clock jump. */
+  /**
+   * The token bucket's maximum deficit, in refill steps. It bounds the wait after a penalty or a backward
+   * clock jump.
+   */
   readonly #stepsMax: number
 
-  /** `debtMax` is the number of tokens by which the bucket can be overdrawn. Default: `burst`. */
+  /**
+   * Creates a token bucket that holds `burst` tokens and refills at `limit` per `windowMs`. It can be
+   * overdrawn by `debtMax` tokens (default: `burst`).
+   */
   constructor(limit: number, windowMs: number, burst: number, debtMax = burst) {
     const divisor = greatestCommonDivisor(limit, windowMs)
     this.limit = burst

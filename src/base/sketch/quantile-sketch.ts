@@ -4,11 +4,11 @@ import type { Sketch } from './sketch.ts'
 const RELATIVE_ACCURACY = 0.01
 const GAMMA = (1 + RELATIVE_ACCURACY) / (1 - RELATIVE_ACCURACY)
 const LN_GAMMA = Math.log(GAMMA)
-/** Values of a smaller magnitude count as 0. */
+/** The smallest magnitude that a quantile sketch distinguishes from 0. */
 const VALUE_MIN = 1e-9
 /** The largest magnitude of a value in a quantile sketch. */
 export const QUANTILE_VALUE_MAX = 1e15
-/** The estimated memory per bucket. */
+/** The estimated memory per bucket of a quantile sketch. */
 const BUCKET_BYTES = 40
 
 /**

@@ -8,7 +8,10 @@ const REGISTER_BITS = 12
 const ENTRY_BYTES = 10
 /** The estimated memory of an empty sketch. */
 const SKETCH_BYTES = 300
-/** Elements that are this much older than the newest element are outside every query window. */
+/**
+ * How long a sliding HyperLogLog retains elements, measured from its newest element. Older elements are
+ * outside every query window.
+ */
 const RETENTION_S = 400 * 86_400
 /** The tolerated clock skew between the old and the new leader after a failover. */
 const CLOCK_SKEW_S_MAX = 5

@@ -12,7 +12,7 @@ interface ItemCount {
   readonly error: number
 }
 
-/** The number of items that remain after an eviction. */
+/** The number of items that a top-K sketch retains after an eviction. */
 const ITEMS_MIN = 1_000
 const EVICTION_BATCH_SIZE = 300
 /** The estimated memory per item, excluding its text. */

@@ -8,8 +8,8 @@ import { CLOSE_CONNECTION, type ConnectionInfo, type Handler, type RequestContex
  */
 const POLLING_MS_MAX = 5_000
 /**
- * How long a client is rejected after exceeding `POLLING_MS_MAX`. This outlasts librdkafka's retries on a new
- * connection to the same broker.
+ * How long an isolated broker rejects a client that has polled it for more than `POLLING_MS_MAX`. This
+ * outlasts librdkafka's retries on a new connection to the same broker.
  */
 const REJECTION_MS = 3_000
 
@@ -25,7 +25,10 @@ export class StrandedClients {
   readonly #environment: Environment
   readonly #isIsolated: () => boolean
   readonly #pollingSinceMs = new WeakMap<ConnectionInfo, number>()
-  /** The address and client ID of each client that is being rejected. */
+  /**
+   * The address and client ID of each client that this broker is rejecting because it is isolated from its
+   * cluster.
+   */
   readonly #rejected = new Set<string>()
 
   constructor(environment: Environment, isIsolated: () => boolean) {
@@ -34,7 +37,8 @@ export class StrandedClients {
   }
 
   /**
-   * Wraps the handler of an API that clients poll to find a broker, so that it disconnects stranded clients.
+   * Wraps the handler of an API that clients poll to find a broker. While this broker is isolated from its
+   * cluster, it disconnects clients that keep polling, so that they try another.
    */
   wrap<A extends ApiName>(handler: Handler<A>): Handler<A> {
     return (request, context) => (this.#isStranded(context) ? CLOSE_CONNECTION : handler(request, context))

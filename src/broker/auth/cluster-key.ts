@@ -5,8 +5,8 @@ import { changeEntry, type SecurityStore, syncSecurityStore } from '../../securi
 
 const KEY_NAME = 'key'
 /**
- * The field that preserves the cluster's first key after a rotation, for `decoySecret`. That key is no longer
- * valid for logins.
+ * The field that preserves the brokers' first shared login key after a rotation, to derive fake SCRAM salts
+ * for unknown users. That key is no longer valid for logins.
  */
 const DECOY_FIELD = 'decoy'
 const KEY_BYTES = 32
@@ -29,7 +29,10 @@ export class ClusterKey {
     this.#logger = logger
   }
 
-  /** The current key, or null if there is none yet. It is the same object until the key is rotated. */
+  /**
+   * The secret with which brokers log in to each other, or null if there is none yet. It is the same object
+   * until it is rotated.
+   */
   get bytes(): Buffer | null {
     const text = this.#readField(KEY_NAME)
     if (text === undefined) return null
@@ -47,8 +50,8 @@ export class ClusterKey {
   }
 
   /**
-   * Replaces the key. Resolves to null when all reachable brokers use the new one, or to the reason for the
-   * failure.
+   * Replaces the secret with which brokers log in to each other. Resolves to null when all reachable brokers
+   * use the new one, or to the reason for the failure.
    */
   async rotate(): Promise<string | null> {
     const decoy = this.#readField(DECOY_FIELD) ?? this.#readField(KEY_NAME) ?? null
@@ -64,8 +67,8 @@ export class ClusterKey {
   }
 
   /**
-   * Creates the key if the cluster has none, retrying until it is stored. If two brokers create a key
-   * concurrently, the last write wins, so callers must not cache `bytes`.
+   * Creates the brokers' shared login key if the cluster has none, retrying until it is stored. If two
+   * brokers create a key concurrently, the last write wins, so callers must not cache `bytes`.
    */
   async ensure(): Promise<void> {
     while (this.bytes === null) {

@@ -54,7 +54,9 @@ export class DeferredEndpointAuth implements ListenerAuth {
   }
 }
 
-/** Returns `value`, or throws a `not-ready` problem if the broker has not loaded it yet. */
+/**
+ * Returns `value`, or throws a `not-ready` HTTP error if it is null because users and ACLs are still loading.
+ */
 export function requireLoaded<Value>(value: Value | null): Value {
   if (value === null)
     throw httpProblemError('not-ready', 'the broker is still loading users and ACLs: try again')

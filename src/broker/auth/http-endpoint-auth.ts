@@ -41,7 +41,10 @@ export class HttpEndpointAuth extends DeferredEndpointAuth {
     }
   }
 
-  /** The dependencies of the session routes. Throws a `not-ready` problem before `attachSessions`. */
+  /**
+   * The dependencies of the HTTP routes for web console sessions. Throws a `not-ready` error before
+   * `attachSessions`.
+   */
   get sessionContext(): SessionRouteContext {
     return requireLoaded(this.#context)
   }

@@ -67,7 +67,10 @@ interface CachedDenial {
  */
 export class OwnerAuthorizer {
   readonly #options: OwnerAuthorizerOptions
-  /** The authorizer without audit logging, because a paused definition is checked repeatedly. */
+  /**
+   * The authorizer for background work such as webhooks. It writes no audit log, because work that is paused
+   * is checked repeatedly.
+   */
   readonly #authorizer: Authorizer | null
   readonly #denials = new WeakMap<object, CachedDenial>()
   /** The names of the topics that have `fence.required`. */
@@ -121,14 +124,17 @@ export class OwnerAuthorizer {
   }
 
   /**
-   * Whether definitions such as webhooks can be paused at all. True if the broker has an authorizer or has
-   * seen a topic with `fence.required`.
+   * Whether permission checks can pause background work such as webhooks. True if the broker has an
+   * authorizer or has seen a topic with `fence.required`.
    */
   get canPause(): boolean {
     return this.#canPause
   }
 
-  /** Calls `listener` once, as soon as `canPause` is true. There is only one listener. */
+  /**
+   * Calls `listener` once, as soon as permission checks can pause background work such as webhooks
+   * (`canPause`). There is only one listener.
+   */
   whenCanPause(listener: () => void): void {
     if (this.#canPause) listener()
     else this.#onCanPause = listener
@@ -188,8 +194,8 @@ export class OwnerAuthorizer {
   }
 
   /**
-   * Returns the reason why a definition may not run as its owner, or null if it may. The result is cached
-   * until `version` changes.
+   * Returns why background work, such as a webhook or schedule, may not run as the user who saved it, or null
+   * if it may. The result is cached until `version` changes.
    */
   readonly denialOf: DenialOf = (owner, definition, permissionsOf) => {
     if (!this.#canPause) return null
@@ -244,7 +250,7 @@ function callerOf(owner: Owner | undefined): Caller {
 
 /**
  * Reduces an API key's scope to one rule per granted permission. A scope can have thousands of rules, and
- * every definition stores its own copy.
+ * every webhook or other background job stores its own copy.
  */
 function rulesGranting(scope: ApiKeyScope, permissions: readonly Permission[]): readonly ScopeRule[] {
   const granted = permissions.filter(({ operation, type, name }) => scope.includes(operation, type, name))

@@ -28,7 +28,10 @@ interface KeyRequest {
 }
 
 interface KeyResponse extends KeyRequest {
-  /** The text of the key file, if the requesting broker has no key and the key may be sent. */
+  /**
+   * The text of the key file that encrypts stored secrets, if the requesting broker has no key and the key
+   * may be sent.
+   */
   readonly file: string | null
 }
 
@@ -51,7 +54,7 @@ export class SecretsKeyManager {
   readonly #metadata: MetadataNode
   readonly #peers: PeerNetwork | null
   readonly #path: string
-  /** The key IDs that each of the other brokers last reported. */
+  /** The IDs of the keys for encrypting stored secrets, as each of the other brokers last reported them. */
   readonly #peerKeyIds = new Map<number, readonly string[]>()
   #keys: readonly Buffer[] = []
   /**
@@ -126,8 +129,8 @@ export class SecretsKeyManager {
   }
 
   /**
-   * Exchanges key IDs with the other brokers. Retries with backoff until this broker has a stored key and has
-   * compared it with every other broker's.
+   * Exchanges the IDs of the keys that encrypt stored secrets with the other brokers. Retries with backoff
+   * until this broker has a stored key and has compared it with every other broker's.
    */
   async #synchronize(): Promise<void> {
     const hasKey = this.#keys.length > 0
@@ -218,7 +221,10 @@ export class SecretsKeyManager {
     return this.#writeError === null
   }
 
-  /** Updates `keyring.problem`, and logs each new problem once. */
+  /**
+   * Records in `keyring.unavailableReason` why the key that encrypts stored secrets is unusable, if it is.
+   * Logs each new problem once.
+   */
   #updateStatus(): void {
     this.keyring.unavailableReason = this.#keys.length === 0 ? this.#missingKeyError() : this.#mismatchError()
     const { problem } = this
@@ -239,8 +245,8 @@ export class SecretsKeyManager {
   }
 
   /**
-   * Returns an error message if this broker's key conflicts with the cluster's, or null otherwise. A key may
-   * encrypt only if a majority of the brokers that have a key can decrypt with it.
+   * Returns an error message if this broker's key for stored secrets conflicts with the cluster's, or null
+   * otherwise. A key may encrypt only if a majority of the brokers that have a key can decrypt with it.
    */
   #mismatchError(): string | null {
     const keyId = this.keyring.keyIds[0]!

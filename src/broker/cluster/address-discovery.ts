@@ -12,7 +12,9 @@ import { ADDRESS_FIELDS, isNodeId } from './metadata-command-schema.ts'
 const REQUEST = 'exchange-address'
 const REQUEST_MS_MAX = 1000
 const ROUND_MS = 1000
-/** After this many rounds in a row with a broker missing, the search continues at the slower interval. */
+/**
+ * The number of consecutive searches for a disconnected broker's address after which searching slows down.
+ */
 const FAST_ROUNDS = 30
 const SLOW_ROUND_MS = 5000
 
@@ -50,7 +52,7 @@ interface DiscoveryOptions {
 export function startAddressDiscovery(options: DiscoveryOptions): PeriodicTask {
   const { self, seeds, registered, peers, addresses, environment } = options
   const body: Announcement = { nodeId: self.id, host: self.host, port: self.port }
-  /** Candidate addresses from the responses of the last round. */
+  /** Possible addresses of other brokers, from the responses in the last round of address discovery. */
   let hints: readonly PeerBroker[] = []
   let roundCount = 0
 

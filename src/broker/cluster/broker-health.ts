@@ -20,7 +20,7 @@ const LISTED_MAX = 5
 interface BrokerHealthDependencies extends Omit<ClusterContext, 'peers' | 'logger'> {
   readonly clock: ClusterClock
   readonly transactions: TransactionTracker
-  /** Null on a broker without a peer listener. */
+  /** This broker's connection to its cluster, or null if it has no inter-broker listener. */
   readonly member: ClusterMember | null
   readonly claims: AddressClaimReceiver | null
   readonly services: ServiceHooks | null

@@ -6,7 +6,10 @@ import { BrokerOptions } from '../options/broker-options.ts'
 import { logForeignInitialBrokers, negotiateBootstrap, serveBootstrapStatus } from './cluster-bootstrap.ts'
 
 const INITIAL_BROKERS = 'b1:9093,b2:9093,b3:9093'
-/** Long enough for every probe to complete or time out. */
+/**
+ * Simulated time for one round of cluster bootstrap: long enough for every probe of another broker to
+ * complete or time out.
+ */
 const ROUND_MS = 3000
 
 /** New brokers and existing cluster members on an in-memory network. */

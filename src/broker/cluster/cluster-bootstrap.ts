@@ -14,7 +14,10 @@ import { rejectIfClaimed } from './peer-address-conflicts.ts'
 const REQUEST = 'bootstrap-status'
 const REQUEST_MS_MAX = 2000
 const RETRY_MS = 500
-/** The number of rounds after which an unchanged waiting message is logged again. */
+/**
+ * The number of cluster bootstrap rounds after which an unchanged message about waiting for other brokers is
+ * logged again.
+ */
 const LOG_INTERVAL_ROUNDS = 60
 const ADDRESS_LENGTH_MAX = 300
 
@@ -30,7 +33,7 @@ export class ClusterBootstrapError extends Error {
 type BootstrapStatus = Infer<typeof isStatus>
 
 const isStatus = objectOf({
-  /** Null if the broker belongs to no cluster yet. */
+  /** The ID of the responding broker's cluster, or null if it belongs to none yet. */
   clusterId: nullOr(boundedString(ADDRESS_LENGTH_MAX)),
   /** The responder's value of `peer.initial.brokers`. */
   initialBrokers: listOf(boundedString(ADDRESS_LENGTH_MAX), Number.POSITIVE_INFINITY),

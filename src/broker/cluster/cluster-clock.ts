@@ -16,11 +16,11 @@ const POLL_MS = 2_000
  * round-trip time.
  */
 const ROUND_TRIP_MS_MAX = 2_000
-/** How long the clock of an unreachable broker still counts. */
+/** How long the last clock reading of an unreachable broker still counts when brokers agree on the time. */
 const SAMPLE_AGE_MS_MAX = 3_600_000
 /** How many times a starting broker samples the other clocks before it continues without the cluster time. */
 const START_ROUNDS_MAX = 5
-/** How long the cluster time may be unknown before that is reported. It is normal during startup. */
+/** How long the brokers may have no agreed time before that is reported. It is normal during startup. */
 const UNKNOWN_MS_MAX = 60_000
 const REPORT_INTERVAL_MS = 600_000
 
@@ -52,7 +52,10 @@ type ClockPeers = Pick<PeerNetwork, 'request' | 'serve'>
  * last cluster time continues on the monotonic clock. A broker that is alone is its own majority.
  */
 export class ClusterClock {
-  /** The system's environment, with the cluster time as its wall clock. */
+  /**
+   * Timers, randomness and clocks for the broker. The wall clock is the time on which a majority of brokers
+   * agree.
+   */
   readonly environment: Environment
   readonly #system: Environment
   readonly #logger: Logger
@@ -71,8 +74,8 @@ export class ClusterClock {
   /** Whether the system clock agrees with the cluster time. */
   #isSystemClockInSync = false
   /**
-   * How far the earliest and the latest of the clocks that disagree with the system clock are from it; 0 if
-   * none.
+   * How far the earliest broker clock that disagrees with the local system clock is from it, or 0 if there is
+   * none. `#latestSkewMs` is the same for the latest.
    */
   #earliestSkewMs = 0
   #latestSkewMs = 0
@@ -238,9 +241,9 @@ export class ClusterClock {
   }
 
   /**
-   * The number of brokers of which a majority must agree. A broker that has had no cluster time for an hour
-   * leaves out the fenced brokers that it has not reached in that hour. Otherwise they would stop retention
-   * until they return.
+   * Returns the number of brokers of which a majority must agree on the time. After an hour without
+   * agreement, it excludes fenced brokers that were unreachable in that hour. Otherwise they would stop
+   * retention until they return.
    */
   #countedBrokers(otherBrokers: readonly number[], oldestMs: number): number {
     if (this.#clusterOriginMs !== null) return otherBrokers.length + 1
@@ -287,8 +290,9 @@ export class ClusterClock {
 }
 
 /**
- * Returns the origin of a clock that a majority of `brokerCount` brokers agree with, or null. The local clock
- * comes first in `origins`, must be within `localMarginMs` of that majority, and is preferred.
+ * Returns the origin (wall time at local monotonic time 0) of a clock that a majority of `brokerCount`
+ * brokers agree with, or null. The local clock comes first in `origins`, must be within `localMarginMs` of
+ * that majority, and is preferred.
  */
 function majorityOrigin(
   origins: readonly number[],

@@ -44,7 +44,7 @@ export interface BrokerIdentity {
   readonly nodeId: number
   /** The id of the cluster that was just joined, or null if this start did not join one. */
   readonly clusterId: string | null
-  /** If undefined, a new data directory gets a random id. */
+  /** The ID of the broker's data directory. If undefined, a new directory gets a random ID. */
   readonly directoryId: Uuid | undefined
   /**
    * Whether the broker has just joined an existing cluster, so that its replica of the metadata log starts

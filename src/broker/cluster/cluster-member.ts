@@ -107,7 +107,10 @@ export class ClusterMember {
     return component
   }
 
-  /** Available only after `attachMetadata` has stored the metadata node. */
+  /**
+   * Returns the broker components that cluster tasks and inter-broker request handlers share. Call only after
+   * `attachMetadata`.
+   */
   #clusterContext(registry: PartitionRegistry): ClusterContext {
     return { ...this.#context, peers: this.peers, metadata: this.#metadata!, registry }
   }

@@ -30,8 +30,8 @@ const SNAPSHOT_REQUEST = 'take-snapshot'
 const STEP_REQUEST = 'snapshot-step'
 const SNAPSHOT_MS_MAX = 30_000
 /**
- * The timeout of the probe step. The later steps use the shorter `STEP_MS_MAX`, because commits are paused
- * while they run.
+ * The timeout for probing the brokers before a backup snapshot. The later steps use the shorter
+ * `STEP_MS_MAX`, because commits are paused while they run.
  */
 const PROBE_MS_MAX = 1000
 const STEP_MS_MAX = 300
@@ -45,7 +45,10 @@ const PARTITIONS_MAX = 1_000_000
  * then.
  */
 const OFFLINE_AFTER_MS = 5_000
-/** Older observations are discarded, because the partitions may have had a leader in the meantime. */
+/**
+ * How long an observation that partitions are leaderless stays valid. After that, they may have had a leader
+ * in the meantime.
+ */
 const OBSERVATION_AGE_MS_MAX = 30_000
 
 interface NamedPartition {
@@ -101,7 +104,8 @@ interface SnapshotRejection {
 }
 
 /**
- * With `isPartial`, partitions that have had no leader for several seconds are skipped instead of failing.
+ * Validates a request for a cluster snapshot. With `isPartial`, partitions that have had no leader for
+ * several seconds are skipped instead of failing.
  */
 const isSnapshotRequest = objectOf({ isPartial: booleanValue })
 type SnapshotRequest = Infer<typeof isSnapshotRequest>
@@ -126,7 +130,10 @@ interface ExpectedTopics {
 }
 
 interface CoordinatorOptions extends Pick<ClusterContext, 'metadata' | 'registry' | 'environment'> {
-  /** Null on a standalone broker. */
+  /**
+   * The inter-broker network and the commit pausing that a cluster snapshot needs. Null on a standalone
+   * broker.
+   */
   readonly cluster: { readonly peers: PeerNetwork; readonly commits: PausableCommits } | null
 }
 

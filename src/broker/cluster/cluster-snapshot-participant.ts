@@ -50,8 +50,8 @@ interface Pause {
 
 interface ParticipantOptions extends Pick<ClusterContext, 'registry' | 'environment'> {
   /**
-   * Null on a standalone broker, which needs no pause because it reads all offsets in one event loop
-   * iteration.
+   * Pauses partition commits during a cluster snapshot. Null on a standalone broker, which needs no pause
+   * because it reads all offsets in one event loop iteration.
    */
   readonly commits: PausableCommits | null
 }

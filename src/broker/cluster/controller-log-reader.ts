@@ -32,7 +32,10 @@ export class ControllerLogReader {
     peers.serve(REQUEST, integerInRange(-1), (offset) => this.#readLocal(offset))
   }
 
-  /** Reads from `offset`; -1 is before the start of any log. Resolves to null if no controller responds. */
+  /**
+   * Reads the controller's metadata log from `offset`; -1 is before the start of any log. Resolves to null if
+   * no controller responds.
+   */
   async read(offset: number): Promise<LogSlice | null> {
     const { leader, self } = this.#partition.replica.consensus
     if (leader === null || leader === self) return null

@@ -7,7 +7,10 @@ import type { ClusterContext } from './cluster-context.ts'
 
 const REQUEST = 'tracked-transactions'
 const REQUEST_MS_MAX = 2000
-/** The maximum number of partitions that one check covers. Keeps the request within one frame. */
+/**
+ * The maximum number of partitions in one check for hanging transactions. Keeps the inter-broker request
+ * within one frame.
+ */
 const CANDIDATES_MAX = 5000
 
 /** The transaction coordinator of this broker. */
@@ -36,7 +39,7 @@ interface TrackedTransactions {
 
 interface Options extends Pick<ClusterContext, 'registry' | 'metadata' | 'environment'> {
   readonly transactions: TransactionTracker
-  /** Null on a broker without a peer listener. */
+  /** The connections to other brokers, or null if this broker has no inter-broker listener. */
   readonly peers: PeerNetwork | null
 }
 

@@ -6,8 +6,8 @@ import type { Partition } from '../partition/partition.ts'
 
 const POLL_INTERVAL_MS = 10
 /**
- * A transfer that takes longer is cancelled and a successor is chosen again, because the first one may be
- * down.
+ * The timeout of a leadership transfer. It is then cancelled and a successor is chosen again, because the
+ * first one may be down.
  */
 const TRANSFER_MS_MAX = 1000
 

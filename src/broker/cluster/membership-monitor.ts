@@ -95,8 +95,8 @@ export class MembershipMonitor {
   }
 
   /**
-   * Queries the known peers at once after a report that a release is too old. The report itself comes from an
-   * untrusted source.
+   * Queries the known brokers at once whether this broker's release is too old for the cluster. Call it to
+   * confirm such a report from an untrusted source.
    */
   checkReleaseCompatibility(): void {
     if (!this.#task.isClosed && !this.#isQuerying) void this.#queryPeers()

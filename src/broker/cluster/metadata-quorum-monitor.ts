@@ -30,7 +30,7 @@ export class MetadataQuorumMonitor {
   #term = -1
   readonly #poller: PeriodicTask
 
-  /** `peers` is null on a standalone broker. */
+  /** Creates a monitor of the metadata log's replication progress. `peers` is null on a standalone broker. */
   constructor(partition: Partition, peers: PeerNetwork | null, environment: Environment) {
     this.#partition = partition
     this.#peers = peers

@@ -20,13 +20,19 @@ const REQUEST = 'address-claim'
 const SEND_INTERVAL_MS = 250
 const SEND_TIMEOUT_MS = 600
 /**
- * How long a broker listens for claims before it creates a cluster. Longer than one failed attempt plus the
- * interval.
+ * How long a broker waits, before creating a cluster, for an existing cluster to claim its address. Longer
+ * than one failed claim attempt plus the interval between attempts.
  */
 const LISTEN_MS = 1000
-/** On a peer port without authentication, only a cluster younger than this is stopped by a claim. */
+/**
+ * The maximum age of a new cluster whose broker stops when another cluster claims its address on an
+ * unauthenticated inter-broker port.
+ */
 const UNAUTHENTICATED_STOP_MS = 60_000
-/** A conflict counts as resolved when no claim has arrived for this long. */
+/**
+ * An address conflict counts as resolved when no other cluster has claimed this broker's address for this
+ * long.
+ */
 const CONFLICT_EXPIRY_MS = 10_000
 const LOG_INTERVAL_MS = 60_000
 const MARKER_NAME = 'address-conflict'
@@ -34,7 +40,10 @@ const MARKER_NAME = 'address-conflict'
 /** States that the receiver's peer address is registered to broker `nodeId` of cluster `clusterId`. */
 type AddressClaim = Infer<typeof isClaim>
 
-/** `host` and `port` are the peer address of the sender. */
+/**
+ * Validates a message that claims the receiver's address for a broker of the sender's cluster. `host` and
+ * `port` are the sender's inter-broker address.
+ */
 const isClaim = objectOf({ clusterId: boundedString(100), nodeId: isNodeId, ...ADDRESS_FIELDS })
 
 /**
@@ -85,8 +94,9 @@ function stoppedError(reason: string, dataDirectory: string): AddressConflictErr
 }
 
 /**
- * Periodically sends an address claim to each disconnected member, regardless of which side opens the regular
- * peer connection.
+ * Periodically notifies the address of each disconnected broker that it belongs to this cluster, so that a
+ * broker that lost its disk creates no second cluster. This is independent of which side opens the regular
+ * connection.
  */
 export function startAddressClaims(
   context: PeerContext,
@@ -130,7 +140,7 @@ interface ReceiverOptions {
  * cannot stop it.
  */
 export class AddressClaimReceiver {
-  /** Resolves when the broker must stop. */
+  /** Resolves when the broker must stop because its address belongs to a member of another cluster. */
   readonly stopped: Promise<AddressConflictError>
   readonly #options: ReceiverOptions
   readonly #startedMs: number
@@ -147,7 +157,7 @@ export class AddressClaimReceiver {
     options.peers.serveNonMembers(REQUEST, isClaim, (claim) => this.#receive(claim))
   }
 
-  /** The claim of another cluster that is currently unresolved, if any. */
+  /** Another cluster's unresolved claim that this broker's address belongs to one of its members, or null. */
   get conflict(): AddressClaim | null {
     const nowMs = this.#options.environment.monotonicMs()
     return this.#last !== null && nowMs - this.#last.receivedMs < CONFLICT_EXPIRY_MS ? this.#last.claim : null

@@ -9,7 +9,10 @@ import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
 import { type Infer, integerInRange, isUuid, objectOf } from '../peers/schemas.ts'
 
 const REQUEST = 'read-range'
-/** A range read that may return uncommitted batches. The requester checks their leader epochs. */
+/**
+ * The inter-broker request that reads an offset range for log repair, including uncommitted batches. The
+ * requester checks their leader epochs.
+ */
 const WRITTEN_REQUEST = 'read-written-range'
 const COMPACTED_REQUEST = 'read-compacted-range'
 const REQUEST_MS_MAX = 10_000
@@ -63,7 +66,10 @@ export class ReplicaRangeReader {
     return Buffer.isBuffer(response) ? response : null
   }
 
-  /** Serves reads of one kind. The response is null if the local replica cannot be read. */
+  /**
+   * Serves the inter-broker request `name`, which reads an offset range for log repair. The response is null
+   * if the local replica cannot be read.
+   */
   #serve(name: string, read: (partition: Partition, range: RangeRequest) => Promise<Buffer | null>): void {
     this.#peers.serve(name, isRequest, async (range) => {
       const partition = this.#registry.replicaOf(range.topicId, range.partition)

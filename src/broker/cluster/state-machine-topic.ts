@@ -36,7 +36,10 @@ export class StateMachineTopic implements InternalTopic {
   #pendingEnsure: Promise<boolean> | null = null
   #activate: () => Promise<boolean> = async () => true
 
-  /** @param spec The settings with which the topic is created. Default: those of that internal topic. */
+  /**
+   * Creates a handle to the internal topic of a coordinator or built-in service.
+   * @param spec The settings with which the topic is created. Default: those of that internal topic.
+   */
   constructor(topic: string, components: Components, spec?: InternalTopicSpec) {
     this.#topic = topic
     this.#spec = spec
@@ -44,8 +47,8 @@ export class StateMachineTopic implements InternalTopic {
   }
 
   /**
-   * Loads into `host` every partition that this broker leads, now or later. Resolves when the partitions that
-   * it leads now are loaded.
+   * Has `host` run a state machine for each partition of this internal topic that this broker leads, now or
+   * later. Resolves when the partitions that it leads now are loaded.
    */
   attachHost(host: PartitionHost): Promise<void> {
     this.#components.calls?.registerMachines(this.#topic, host)
@@ -77,7 +80,10 @@ export class StateMachineTopic implements InternalTopic {
     })
   }
 
-  /** Loads and attaches the host now if that was deferred. Resolves to whether the host is attached. */
+  /**
+   * Loads and attaches the code that runs this internal topic's state machines, if that was deferred.
+   * Resolves to whether it is attached.
+   */
   activate(): Promise<boolean> {
     return this.#activate()
   }

@@ -41,7 +41,7 @@ interface GroupCoordinatorOptions {
   readonly logger: Logger
   /** The maximum size of a record batch in `__consumer_offsets`. */
   readonly batchBytesMax: number
-  /** offsets.commit.timeout.ms */
+  /** The timeout for an offset commit (`offsets.commit.timeout.ms`). */
   readonly commitTimeoutMs?: number
 }
 
@@ -130,9 +130,9 @@ export class GroupCoordinator {
   }
 
   /**
-   * Passes the read barrier for a client's request. Fails at once while the barrier keeps failing: waiting
-   * requests would delay the heartbeats behind them on the connection, and the members' sessions would
-   * expire.
+   * Confirms for a client's request that this broker's metadata is current (a read barrier). Fails at once
+   * while confirmations keep failing: waiting requests would delay the heartbeats behind them, and group
+   * members' sessions would expire.
    */
   #passBarrier(): Promise<boolean> | false {
     const environment = this.#environment

@@ -11,7 +11,10 @@ import {
   type PeerSchema,
 } from '../peers/schemas.ts'
 
-/** The name of the inter-broker request that carries one step of an envelope's transfer. */
+/**
+ * The name of the inter-broker request that carries one chunk of an envelope: a Kafka request forwarded to
+ * another broker.
+ */
 export const ENVELOPE_REQUEST = 'envelope'
 /** The most bytes of a Kafka frame that one inter-broker request or response carries. */
 export const CHUNK_BYTES = 128 * 1024
@@ -28,12 +31,18 @@ const RULE = objectOf({
   operation: TEXT,
 }) as PeerSchema<ScopeRule>
 
-/** The first step of a transfer. `user` is null for an unauthenticated caller. `size` is that of the request. */
+/**
+ * The schema of the first message in forwarding a Kafka request to another broker. `user` is null for an
+ * unauthenticated caller. `size` is that of the whole request.
+ */
 const START = objectOf({
   kind: oneOf('start'),
   id: COUNT,
   user: nullOr(TEXT),
-  /** `broker` if the sender acts for itself. A user named BROKER must not get its permissions. */
+  /**
+   * Whose permissions a forwarded request has: `broker` if the sending broker acts for itself. A user named
+   * BROKER must not get a broker's permissions.
+   */
   actor: oneOf('client', 'broker'),
   clientHost: TEXT,
   scope: nullOr(objectOf({ rules: nullOr(listOf(RULE, 10_000)) })),
@@ -42,12 +51,18 @@ const START = objectOf({
 })
 export type EnvelopeStart = Infer<typeof START>
 
-/** After `start`, each `next` step sends a chunk of the request. Once that is complete, `chunk` is empty. */
+/**
+ * The schema of one message in forwarding a Kafka request to another broker. After `start`, each `next` sends
+ * a chunk of the request. Once that is complete, `chunk` is empty.
+ */
 export const ENVELOPE_STEP = either(
   START,
   objectOf({ kind: oneOf('next', 'cancel'), id: COUNT, chunk: CHUNK }),
 )
 export type EnvelopeStep = Infer<typeof ENVELOPE_STEP>
 
-/** The reply to a step once the request is complete: the size of the Kafka response, and its next chunk. */
+/**
+ * The schema of a broker's replies once it has received all of a forwarded Kafka request: the size of the
+ * Kafka response, and its next chunk.
+ */
 export const ENVELOPE_REPLY = objectOf({ size: COUNT, chunk: CHUNK })

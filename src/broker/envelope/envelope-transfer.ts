@@ -83,13 +83,16 @@ type Dispatch = (caller: Caller, request: Buffer, aborted: AbortSignal) => Promi
 interface Transfer {
   readonly caller: Caller
   readonly ended: AbortController
-  /** The request until it has been handled, and then the response. */
+  /** The forwarded Kafka request until it has been handled, and then its response. */
   frame: Buffer
   /** The bytes of `frame` that have been transferred. */
   position: number
 }
 
-/** Reassembles the envelopes from other brokers, runs them, and returns their responses in chunks. */
+/**
+ * Reassembles the Kafka requests that other brokers forward in chunks, runs them, and returns their responses
+ * in chunks.
+ */
 export class EnvelopeReceiver {
   readonly #environment: Environment
   readonly #dispatch: Dispatch
@@ -102,7 +105,10 @@ export class EnvelopeReceiver {
     this.#dispatch = dispatch
   }
 
-  /** Handles one step of a transfer. Any failure ends the transfer. */
+  /**
+   * Handles one message in the chunked transfer of a forwarded Kafka request or its response. Any failure
+   * ends the transfer.
+   */
   async handle(step: EnvelopeStep, peer: RequesterConnection): Promise<unknown> {
     const transfer = step.kind === 'start' ? this.#start(step, peer) : this.#transfers.get(peer)?.get(step.id)
     try {

@@ -31,7 +31,7 @@ export interface BrokerImage {
    * one.
    */
   readonly firstDirectoryId: Uuid | null
-  /** Null if the broker has no peer listener. */
+  /** The address of the broker's inter-broker listener, or null if it has none. */
   readonly peerAddress: PeerAddress | null
   /**
    * Whether the controller has lost contact with the broker (KIP-631). Replica placement avoids a fenced

@@ -189,7 +189,10 @@ export function planConfigChanges(
   return { changes }
 }
 
-/** Makes the client the owner of the service configs that it sets, and keeps it from deleting an owner. */
+/**
+ * Records the client in `planned` as the owner of the topic configs that it sets for built-in services. Drops
+ * the client's direct changes to owner configs, so that it cannot delete an owner.
+ */
 function planOwners(planned: Map<string, string | null>, owner: string | undefined): void {
   const newValues = new Map<string, string>()
   for (const [name, value] of planned)

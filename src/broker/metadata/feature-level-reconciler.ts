@@ -6,7 +6,10 @@ import type { MetadataNode } from './metadata-node.ts'
 
 /** The interval between checks while feature levels cannot be finalized yet. */
 const CHECK_INTERVAL_MS = 10_000
-/** Prevents a busy loop while finalization is due but not possible. */
+/**
+ * The minimum delay between attempts to finalize feature levels. Prevents a busy loop while finalization is
+ * due but not possible.
+ */
 const RECHECK_MS_MIN = 1_000
 
 interface FeatureLevelReconcilerOptions {
@@ -31,7 +34,7 @@ export class FeatureLevelReconciler {
   #brokersKey = ''
   #stableSinceMs = 0
   #timer: Timer | null = null
-  /** The upgradable levels that were last logged. */
+  /** The available feature level upgrades that were last logged. */
   #loggedLevels = ''
 
   constructor(options: FeatureLevelReconcilerOptions) {

@@ -75,8 +75,8 @@ export interface ReportedPartition extends Omit<PartitionReport, 'index' | 'lear
   readonly topicId: Uuid
   readonly partition: number
   /**
-   * If absent, the stored learners are unchanged. Only a current leader can guarantee that it will not
-   * promote a learner.
+   * The partition's non-voting Raft replicas. If absent, the stored list is unchanged: only a current leader
+   * can guarantee that it will not promote a learner.
    */
   readonly learners?: readonly ReplicaId[] | undefined
 }
@@ -117,7 +117,7 @@ export type MetadataCommand =
       readonly incarnation: Uuid
       readonly rack: string | null
       readonly endpoints: readonly BrokerEndpoint[]
-      /** Null if the broker has no peer listener. */
+      /** The address of the broker's inter-broker listener, or null if it has none. */
       readonly peerAddress: PeerAddress | null
       /**
        * Whether the broker only requests its id and is not running yet. An existing registration is kept, and
@@ -147,8 +147,8 @@ export type MetadataCommand =
       readonly brokerId: number
       readonly brokerEpoch: number
       /**
-       * The generation of the latest reassignment that the broker has seen. If it is absent or stale, the
-       * report removes no learners.
+       * The sequence number of the latest reassignment that the reporting broker has seen. If it is absent or
+       * stale, the report removes no Raft learners.
        */
       readonly generation?: number | undefined
       readonly partitions: readonly ReportedPartition[]
@@ -214,7 +214,7 @@ export type MetadataOutcome =
       readonly kind: 'allocate-producer-ids'
       readonly block: { readonly first: number; readonly count: number }
     }
-  /** `brokerId` and `epoch` are -1 on an error. */
+  /** The result of a broker registration. `brokerId` and `epoch` are -1 on an error. */
   | ({
       readonly kind: 'register-broker'
       readonly brokerId: number

@@ -78,7 +78,7 @@ export type MetadataEvent =
   /** Sets the target replicas of partitions. */
   | {
       readonly kind: 'replicas-changed'
-      /** The generation in the replica ids that this reassignment creates. */
+      /** The sequence number of this reassignment, which is part of the replica ids that it creates. */
       readonly generation: number
       /**
        * Whether a client explicitly changed the replication factor. If so, the topics no longer gain replicas

@@ -41,7 +41,10 @@ export type MetadataChange =
   | { readonly kind: 'topic-deleted'; readonly topic: TopicImage }
   | { readonly kind: 'partitions-added'; readonly topic: TopicImage; readonly from: number }
   | { readonly kind: 'topic-configs-changed'; readonly topic: TopicImage }
-  /** `name` is the resource name, such as a broker id, or '' for the cluster-wide broker default. */
+  /**
+   * The configs of a resource other than a topic changed. `name` is the resource name, such as a broker id,
+   * or '' for the cluster-wide broker default.
+   */
   | { readonly kind: `${NonTopicResource}-configs-changed`; readonly name: string }
   /** The partitions have new target replicas. */
   | { readonly kind: 'replicas-changed'; readonly topics: readonly ChangedTopic[] }

@@ -88,13 +88,16 @@ interface CommandResult {
  */
 export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEvent, MetadataOutcome> {
   readonly state: MetadataState
-  /** The checkpoint thresholds are low, because the metadata is small. */
+  /**
+   * The size thresholds for checkpointing the controller's state to the metadata log. They are low, because
+   * the metadata is small.
+   */
   readonly checkpointSizes = { intervalBytesMin: 16 * 1024, sliceBytesMin: 4096 }
   readonly #options: BrokerOptions
   readonly #producerIdMin: number
   readonly #deletions = new TopicDeletions()
 
-  /** `term` is the Raft term of the controller that runs this state machine. */
+  /** Creates the controller's metadata state machine. `term` is the controller's Raft term. */
   constructor(clusterId: string, options: BrokerOptions, term = 0) {
     this.#producerIdMin = idFloorForTerm(term)
     this.state = new MetadataState(clusterId, options.nodeId)

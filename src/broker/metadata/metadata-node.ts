@@ -92,7 +92,7 @@ interface MetadataNodeOptions {
   readonly options: BrokerOptions
   readonly environment: Environment
   readonly logger: Logger
-  /** Null on a standalone broker. */
+  /** Forwards metadata commands when another broker is the controller. Null on a standalone broker. */
   readonly controllerClient: ControllerClient | null
 }
 

@@ -12,8 +12,8 @@ export interface PartitionImage {
   /** The ids of the assigned replicas, in the order of `replicas`. */
   readonly replicaIds: readonly ReplicaId[]
   /**
-   * Whether the partition still has the replicas that it was created with. Only those start with an initial
-   * term mark that lists them all as voters. Later replicas start with an empty log.
+   * Whether the partition still has the replicas that it was created with. Only those start with a Raft
+   * configuration entry that lists them all as voters. Later replicas start with an empty log.
    */
   readonly hasInitialReplicas: boolean
   /**

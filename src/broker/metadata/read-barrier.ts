@@ -3,8 +3,8 @@ import { withTimeout } from '../../base/timing.ts'
 import type { MetadataImage } from './metadata-image.ts'
 
 /**
- * The timeout of one barrier request. A controller that takes longer is frozen or unreachable, and the next
- * attempt may find its successor.
+ * The timeout of one attempt to confirm with the controller that local metadata is current. A controller that
+ * takes longer is frozen or unreachable, and the next attempt may find its successor.
  */
 const ATTEMPT_MS_MAX = 2_000
 
@@ -21,8 +21,9 @@ export class ReadBarrier {
   #queued: Promise<boolean> | null = null
 
   /**
-   * `catchUp` reads the controller's commit offset and waits until the image has reached it (ReadIndex,
-   * Ongaro 2014, section 6.4). It is null on a standalone broker, whose image is always current.
+   * Creates a metadata read barrier. `catchUp` reads the controller's commit offset and waits until the image
+   * has reached it (ReadIndex, Ongaro 2014, section 6.4). It is null on a standalone broker, whose image is
+   * always current.
    */
   constructor(image: MetadataImage, environment: Environment, catchUp: (() => Promise<boolean>) | null) {
     this.#image = image

@@ -30,7 +30,10 @@ import {
 import { validateReplicas } from './replica-assignment.ts'
 import { ReplicaPlacement } from './replica-placement.ts'
 
-/** The maximum number of partitions in one report command, whose event must fit in one batch. */
+/**
+ * The maximum number of partitions whose state a leader reports to the controller at once. The resulting
+ * event must fit in one batch.
+ */
 const REPORTS_MAX = 10_000
 
 /** The maximum number of partitions that one command reassigns automatically. */

@@ -1,11 +1,12 @@
 import type { Uuid } from '../../base/uuid.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 
-/** The number of deletions that the metadata log retains. */
+/** The number of topic deletions that the metadata log retains. */
 const DELETIONS_MAX = 10_000
 /**
- * The largest deletion list that counts as complete. It is below `DELETIONS_MAX` because re-importing a
- * deleted topic removes its entry, so a list that has overflowed can shrink again.
+ * The largest list of deleted topics that is assumed to cover the cluster's whole history. It is below
+ * `DELETIONS_MAX` because re-importing a deleted topic removes its entry, so a list that has overflowed can
+ * shrink again.
  */
 const COMPLETE_MAX = 9_000
 

@@ -109,7 +109,7 @@ const SAMPLE_INTERVAL_MS = 100
 /** Measures event loop delay by setting a timer ten times per second and recording how late it fires. */
 export class EventLoopDelayMonitor {
   readonly delays = new Histogram()
-  /** Takes the samples once it is started. */
+  /** The periodic task that samples event loop delay once it is started. */
   readonly task: PeriodicTask
 
   constructor(environment: Environment) {

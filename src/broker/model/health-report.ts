@@ -14,7 +14,10 @@ export interface HealthProblem {
 
 /** The cluster health problems that one broker has detected. */
 export interface HealthReport {
-  /** Only the controller's report covers replica counts and the metadata quorum. */
+  /**
+   * Whether this health report is from the controller. Only that report covers replica counts and the
+   * metadata quorum.
+   */
   readonly isController: boolean
   readonly problems: readonly HealthProblem[]
 }

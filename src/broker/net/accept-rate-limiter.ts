@@ -17,8 +17,8 @@ export class AcceptRateLimiter {
   #timer: Timer | null = null
 
   /**
-   * The value of `perSecondMax` may change at any time. Values below 1 count as 1, so that an operator can
-   * still connect to raise the limit.
+   * Creates a rate limiter for new connections. `perSecondMax` may change at any time. Values below 1 count
+   * as 1, so that an operator can still connect to raise the limit.
    */
   constructor(environment: Environment, perSecondMax: () => number) {
     this.#environment = environment

@@ -59,8 +59,8 @@ export class FileRegionSender {
   readonly #spareBuffers: Buffer[] = []
 
   /**
-   * If `syscalls` is null, all regions are copied through a buffer. Default: the native bindings, which are
-   * loaded on first use.
+   * Creates a sender of file regions to sockets. If `syscalls` is null, it copies through a buffer instead of
+   * using sendfile(2). Default: the native bindings, which are loaded on first use.
    */
   constructor(syscalls?: SendfileSyscalls | null) {
     this.#syscalls = syscalls

@@ -26,7 +26,10 @@ export class HandshakeTimeouts<Connection> {
   readonly #pending = new HandleSet<PendingHandshake<Connection>>()
   readonly #checks: PeriodicTask
 
-  /** A `timeoutMs` of 0 disables the timeout. `onTimeout` must lead to a call of `remove`. */
+  /**
+   * Creates a tracker that times out new connections with an unfinished handshake. A `timeoutMs` of 0
+   * disables the timeout. `onTimeout` must lead to a call of `remove`.
+   */
   constructor(
     environment: Environment,
     timeoutMs: number,

@@ -12,7 +12,10 @@ export interface ExchangeOwner {
   onSettled(exchange: KafkaExchange): void
   /** Charges `bytes` of memory to the request, in addition to its frame, until the request finishes. */
   onCharged(exchange: KafkaExchange, bytes: number): void
-  /** Implements `RequestContext.tryPark`. */
+  /**
+   * Moves a request that is about to wait, such as a long poll, from the request memory budget to the limit
+   * for waiting requests. Returns false if that limit is reached. See `RequestContext.tryPark`.
+   */
   tryPark(exchange: KafkaExchange, retainedBytes: number): boolean
   /** Called when the response has been sent or dropped. Releases the request's memory. */
   onFinished(exchange: KafkaExchange): void
@@ -49,8 +52,8 @@ export class KafkaExchange implements RequestContext, OutgoingResponse {
   #buffer: Buffer | null
 
   /**
-   * `buffer` contains the request and is recycled when the exchange finishes. Pass null if it must not be
-   * reused.
+   * Creates the state of one in-flight Kafka request. `buffer` contains the request and is recycled when the
+   * request finishes. Pass null if it must not be reused.
    */
   constructor(owner: ExchangeOwner, leasedBytes: number, buffer: Buffer | null) {
     this.#owner = owner

@@ -47,7 +47,7 @@ export interface KafkaListenerOptions {
   /** The listener name, as it appears in log messages and in `ConnectionInfo`. */
   readonly name: string
   readonly host: string
-  /** Use 0 for any free port. */
+  /** The TCP port to listen on. Use 0 for any free port. */
   readonly port: number
   readonly dispatcher: RequestDispatcher
   /** The SASL configuration. If null or omitted, the listener does not use SASL. */
@@ -75,13 +75,16 @@ export interface KafkaListenerOptions {
   readonly readsDirectly?: boolean | undefined
   readonly environment: Environment
   readonly logger: Logger
-  /** socket.request.max.bytes. Default: 100 MiB. */
+  /** The maximum request size (socket.request.max.bytes). Default: 100 MiB. */
   readonly frameBytesMax?: number | undefined
-  /** connections.max.idle.ms. Default: 10 minutes. */
+  /** How long a connection may be idle before it is closed (connections.max.idle.ms). Default: 10 minutes. */
   readonly idleMsMax?: number | undefined
-  /** connections.first.byte.timeout.ms, or 0 for no limit. Default: 5 s. */
+  /**
+   * How long a new connection may take to send its first byte (connections.first.byte.timeout.ms), or 0 for
+   * no limit. Default: 5 s.
+   */
   readonly firstByteTimeoutMs?: number | undefined
-  /** socket.listen.backlog.size. Default: 511. */
+  /** The length of the TCP accept queue (socket.listen.backlog.size). Default: 511. */
   readonly backlog?: number | undefined
   /** max.connections, and max.connections.per.ip with its overrides. Default: unlimited. */
   readonly connectionsMax?: number | undefined

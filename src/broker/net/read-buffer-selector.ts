@@ -13,8 +13,8 @@ export class ReadBufferSelector {
   readonly #pool: FrameBufferPool
   #kind: 'frame' | 'scratch' | 'preallocated' = 'scratch'
   /**
-   * The pool counts this buffer as preallocated until its frame has a memory reservation or the buffer is
-   * returned.
+   * The read buffer for the next expected request frame. The pool counts it as preallocated until the frame
+   * has a memory reservation or the buffer is returned.
    */
   #preallocated: Buffer | null = null
   #isAdopted = false

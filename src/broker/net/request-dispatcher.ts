@@ -57,7 +57,7 @@ interface DispatcherOptions<Served extends ApiName> {
   readonly logger: Logger
   /** Whether to measure request latency, which costs two clock reads per request. */
   readonly isTimed?: boolean | undefined
-  /** Default: no quotas. */
+  /** The client quotas that requests are charged to. Default: none. */
   readonly quotas?: RequestQuotas | undefined
 }
 

@@ -47,8 +47,8 @@ export class SocketResponseWriter {
   #isClosed = false
 
   /**
-   * `onSent` is called after each response is sent. `onError` is called if sending fails; the owner must then
-   * call `close`.
+   * Creates the response writer of a client socket. `onSent` is called after each response is sent. `onError`
+   * is called if sending fails; the owner must then call `close`.
    */
   constructor(socket: Socket, sender: FileRegionSender, onSent: () => void, onError: (error: Error) => void) {
     this.#socket = socket

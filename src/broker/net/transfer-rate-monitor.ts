@@ -1,7 +1,10 @@
 /** The window over which a transfer's rate is measured. */
 const WINDOW_MS = 30_000
 const BYTES_PER_SECOND_MIN = 1024
-/** Stricter limits apply to a client that has reserved memory that other clients are waiting for. */
+/**
+ * The shorter window for measuring a client's transfer rate, used while other clients are waiting for the
+ * memory that it has reserved.
+ */
 const CONTENDED_WINDOW_MS = 5000
 const CONTENDED_BYTES_PER_SECOND_MIN = 256 * 1024
 

@@ -35,8 +35,8 @@ export class UnreadResponseLimiter {
   }
 
   /**
-   * Adjusts the total by `bytes`, which may be negative, on behalf of a registered connection. Evicts
-   * connections if an increase exceeds the limit.
+   * Adjusts the memory total of unread responses by `bytes`, which may be negative, on behalf of a registered
+   * connection. Closes connections if an increase exceeds the limit.
    */
   add(bytes: number): void {
     this.#usedBytes += bytes

@@ -58,7 +58,10 @@ export class ListenerOptionValues {
   /** The option name prefixes to try, most specific first. */
   readonly #prefixes: readonly string[]
 
-  /** The option values in `texts` must already be validated. */
+  /**
+   * Creates a view of the broker options as they apply to one listener and, optionally, one SASL mechanism.
+   * The values in `texts` must already be validated.
+   */
   constructor(
     texts: ReadonlyMap<string, string>,
     values: BrokerOptionValues,

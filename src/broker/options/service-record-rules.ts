@@ -4,12 +4,18 @@ import type { ServiceRecordRules } from '../../protocol/records-validation.ts'
 
 const rulesById: ServiceRecordRules[] = []
 
-/** Returns the record rules of a topic on which exactly these configs of built-in services are enabled. */
+/**
+ * Returns the checks that built-in services apply to records produced to a topic, given exactly the service
+ * configs enabled on it.
+ */
 export function recordRulesFor(enabled: readonly SourceOption[]): ServiceRecordRules {
   return recordRulesById(enabled.reduce((id, option) => id | (1 << SOURCE_OPTIONS.indexOf(option)), 0))
 }
 
-/** Returns the record rules with this ID, in which bit N is set if `SOURCE_OPTIONS[N]` is enabled. */
+/**
+ * Returns the checks that built-in services apply to produced records. `id` is a bit mask: bit N is set if
+ * the topic config `SOURCE_OPTIONS[N]` is enabled.
+ */
 export function recordRulesById(id: number): ServiceRecordRules {
   rulesById[id] ??= {
     id,

@@ -48,8 +48,8 @@ function ownerConfigOf(option: SourceOption): string {
 }
 
 /**
- * Parses an owner config, or returns undefined if it is missing or invalid JSON. The text can come from an
- * unvalidated client request.
+ * Parses the hidden topic config that records who enabled a built-in service. Returns undefined if it is
+ * missing or invalid JSON. The text can come from an unvalidated client request.
  */
 function parseOwner(text: string | undefined): Owner | undefined {
   try {
@@ -59,7 +59,10 @@ function parseOwner(text: string | undefined): Owner | undefined {
   }
 }
 
-/** Returns whether a built-in service consumes a topic or ever did. Owner configs are never removed. */
+/**
+ * Returns whether a built-in service consumes a topic or ever did. The hidden configs that record who enabled
+ * a service are never removed.
+ */
 export function hasBeenSource(configs: ReadonlyMap<string, string>): boolean {
   return SOURCE_OPTIONS.some((option) => configs.has(ownerConfigOf(option)))
 }

@@ -86,7 +86,10 @@ export function writeTask(task: BatchTask, batchBytes: number, work: BatchWork):
   trailerOf(task, TASK_FIELD_COUNT).set(fields)
 }
 
-/** Decodes a task and runs it in the calling thread. The compression codecs must be loaded. */
+/**
+ * Decodes and runs a request to validate, and optionally recompress, a record batch in the calling thread.
+ * The compression codecs must be loaded.
+ */
 export function runBatchTask(task: BatchTask, scratch: DecompressionScratch): BatchWorkerResponse {
   const fields = [...trailerOf(task, TASK_FIELD_COUNT)] as unknown as TaskFields
   const [

@@ -21,7 +21,10 @@ const THREADS_MAX = 2
 const THREAD_BATCHES_MIN = 2
 /** The limit on the decompressed size of small batches queued at one thread: a few milliseconds of work. */
 const THREAD_DECOMPRESSED_BYTES_MAX = 2 * 1024 * 1024
-/** The size of reusable task buffers. Larger tasks allocate their own buffer. */
+/**
+ * The size of the reusable buffers that carry record batches to worker threads. Larger batches get their own
+ * buffer.
+ */
 const POOLED_TASK_BYTES = 128 * 1024
 const POOLED_TASKS_MAX = 16
 
@@ -53,7 +56,7 @@ interface Thread {
  */
 export class BatchWorkerPool {
   readonly #threads: Thread[] = []
-  /** Null if all work runs in the calling thread. */
+  /** Creates a worker thread that validates record batches. Null if all work runs in the calling thread. */
   readonly #createWorker: (() => Worker) | null
   /** The batches not yet sent to a thread: one FIFO queue per owner, in round-robin order. */
   readonly #waiting = new Map<object, PendingBatch[]>()
@@ -61,7 +64,10 @@ export class BatchWorkerPool {
   #isClosed = false
   #hasSpawnFailed = false
 
-  /** @param createWorker Creates a worker thread that implements the protocol of `batch-worker.ts`. */
+  /**
+   * Creates a thread pool that validates and recompresses record batches.
+   * @param createWorker Creates a worker thread that implements the protocol of `batch-worker.ts`.
+   */
   constructor(createWorker: (() => Worker) | null = import.meta.url.endsWith('.ts') ? null : startWorker) {
     this.#createWorker = createWorker
   }

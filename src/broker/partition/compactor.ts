@@ -201,8 +201,8 @@ function hasHigherPriority(a: CompactionCandidate, b: CompactionCandidate): bool
 }
 
 /**
- * Smaller than Kafka's default, which assumes a larger heap. A log with very many keys needs more compaction
- * passes as a result.
+ * The default memory limit for compaction's key-to-offset map. Smaller than Kafka's, which assumes a larger
+ * heap, so a log with very many keys needs more passes.
  */
 const DEDUPE_BUFFER_BYTES_DEFAULT = 16 * 1024 * 1024
 const BACKOFF_MS_MIN = 100

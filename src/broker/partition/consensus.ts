@@ -435,8 +435,8 @@ export class Consensus implements LocalReplica {
 }
 
 /**
- * Returns whether every batch in an append message has the term of the preceding term mark. Other batches
- * cannot come from the leader's log.
+ * Returns whether every batch in a Raft append message has the term of the preceding term mark (the entry
+ * that starts a term). Other batches cannot come from the leader's log.
  */
 function hasConsistentTerms(message: RaftMessage): boolean {
   if (message.type !== 'append') return true

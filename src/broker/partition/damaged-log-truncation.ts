@@ -3,12 +3,12 @@ import type { RaftMessage } from '../../raft/messages.ts'
 import type { RaftGroup } from '../../raft/raft-group.ts'
 import type { Log } from '../../storage/log/log.ts'
 
-/** The parts of a replica that DamageGuard uses. */
+/** The parts of a replica that `DamageGuard` needs to truncate a corrupt log. */
 export interface DamageGuardOptions {
   readonly log: Log
   /** Truncates the log and replaces the replica. Resolves to false if that is not possible now. */
   rebuild(): Promise<boolean>
-  /** Called after the guard has truncated the log in place. */
+  /** Called after a corrupt log has been truncated in place, without replacing the replica. */
   onDamageTruncated(): void
 }
 
@@ -44,7 +44,10 @@ export class DamageGuard {
     return { type: 'heartbeat', from, to, term, commit, startOffset: 0 }
   }
 
-  /** Starts the truncation if it is due. Must be called after every call into the Raft group. */
+  /**
+   * Starts truncating a corrupt log if this replica is a follower with a known leader. Must be called after
+   * every call into the Raft group.
+   */
   check(group: RaftGroup): void {
     const { log } = this.#options
     if (log.damage === null || this.#isTruncating || group.role !== 'follower' || group.leader === null)

@@ -6,7 +6,10 @@ import { decodeJournalFrame, encodeJournalFrame } from '../../storage/journal/jo
 
 const VOTERS = ['1', '2', '3']
 
-/** Adds marks directly to the journals, as earlier builds stored them, and restarts the replicas. */
+/**
+ * Writes `count` Raft terms without records directly to the replicas' journals, as earlier builds stored
+ * them, and restarts the replicas.
+ */
 async function restartWithMarks(group: ReplicaGroup, count: number, votersOf: (term: number) => string[]) {
   for (const replica of group.replicas.slice(0, VOTERS.length)) {
     const { journal } = replica.directory

@@ -18,8 +18,8 @@ const CACHE_TTL_MS = 500
 /** How long a batch, and the batches queued behind it, wait for one lock lookup. */
 const LOOKUP_TIMEOUT_MS = 1_000
 /**
- * Limits the lookup rounds per batch. A batch with more locks than the cache holds would otherwise retry
- * forever.
+ * The maximum rounds of lock lookups to validate one batch's fencing tokens. A batch with more locks than the
+ * cache holds would otherwise retry forever.
  */
 const ATTEMPTS_MAX = 4
 
@@ -29,7 +29,7 @@ interface CachedLock {
   readonly oldest: number
   /** The largest fencing token issued, or null if the lookup failed. */
   readonly newest: number | null
-  /** The sequence number of the lookup that produced this entry. */
+  /** The sequence number of the lock lookup that produced this cached range of fencing tokens. */
   readonly lookupId: number
   /** The monotonic time at which the lookup started. */
   readonly requestedMs: number
@@ -38,8 +38,8 @@ interface CachedLock {
 /** The state of a batch that is waiting for lock lookups. */
 interface WaitingBatch {
   /**
-   * The last lookup that started before the batch arrived. Any later lookup covers every token that the batch
-   * can carry.
+   * The sequence number of the last lock lookup that started before the batch arrived. Any later lookup
+   * covers every fencing token that the batch can carry.
    */
   readonly lookupId: number
   readonly attempts: number

@@ -52,7 +52,7 @@ class SharedRead {
   readonly next: LogPosition
   /** The leader's term when the read started. */
   readonly term: number
-  /** The log's purge count when the read started. */
+  /** The log's count of tombstone purges by compaction when the read started. */
   readonly purgeCount: number
   entries: readonly RaftEntry[] = []
   #memory: Buffer | null = null
@@ -97,10 +97,13 @@ export class FollowerReplicator {
   /** The throttling state of the lagging followers that commits do not depend on. */
   readonly #catchUps = new Map<ReplicaId, FollowerCatchUp>()
   #term = -1
-  /** The read whose entries are being sent. */
+  /** The log read whose entries are being sent to followers. */
   #sending: SharedRead | null = null
 
-  /** @param call Runs a function on the Raft group and processes the group's output. */
+  /**
+   * Creates the sender of a leader's log entries to its followers.
+   * @param call Runs a function on the Raft group and processes the group's output.
+   */
   constructor(options: ReplicatorOptions, call: (send: (group: RaftGroup) => void) => void) {
     this.#log = options.log
     this.#options = options
@@ -257,8 +260,8 @@ export class FollowerReplicator {
   }
 
   /**
-   * Returns the term marks directly after `position`, followed by batches of one term. Rejects if those
-   * batches are corrupt.
+   * Returns the Raft entries directly after `position`: those that start a term or change the voters,
+   * followed by record batches of one term. Rejects if those batches are corrupt.
    */
   #entriesAfter(
     position: LogPosition,

@@ -6,7 +6,8 @@ import type { Partition } from './partition.ts'
 import type { PartitionTaskContext } from './partition-registry.ts'
 
 /**
- * The time between attempts. It is longer than an election, because a leader is the usual source of a repair.
+ * The time between attempts to repair the corrupt log of a leaderless partition. It is longer than an
+ * election, because a leader is the usual source of a repair.
  */
 const RETRY_MS = 2000
 

@@ -32,7 +32,9 @@ export class LogMaintenance {
   failures = 0
   readonly #options: LogMaintenanceOptions
   readonly #task: PeriodicTask
-  /** The time until the next regular run. It passes in steps of at most `LOW_DISK_INTERVAL_MS`. */
+  /**
+   * The time until the next regular retention check. It passes in steps of at most `LOW_DISK_INTERVAL_MS`.
+   */
   #remainingMs: number
 
   constructor(options: LogMaintenanceOptions) {

@@ -7,7 +7,7 @@ import type { PartitionRegistry } from './partition-registry.ts'
 
 const VOTERS = ['1.a.0', '2.b.0', '3.c.0']
 
-/** A group whose first replica leads, and whose voters all have ten records. */
+/** Creates a Raft test group whose first replica leads, and whose voters all have ten records. */
 async function filledGroup(learners: readonly string[] = []) {
   const group = await ReplicaGroup.open(VOTERS, learners)
   const [a, b, c] = group.replicas as [TestReplica, TestReplica, TestReplica]

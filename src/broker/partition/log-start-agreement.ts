@@ -25,7 +25,10 @@ export class LogStartAgreement {
   #movingTo = 0
   #lastAck: AppendAck | null = null
 
-  /** @param onMoved Called when the local log has adopted the log start offset of another replica. */
+  /**
+   * Sets up replication of one partition's log start offset.
+   * @param onMoved Called when the local log has adopted the log start offset of another replica.
+   */
   constructor(log: Log, group: RaftGroup, onMoved: () => void) {
     this.#log = log
     this.#group = group

@@ -145,7 +145,10 @@ export class Partition {
   readonly #onDamage: (path: string) => void
   #nextReadErrorLogMs = Number.NEGATIVE_INFINITY
   readonly #tokensOf: LockTokenLookup
-  /** Null until the first batch arrives while `fence.enable` is set. */
+  /**
+   * Checks the distributed lock fencing tokens of produced records. Null until the first batch arrives while
+   * `fence.enable` is set.
+   */
   #tokenValidator: FencingTokenValidator | null = null
   #isDraining = false
   #nextHeaderWarningMs = 0

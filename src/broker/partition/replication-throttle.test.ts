@@ -145,7 +145,8 @@ describe('a leader', () => {
 
 describe('the only catch-up slot of a leader', () => {
   /**
-   * Replica 3 never responds. Its catch-up starts first, and it is probed twice a second, as by heartbeats.
+   * Sets up throttled replication in which replica 3 never responds. Its catch-up starts first, and it is
+   * probed twice a second, as by heartbeats.
    */
   async function catchUpWithUnresponsiveReplica(isReachable: boolean) {
     const group = await ReplicaGroup.open(['1', '2'], ['3', '4'])

@@ -5,7 +5,8 @@ import type { ReplicaId } from '../../raft/model/replica-id.ts'
 
 const POLL_INTERVAL_MS = 50
 /**
- * A catch-up that is idle for this long, because its follower is offline, loses its slot to a waiting one.
+ * A lagging follower that is offline and idle for this long loses its replication concurrency slot to a
+ * waiting follower.
  */
 const SLOT_IDLE_TIMEOUT_MS = 5000
 /**
@@ -51,7 +52,10 @@ export class FollowerCatchUp {
   readonly resume: () => void
   /** The bytes by which the log has grown during the catch-up, less the bytes sent since. */
   logGrowthBytes = 0
-  /** The first offset of the last message sent, or -1 if none was sent since the catch-up got its slot. */
+  /**
+   * The first offset of the last message sent to the lagging follower, or -1 if none was sent since it got
+   * its concurrency slot.
+   */
   sentOffset = -1
   #logBytes: number
 
@@ -134,7 +138,8 @@ export class ReplicationThrottle {
   }
 
   /**
-   * Moves a catch-up that makes no progress behind the waiting ones, so that it cannot keep its slot forever.
+   * Moves a lagging follower that makes no progress to the back of the replication queue, so that it cannot
+   * keep its concurrency slot forever.
    */
   requeue(catchUp: FollowerCatchUp): void {
     catchUp.sentOffset = -1

@@ -21,7 +21,10 @@ interface SealedSegment {
 }
 
 interface ScrubberOptions extends PartitionTaskContext {
-  /** -1 disables periodic scrubbing. Files that fail a read are still checked. */
+  /**
+   * The period in which all sealed segments are checked for corruption once. -1 disables periodic checks;
+   * files that fail a read are still checked.
+   */
   intervalMs: number
   repairer: SegmentRepairer
 }

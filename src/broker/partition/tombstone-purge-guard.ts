@@ -7,7 +7,10 @@ import type { Log } from '../../storage/log/log.ts'
 /** The delay before the entries are requested again from the leader, if the log could not be discarded. */
 const RETRY_MS = 1000
 
-/** The parts of a replica that PurgeGuard uses. */
+/**
+ * The parts of a replica that `PurgeGuard` needs to keep a follower from missing tombstones that the leader
+ * has compacted away.
+ */
 export interface PurgeGuardOptions {
   readonly log: Log
   readonly journal: Journal
@@ -41,9 +44,12 @@ export function withPurgeState(append: AppendEntries, { batches }: Log): AppendE
 export class PurgeGuard {
   readonly #options: PurgeGuardOptions
   readonly #send: (mismatch: AppendReject) => void
-  /** The leader's term and purge count when the log was last empty. */
+  /** The leader's term and its count of tombstone purges when this follower's log was last empty. */
   #source: { readonly term: number; readonly count: number } | null = null
-  /** The last append that was dropped during the current wait. Null if the guard is not waiting. */
+  /**
+   * The last Raft append that this follower dropped while it discards its log or persists the leader's
+   * tombstone purge offset. Null if it is waiting for neither.
+   */
   #dropped: Pick<AppendEntries, 'from' | 'to' | 'term'> | null = null
 
   constructor(options: PurgeGuardOptions, send: (mismatch: AppendReject) => void) {
@@ -52,8 +58,8 @@ export class PurgeGuard {
   }
 
   /**
-   * Returns whether the Raft group may receive this append. If not, the guard requests it from the leader
-   * again later.
+   * Returns whether this follower can apply a Raft append without missing tombstones that the leader has
+   * compacted away. If not, the append is requested again later.
    */
   canAccept(append: AppendEntries): boolean {
     const { log, journal, environment } = this.#options

@@ -35,7 +35,10 @@ export class TransactionAdmissions {
     return this.#byProducer.get(admission.producerId)?.has(admission) ?? false
   }
 
-  /** Releases an admission that was used or is no longer needed. */
+  /**
+   * Releases a producer's permission to start a transaction (Kafka's verification guard) that was used or is
+   * no longer needed.
+   */
   release(admission: TransactionAdmission): void {
     const producerAdmissions = this.#byProducer.get(admission.producerId)
     if (producerAdmissions === undefined) return
@@ -54,8 +57,8 @@ export class TransactionAdmissions {
   }
 
   /**
-   * Revokes every admission. A new leader calls this, because markers that it replicated as a follower
-   * revoked none.
+   * Revokes every permission to start a transaction in this partition (Kafka's verification guards). A new
+   * leader calls this, because markers that it replicated as a follower revoked none.
    */
   revokeAll(): void {
     this.#byProducer.clear()

@@ -18,7 +18,8 @@ export type PeerChannel = Exclude<ChannelName, 'non-member'>
 const BUFFERED_BYTES_MAX = { control: 1024 * 1024, data: 8 * 1024 * 1024 } as const
 
 /**
- * Tunnels limit their own unsent bytes. This limit only protects against a broker that ignores its window.
+ * The limit on unsent bytes for traffic tunneled through a third broker. Tunnels have their own flow control,
+ * so this only protects against a broker that ignores its window.
  */
 const RELAYED_BYTES_MAX = 32 * 1024 * 1024
 
@@ -32,7 +33,7 @@ export interface ConnectionPairOwner {
   /** Called when both connections are established on both sides. */
   onOpened(pair: ConnectionPair): void
   onFrame(pair: ConnectionPair, frame: Frame): void
-  /** Handles a frame of the kind `relayed`. */
+  /** Handles a frame of a connection that is tunneled through a third broker. */
   onRelayedFrame(pair: ConnectionPair, frame: Frame): void
   /** Called when a channel that rejected a frame can accept frames again. */
   onDrained(pair: ConnectionPair, channel: PeerChannel): void
@@ -57,7 +58,10 @@ export class ConnectionPair {
     this.#owner = owner
   }
 
-  /** Returns whether a new connection with this HELLO is a missing half of this pair. */
+  /**
+   * Returns whether a new inter-broker connection, identified by its handshake message, is the missing
+   * control or data connection of this pair.
+   */
   matches({ incarnation, pairId, channel }: Hello): boolean {
     const isFree = channel !== 'non-member' && this.#connections[channel] === null
     return (

@@ -46,8 +46,8 @@ export class FrameReader {
   #dedicatedBuffer: Buffer | null = null
 
   /**
-   * Until `raiseFrameLimit` is called, frames are limited to `frameBytesMax` and the reader uses at most
-   * twice that much memory.
+   * Creates a parser of inter-broker frames. Until `raiseFrameLimit` is called, frames are limited to
+   * `frameBytesMax` and the reader uses at most twice that much memory.
    */
   constructor(frameBytesMax: number) {
     this.#frameBytesMax = frameBytesMax

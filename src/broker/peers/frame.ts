@@ -18,7 +18,9 @@ export const TRANSPORT_FRAME_KINDS = {
   rejection: 3,
   /** Sent first on both connections of a pair by the dialing broker, once both are established. */
   open: 4,
-  /** Sent on an otherwise idle connection. */
+  /**
+   * The kind of frame sent on an otherwise idle inter-broker connection, to show that the sender is alive.
+   */
   keepalive: 5,
   request: 6,
   response: 7,

@@ -44,7 +44,7 @@ const isHello = objectOf<Hello>({
 
 /** The identity that a broker process presents to other brokers. */
 export interface PeerIdentity {
-  /** Null if the broker has not joined a cluster yet. */
+  /** The ID of the broker's cluster, or null if it has not joined one yet. */
   readonly clusterId: string | null
   /** Null if the broker has not been assigned a node id yet. */
   readonly nodeId: number | null

@@ -5,7 +5,10 @@ import type { PeerContext } from './hello.ts'
 import { PeerHandshake } from './peer-handshake.ts'
 import { PeerRequestError, type PeerRequestHandlers, PeerRequests } from './peer-requests.ts'
 
-/** Allows for a 1 MiB request or response body plus framing. */
+/**
+ * The frame size limit for a broker that has not joined the cluster: a 1 MiB request or response body plus
+ * framing.
+ */
 const FRAME_BYTES_MAX = 1024 * 1024 + 1024
 /** A non-member connection is closed after this time. */
 const LIFETIME_MS_MAX = 60_000

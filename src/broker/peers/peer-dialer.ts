@@ -9,15 +9,18 @@ import { PeerRejectedError } from './peer-rejected-error.ts'
 import type { Relays } from './relays.ts'
 
 /**
- * The timeout is short because TCP takes a second or more to retransmit a lost SYN, which would delay
- * reconnecting after the network recovers.
+ * The timeout for connecting to another broker. It is short because TCP takes a second or more to retransmit
+ * a lost SYN, which would delay reconnecting after the network recovers.
  */
 const CONNECT_TIMEOUT_MS = 600
 const RETRY_MS_MIN = 50
 const RETRY_MS_MAX = 300
 /** The ways to reach a peer that one connection attempt tries: directly, and through three other brokers. */
 const ROUTES_PER_ROUND_MAX = 4
-/** The interval between direct attempts while the pair is relayed. */
+/**
+ * The interval between attempts to connect directly to a broker that is currently reached through a third
+ * broker.
+ */
 const PROBE_INTERVAL_MS = 1000
 /** The longest time that a relay is kept because the direct link failed again soon after it had recovered. */
 const HOLD_MS_MAX = 60_000
@@ -60,9 +63,12 @@ export class PeerDialer {
   #handshake: PeerHandshake | null = null
   /** Incremented to invalidate the attempt in progress. */
   #attempt = 0
-  /** The routes that this round has tried. */
+  /**
+   * The routes to the other broker, direct or through a relay broker, that this round of connection attempts
+   * has tried.
+   */
   readonly #triedRoutes = new Set<Route>()
-  /** How long a new relayed pair is used before the direct route is tried again. */
+  /** How long new connections through a relay broker are used before a direct connection is tried again. */
   #holdMs = PROBE_INTERVAL_MS
   /**
    * When a direct connection last replaced a relayed pair; null if the pair has not been direct since it was

@@ -25,8 +25,8 @@ const HELLO_BYTES_MAX = 4096
 interface HandshakeOptions {
   readonly context: PeerContext
   /**
-   * The purpose chosen by the connecting side. Null on the accepting side, which learns it from the
-   * HELLO.
+   * The inter-broker connection's channel and pair ID, as chosen by the connecting side. Null on the
+   * accepting side, which learns them in the handshake.
    */
   readonly purpose: ConnectionPurpose | null
   /**

@@ -75,7 +75,7 @@ interface Peer {
   pair: ConnectionPair | null
   /** Whether the listener has been notified that the broker is connected. */
   isConnected: boolean
-  /** Null if the other broker opens the connections. */
+  /** Connects and reconnects to the other broker. Null if that broker opens the connections. */
   dialer: PeerDialer | null
   /** The process incarnations that have connected with this node id, oldest first. */
   incarnations: readonly Uuid[]

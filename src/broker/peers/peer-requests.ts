@@ -107,7 +107,9 @@ export interface PeerRequestHandlers {
 
 interface PendingRequest {
   readonly name: string
-  /** The key under which the request is counted. See `inFlightLimitOf`. */
+  /**
+   * The key under which this inter-broker request counts toward an in-flight limit. See `inFlightLimitOf`.
+   */
   readonly limitKey: string
   readonly timer: Timer
   readonly resolve: (response: unknown) => void

@@ -5,7 +5,10 @@ import { type Frame, FrameError } from './frame.ts'
 import { isIntegerAtLeast } from './schemas.ts'
 import { TUNNEL_STEPS, Tunnel, type TunnelStep } from './tunnel.ts'
 
-/** The feature in the HELLO of a broker that forwards and accepts tunnels. */
+/**
+ * The handshake feature by which a broker announces that it forwards and accepts connections tunneled through
+ * a third broker.
+ */
 export const RELAY_FEATURE = 'relay'
 
 const TUNNEL_ID_MAX = 2 ** 48

@@ -8,8 +8,8 @@ import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { SOURCE_CONFIG_NAMES, sourceConfigOf } from '../options/service-topic-configs.ts'
 
 /**
- * How long `prepare` retries. Long enough for a leader election, even in a service topic that was just
- * created.
+ * How long the removal of a built-in service's topic config retries registering the topic's partitions with
+ * that service. Long enough for a leader election, even in a service topic that was just created.
  */
 const WAIT_MS_MAX = 10_000
 const RETRY_MS = 100

@@ -7,7 +7,8 @@ import type { OwnerAuthorizer } from '../auth/owner-authorizer.ts'
 
 const POLL_INTERVAL_MS = 1_000
 /**
- * While nothing is paused and no permission changes, definitions are scanned only once per this many polls.
+ * While nothing is paused and no permission changes, webhooks, schedules and other service definitions are
+ * scanned for pauses only once per this many polls.
  */
 const POLLS_PER_IDLE_SCAN = 10
 /**

@@ -5,7 +5,10 @@ import type { Partition } from '../partition/partition.ts'
 import type { SourceDependencies } from './partition-leader-query.ts'
 
 const RETRY_MS = 1_000
-/** Partitions whose leadership this broker gains within this window are checked in one batch. */
+/**
+ * Partitions whose leadership this broker gains within this window are checked together for records that a
+ * built-in service has not read.
+ */
 const BATCH_WINDOW_MS = 100
 
 type Dependencies = Pick<SourceDependencies, 'metadata' | 'registry' | 'environment'>
@@ -32,14 +35,17 @@ export class SourceReadLimits {
   readonly #service: RunningService
   readonly #readers: Readers
   readonly #dependencies: Dependencies
-  /** The partitions with a `store` call in progress, each with the leader epoch of the latest call. */
+  /**
+   * The partitions for which a built-in service's stop offset is being persisted, each with the leader epoch
+   * of the latest `store` call.
+   */
   readonly #storing = new Map<Partition, number>()
   /**
-   * The partitions that await `check`, each with its log end offset at the time this broker became the
-   * leader.
+   * The partitions that await a check for records that a built-in service has not read, each with its log end
+   * offset when this broker became the leader.
    */
   #unchecked = new Map<Partition, number>()
-  /** The partitions that were taken from `#unchecked` for the running check. */
+  /** The partitions that are being checked for records that a built-in service has not read. */
   #checking = new Map<Partition, number>()
   #isChecking = false
   #isClosed = false

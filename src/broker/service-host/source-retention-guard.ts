@@ -45,7 +45,10 @@ export class SourceRetentionGuard {
   #releases = new WeakMap<Partition, RetentionRelease>()
   /** The monotonic time until which each unresponsive state machine is not queried. */
   readonly #backoffUntilMs = new Map<number | null, number>()
-  /** Separate backoff deadlines for `#queryEarly`, whose failures must not delay retention. */
+  /**
+   * Backoff deadlines for querying which records a built-in service needs before retention is due. They are
+   * kept separately, because these failures must not delay retention.
+   */
   readonly #earlyBackoffUntilMs = new Map<number | null, number>()
 
   constructor(service: QueriedService, sources: ServiceSources, readers: Readers, environment: Environment) {

@@ -122,7 +122,10 @@ export class BrokerAdminBackend implements AdminBackend {
     return { clients: await listClients(this.environment, this.nodeId, this.#listeners, query) }
   }
 
-  /** Without an authorizer, the broker's dispatcher has no guards. An API key's scope must still apply. */
+  /**
+   * Returns the Kafka request dispatcher for an admin API caller. If the broker has no authorizer, a scoped
+   * API key gets a separate dispatcher that still enforces its scope.
+   */
   #dispatcherFor({ principal }: Caller): RequestDispatcher {
     const { dispatcher, security } = this.#components
     if (security.authorizer !== null || principal.scope === null) return dispatcher

@@ -63,9 +63,9 @@ export class BrokerHttpServer {
    * authorizer.
    */
   #aclContext: AclRouteContext | null | undefined
-  /** Null until the broker is ready. */
+  /** The broker components that serve clients, or null until the broker is ready. */
   #components: ServingComponents | null = null
-  /** Null while the broker is starting or shutting down. */
+  /** Loads the backend of the HTTP admin API. Null while the broker is starting or shutting down. */
   #loadAdminBackend: (() => Promise<AdminBackend>) | null = null
   readonly #auth: HttpEndpointAuth
   #listener: HttpListener | LazyHttpListener | null = null

@@ -73,7 +73,8 @@ export function parseBackupRate(text: string): number {
 }
 
 /**
- * Runs `work` on an existing repository, which is decrypted with the key from the options. Throws CliError.
+ * Runs `work` on an existing backup repository, which is decrypted with the key from the options. Throws
+ * CliError.
  */
 export function withRepository<Result>(
   io: Io,
@@ -86,7 +87,10 @@ export function withRepository<Result>(
   )
 }
 
-/** Reads the key and opens the repository. With `isForBackup`, the caller must hold the store's lock. */
+/**
+ * Reads the encryption key and opens the backup repository. With `isForBackup`, the caller must hold the
+ * object store's lock.
+ */
 export async function openRepository(
   io: Io,
   store: ObjectStore,
@@ -101,7 +105,7 @@ export async function openRepository(
   })
 }
 
-/** Runs `work` on the raw objects of a repository. Store errors become a CliError. */
+/** Runs `work` on the raw objects of a backup repository. Object store errors become a CliError. */
 export async function withStore<Result>(
   io: Io,
   location: string,
@@ -182,7 +186,7 @@ export function createBackupSource(io: Io, cluster: Cluster, options: HttpOption
   })
 }
 
-/** Converts the HTTP response to the form that the backup code uses. */
+/** Converts a cluster snapshot from the broker's HTTP response to the form that the backup code uses. */
 function snapshotFromResponse(snapshot: Snapshot): ClusterSnapshot {
   return {
     clusterId: snapshot.cluster_id,

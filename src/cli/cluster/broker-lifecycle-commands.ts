@@ -1,13 +1,6 @@
 import { sleep } from '../../base/timing.ts'
 import type { BrokerState } from '../../broker/model/broker-state.ts'
 import { fetchBalanceInput } from '../../sdk/kafka/balance-input.ts'
-import {
-  cancelMovesFrom,
-  findDrainObstacles,
-  rackWarning,
-  restoreLeadership,
-  successorsOf,
-} from '../../sdk/kafka/broker-lifecycle.ts'
 import { alterBrokerState, describeBrokerStates } from '../../sdk/kafka/broker-state-admin.ts'
 import {
   type BrokerDescription,
@@ -15,6 +8,13 @@ import {
   describeLogDirectories,
   describeMetadataVoters,
 } from '../../sdk/kafka/cluster-admin.ts'
+import {
+  cancelMovesFrom,
+  findDrainObstacles,
+  rackWarning,
+  restoreLeadership,
+  successorsOf,
+} from '../../sdk/kafka/drain-and-decommission.ts'
 import { listPlacements, type Placement } from '../../sdk/kafka/partition-placement.ts'
 import { fetchReassignmentProgress, listOngoingReassignments } from '../../sdk/kafka/reassignments.ts'
 import { planRebalance } from '../../sdk/kafka/rebalance-plan.ts'

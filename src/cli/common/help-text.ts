@@ -1,4 +1,7 @@
-/** Help paragraphs on the positions that `parsePosition` accepts. */
+/**
+ * Help paragraphs on how to specify a position in a partition, such as an offset or a time (see
+ * `parsePosition`).
+ */
 export const POSITION_HELP: readonly string[] = [
   'A position is one of:',
   `  beginning, end         start or end of each partition (also earliest, latest)

@@ -16,8 +16,8 @@ interface MergeOptions {
 
 const PARTS_ROUTE = '/v1/counters/{namespace}/{name}/parts'
 /**
- * HTTP statuses for a contribution that is invalid, or for which the target counter has no capacity. The
- * merge continues with the other counters.
+ * The HTTP statuses that fail only one counter in `counter merge`: the other cluster's increments are
+ * invalid, or the target counter has no capacity. The merge continues with the other counters.
  */
 const PER_COUNTER_ERROR_STATUSES: readonly number[] = [400, 409]
 

@@ -73,7 +73,10 @@ async function startBroker({ brokers, freePorts }: DemoOptions, first: EmbeddedB
   return first || freePorts ? start(0, 0) : start(KAFKA_PORT, HTTP_PORT).catch(() => start(0, 0))
 }
 
-/** Accepts every webhook request, except on one path. Its response explains how to fix the webhook. */
+/**
+ * Starts the demo's HTTP server for webhook deliveries. It accepts every request except on one path, where
+ * the response explains how to fix the webhook.
+ */
 async function startWebhookReceiver(): Promise<Server> {
   const server = createServer((request, response) => {
     const isRetired = request.url === '/crm/v1'

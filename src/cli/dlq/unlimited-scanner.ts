@@ -2,7 +2,10 @@ import { DECOMPRESSION_LIMITS } from '../../protocol/compression.ts'
 import type { Cluster } from '../../sdk/kafka/cluster.ts'
 import { type Scanner, scanRecords } from '../../sdk/kafka/record-scan.ts'
 
-/** Returns a scanner without a default budget, which also reads the largest batches that a broker accepts. */
+/**
+ * Returns a scanner of topic records without a default read budget. It also reads the largest batches that a
+ * broker accepts.
+ */
 export function unlimitedScanner(cluster: Cluster): Scanner {
   const budget = { bytesMax: Number.POSITIVE_INFINITY, durationMsMax: Number.POSITIVE_INFINITY }
   return (options) => scanRecords(cluster, { ...budget, limits: DECOMPRESSION_LIMITS, ...options })

@@ -10,7 +10,10 @@ function domainsOf(texts: readonly string[], options?: EnvoyImportOptions) {
   )
 }
 
-/** Converts a file whose descriptors start on line 3. Returns its limits, except `envoy.counters`. */
+/**
+ * Converts an envoyproxy/ratelimit config file whose descriptors start on line 3. Returns its rate limits,
+ * except `envoy.counters`.
+ */
 function rulesOf(descriptors: string, options?: EnvoyImportOptions) {
   const rules = domainsOf([`domain: edge\ndescriptors:\n${descriptors}`], options).get('edge')!
   return rules.slice(1).map(({ rule }) => rule)

@@ -16,7 +16,7 @@ import {
 } from '../../extensions/rate-limiter/rules/limit-rule.ts'
 import { YamlValue } from './yaml-value.ts'
 
-/** A limit to import, and the file and line that define it. */
+/** A rate limit to import from an envoyproxy/ratelimit config, and the file and line that define it. */
 export interface LocatedRule {
   readonly rule: LimitRule
   readonly location: string
@@ -176,7 +176,7 @@ function generateLimitName(path: readonly DescriptorStep[]): string {
   return name.replace(/^[^A-Za-z0-9]+/, '').slice(0, 90) || 'limit'
 }
 
-/** Appends a number to names that are taken or reserved. */
+/** Appends a number to the names of imported rate limits if they are taken or reserved. */
 function withUniqueNames(rules: readonly LocatedRule[]): readonly LocatedRule[] {
   const usedNames = new Set(['watch'])
   return rules.map(({ rule, location }) => {

@@ -27,7 +27,10 @@ export class LimitSimulator {
   checked = 0
   rejected = 0
 
-  /** Creates a simulator. `random`, in [0, 1), seeds the key hash. */
+  /**
+   * Creates a simulator that replays past requests against a rate limit. `random`, in [0, 1), seeds the key
+   * hash.
+   */
   constructor(definition: LimitDefinition, random: number) {
     this.#limit = new KeyedLimit(createMeter(definition), {
       keysMax: definition.keys ?? KEYS_DEFAULT,

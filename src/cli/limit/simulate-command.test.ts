@@ -3,7 +3,7 @@ import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { jsonOf, runCli } from '../../../test/support/clients/run-cli.ts'
 
 const START_MS = 1_700_000_000_000
-/** Each entry is [seconds after `START_MS`, partition, user]. */
+/** The requests to replay against a rate limit, each as [seconds after `START_MS`, partition, user]. */
 const REQUESTS = [
   [0, 0, 'ann'],
   [10, 0, 'bob'],

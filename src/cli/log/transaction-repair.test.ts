@@ -15,8 +15,8 @@ import { logRepair } from './log-commands.ts'
 const DIRECTORY = '/data/t-0'
 
 /**
- * Each step is one offset: `1:a` writes the value `a` as producer 1, and `1:commit` and `1:abort` write its
- * markers.
+ * Writes a transactional test log to an in-memory disk. Each space-separated step is one offset: `1:a` writes
+ * the value `a` as producer 1, and `1:commit` and `1:abort` write its markers.
  */
 async function writeLog(
   steps: string,
@@ -61,7 +61,10 @@ async function repair(disk: MemoryFileSystem, options: object = { acceptLoss: tr
   return io.outText
 }
 
-/** The committed values, which must be the same after a replay of the log. No transaction may be open. */
+/**
+ * Returns the test log's committed record values, concatenated. Asserts that a replay without snapshots gives
+ * the same values, and that no transaction is open.
+ */
 async function committedValues(disk: MemoryFileSystem): Promise<string> {
   const results = []
   for (const isReplayed of [false, true]) {

@@ -8,7 +8,10 @@ const TOKENS = 'kvpTh'
 interface Field {
   readonly token: string
   readonly encoding: BinaryEncoding | null
-  /** The bytes that terminate the field, or null if the field extends to the end of the line. */
+  /**
+   * The bytes that terminate this field of a `produce --format` input line, or null if the field extends to
+   * the end of the line.
+   */
   readonly delimiter: Buffer | null
 }
 

@@ -93,8 +93,8 @@ describe('millrace schedule worker', () => {
       value: null,
     }
     /**
-     * Scripted responses by request type; the last one repeats. Null closes the connection, and 'nothing'
-     * hangs.
+     * The fake broker's scripted responses to a schedule worker, by request type; the last one repeats. Null
+     * closes the connection, and 'nothing' hangs.
      */
     const responses: Record<string, (object | 'nothing' | null)[]> = {
       take: [{ run: null }, null, 'nothing', { run: leasedRun }],

@@ -25,7 +25,7 @@ type WorkerRun = NonNullable<TakeRunResponse['run']>
 type RequestOutcome<Data> = Data | BrokerHttpError | null
 
 const LONG_POLL_MS = 10_000
-/** Timeout for a request that renews, completes or fails a run. */
+/** Timeout for a worker's request that renews, completes or fails a cron schedule run. */
 const REQUEST_TIMEOUT_MS = 10_000
 /** Delay before retrying a request while no broker is available. */
 const RETRY_DELAY_MS = 1_000

@@ -7,7 +7,10 @@ export const API_URL = new URL('..', location.href).href.slice(0, -1)
 /** Whether the latest request failed to reach the broker. */
 export const isOffline = signal(false)
 
-/** Counts the responses that rejected the session. The shell reloads the identity after each. */
+/**
+ * Counts the HTTP 401 responses that rejected the console's session. After each, the console reloads the
+ * user's identity.
+ */
 export const unauthorizedCount = signal(0)
 
 const OPTIONS = { headers: { 'millrace-console': '1' }, fetch: send }

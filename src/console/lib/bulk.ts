@@ -1,6 +1,9 @@
 import { errorMessage, hasStatus } from './api.ts'
 
-/** The broker stores such a rejection under its idempotency key, so a retry needs a new key. */
+/**
+ * The HTTP error statuses that the broker stores under the request's idempotency key. A retry after one of
+ * them needs a new key.
+ */
 const REJECTIONS = [400, 404, 409, 412, 422]
 
 export type IdempotencyHeader = { readonly 'Idempotency-Key': string }
@@ -15,7 +18,10 @@ export type SendEach = <Item, Result>(
   nameOf?: (item: Item) => string,
 ) => Promise<Result[]>
 
-/** Creates the `SendEach` for one bulk change and its retries. */
+/**
+ * Creates a function that sends one request per item of a bulk change. It keeps results and idempotency keys,
+ * so calling it again retries only the failed items.
+ */
 export function createSendEach(): SendEach {
   const keys = new Map<number, string>()
   const results = new Map<number, unknown>()

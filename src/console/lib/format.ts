@@ -59,7 +59,10 @@ export function revealControls(text: string): string {
   )
 }
 
-/** Returns the text that confirms a deletion: the name if there is only one and it is easy to type, or a count. */
+/**
+ * Returns the text that the user must type to confirm a deletion: the resource's name if there is only one
+ * and it is easy to type, or else a count such as "2 topics".
+ */
 export function confirmationOf(names: readonly string[], noun: string): string {
   return names.length === 1 && /^[!-~]{1,249}$/.test(names[0]!) ? names[0]! : formatCount(names.length, noun)
 }

@@ -12,12 +12,17 @@ export type Permission = readonly [operation: string, type: string, name?: strin
 export type Permissions = Permission | readonly Permission[] | null
 
 const user = computed(() => identity.value.user)
-/** The broker's decisions for the current user, by the JSON of the permission. */
+/**
+ * Caches whether the broker allows the current user each ACL permission, keyed by the JSON of the permission.
+ */
 const decisions = signal<ReadonlyMap<string, boolean>>(new Map())
 user.subscribe(() => {
   decisions.value = new Map()
 })
-/** Cleared whenever the identity is reloaded, so that the permissions on the page are checked again. */
+/**
+ * The permissions, as JSON, whose check by the broker was already requested. Cleared when the user's identity
+ * is reloaded, so that they are checked again.
+ */
 const requested = new Set<string>()
 identity.subscribe(() => requested.clear())
 const queue: Permission[] = []
@@ -36,7 +41,10 @@ async function sendChecks(): Promise<void> {
   decisions.value = updated
 }
 
-/** Returns undefined while the permission is being checked. The calling component then renders again. */
+/**
+ * Returns whether the current user has an ACL permission, or undefined while the broker checks it. The
+ * calling component renders again when the result arrives.
+ */
 export function isAllowed(permission: Permission): boolean | undefined {
   const { authorization, super_user, credential } = identity.value
   if ((super_user || !authorization) && credential !== 'api-key') return true

@@ -10,7 +10,10 @@ export interface Section {
   readonly icon: IconNode
   /** Renders the page for the remaining path segments. */
   readonly View: ComponentType<{ readonly segments: readonly string[] }>
-  /** Returns the permission for the pages below `#/PATH/NAME`. Without it, they send no request and name it. */
+  /**
+   * Returns the permission required to view the console pages below `#/PATH/NAME`. If the user lacks it, they
+   * send no request and show the missing permission.
+   */
   readonly pagePermission?: (name: string, ...rest: string[]) => Permission | null
   /** Returns a few names that match the text of the global search. Each has a page at `#/PATH/NAME`. */
   readonly search?: (text: string, signal: AbortSignal) => Promise<readonly string[]>

@@ -1,5 +1,8 @@
 import { signal } from '@preact/signals'
 import type { Identity } from '../../sdk/http/client.ts'
 
-/** The latest response of `GET /v1/me`. The shell renders no page until it has set this signal. */
+/**
+ * The current user's identity: the latest response of `GET /v1/me`. The console renders no page until this
+ * signal is set.
+ */
 export const identity = signal({} as Identity)

@@ -64,7 +64,10 @@ export function useQuery<Data>(
   return state.id === id ? state : {}
 }
 
-/** Searches for names of one kind while the user types `text`. If `kind` is null, it sends no request. */
+/**
+ * Returns autocomplete suggestions from `find` while the user types `text`. `kind` identifies the type of
+ * name; if it is null, no request is sent.
+ */
 export function useSuggestions(
   kind: string | null,
   text: string,

@@ -1,4 +1,4 @@
-/** A definition with the ETag of the response that returned it. */
+/** A stored definition, such as a webhook or schedule, with the ETag of the response that returned it. */
 export interface Saved<Definition> {
   readonly definition: Definition
   readonly version: string

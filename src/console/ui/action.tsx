@@ -41,7 +41,10 @@ interface ActionProps<Values, Result> {
   readonly fields?: (form: Form<Values>) => ComponentChildren
   /** Returns the equivalent command line. It may throw while the values are invalid. */
   readonly command: (values: Values) => string
-  /** Makes the change. The dialog shows any error. Send `header` if the route accepts it. */
+  /**
+   * Sends the request when the user submits the dialog, which shows any error. Send `header`, the
+   * Idempotency-Key, if the route accepts it.
+   */
   readonly submit: (values: Values, header: IdempotencyHeader, sendEach: SendEach) => Promise<Result>
   /** The confirmation, such as "Topic created". */
   readonly success: string

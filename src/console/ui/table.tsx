@@ -22,7 +22,7 @@ interface TableProps<Row> {
   readonly rows: readonly Row[]
   /** Returns a unique name for a row. Screen readers use it for the row's controls. */
   readonly rowKey: (row: Row) => string | number
-  /** A `false` entry is skipped. */
+  /** The table's columns. A `false` entry is skipped, which allows conditional columns. */
   readonly columns: readonly (Column<Row> | false)[]
   /** Shown if there are no rows. */
   readonly empty?: ComponentChildren

@@ -10,7 +10,10 @@ const PREVIEW_LENGTH = 20_000
 const INDENT_DEPTH_MAX = 20
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:]+/g
 
-/** Changes every second. A component that reads a signal is not rendered again while its props are equal. */
+/**
+ * Increments every second, so that relative times such as "5 min ago" render again even though their props
+ * are unchanged.
+ */
 const tick = signal(0)
 setInterval(() => tick.value++, 1_000)
 

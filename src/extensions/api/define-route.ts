@@ -22,7 +22,10 @@ export type RequestOf<Path, Query = NoParameters, Body = unknown> = HttpRequest<
 /** The schema that the listener enforces on a request body: none if the route validates the body itself. */
 export type EnforcedSchema<Body, IsSelfValidating> = IsSelfValidating extends true ? unknown : Body
 
-/** A route whose handler also takes a context, such as a service's port. `bindRoutes` supplies it. */
+/**
+ * An HTTP route whose handler also takes a context, such as the interface to a built-in service. `bindRoutes`
+ * supplies the context.
+ */
 export interface UnboundRoute<Context> extends Omit<HttpRoute, 'handle'> {
   readonly handle: (request: HttpRequest, context: Context) => HttpResponse | Promise<HttpResponse>
 }
@@ -78,8 +81,8 @@ export function defineRoute<
 }
 
 /**
- * Returns a function that gives the fields shared by the routes of one resource: `shared`, and the permission
- * for an operation on the resource that the parameter `nameParameter` names.
+ * Returns a function that builds the common HTTP route fields for an ACL operation: `shared`, plus the
+ * required permission on the resource that the parameter `nameParameter` names.
  */
 export function resourceAccess<const Shared extends Partial<HttpRoute>>(
   type: Exclude<ResourceType, 'cluster'>,

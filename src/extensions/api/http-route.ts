@@ -158,7 +158,10 @@ export interface HttpRoute extends HttpRouteSchema {
    * whose response is not a stream. The only supported path parameter is a final, undecoded `:file`.
    */
   readonly isPlain?: boolean
-  /** If true, a console without a session is served as `ANONYMOUS` instead of rejected. Requires `isPlain`. */
+  /**
+   * If true, a web console request without a session is served as `ANONYMOUS` instead of rejected. Only for
+   * fast-path routes (`isPlain`).
+   */
   readonly allowsSignedOut?: boolean
   /**
    * Whether a request changes no data although its method is not GET, such as a search or a dry run. Browsers

@@ -51,7 +51,7 @@ type DeclaredKey<Key, Field> = [string, unknown] extends [Key, Field] ? never : 
 interface ObjectKeywords<Fields, RequiredName> {
   readonly description?: string
   readonly properties: Fields
-  /** Default: all properties. */
+  /** The properties that the JSON object must have. Default: all properties. */
   readonly required?: readonly RequiredName[]
 }
 
@@ -143,7 +143,10 @@ export function pageLimit(description: string) {
   return integer(description, { minimum: 1, maximum: PAGE_SIZE_MAX, default: 100 })
 }
 
-/** The optional response field that names the owner of a definition. */
+/**
+ * The schema of the optional response field that names the user who owns a stored definition, such as a
+ * webhook.
+ */
 export const OWNER_SCHEMA = string(
   'The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated.',
 )

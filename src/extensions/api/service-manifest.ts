@@ -13,11 +13,14 @@ export interface ServiceManifest {
   /** The service's entry in the default of `service.memory.weights`, from 1 to 100. Default: 10. */
   readonly memoryWeight?: number
   /**
-   * A protected topic (ADR 46) that the service writes and clients read. It has one partition and a retention
-   * of 7 days, which operators can change.
+   * A topic that the built-in service writes and clients read, protected from wildcard ACLs (ADR 46). It has
+   * one partition and a retention of 7 days, which operators can change.
    */
   readonly historyTopic?: string
-  /** A protected topic through which one service passes work to another. Its retention is fixed at 7 days. */
+  /**
+   * A topic through which one built-in service passes work to another, such as the scheduler to webhooks. It
+   * is protected from wildcard ACLs, and its retention is fixed at 7 days.
+   */
   readonly callsTopic?: string
   /** The topic config that makes the service consume a topic. */
   readonly sourceOption?: SourceOption

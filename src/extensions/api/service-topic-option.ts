@@ -40,16 +40,28 @@ export interface TopicCatalog {
 /** A service's rules for produced records. A violation rejects the batch with INVALID_RECORD. */
 export interface RecordFormat<Reason extends string = string> {
   readonly check: RecordCheck<Reason>
-  /** The error messages for the batch and for the record. Reasons must be unique among all services. */
+  /**
+   * The batch-level and record-level Produce error messages for each reason to reject a record. Reasons must
+   * be unique among all built-in services.
+   */
   readonly messages: Readonly<Record<Reason, { readonly batch: string; readonly record: string }>>
-  /** Headers that have no effect on other topics. The broker logs a warning if it finds one there. */
+  /**
+   * Record headers that take effect only on topics that this built-in service consumes. The broker logs a
+   * warning if it finds one on another topic.
+   */
   readonly headers?: readonly string[]
 }
 
 /** The topic configs that determine whether built-in services consume a topic, and on whose behalf. */
 export interface SourceConfig {
-  /** The value of each enabled `SourceOption`, by name. */
+  /**
+   * The value of each enabled topic config that makes a built-in service consume the topic, such as
+   * `counter.enable`, by config name.
+   */
   readonly sourceValues: Readonly<Record<string, string>>
-  /** The client that last enabled each `SourceOption`. It remains the owner after the config is removed. */
+  /**
+   * For each topic config that makes a built-in service consume the topic, the client that last enabled it.
+   * That client remains the owner after the config is removed.
+   */
   readonly sourceOwners?: Readonly<Record<string, Owner | undefined>>
 }

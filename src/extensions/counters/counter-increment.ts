@@ -33,7 +33,10 @@ const EXACT_DIGITS_MAX = 15
 export interface Increment {
   readonly name: string
   readonly by: Int64
-  /** Omitted if the record has no sketch headers. */
+  /**
+   * Updates to the counter's distinct-count, top-k or quantile sketches, from the record's headers. Omitted
+   * if there are none.
+   */
   readonly sketchUpdates?: readonly SketchUpdate[]
 }
 

@@ -16,7 +16,10 @@ const A = 0x61
 const X = 0x78
 const Z = 0x7a
 
-/** The letters of the name that is being compared. */
+/**
+ * Scratch buffer with the lower-case letters of the header name that is being checked for a misspelling of
+ * `deliver-at` or `deliver-after`.
+ */
 const letters = new Uint8Array(NAME_BYTES_MAX)
 let letterCount = 0
 

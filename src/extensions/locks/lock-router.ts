@@ -96,7 +96,10 @@ export class LockRouter {
     return reply
   }
 
-  /** Must not be read while the port's environment is still null. */
+  /**
+   * The broker's clock and random source. Must not be read before the broker has started, while
+   * `port.environment` is null.
+   */
   get #environment(): Environment {
     return this.#port.environment!
   }

@@ -189,7 +189,10 @@ function sumRates(brokers: readonly Traffic[]) {
   }
 }
 
-/** Interpolates within the bucket that holds the quantile, like `histogram_quantile` in Prometheus. */
+/**
+ * Estimates a quantile of a duration histogram, in ms. Interpolates within the bucket that holds the
+ * quantile, like `histogram_quantile` in Prometheus.
+ */
 function quantileMs(buckets: readonly number[], quantile: number): number | null {
   let rank = quantile * sum(buckets)
   for (const [index, count] of buckets.entries()) {

@@ -5,7 +5,10 @@ import { type ClientError, InvalidOperationError, KafkaError } from '../../sdk/k
 import { kafkaErrorResponse, PROBLEM_BY_KAFKA_ERROR } from '../http/kafka-error-response.ts'
 import type { ProblemName } from '../http/problem.ts'
 
-/** An unlisted Kafka error is `unavailable` if it is retriable, and otherwise a `conflict`. */
+/**
+ * Maps Kafka error names to the admin API's RFC 9457 problem types. An unlisted error is `unavailable` if it
+ * is retriable, and otherwise a `conflict`.
+ */
 const PROBLEMS: Readonly<Record<string, ProblemName>> = {
   ...PROBLEM_BY_KAFKA_ERROR,
   GROUP_ID_NOT_FOUND: 'not-found',

@@ -18,7 +18,10 @@ export interface AdminContext {
 /** Resolves to the broker's backend, or to null while the broker is starting or shutting down. */
 export type LoadBackend = () => Promise<AdminBackend | null>
 
-/** Like `bindRoutes`, for handlers that take an `AdminContext`. List the result in `routes.ts`. */
+/**
+ * Defines a group of admin API routes. Like `bindRoutes`, but the handlers take an `AdminContext`. List the
+ * result in `routes.ts`.
+ */
 export function adminRouteGroup<Id extends string>(
   tag: string,
   docs: Record<NoInfer<Id>, Pick<HttpRoute, 'summary' | 'description' | 'responses' | 'example'>>,

@@ -15,7 +15,7 @@ import type { AdminBackend } from './admin-backend.ts'
 const RETRY_TIMEOUT_MS = { read: 3_000, change: 15_000 }
 /** A response up to this size is not charged as request memory. */
 const UNCHARGED_BYTES_MAX = 64 * 1024
-/** Limits the work that disconnected callers can leave behind. */
+/** How long an admin API change may keep running after its HTTP client disconnects. */
 const DISCONNECTED_CHANGE_MS_MAX = 15_000
 const CONNECT_TIMEOUT_MS = 2_000
 /** The assumed size of a Fetch response, which cannot be charged before it has arrived. */

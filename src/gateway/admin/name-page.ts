@@ -47,7 +47,10 @@ export async function selectNames<Item>(
   return { names: names.slice(0, limit), total, next: names.length > limit ? names[limit - 1]! : null }
 }
 
-/** Like `selectNames`, but returns the values. */
+/**
+ * Returns one page of the items that match a search, sorted by name. Takes the same arguments as
+ * `selectNames`.
+ */
 export async function selectPage<Item>(...parameters: Parameters<typeof selectNames<Item>>) {
   const [, byName] = parameters
   const { names, ...page } = await selectNames(...parameters)

@@ -19,7 +19,7 @@ import { runChange } from './caller-cluster.ts'
 import { onCluster } from './cluster/schemas.ts'
 import { PAGE_FIELDS, searchQuery, selectNames } from './name-page.ts'
 
-/** These names have another meaning in a URL or in an ACL. */
+/** The names that a user cannot have, because they have another meaning in a URL or in an ACL. */
 const RESERVED_NAMES = ['.', '..', '*', ANONYMOUS.name]
 
 const NAME = string('The user name, without the `User:` prefix.', { minLength: 1, maxLength: 1_000 })
@@ -138,7 +138,10 @@ function userJson(backend: AdminBackend, name: string, mechanisms: Iterable<stri
   return { name, mechanisms: [...mechanisms], roles: backend.rolesOf(name) }
 }
 
-/** A password would outlive the API key and its scope. A session that began with a key has a scope too. */
+/**
+ * Denies a password change if the caller uses an API key, or a session that began with one. The password
+ * would outlive the key and its restricted permissions.
+ */
 function denyApiKey({ principal }: HttpRequest): void {
   if (principal.scope === null) return
   const detail =

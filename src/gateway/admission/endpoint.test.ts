@@ -23,7 +23,10 @@ function setUp(
     )
   const [http, redis] = [endpointOf('http'), endpointOf('redis')]
   const closed: string[] = []
-  /** Returns the limit that rejected the login, if any. */
+  /**
+   * Opens a test connection and logs in `user`, unless that is null. Returns the connection's slot and the
+   * limit that rejected the login, if any.
+   */
   const connect = (label: string, user: string | null, endpoint = http, host = 'a') => {
     const slot = endpoint.accept(host, () => closed.push(label))!
     const limit = user === null ? null : endpoint.logIn(slot, user)

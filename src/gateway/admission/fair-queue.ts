@@ -1,6 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 
-/** The time that all active queues share in each event loop iteration. */
+/** The run time that all active per-user request queues share in each event loop iteration. */
 const ITERATION_BUDGET_MS = 1
 /**
  * The maximum work units that all active queues may start in one event loop iteration, however cheap their
@@ -19,7 +19,10 @@ const DEBT_MS_MAX = 20
 const CREDIT_MS_MAX = 20
 /** The estimated time per work unit rises immediately, and decays by at most this factor per time slice. */
 const DECAY = 0.7
-/** The number of jobs that a time slice may always start, provided it has enough work units. */
+/**
+ * The number of jobs that a user's request queue may always start in one time slice, provided their estimated
+ * cost fits.
+ */
 const JOBS_MIN = 4
 /**
  * A queue that has not been empty for this long is a bulk queue. Others are sparse, as in FQ-CoDel (RFC
@@ -90,6 +93,7 @@ export class FairQueue {
   #isRunning = false
 
   /**
+   * Creates the fairly scheduled request queue of one user on one listener.
    * @param chargeTime Receives the duration of each time slice, and returns how long a client quota suspends
    * the queue. Both are in ms.
    */

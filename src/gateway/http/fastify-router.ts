@@ -326,7 +326,10 @@ function invokeRoute(
   return serveRoute(route, routeRequest, logger)
 }
 
-/** Browsers send Origin with every method but GET and HEAD, and a change with a session cookie requires it. */
+/**
+ * Returns whether a request comes from a browser and changes state. Browsers send Origin with every method
+ * but GET and HEAD, and a change with a session cookie requires it.
+ */
 function isChangeFromBrowser({ method, isReadOnly }: HttpRoute, request: HttpRequest): boolean {
   if (method === 'GET' || request.headers?.['origin'] === undefined) return false
   return isReadOnly !== true && isReadOnly?.(request) !== true

@@ -57,7 +57,10 @@ export class HttpConnection {
   #hasSlice = false
   #idleSince = ++idleSequence
 
-  /** @param start Starts a request, in a time slice of the user. It must eventually call `startNext`. */
+  /**
+   * Creates the request scheduling state of one HTTP connection.
+   * @param start Starts a request, in a time slice of the user. It must eventually call `startNext`.
+   */
   constructor(socket: Socket, slot: ClientSlot, start: (exchange: HttpExchange) => void) {
     this.#socket = socket
     this.#start = start

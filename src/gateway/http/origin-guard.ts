@@ -16,6 +16,7 @@ export class OriginGuard {
   readonly #suffixes: readonly string[]
 
   /**
+   * Creates an HTTP listener's check against CSRF and DNS rebinding.
    * @param hostNames The allowed host names, in addition to IP addresses and `localhost`. `*.example` matches
    * subdomains, and `*` matches every name.
    * @param publicOrigins The origins of reverse proxies. Their host names are allowed too.

@@ -45,7 +45,10 @@ const SMALL_PAGE_BYTES = 16 * 1024
  */
 export class RecordHandlers {
   readonly records: GatewayKafkaClient
-  /** Converts an error of a handler. Exposed here because it must be loaded with the Kafka client. */
+  /**
+   * Converts a Kafka client error to an HTTP error response. Exposed here because it must be loaded with the
+   * Kafka client.
+   */
   readonly errorResponse = kafkaErrorResponse
   readonly #environment: Environment
   readonly #writeBudgets = new WeakMap<UserTraffic, ByteBudget>()

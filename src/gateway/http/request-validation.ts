@@ -1,7 +1,10 @@
 import type { HttpRoute } from '../../extensions/api/http-route.ts'
 import type { JsonSchema } from '../../extensions/api/json-schemas.ts'
 
-/** A change must not ignore query parameters, because the caller may rely on one such as `?dry_run=true`. */
+/**
+ * A Fastify schema that rejects all query parameters. A mutating request must not ignore them, because the
+ * caller may rely on one such as `?dry_run=true`.
+ */
 const EMPTY_QUERY = { querystring: { type: 'object', properties: {}, additionalProperties: false } }
 
 /** Returns the validation schemas of a route in Fastify's format. */

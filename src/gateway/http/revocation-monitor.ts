@@ -50,8 +50,8 @@ export class RevocationMonitor {
 }
 
 /**
- * Signing out or changing your own password revokes the credential of that request, which must still get its
- * response. Neither a DELETE nor a password change waits for data.
+ * Returns whether a request may revoke its own credential, as signing out or a password change does, and so
+ * must still get its response. Neither a DELETE nor a password change waits for data.
  */
 function mayRevokeItself({ method, url = '', complete }: IncomingMessage): boolean {
   return method === 'DELETE' || (method === 'PUT' && complete && /^\/v1\/users\/[^/]+\/password$/.test(url))

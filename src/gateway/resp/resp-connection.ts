@@ -116,6 +116,7 @@ export class RespConnection implements RespClient, DirectReader {
   #lastAuthenticatedMs: number
 
   /**
+   * Starts serving a Redis client connection.
    * @param accepted A paused socket from a server with `pauseOnConnect`. The connection takes ownership of
    * it.
    */

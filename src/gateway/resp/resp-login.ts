@@ -11,12 +11,15 @@ import {
 } from '../../security/model/permissions.ts'
 import type { ClientSlot } from '../admission/client-slot.ts'
 
-/** These errors use Redis's wording, because clients match the prefix or even the whole text. */
+/**
+ * The reply to a Redis command from an unauthenticated client. It uses Redis's wording, because clients match
+ * the prefix or even the whole text.
+ */
 const NOT_LOGGED_IN = respError('NOAUTH Authentication required.')
 const INVALID_CREDENTIALS = respError('WRONGPASS invalid username-password pair or user is disabled.')
 /**
- * Clients that are configured with an unnecessary password match this wording and continue without
- * authentication.
+ * The reply to Redis AUTH if authentication is disabled. Clients with an unnecessary password match this
+ * wording and continue without authentication.
  */
 const AUTH_DISABLED = respError(
   'ERR AUTH was called without any password configured for the default user: authentication is disabled on this listener',

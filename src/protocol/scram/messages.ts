@@ -50,7 +50,10 @@ const CLIENT_FINAL =
 const SERVER_FINAL = /^v=([A-Za-z0-9+/]+={0,2})(?:,[A-Za-z]+=[^\0,]+)*$/
 const TOKEN_EXTENSION = 'tokenauth=true'
 
-/** Longer messages are rejected without parsing. Real names and nonces are far shorter. */
+/**
+ * The maximum size of a SCRAM message. Longer messages are rejected without parsing. Real names and nonces
+ * are far shorter.
+ */
 const MESSAGE_BYTES_MAX = 16_384
 
 /** Builds the SCRAM client-first message for a user or a delegation token. */

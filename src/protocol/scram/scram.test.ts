@@ -3,7 +3,7 @@ import { ScramClient, ScramError, ScramPassword } from './client.ts'
 import { deriveScramKeys, isClientProofValid, saltPassword, serverSignature } from './keys.ts'
 import { createClientFirst, formatServerFirst, parseClientFinal, parseClientFirst } from './messages.ts'
 
-/** The example of RFC 7677, section 3. */
+/** The example SCRAM-SHA-256 exchange of RFC 7677, section 3. */
 const RFC = {
   nonce: 'rOprNGfwEbeRWgbNEkqO',
   clientFirst: 'n,,n=user,r=rOprNGfwEbeRWgbNEkqO',

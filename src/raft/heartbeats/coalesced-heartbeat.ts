@@ -64,7 +64,10 @@ export interface GroupCommitUpdate {
 export interface CoalescedHeartbeat {
   /** Increases with each heartbeat, even across reconnects. */
   readonly sequence: number
-  /** Whether the receiver must first discard all previously announced groups. */
+  /**
+   * Whether the receiver of this heartbeat must first forget all Raft groups that the sender's earlier
+   * heartbeats listed.
+   */
   readonly isReset: boolean
   readonly announced: readonly GroupAnnouncement[]
   readonly updated: readonly GroupCommitUpdate[]

@@ -12,11 +12,14 @@ import {
  */
 const FAST_RETRY_PERIOD_MS = 1_000
 /**
- * A voter campaigns within this first fraction of its time slot. The rest of the slot is left for the
- * election.
+ * The first fraction of its time slot in which a Raft voter starts an election. Voters get separate slots to
+ * avoid split votes, and the rest of the slot is left for the election.
  */
 const SLOT_JITTER_FRACTION = 0.6
-/** The grace period shrinks by 1 ms for every this many ms of punctual heartbeats. */
+/**
+ * The extension of the Raft election timeout for a peer with late heartbeats shrinks by 1 ms for every this
+ * many ms of punctual heartbeats.
+ */
 const GRACE_DECAY_DIVISOR = 4
 /**
  * Each election without a winner delays the candidate's next one by another election timeout, up to this
@@ -41,7 +44,7 @@ interface Peer {
 
 interface Timeout {
   readonly replica: LocalReplica
-  /** The peer whose heartbeats reset this timeout, or null if the timeout is detached. */
+  /** The broker whose heartbeats reset this Raft election timeout, or null if there is none. */
   peer: Peer | null
   timeoutMs: number
   /** When the timeout started to run. */
@@ -50,7 +53,10 @@ interface Timeout {
   fastRetryUntilMs: number
   /** The number of consecutive elections by this replica that had no winner. */
   failures: number
-  /** How long after `startMs` the term or vote was last seen not to be durable. */
+  /**
+   * The approximate time that persisting the Raft term and vote took: how long after `startMs` they were last
+   * seen not to be durable.
+   */
   writeMs: number
 }
 
@@ -71,7 +77,10 @@ export class ElectionTimers {
   readonly #detached = new Set<Timeout>()
   #pausedMs = 0
 
-  /** `random` must return a number in [0, 1). */
+  /**
+   * Creates the Raft election timers of a broker. `random` provides jitter, and must return a number in [0,
+   * 1).
+   */
   constructor(random: () => number) {
     this.#random = random
   }

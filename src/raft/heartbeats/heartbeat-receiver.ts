@@ -11,7 +11,7 @@ import type {
 /** Returns the local replica with this id, or null if it is not on this broker or its disk has failed. */
 export type FindReplica = (topicId: Uuid, partition: number, replicaId: ReplicaId) => LocalReplica | null
 
-/** A Raft group that the peer has announced as its leader. */
+/** A Raft group that a peer broker leads, according to that broker's heartbeats. */
 interface TrackedGroup {
   readonly handle: number
   readonly from: ReplicaId

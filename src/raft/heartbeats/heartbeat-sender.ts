@@ -28,7 +28,10 @@ export interface HeartbeatTarget {
   readonly handle: number
   /** The sequence number of the heartbeat that last announced this follower's group, or NOT_ANNOUNCED. */
   announcedSequence: number
-  /** Whether `handle` has been sent to the peer since the last reset. */
+  /**
+   * Whether the peer broker was sent `handle`, the number that identifies this Raft group in heartbeats,
+   * since the last heartbeat reset.
+   */
   isKnownToPeer: boolean
   /** Whether the next heartbeat must include an announcement or update for this follower. */
   isDirty: boolean
@@ -150,8 +153,8 @@ export class HeartbeatSender {
   }
 
   /**
-   * Starts over, as on a new connection, so that all groups are announced again. Returns all targets, because
-   * messages to them may have been lost.
+   * Resets the heartbeat state for a peer broker, so that all Raft groups are described in full again.
+   * Returns all followers on that peer, because messages to them may have been lost.
    */
   reset(): readonly HeartbeatTarget[] {
     this.#isReset = true

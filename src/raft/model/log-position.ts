@@ -11,8 +11,8 @@ export interface LogPosition {
 }
 
 /**
- * Compares log positions by term, then minor, then offset. The result is negative if `a` is before `b`, and 0
- * if they are equal.
+ * Compares Raft log positions by term, then `minor` (the number of voter changes in the term), then offset.
+ * The result is negative if `a` is before `b`, and 0 if they are equal.
  */
 export function comparePositions(a: LogPosition, b: LogPosition): number {
   return a.term - b.term || a.minor - b.minor || a.offset - b.offset

@@ -28,12 +28,15 @@ export interface Mark {
  */
 export const BLANK_MARK: Mark = { term: -1, minor: 0, startOffset: 0, voters: [], oldVoters: null }
 
-/** The mark of a term without batches is dropped once this many later marks start at the same offset. */
+/**
+ * The Raft entry that starts a term without record batches is dropped once this many later term starts or
+ * voter changes have the same offset.
+ */
 const EMPTY_TERMS_RETAINED = 8
 
 /**
- * Compares a mark with (term, minor). The result is negative if the mark is older, and positive if it is
- * newer.
+ * Compares a term mark (a Raft entry that starts a term or changes the voters) with voter change number
+ * `minor` of `term`. Negative if the mark is older, and positive if it is newer.
  */
 function compareMarks(a: Mark, term: number, minor: number): number {
   return a.term - term || a.minor - minor
@@ -110,8 +113,8 @@ export class Marks {
   }
 
   /**
-   * Drops the marks of empty terms at or after `fromOffset` that are followed by at least `retainedCount`
-   * marks at the same offset.
+   * Drops the entries that start Raft terms without records or voter changes, from `fromOffset` on. Keeps
+   * those followed by fewer than `retainedCount` term starts or voter changes at the same offset.
    */
   dropEmptyTerms(fromOffset = 0, retainedCount = EMPTY_TERMS_RETAINED): void {
     const marks = this.#marks
@@ -138,7 +141,10 @@ export class Marks {
     this.append(mark)
   }
 
-  /** Returns the index of the term mark with this term and minor, or -1 if there is none. */
+  /**
+   * Returns the index of the Raft entry that starts `term` (`minor` 0) or makes its `minor`th voter change,
+   * or -1 if there is none.
+   */
   find(term: number, minor: number): number {
     let low = 0
     let high = this.#marks.length
@@ -151,7 +157,10 @@ export class Marks {
     return found !== undefined && compareMarks(found, term, minor) === 0 ? low : -1
   }
 
-  /** Returns the index of the last term mark at or before (term, minor), or -1 if there is none. */
+  /**
+   * Returns the index of the last Raft term start or voter change at or before voter change number `minor` of
+   * `term`, or -1 if there is none.
+   */
   floorIndex(term: number, minor: number): number {
     let index = this.#marks.length - 1
     while (index >= 0 && compareMarks(this.#marks[index]!, term, minor) > 0) index--
@@ -224,7 +233,7 @@ export class Marks {
     this.#marks.length = index + 1
   }
 
-  /** Replaces all term marks with `mark`. */
+  /** Replaces the log's entire history of Raft terms and voter changes with the single entry `mark`. */
   resetTo(mark: Mark): void {
     this.#marks = [mark]
   }

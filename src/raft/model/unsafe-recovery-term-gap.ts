@@ -5,7 +5,10 @@
 export const TERMS_SKIPPED = 1000
 
 const IDS_PER_RANGE = 1e12
-/** Keeps IDs within the safe integer range. */
+/**
+ * The highest index of the ID ranges from which Raft leaders issue producer IDs and fencing tokens. Keeps IDs
+ * within the safe integer range.
+ */
 const RANGE_INDEX_MAX = 8_000
 
 /**

@@ -25,16 +25,25 @@ export interface RedriveRange {
 
 interface RedriveOptions {
   readonly scan: Scanner
-  /** Default: all records that the topic has when the redrive starts. */
+  /**
+   * The offset ranges of the dead-letter topic to republish. Default: all records that the topic has when the
+   * redrive starts.
+   */
   readonly ranges?: readonly RedriveRange[] | undefined
-  /** The destination. Default: each record's retry topic or source topic. */
+  /** The topic to which dead letters are republished. Default: each record's retry topic or source topic. */
   readonly to?: string | undefined
   /** Selects the records whose failure reason contains this text. */
   readonly reason?: string | undefined
-  /** Selects the records with these destinations, which come from untrusted headers. Default: any. */
+  /**
+   * Republishes only the dead letters whose destination is one of these topics. Destinations come from
+   * untrusted headers. Default: any topic.
+   */
   readonly onlyTo?: readonly string[] | undefined
   readonly dryRun?: boolean
-  /** Lowers the size of transactions, so that a throttled one does not time out. */
+  /**
+   * Reduces the maximum number of dead letters republished per transaction, so that a throttled transaction
+   * does not time out.
+   */
   readonly transactionRecordsMax?: number | undefined
   /** Awaited before each record is sent, to throttle the redrive. */
   readonly beforeSend?: () => Promise<void> | undefined
@@ -85,7 +94,10 @@ export class Redrive {
     this.#timeSlice = new TimeSlice(cluster.environment)
   }
 
-  /** Resolves to the ranges that remain because `shouldStop` ended the redrive. */
+  /**
+   * Republishes the selected dead letters. Resolves to the offset ranges that remain because `shouldStop`
+   * ended the run.
+   */
   async run(): Promise<RedriveRange[]> {
     const cluster = this.#cluster
     const { to, dryRun: isDryRun = false } = this.#options

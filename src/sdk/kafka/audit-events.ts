@@ -31,7 +31,10 @@ type AuditFilter = { readonly [Field in (typeof FILTER_FIELDS)[number]]?: AuditR
 interface AuditQuery extends AuditFilter {
   readonly sinceMs: number | null
   readonly untilMs: number | null
-  /** The `next` value of the previous page, or empty. */
+  /**
+   * The position from which to continue reading audit events: the `next` value of the previous page, or empty
+   * for the first page.
+   */
   readonly cursor: string
   readonly limit: number
 }

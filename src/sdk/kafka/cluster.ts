@@ -45,7 +45,10 @@ interface ClusterOptions extends ClientSecurity {
   readonly connectTimeoutMs?: number
   readonly requestTimeoutMs?: number
   readonly retry?: RetryPolicy
-  /** Records what the client is waiting for. Default: a new tracker. */
+  /**
+   * Tracks the Kafka client's pending requests and retries, so that delays can be explained to the user.
+   * Default: a new tracker.
+   */
   readonly stalls?: StallTracker
 }
 

@@ -75,7 +75,10 @@ export async function describeConfigs(
   return (await fetchConfigs(cluster, resource, names)).sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-/** Like `describeConfigs`, but keeps the broker's order. */
+/**
+ * Returns the configs of a topic, broker or group in the broker's order. `describeConfigs` sorts them by
+ * name.
+ */
 export async function fetchConfigs(
   cluster: Cluster,
   resource: ConfigResource,

@@ -81,7 +81,7 @@ export async function describeGroup(cluster: Cluster, groupId: string): Promise<
   return { ...group, progress: withLag(partitions, await fetchEndOffsets(cluster, partitions)) }
 }
 
-/** Like `describeGroup`, but without offsets and lag. */
+/** Returns a consumer group's state and members. Unlike `describeGroup`, omits offsets and lag. */
 export async function describeMembership(cluster: Cluster, groupId: string): Promise<GroupMembership> {
   return (await describeConsumerGroup(cluster, groupId)) ?? describeClassicGroup(cluster, groupId)
 }

@@ -25,7 +25,10 @@ export type ResetTarget =
 interface ResetRequest {
   readonly groupId: string
   readonly target: ResetTarget
-  /** Null selects the partitions that the target lists, or else all topics with committed offsets. */
+  /**
+   * The topics and partitions whose group offsets are reset. Null selects the partitions that the reset
+   * target lists, or else all topics with committed offsets.
+   */
   readonly selections: readonly TopicSelection[] | null
 }
 

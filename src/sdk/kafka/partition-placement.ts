@@ -2,14 +2,20 @@ import type { MetadataResponseTopic } from '../../protocol/generated/metadata.ts
 import type { Cluster } from './cluster.ts'
 import type { TopicPartition } from './topic-partition.ts'
 
-/** Keeps each response small enough to decode in a few milliseconds. */
+/**
+ * The maximum number of partitions per admin request. Keeps each response small enough to decode in a few
+ * milliseconds.
+ */
 export const PARTITIONS_PER_REQUEST = 500
 
 /** The brokers that hold a partition. `leaderId` is -1 if there is no leader. */
 export interface Placement extends TopicPartition {
   readonly internal: boolean
   readonly leaderId: number
-  /** The preferred leader comes first. Includes the replicas that a reassignment adds or removes. */
+  /**
+   * The broker IDs of the partition's replicas, with the preferred leader first. Includes the replicas that a
+   * reassignment adds or removes.
+   */
   readonly replicas: readonly number[]
   readonly inSync: readonly number[]
   readonly offline: readonly number[]

@@ -45,9 +45,15 @@ export interface ScanContext {
 
 const FETCH_BYTES_MIN = 4 * 1024
 const FETCH_BYTES_MAX = 1024 * 1024
-/** Fetches start small, because most pages need few records from each partition. They grow by this factor. */
+/**
+ * The factor by which the fetches of a record search grow. They start small, because most result pages need
+ * few records from each partition.
+ */
 const GROWTH = 4
-/** The share of a backward fetch that the wanted offsets should fill. The rest allows for larger records. */
+/**
+ * The fraction of the fetch size that a newest-first record search plans to fill. The rest allows for records
+ * that are larger than estimated.
+ */
 const BACKWARD_FILL = 0.95
 /** Decoding more headers than this for one record would block the event loop. */
 const HEADERS_MAX = 10_000
@@ -60,12 +66,12 @@ export class PartitionScan {
   readonly partition: number
   readonly #context: ScanContext
   readonly #stop: number
-  /** The boundary between the decoded offsets and the rest. */
+  /** The offset up to which this search has decoded the partition's records, in its scan direction. */
   #decodedTo: number
   #fetchedTo: number
   /** The fetched batches that are not decoded yet. The next one is last. */
   #batches: Buffer[] = []
-  /** The matches that are not taken yet. The next one is last. */
+  /** The records that match the search and have not been returned yet. The next one is last. */
   #matches: ConsumedRecord[] = []
   #decodedRank = Number.NEGATIVE_INFINITY
   #fetchBytes = FETCH_BYTES_MIN
@@ -85,7 +91,10 @@ export class PartitionScan {
     this.#stop = stop
   }
 
-  /** The `from` of a later scan that continues with the first match that was not taken. */
+  /**
+   * The offset from which a later search of this partition continues, starting with the first matching record
+   * not yet returned.
+   */
   get boundary(): number {
     const match = this.#matches.at(-1)
     return match === undefined ? this.#decodedTo : match.offset + (this.#context.isForward ? 0 : 1)
@@ -99,7 +108,10 @@ export class PartitionScan {
     return this.#matches.length > 0
   }
 
-  /** The time that the scan has reached, negated if it runs backward. A merge continues with the lowest. */
+  /**
+   * The sort key for merging partition scans: the record timestamp that this scan has reached, negated if it
+   * runs backward. The lowest goes next.
+   */
   get rank(): number {
     const match = this.#matches.at(-1)
     if (match === undefined) return this.#decodedRank

@@ -2,7 +2,10 @@ import { describe, expect, it } from 'vitest'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { murmur2, partitionOfKey, StickyPartitioner } from './partitioner.ts'
 
-/** Computed with org.apache.kafka.common.utils.Utils of kafka-clients 4.3.1, for 12 partitions. */
+/**
+ * Record keys with their expected murmur2 hash and partition. Computed with
+ * org.apache.kafka.common.utils.Utils of kafka-clients 4.3.1, for 12 partitions.
+ */
 const VECTORS: readonly [text: string, hash: number, partition: number][] = [
   ['', 275646681, 9],
   ['a', -1563381124, 4],

@@ -84,7 +84,10 @@ export function planRebalance(
   return plan.moves()
 }
 
-/** Like `planRebalance`, but yields to the event loop, and stops after `stepsMax` replica or leader moves. */
+/**
+ * Plans reassignments that even out broker load, like `planRebalance`. Yields to the event loop, and stops
+ * after `stepsMax` replica or leader moves.
+ */
 export async function planRebalanceTimeSliced(
   timeSlice: TimeSlice,
   stepsMax: number,
@@ -169,7 +172,10 @@ class RebalancePlanner {
     return sum
   }
 
-  /** Improves the plan by one move per iteration. */
+  /**
+   * Builds the partition reassignment plan that balances the brokers, with one replica or leader move per
+   * iteration.
+   */
   *steps(): Generator<void> {
     while (this.spreadOneReplica()) yield
     while (this.moveOneReplica()) yield

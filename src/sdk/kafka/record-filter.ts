@@ -20,12 +20,18 @@ export interface RecordConditions {
   readonly header?: readonly (readonly [name: string, pattern: string])[]
   /** A JSON path that must exist in the value. */
   readonly path?: string | undefined
-  /** The string at `path`, or the JSON text there. Comparing text keeps 64-bit numbers exact. */
+  /**
+   * The string or JSON text that a record's value must have at the JSON path `path`. Comparing text keeps
+   * 64-bit numbers exact.
+   */
   readonly equals?: string | undefined
 }
 
 const BACKSLASH = 0x5c
-/** With a longer pattern, Buffer.includes takes quadratic time on repetitive data: 350 ms for 1 KiB in 1 MiB. */
+/**
+ * The longest search pattern that is passed to Buffer.includes. A longer one takes quadratic time on
+ * repetitive data: 350 ms for 1 KiB in 1 MiB.
+ */
 const NATIVE_PATTERN_BYTES_MAX = 250
 
 /** Returns a case-sensitive substring filter. */
@@ -35,7 +41,10 @@ export function containing(text: string): BytesFilter {
   return (bytes) => bytes?.includes(substring) === true
 }
 
-/** Searches in linear time (Knuth-Morris-Pratt), from the first occurrence of the start of the pattern. */
+/**
+ * Returns a substring filter for a long pattern. It searches in linear time (Knuth-Morris-Pratt), from the
+ * first occurrence of the start of the pattern.
+ */
 function containingLong(pattern: Buffer): BytesFilter {
   const start = pattern.subarray(0, NATIVE_PATTERN_BYTES_MAX)
   const fallbacks = new Int32Array(pattern.length)

@@ -17,20 +17,26 @@ export const SCAN_CURSOR_PATTERN = '^\\d{0,15}(?:\\.\\d{0,15})*$'
 /** Selects the records of one page of `scanRecords`, and limits the work. */
 export interface ScanOptions {
   readonly topic: string
-  /** Default: all partitions. */
+  /** The partition to search for records. Default: all partitions. */
   readonly partition?: number | undefined
   /** A forward scan reads the records at and after `from`. A backward scan reads those before it. */
   readonly direction: 'forward' | 'backward'
-  /** A position, or a cursor of an earlier page. Default: the end from which the whole topic is read. */
+  /**
+   * Where the record search starts: a log position, or a cursor of an earlier page. Default: the start of the
+   * topic for a forward scan, and its end for a backward scan.
+   */
   readonly from?: StartPosition | string | undefined
-  /** May also be called for records that the page does not include. Default: all records match. */
+  /**
+   * Selects the records that the search returns. May also be called for records that the page does not
+   * include. Default: all records match.
+   */
   readonly matches?: RecordPredicate | null
   readonly recordsMax: number
   /** Ends the page after a record for which it returns true. Called once per included record, in order. */
   readonly isFullAfter?: (record: ConsumedRecord) => boolean
   /** The soft limit of the bytes to scan, after decompression. It also bounds memory. Default: 32 MiB. */
   readonly bytesMax?: number
-  /** The soft limit of the duration. Default: 1 s. */
+  /** The soft time limit for scanning one page of records. Default: 1 s. */
   readonly durationMsMax?: number
   /** Batches beyond these limits are skipped. Default: limits that are safe inside a broker. */
   readonly limits?: DecompressionLimits
@@ -44,9 +50,12 @@ export interface ScanPage {
   readonly next: string
   /** The cursor at which the page started. Scan from it in the other direction for the preceding page. */
   readonly previous: string
-  /** The number of offsets beyond `next`. The scan is complete at 0, and not merely if a page is empty. */
+  /**
+   * The number of offsets left to scan after this page of records. The scan is complete at 0, and not merely
+   * if a page is empty.
+   */
   readonly remainingCount: number
-  /** The number of offsets on the other side of `previous`. */
+  /** The number of offsets that precede this page of records, in the direction of the scan. */
   readonly precedingCount: number
   /** The number of offsets in the scanned partitions. */
   readonly totalCount: number
@@ -57,7 +66,10 @@ export interface ScanPage {
   readonly unavailable: readonly number[]
 }
 
-/** `scanRecords` for one cluster, with the caller's limits applied. */
+/**
+ * Reads one page of matching records from a topic: `scanRecords` bound to one cluster, with the caller's
+ * limits applied.
+ */
 export type Scanner = (options: ScanOptions) => Promise<ScanPage>
 
 const READ_COMMITTED = 1
@@ -189,7 +201,10 @@ async function resolveRanges(cluster: Cluster, { topic, partition, direction, fr
   }
 }
 
-/** Metadata names a failed broker as the leader for several seconds, so this connects to find out. */
+/**
+ * Returns the brokers in `nodeIds` that accept a connection. Metadata is not enough, because it names a
+ * failed broker as the leader for several seconds.
+ */
 async function reachableBrokers(cluster: Cluster, nodeIds: ReadonlySet<number>): Promise<Set<number>> {
   const reachable = new Set<number>()
   const connect = (id: number) =>

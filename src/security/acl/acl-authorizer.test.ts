@@ -41,7 +41,10 @@ function caller(name: string, clientHost = '10.0.0.1', scope: ApiKeyScope | null
 
 const NO_SUPER_USERS: AclAuthorizerOptions = { superUsers: new Set(), isAllowedIfNoAcl: false }
 
-/** Creates an authorizer and its store, with one ACL per element of `changes`. */
+/**
+ * Creates an ACL authorizer and its store. Each element of `changes` adds one ACL and overrides fields of the
+ * default test ACL.
+ */
 function rulesWith(changes: readonly Partial<AclBinding>[], options = NO_SUPER_USERS) {
   const store = new MemoryAccessStore()
   const rules = new AclAuthorizer(store, options)
@@ -175,7 +178,10 @@ class ReferenceAuthorizer {
     )
   }
 
-  /** Tries each name in the ACLs, alone and with a suffix that no ACL contains. */
+  /**
+   * Returns whether the operation is allowed on any resource of the type. Tries each name in the ACLs, alone
+   * and with a suffix that no ACL contains.
+   */
   allowsAny(caller: Caller, operation: Operation, type: string): boolean {
     const names = ['', ...this.list.map(({ name }) => name)].flatMap((name) => [name, `${name}\0new`])
     return names.some((name) => name !== '' && this.allows(caller, operation, type, name))

@@ -108,7 +108,10 @@ export class AclAuthorizer implements Authorizer {
     return [...(this.#store.entries('role').get(memberEntryName(user))?.keys() ?? [])].sort()
   }
 
-  /** Returns why `allows` decides as it does, unless `super.users` or the scope of an API key decides. */
+  /**
+   * Returns what allows or denies an operation: an ACL, the protection of an internal topic, or the default.
+   * Ignores `super.users` and API key scopes.
+   */
   explain(
     caller: Caller,
     operation: Operation,

@@ -110,7 +110,10 @@ export class AclStore {
     }
   }
 
-  /** Returns the entries to scan: at most one if the filter identifies an entry exactly, otherwise all. */
+  /**
+   * Returns the stored ACL entries to scan for a filter: at most one if the filter identifies an entry
+   * exactly, otherwise all.
+   */
   #candidates(filter: AclBindingFilter): Iterable<[string, SecurityEntry]> {
     const { types, pattern, name, principal, host } = filter
     const entries = this.#store.entries('rules')

@@ -18,7 +18,9 @@ const CHECKS_MAX = 100
 
 interface CheckRouteContext {
   readonly environment: Environment
-  /** Returns null if authorization is disabled. Throws while the broker is starting. */
+  /**
+   * Returns the ACL authorizer, or null if authorization is disabled. Throws while the broker is starting.
+   */
   readonly getAuthorizer: () => AclAuthorizer | null
 }
 
@@ -80,7 +82,10 @@ const DOCS = {
   },
 }
 
-/** Returns the route that evaluates permissions without using them. */
+/**
+ * Returns the route `POST /v1/access/checks`, which reports whether operations would be allowed, without
+ * performing them.
+ */
 export function accessCheckRoutes(context: CheckRouteContext): readonly HttpRoute[] {
   return bindRoutes('Access', DOCS, context, { checkAccess })
 }

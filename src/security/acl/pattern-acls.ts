@@ -13,7 +13,10 @@ export class PatternAcls {
   readonly pattern: PatternType
   readonly name: string
   #wildcardAcls: PrincipalAcls | null = null
-  /** Most patterns have ACLs for a single user, so the first user is stored without allocating a map. */
+  /**
+   * The first user with ACLs on this resource pattern. Most patterns have a single user, so this field avoids
+   * allocating a map.
+   */
   #firstUser: string | null = null
   #firstUserAcls: PrincipalAcls | null = null
   #users: Map<string, PrincipalAcls> | null = null

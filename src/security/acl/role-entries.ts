@@ -1,8 +1,8 @@
 import type { SecurityEntry } from '../security-store.ts'
 
 /**
- * The `role` table has two kinds of entries. `role|writer` records that a role exists. `user|alice` has one
- * field for each of that user's roles.
+ * The name prefix of metadata entries such as `role|writer`, which record that a role exists. The other
+ * entries of the `role` table, such as `user|alice`, have one field for each of that user's roles.
  */
 const ROLE_ENTRY_PREFIX = 'role|'
 const MEMBER_ENTRY_PREFIX = 'user|'

@@ -36,7 +36,7 @@ export interface AclRouteContext {
   readonly audit: AuditLog | null
 }
 
-/** Returns the dependencies, or ends the HTTP request if they are unavailable. */
+/** Returns the dependencies of the ACL and role routes, or ends the HTTP request if they are unavailable. */
 type ContextGetter = () => AclRouteContext
 
 const DESCRIBE_ROUTE = { requires: { operation: 'describe', type: 'cluster' } } as const

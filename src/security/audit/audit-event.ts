@@ -19,7 +19,7 @@ interface LoginEvent {
 /** An event in the audit log: a login, an authorization decision or an administrative change. */
 export type AuditEvent =
   | LoginEvent
-  /** Access to a resource. With `sample_rate` N, one in N such events is recorded. */
+  /** An audit event for access to a resource. With `sample_rate` N, one in N such events is recorded. */
   | {
       readonly event: 'access'
       readonly allowed: boolean
@@ -29,8 +29,8 @@ export type AuditEvent =
       readonly sample_rate?: number
     }
   /**
-   * A request that changes topics, configs, ACLs, users or similar. `errors` lists the error names in its
-   * response.
+   * An audit event for a request that changes topics, configs, ACLs, users or similar. `errors` lists the
+   * error names in its response.
    */
   | {
       readonly event: 'change'

@@ -26,7 +26,10 @@ export type AuditWriter = (records: readonly AuditRecord[]) => Promise<boolean>
 interface AuditOptions {
   readonly write: AuditWriter
   readonly nodeId: number
-  /** The sampling rate N for allowed reads and writes: one in N is recorded. With 0, none are recorded. */
+  /**
+   * The audit log's sampling rate N for allowed reads and writes: one in N is recorded. With 0, none are
+   * recorded.
+   */
   readonly sampleEvery: number
   readonly environment: Environment
   readonly logger: Logger
@@ -81,7 +84,9 @@ export class AuditLog {
   #sampleCountdown: number
   readonly #dedupEvents = new Map<string, RepeatedEvent>()
   #dedupLength = 0
-  /** Each client's share of `#dedupLength`, by user and address. */
+  /**
+   * The characters that each client's events occupy in the audit deduplication table, by user and address.
+   */
   readonly #dedupLengthByClient = new Map<string, number>()
   #dedupTimer: Timer | null = null
   #flushTimer: Timer | null = null

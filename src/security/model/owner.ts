@@ -9,9 +9,15 @@ import type { Permission } from './permissions.ts'
 export interface Owner {
   /** The user name, without `User:`. */
   readonly name: string
-  /** The address that the definition was saved from. ACLs for a specific host are matched against it. */
+  /**
+   * The client address from which the definition (such as a webhook or schedule) was saved. ACLs for a
+   * specific host are matched against it.
+   */
   readonly clientHost: string
-  /** Set if an API key saved the definition: the part of the key's scope that the definition needs. */
+  /**
+   * Set if an API key saved the definition (such as a webhook or schedule): the part of the key's permissions
+   * that the definition needs.
+   */
   readonly scope?: readonly ScopeRule[]
   /**
    * Distinguishes the user from a later one with the same name. Absent for users that the cluster does not

@@ -23,8 +23,9 @@ export function findMissingServicePermission(
 }
 
 /**
- * Returns why a definition cannot write to one of its topics, or null. A service holds no lock and its
- * records are not validated, so it must not write to a topic that has `fence.required`.
+ * Returns why a definition (such as a webhook or schedule) cannot write to one of its topics, or null. A
+ * built-in service holds no lock and its records are not validated, so it must not write to a topic that
+ * requires fencing tokens (`fence.required`).
  */
 export function fencedTargetError(
   permissions: readonly Permission[],

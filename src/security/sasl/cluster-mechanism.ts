@@ -44,8 +44,9 @@ export class ClusterMechanism implements SaslMechanism {
   readonly #randomBytes: (count: number) => Buffer
 
   /**
-   * @param key Returns the cluster key, or null if there is none yet. It must return the same object until
-   * the key is rotated.
+   * Creates the SASL mechanism with which brokers authenticate each other.
+   * @param key Returns the shared cluster key, or null if there is none yet. It must return the same object
+   * until the key is rotated.
    */
   constructor(key: () => Buffer | null, randomBytes: (count: number) => Buffer) {
     this.#key = key

@@ -27,7 +27,10 @@ const SECURE_ORIGIN = /^https:|^http:\/\/(?:(?:.+\.)?localhost|127(?:\.\d+){3}|\
 
 /** The dependencies of the session routes. */
 export interface SessionRouteContext {
-  /** Null if the console is disabled, or if the HTTP listener takes no passwords. */
+  /**
+   * The web console's login sessions. Null if the console is disabled, or if the HTTP listener takes no
+   * passwords.
+   */
   readonly sessions: Sessions | null
   readonly aclAuthorizer: AclAuthorizer | null
   readonly audit: AuditLog | null

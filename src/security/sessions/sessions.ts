@@ -9,9 +9,14 @@ import type { UserAccounts } from '../users/user-accounts.ts'
 const TABLE = 'session'
 const SECRET_BYTES = 32
 const SESSIONS_MAX = 10_000
-/** Applies to each kind of credential separately, so that an API key cannot end password sessions. */
+/**
+ * The maximum number of web console sessions per user. Applies to each kind of credential separately, so that
+ * an API key cannot end password sessions.
+ */
 const SESSIONS_PER_USER_MAX = 50
-/** Keeps a sign-in fast after many sessions have expired. */
+/**
+ * The maximum number of expired web console sessions that one sign-in deletes, which keeps the sign-in fast.
+ */
 const REMOVALS_PER_SIGN_IN_MAX = 100
 
 interface SessionsOptions {
@@ -39,7 +44,10 @@ export function credentialKindOf({ session, scope, expiresMs }: Principal): 'pas
 export class Sessions {
   readonly #options: SessionsOptions
   readonly #entries: ReadonlyMap<string, SecurityEntry>
-  /** Includes the cluster ID, because all ports of a host share their cookies. */
+  /**
+   * The `NAME=` part of the session cookie. The name includes the cluster ID, because all ports of a host
+   * share their cookies.
+   */
   readonly #cookiePrefix: string
   readonly #principals = new WeakMap<SecurityEntry, Principal>()
   readonly #creationQueue = new SerialQueue()
@@ -137,7 +145,10 @@ export class Sessions {
     return storedAndConfigured.find((login) => this.#passwordProof(login, secret) === proof) ?? null
   }
 
-  /** Identifies a user's current password. Without the cookie, the result does not help to guess it. */
+  /**
+   * Returns an HMAC of the user's current password, with which a session detects a password change. The key
+   * is the session cookie's secret, so the HMAC alone does not help to guess the password.
+   */
   #passwordProof({ name, credential }: Principal, secret: string): string {
     const password = credential ?? this.#options.configuredPassword(name) ?? null
     return createHmac('sha256', secret).update(JSON.stringify(password)).digest('base64url')

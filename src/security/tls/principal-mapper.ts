@@ -17,7 +17,10 @@ interface Rule {
 export class PrincipalMapper {
   readonly #rules: readonly Rule[]
 
-  /** @throws TlsError if the rules cannot be parsed */
+  /**
+   * Parses the value of `ssl.principal.mapping.rules`.
+   * @throws TlsError if the rules cannot be parsed
+   */
   constructor(text: string) {
     const rules: Rule[] = []
     RULE_SYNTAX.lastIndex = 0

@@ -4,7 +4,7 @@ import { parseIpAddress } from '../../base/ip-network.ts'
 
 /** The number of failed logins from one address that get only the normal delay. */
 const FREE_FAILURES_MAX = 10
-/** An address's failure count decreases by one per interval. */
+/** The interval after which a client address's count of failed logins decreases by one. */
 const DECAY_INTERVAL_MS = 6_000
 /**
  * The base of the exponential backoff: the nth failure beyond `FREE_FAILURES_MAX` is delayed by this value

@@ -17,7 +17,10 @@ export class JaasUsers implements PasswordAuthenticator, UserNames {
   readonly #passwordHmacs = new Map<string, Buffer>()
   readonly #fallback: PasswordAuthenticator & UserNames
 
-  /** @param secret 32 random bytes, used as the HMAC key for the passwords held in memory. */
+  /**
+   * Loads the static users of a listener's `sasl.jaas.config`.
+   * @param secret 32 random bytes, used as the HMAC key for the passwords held in memory.
+   */
   constructor(jaasConfig: string, fallback: PasswordAuthenticator & UserNames, secret: Buffer) {
     this.#secret = secret
     this.#fallback = fallback

@@ -37,6 +37,7 @@ export class PasswordHasher {
   #idleTimer: Timer | null = null
 
   /**
+   * Creates a password hasher.
    * @param createWorker Starts a thread that runs `password-worker.ts`. Defaults to null when running from
    * TypeScript source, which not every Node version can load.
    */

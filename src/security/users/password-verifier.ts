@@ -31,7 +31,10 @@ export class PasswordVerifier {
   readonly #inFlight = new Map<string, Promise<boolean>>()
   readonly #semaphore = new FairSemaphore(CONCURRENT_HASHES_MAX)
 
-  /** @param secret 32 random bytes, used as the HMAC key for cache entries. */
+  /**
+   * Creates a password verifier that caches successful checks.
+   * @param secret 32 random bytes, used as the HMAC key for cache entries.
+   */
   constructor(secret: Buffer, hash = saltPassword) {
     this.#secret = secret
     this.#hash = hash

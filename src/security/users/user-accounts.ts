@@ -20,7 +20,9 @@ export interface UserChange {
   readonly keys: readonly (readonly [ScramMechanism, ScramKeys | null])[]
 }
 
-/** The maximum number of users scanned to find a template for decoy keys. */
+/**
+ * The maximum number of users scanned to find real SCRAM keys for the fake keys of unknown users to imitate.
+ */
 const TEMPLATE_SCAN_MAX = 100
 const SALT_BYTES = 16
 const ID_BYTES = 8
@@ -39,7 +41,8 @@ export class UserAccounts implements PasswordAuthenticator, UserNames {
   readonly #deletions = new Map<string, { readonly accountId: string; isDeleted: boolean }>()
 
   /**
-   * @param decoySecret Returns the secret from which decoy keys for unknown users are derived. It must be the
+   * Creates the manager of the cluster's SCRAM users.
+   * @param decoySecret Returns the secret from which fake keys for unknown users are derived. It must be the
    * same on all brokers.
    */
   constructor(

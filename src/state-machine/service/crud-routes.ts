@@ -22,13 +22,13 @@ interface Versioned<Json> {
 
 /** The operations on one resource. Each reports an error with `failWith`. */
 interface CrudHandlers<Request, Body, Json, SavedJson, Context> {
-  /** Set `isAlwaysSent` in the result to ignore If-None-Match. */
+  /** Reads the resource for a GET request. Set `isAlwaysSent` in the result to ignore If-None-Match. */
   read(request: Request, context: Context): Promise<Versioned<Json> & { isAlwaysSent?: boolean }>
   save(
     request: Request & { body: Body },
     context: Context,
   ): Promise<Versioned<SavedJson> & { isNew: boolean }>
-  /** Resolves to the last state of the resource. */
+  /** Deletes the resource for a DELETE request, and resolves to its last state. */
   remove(request: Request, context: Context): Promise<Json>
   /** Whether the client controls how long saving this body takes. See `HttpRoute.longPolls`. */
   isSlowToSave?(body: Body): boolean

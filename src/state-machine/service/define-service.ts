@@ -75,9 +75,9 @@ interface DigestSources extends SourceSelector {
    */
   ownerOf?(source: PartitionId, topic: string): string
   /**
-   * Set if the digests only index records for `recordFor`. They then continue while a topic is paused, and
-   * its lookups wait instead. Without this, a record that is due could overtake its own cancellation when the
-   * topic resumes.
+   * Set if the service only indexes input records, to re-read them later with `recordFor`. Indexing then
+   * continues while a topic is paused, and the re-reads wait instead. Without this, a record that is due
+   * could overtake its own cancellation when the topic resumes.
    */
   readonly isIndexOnly?: true
   /**

@@ -22,7 +22,7 @@ export interface FenceRejection {
   readonly oldest: number | null
 }
 
-/** The memory of an entry, without its lock name. */
+/** The memory of one stored fencing token, without its lock name. */
 const ENTRY_BYTES = 200
 
 /**

@@ -37,7 +37,7 @@ interface StoredReply extends UserIdempotencyKey {
   readonly reply: string | null
 }
 
-/** How long a reply is stored. */
+/** How long the reply to a request with an Idempotency-Key is stored. */
 const RETENTION_MS = 24 * 60 * 60 * 1000
 /** The minimum time between two scans for expired replies. */
 const EXPIRY_INTERVAL_MS = 60_000
@@ -45,8 +45,8 @@ const EXPIRY_INTERVAL_MS = 60_000
 const OVERHEAD_BYTES = 300
 
 /**
- * Encodes repeated references only once. Otherwise a reply with a thousand checks of one rate limit would not
- * fit in a batch.
+ * The MessagePack encoder for replies stored under an Idempotency-Key. It encodes repeated references only
+ * once. Otherwise a reply with a thousand checks of one rate limit would not fit in a batch.
  */
 const packr = new Packr({ useRecords: false, structuredClone: true })
 

@@ -7,13 +7,15 @@ import type { PartitionId } from './service-machine.ts'
  */
 export interface SourceDigest {
   /**
-   * Adds a committed record, whose bytes are valid only during the call. Returns false if the digest is full,
-   * in which case it ends before this record. The first record must always fit.
+   * Adds a committed input record to this pre-aggregated summary. The record's bytes are valid only during
+   * the call. Returns false if the summary is full, in which case it ends before this record. The first
+   * record must always fit.
    */
   add(record: RecordCursor): boolean
   /**
-   * Returns the part of the digest for one service partition, or undefined if that part is empty. The result
-   * must be plain data, because it may be sent to another broker. See `ServiceMachine.consumeDigest`.
+   * Returns the part of this summary of input records that belongs to one service partition, or undefined if
+   * that part is empty. The result must be plain data, because it may be sent to another broker. See
+   * `ServiceMachine.consumeDigest`.
    */
   partOf(partition: number): unknown
 }

@@ -68,8 +68,8 @@ export class Inbox {
   }
 
   /**
-   * Returns the limit of a source as a list, which is empty if the source is drained. Without a source,
-   * returns all limits.
+   * Returns the offset up to which an input partition must be consumed, as a list that is empty if the
+   * partition is drained. Without `source`, returns the limits of all input partitions.
    */
   limitsOf(source: PartitionId | undefined): readonly SourceLimit[] {
     if (source === undefined) return Array.from(this.#limits.entries(), ([, limit]) => limit)
@@ -77,7 +77,10 @@ export class Inbox {
     return limit === undefined ? [] : [limit]
   }
 
-  /** Returns the event that stores a limit, or no event if the limit is unchanged. */
+  /**
+   * Returns the event that stores the offset up to which an input partition must be consumed, or no event if
+   * that offset is unchanged.
+   */
   limitEvents({ source, untilOffset, ifVersion }: SourceLimit): InternalEvent[] {
     if (ifVersion !== undefined && ifVersion !== this.#limitsVersion) return []
     const stored = this.#limits.get(partitionKey(source))?.untilOffset ?? null

@@ -41,6 +41,7 @@ export class MemoryPool extends ByteAccount {
   readonly #newStateShare: number
 
   /**
+   * Creates a memory pool that is divided between users.
    * @param reservePercent The part of the pool that only existing state may use. See `MemoryAccount.canGrow`.
    */
   constructor(limits: PoolLimits = UNLIMITED_POOL, reservePercent = 0) {
@@ -67,7 +68,7 @@ export class MemoryPool extends ByteAccount {
 export class MemoryAccount extends ByteAccount {
   readonly user: string
   readonly #pool: MemoryPool
-  /** Null for a user's account. */
+  /** The memory account that this resource's account is part of. Null for a user's account. */
   readonly #parent: MemoryAccount | null
   readonly #resource: string
   readonly #userAccount: MemoryAccount

@@ -17,15 +17,15 @@ export interface MemoryConfig {
  * The percentage of a service's memory budget for each auxiliary pool. The service's own state gets the rest.
  */
 export interface MemorySplit {
-  /** Responses stored for idempotency keys. */
+  /** The percentage of a service's memory for responses stored under idempotency keys. */
   readonly responses: number
-  /** Fencing tokens that requests have carried. */
+  /** The percentage of a service's memory for the fencing tokens that requests have carried. */
   readonly fences: number
-  /** Records that wait to be written to other topics. */
+  /** The percentage of a service's memory for records that wait to be written to other topics. */
   readonly outbox: number
-  /** Settings that every partition has a copy of. */
+  /** The percentage of a service's memory for settings that every partition has a copy of. */
   readonly settings: number
-  /** Data that can be fetched again. */
+  /** The percentage of a service's memory for cached data that can be fetched again. */
   readonly cache: number
 }
 

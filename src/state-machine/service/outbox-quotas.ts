@@ -14,8 +14,8 @@ const TARGET_SHARE_MIN = 1 / 64
 /** Below this fraction of the outbox's capacity, every target partition is within its share. */
 const BUSY_SHARE = 1 / 8
 /**
- * The multiple of the capacity that one user's targets may hold together, so that the hard limit is left for
- * other users.
+ * The limit on one user's undelivered records, as a multiple of the outbox's capacity. It leaves space below
+ * the hard limit for other users.
  */
 const USER_CAPACITY_FACTOR = 2
 /**

@@ -13,7 +13,10 @@ interface NamedTimer {
  */
 export type BackgroundInput = Pick<SourceRecord, 'source' | 'offset'> | OutboxRecord | NamedTimer | string
 
-/** An input is retried once, because the first failure may have had another cause. */
+/**
+ * The number of failures after which a state machine input counts as a poison pill. An input is retried once,
+ * because the first failure may have had another cause.
+ */
 const FAILURES_MAX = 2
 
 /**

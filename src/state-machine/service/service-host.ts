@@ -71,7 +71,10 @@ export interface ServiceHostOptions<Command, Event, Reply, Query> {
     machine: ServiceMachine<Command, Event, Reply, Query>,
     context: WorkerContext<Command, Reply>,
   ): ServiceWorker | undefined
-  /** Required, along with `sender` and `keyring`, if the service has workers. */
+  /**
+   * Gives the service's background workers access to the topics that they read. Required, along with `sender`
+   * and `keyring`, if the service has workers.
+   */
   readonly sourceTopics?: SourceTopics
   readonly sender?: HttpSender
   readonly keyring?: Keyring
@@ -89,7 +92,7 @@ export interface ServiceHostOptions<Command, Event, Reply, Query> {
    */
   isLossAccepted?(partition: number, startOffset: number): boolean
   readonly timerService: TimerQueueFactory
-  /** Required if the state machines re-read records by offset. */
+  /** Reads input records by offset. Required if the service's state machines re-read records. */
   readonly lookups?: RecordLookups
   /** Looks up a lock's valid fencing tokens. Omitted if there is no lock service. */
   readonly lockTokensOf?: LockTokenLookup
@@ -135,7 +138,10 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
     WrapperQuery<Query>
   >
   readonly #options: ServiceHostOptions<Command, Event, Reply, Query>
-  /** The poison pills of each partition of the service's topic. */
+  /**
+   * The inputs on which each partition's state machine has thrown repeatedly (poison pills), by partition of
+   * the service's topic.
+   */
   readonly #poisonPills = new Map<number, PoisonPills>()
   readonly #partitionByWrapper = new WeakMap<object, number>()
   #isClosed = false
@@ -522,7 +528,8 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
   }
 
   /**
-   * Resolves to the read limits stored in each state machine, with null for a machine that is unavailable.
+   * Resolves, for each state machine, to the offsets up to which it must consume its input partitions, or to
+   * null for a machine that is unavailable.
    */
   async limitsByMachine(): Promise<readonly (LimitsReply | null)[]> {
     const queries = Array.from({ length: this.partitionCount }, (_, partition) =>

@@ -65,8 +65,8 @@ export type EffectRouter = (
 /** Records that a state machine writes to another partition through its outbox, in order and exactly once. */
 export interface Effect {
   /**
-   * The user whose share of the outbox holds the records: the owner of the definition. Absent for the
-   * service's own records.
+   * The user that is charged for these records while they wait in the outbox: the owner of the schedule,
+   * webhook or other definition. Absent for the service's own records.
    */
   readonly user?: string | undefined
   readonly target: PartitionId
@@ -79,8 +79,8 @@ export interface Effect {
  */
 export interface ServiceContext extends DecisionContext {
   /**
-   * The user name of the client that sent the command, even if another broker forwarded it. For a digest,
-   * this is the owner of the source topic. Null for other work.
+   * The user name of the client that sent the command, even if another broker forwarded it. For a
+   * pre-aggregated summary of input records, this is the owner of their topic. Null for other work.
    */
   readonly principal: string | null
   /**
@@ -220,8 +220,8 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
    */
   consume?(record: SourceRecord, context: ServiceContext): ServiceDecision<Command, Event, Reply>
   /**
-   * Returns true if `user`, the owner of the source topic, has no memory left for the digest. That source is
-   * then retried later, while other sources continue.
+   * Returns true if `user`, the owner of an input topic, has no memory left for `digest`, a pre-aggregated
+   * summary of that topic's records. That input is then retried later, while other inputs continue.
    */
   isFull?(digest: unknown, user: string | null): boolean
   /**

@@ -69,7 +69,10 @@ export type WrapperCommand<Command> =
  */
 export interface PositionReply {
   readonly position: SourcePosition | null
-  /** True if the state machine did not consume the digest and needs a fine-grained one. */
+  /**
+   * True if the state machine did not consume a pre-aggregated summary of input records, and needs one entry
+   * per record instead.
+   */
   readonly isTooCoarse?: boolean
 }
 
@@ -116,7 +119,7 @@ export type WrapperQuery<Query> =
   | { readonly kind: 'position'; readonly source: PartitionId }
   /** Returns the offset up to which `source` must be consumed, or the limits of all sources. */
   | { readonly kind: 'limits'; readonly source?: PartitionId }
-  /** Succeeds if the partition has a leader whose state machine is serving. */
+  /** A readiness query that succeeds if the partition has a leader whose state machine is serving. */
   | { readonly kind: 'ping' }
 
 /**

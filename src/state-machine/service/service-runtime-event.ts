@@ -41,7 +41,7 @@ export interface OutboxTargetEvent {
  */
 interface ReplyEvent extends IdempotencyKey {
   readonly kind: 'reply'
-  /** The user that sent the key. Each user has its own keys. */
+  /** The user that sent the Idempotency-Key. Each user has its own keys. */
   readonly user: string
   /** When the reply was stored, in ms since the Unix epoch. */
   readonly atMs: number
@@ -54,7 +54,7 @@ interface ReplyEvent extends IdempotencyKey {
  */
 export interface FencingTokenEvent extends Fence {
   readonly kind: 'token'
-  /** The user that is charged for the entry. */
+  /** The user that is charged for the stored fencing token's memory. */
   readonly user: string
   readonly evictedLock: string | null
 }
@@ -67,7 +67,10 @@ export type InternalEvent =
   | EffectsEvent
   | ReplyEvent
   | FencingTokenEvent
-  /** The target has committed all records up to and including `sequence`. */
+  /**
+   * An event recording that the target partition has committed all outbox records up to and including
+   * `sequence`.
+   */
   | { readonly kind: 'delivered'; readonly target: PartitionId; readonly sequence: number }
   | OutboxTargetEvent
   /** Removes all outbox and inbox state for a deleted topic. */

@@ -53,9 +53,15 @@ const EAGER_COMMIT_SHARE = 1 / 8
 /** The fraction of a batch that is reserved for trailing progress events, up to TRAILER_BYTES_MAX. */
 const TRAILER_SHARE = 1 / 4
 const TRAILER_BYTES_MAX = 1_000
-/** Limits one command to a few milliseconds of work. */
+/**
+ * The maximum number of outbox records for a deleted topic that one command returns to the state machine.
+ * This takes a few milliseconds.
+ */
 const UNDELIVERABLE_RECORDS_MAX = 1_000
-/** How long progress may be only in memory. After a crash that work is repeated, with no visible effect. */
+/**
+ * How long consumed offsets and outbox acknowledgements may stay only in memory. After a crash that work is
+ * repeated, with no visible effect.
+ */
 const COMMIT_INTERVAL_MS = 5_000
 
 /**
@@ -483,7 +489,10 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     )
   }
 
-  /** Returns the events for a slice's digest, or null if the state machine needs a fine-grained digest. */
+  /**
+   * Returns the state machine's events for a pre-aggregated summary (digest) of input records, or null if the
+   * machine needs one entry per record.
+   */
   #consumeDigest(
     { source, fromOffset, digest }: SourceSlice,
     context: DecisionContext,

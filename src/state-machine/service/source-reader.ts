@@ -31,8 +31,8 @@ export interface SourceConsumers {
 }
 
 /**
- * A state machine's position after it received a slice of input records, or 'too-coarse' if it needs a
- * fine-grained digest.
+ * A state machine's position after it received a range of input records, or 'too-coarse' if it needs one
+ * entry per record instead of an aggregated summary.
  */
 export type ConsumeResult = SourcePosition | 'too-coarse' | null
 
@@ -79,7 +79,10 @@ interface ConsumerState {
   overloadCount: number
 }
 
-/** The maximum number of reads per digest, which amounts to a few MB and tens of milliseconds. */
+/**
+ * The maximum number of log reads that are aggregated into one summary (digest) of input records. This
+ * amounts to a few MB and tens of milliseconds.
+ */
 const DIGEST_READS_MAX = 16
 const RETRY_MS = 200
 /**
@@ -108,7 +111,10 @@ export class SourceReader {
   /** The last read error that was logged, or null after a successful read. */
   #loggedReason: string | null = null
   #isClosed = false
-  /** True if the next digest must have one entry per record. */
+  /**
+   * True if the next summary of input records must have one entry per record, because a state machine
+   * rejected the aggregated form.
+   */
   #needsFineGrained = false
   /** The offset at which delivery stops, as set by `readUntil`. */
   #untilOffset = Number.POSITIVE_INFINITY
@@ -242,8 +248,8 @@ export class SourceReader {
   }
 
   /**
-   * Reads records into a digest. A digest cannot be consumed partially, so it ends at the position of the
-   * next state machine that is further ahead.
+   * Reads input records into a pre-aggregated summary (digest). A digest cannot be consumed partially, so it
+   * ends at the position of the next state machine that is further ahead.
    */
   async #readDigest(
     fromOffset: number,

@@ -9,7 +9,7 @@ import type { PartitionId, SourceRecord } from './service-machine.ts'
 export interface SourceTopic {
   readonly topicId: Uuid
   readonly partitionCount: number
-  /** The owner of the config that makes the topic a source. */
+  /** The user who configured the topic as an input of the built-in service. */
   readonly owner?: Owner | undefined
   /** Why the service has paused the topic. Absent or null if it has not. */
   readonly denial?: string | null

@@ -58,7 +58,10 @@ const RESCHEDULE_MS_MAX = 10_000
  * in the log.
  */
 const BATCH_SIZE_MAX = 1_000
-/** Limits one command to a few milliseconds of work. */
+/**
+ * The maximum number of due timers in one state machine command, which limits the command to a few
+ * milliseconds of work.
+ */
 const TIMERS_PER_COMMAND_MAX = 250
 const READ_RETRY_MS = 100
 /** The interval at which a congested outbox is checked again. */

@@ -7,7 +7,7 @@ import type { TimingWheel } from './timing-wheel.ts'
 
 /** A timing wheel slot that starts within this time is not spilled, because it would soon be read back. */
 const SPILL_HORIZON_MS = 30 * 60_000
-/** How long before a slot starts its blocks are read back from disk. */
+/** How long before a timing wheel slot starts its spilled timers are read back from disk. */
 const READ_AHEAD_MS = 60_000
 /** How long spilling pauses after a failed write. */
 const WRITE_RETRY_MS = 60_000
@@ -16,7 +16,7 @@ interface SpilledTimersOptions {
   readonly wheel: TimingWheel
   readonly blocks: TimerBlockStore
   readonly environment: Environment
-  /** Called after blocks were spilled or reloaded, which changes `loadedUntilMs` and `wakeMs`. */
+  /** Called after timers were spilled to disk or reloaded, which changes `loadedUntilMs` and `wakeMs`. */
   onTransferred(): void
   /** Called if a block cannot be read back, so its timers are lost. */
   onLost(): void

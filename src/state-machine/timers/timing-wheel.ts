@@ -4,15 +4,15 @@ import { NO_INDEX, type TimerTable } from './timer-table.ts'
 const SLOT_BITS = 7
 const SLOTS = 1 << SLOT_BITS
 /**
- * The slot widths of the levels are 1 ms, 128 ms, 16 s, 35 min, 3.1 days, 1.1 years, 139 years and 17,800
- * years. Together they cover every safe integer.
+ * The number of levels in the timing wheel. Their slot widths are 1 ms, 128 ms, 16 s, 35 min, 3.1 days, 1.1
+ * years, 139 years and 17,800 years. Together they cover every safe integer.
  */
 const LEVELS = 8
 const WIDTHS_MS = Array.from({ length: LEVELS }, (_, level) => 2 ** (level * SLOT_BITS))
 /** The lowest level whose slots are wide enough for their timers to be spilled to disk. */
 const SPILL_LEVEL_MIN = 3
 const SPILL_SLOT_MIN = SPILL_LEVEL_MIN * SLOTS
-/** A timestamp is split into two 28-bit integers, each of which covers four levels. */
+/** The number of timing wheel levels that each 28-bit half of a timestamp covers. */
 const HALF_LEVELS = 4
 const HALF_MS = 2 ** (HALF_LEVELS * SLOT_BITS)
 /** The maximum number of timers that one `takeDue` call moves. This takes well under a millisecond. */

@@ -106,7 +106,10 @@ describe('compaction with a fault injected into each disk operation', () => {
 })
 
 describe('a compaction that removes an abort marker, fails and is repeated', () => {
-  /** The marker is due for removal, and a committed transaction of the same producer follows it. */
+  /**
+   * Opens a compacted log in which an abort marker is due for removal, and a committed transaction of the
+   * same producer follows it.
+   */
   async function withExpiredMarker(): Promise<CompactedLog> {
     const opened = await openCompacted()
     const { log, producers } = opened

@@ -7,7 +7,10 @@ import type { AbortedTransaction } from '../log/transaction-index.ts'
  * offset order.
  */
 export class CompactionTransactionTracker {
-  /** Sorted by first offset. The scan has not yet reached the entries from `#nextIndex` on. */
+  /**
+   * The aborted transactions, sorted by first offset. The compaction scan has not yet reached the entries
+   * from `#nextIndex` on.
+   */
   readonly #aborted: readonly AbortedTransaction[]
   #nextIndex = 0
   /** Aborted transactions that span the scan position, by producer ID. */
@@ -15,7 +18,10 @@ export class CompactionTransactionTracker {
   /** IDs of the producers with non-aborted transactional batches since their last marker. */
   readonly #ongoingCommitted = new Set<number>()
 
-  /** @param aborted All aborted transactions that overlap the scanned range, sorted by first offset. */
+  /**
+   * Creates the transaction tracker for one compaction scan.
+   * @param aborted All aborted transactions that overlap the scanned range, sorted by first offset.
+   */
   constructor(aborted: readonly AbortedTransaction[]) {
     this.#aborted = aborted
   }

@@ -477,8 +477,8 @@ export class LogCompactor {
   }
 
   /**
-   * A log that was truncated, discarded or repaired may be filled again with records that this run has not
-   * seen.
+   * Returns whether the log was truncated, discarded or repaired during this compaction run. It may then hold
+   * records that the run has not seen.
    */
   #wasTruncated({ endOffset }: CompactionRunOptions): boolean {
     const { truncationCount, isTruncating } = this.#log.batches

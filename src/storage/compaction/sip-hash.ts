@@ -21,7 +21,10 @@ export class SipHash128 {
   readonly #initial: Int32Array
   readonly #state = new Int32Array(8)
 
-  /** @param key A 16-byte secret. The buffer is not retained. */
+  /**
+   * Creates a SipHash-2-4 hasher with 128-bit output.
+   * @param key A 16-byte secret. The buffer is not retained.
+   */
   constructor(key: Buffer) {
     assert(key.length === SIP_KEY_BYTES, 'a SipHash key must be 16 bytes long')
     const [low0, high0, low1, high1] = [

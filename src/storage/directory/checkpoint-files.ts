@@ -23,7 +23,7 @@ export interface EpochStart {
 export interface MetaProperties {
   readonly clusterId: string
   readonly nodeId: number
-  /** Null if the file was written by Kafka before 3.7. */
+  /** The data directory's ID, or null if `meta.properties` was written by Kafka before 3.7. */
   readonly directoryId: string | null
 }
 

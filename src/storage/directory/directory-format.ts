@@ -11,7 +11,10 @@ import { JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME } from '../files/file-names.ts'
 import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../files/file-system.ts'
 import { nullIfDamaged, StorageError } from '../files/storage-error.ts'
 
-/** Holds one line: the format version and the CRC-32C of its digits. Version 1 had no such file. */
+/**
+ * The name of the file that holds a data directory's format version and the CRC-32C of its digits, on one
+ * line. Version 1 had no such file.
+ */
 const FORMAT_FILE_NAME = 'format-version'
 /** The prefix of Millrace's internal topics, which a Kafka data directory does not have. */
 const INTERNAL_PREFIX = '__millrace_'

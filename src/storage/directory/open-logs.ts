@@ -169,8 +169,8 @@ async function hasSegment(context: LogContext, path: string): Promise<boolean> {
 }
 
 /**
- * Converts the leader epochs of an imported Kafka log to term marks. They list no voters, so a new term must
- * set the voters.
+ * Converts the leader epochs of an imported Kafka log to term marks, which record the start offset of each
+ * Raft term. They list no voters, so a new term must set the voters.
  */
 function epochsToMarks(epochs: readonly ScannedEpoch[], startOffset: number, endOffset: number): Mark[] {
   const marks = epochs.map(({ epoch, startOffset: start }) => ({

@@ -1,4 +1,4 @@
-/** A call that takes longer than this is assumed to have missed the kernel's cache. */
+/** A blocking file operation that takes longer than this is assumed to have missed the kernel's cache. */
 const SLOW_MS = 0.5
 /** How many calls use the thread pool after a slow blocking call, before blocking is tried again. */
 const BACKOFF_CALLS = 64

@@ -35,8 +35,9 @@ export class DiskStallMonitor {
   readonly #task: PeriodicTask
 
   /**
-   * `busyLogs` must include every log with unsynced writes; the monitor removes logs that have none.
-   * `journal` is the Raft journal, whose writes can stall while all logs are idle.
+   * Creates a monitor that detects a slow or hung disk. `busyLogs` must include every log with unsynced
+   * writes; the monitor removes logs that have none. `journal` is the Raft journal, whose writes can stall
+   * while all logs are idle.
    */
   constructor(context: DiskContext, busyLogs: Set<MonitoredLog>, journal: MonitoredLog) {
     this.#context = context

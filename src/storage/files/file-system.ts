@@ -13,7 +13,7 @@ export interface FileSystem {
    * - `append-or-create`: read-write. The file is created if it is missing.
    */
   open(path: string, mode: OpenMode): Promise<OpenFile>
-  /** Replaces `to` if it exists. */
+  /** Renames a file or directory, and replaces `to` if it exists. */
   rename(from: string, to: string): Promise<void>
   unlink(path: string): Promise<void>
   /** Returns the sorted names of a directory's entries. */

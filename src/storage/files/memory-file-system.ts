@@ -443,7 +443,9 @@ class MemoryFile implements OpenFile {
     return written
   }
 
-  /** Counts as a write and a sync, so a fault can be injected into either. */
+  /**
+   * Simulates a durable write. It counts as a write and an fsync, so a test can inject a fault into either.
+   */
   async writeSynced(buffers: readonly Buffer[], position: number): Promise<number> {
     const written = await this.write(buffers, position)
     await this.sync()

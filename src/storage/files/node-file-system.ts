@@ -6,7 +6,10 @@ import type { FileLock, FileStat, FileSystem, OpenFile, OpenMode } from './file-
 import { bindFlock, type TryLock } from './flock.ts'
 import { nullIfMissing, StorageError, type StorageErrorKind } from './storage-error.ts'
 
-/** Bound on first use, so that commands that lock no directory load no native package. */
+/**
+ * The flock(2) binding. It is loaded on first use, so that commands that lock no directory load no native
+ * package.
+ */
 let tryLock: TryLock | undefined
 
 /** Files are owner-only, because they contain records, keys and passwords. */
@@ -45,7 +48,10 @@ type Callback<T> = (error: NodeJS.ErrnoException | null, value: T) => void
  */
 const IN_FLIGHT_CALLS_MAX = 128
 let inFlightCount = 0
-/** FIFO queue of calls. The entries before `startedCount` have already started. */
+/**
+ * The FIFO queue of file operations that wait for the thread pool. The entries before `startedCount` have
+ * already started.
+ */
 let queuedCalls: (() => void)[] = []
 let startedCount = 0
 

@@ -15,8 +15,8 @@ export class RefCountedFile {
   #refCount = 1
 
   /**
-   * Starts with one reference. Calls `onReadError` when `read` fails, `onIdle` when the count drops to one,
-   * and `onClose` when it drops to zero.
+   * Wraps an open file with a reference count of one. Calls `onReadError` when `read` fails, `onIdle` when
+   * the count drops to one, and `onClose` when it drops to zero.
    */
   constructor(
     file: OpenFile,

@@ -23,7 +23,7 @@ export class SpillFile {
   #file: Promise<OpenFile> | null = null
   /** The number of slots that hold a block or are being written. */
   #usedCount = 0
-  /** Reusable slots below `#slotCount`. */
+  /** The block positions in the spill file that were freed and can be reused. All are below `#slotCount`. */
   #freeSlots: number[] = []
   #slotCount = 0
   /** The CRC-32C of the block in each slot. */

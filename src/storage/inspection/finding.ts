@@ -35,7 +35,10 @@ export interface Finding {
   readonly repairs: readonly RepairAction[]
 }
 
-/** Further findings for the same file are omitted, unless they have a repair. */
+/**
+ * The maximum number of issues that a log check reports per file. Further issues are omitted, unless they
+ * have a repair.
+ */
 const FINDINGS_PER_FILE_MAX = 20
 const OMITTED_MESSAGE = 'further findings for this file are omitted'
 

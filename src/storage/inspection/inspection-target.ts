@@ -61,7 +61,10 @@ export async function resolveInspectionTarget(
   return { directory: normalized, isDataDirectory: true, partitions }
 }
 
-/** A path that does not exist is still a target if the journal next to it lists a partition of that name. */
+/**
+ * Resolves a nonexistent path for a `millrace log` command. The path can still be inspected if the Raft
+ * journal next to it lists a partition of that name.
+ */
 async function resolveMissingPath(fileSystem: FileSystem, path: string): Promise<InspectionTarget> {
   const parsed = parsePartitionName(baseName(path))
   const directory = parentDirectory(path)

@@ -153,7 +153,9 @@ export class PartitionChecker {
     })
   }
 
-  /** Only a log from Kafka can have a legitimate gap between segments. */
+  /**
+   * Reports an offset gap before a segment. Only a log from Kafka can have a legitimate gap between segments.
+   */
   #reportGap(logPath: string, baseOffset: number): void {
     const { findings, group } = this.#options
     const range = `from offset ${this.#nextOffset} to ${baseOffset - 1}`

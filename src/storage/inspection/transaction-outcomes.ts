@@ -21,8 +21,8 @@ export type RecoveredTransactionOutcome = 'committed' | 'aborted' | 'unknown'
 export interface ResolvedTransactionPart extends InterruptedTransactionPart {
   readonly outcome: RecoveredTransactionOutcome
   /**
-   * Whether the batches must be rewritten, because the producer's next marker would not give them that
-   * outcome.
+   * Whether the transaction's batches must be rewritten, because the producer's next marker would not give
+   * them their inferred commit or abort outcome.
    */
   readonly needsRewrite: boolean
 }

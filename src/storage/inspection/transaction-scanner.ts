@@ -71,7 +71,7 @@ export class TransactionScanner {
     part.batches.push({ segment, start: position, end: position + batchBytes(buffer, at) })
   }
 
-  /** Adds a lost range that may have held markers. */
+  /** Records a lost offset range that may have held transaction markers. */
   addGap(endOffset: number): void {
     this.#gapEnd = endOffset
   }

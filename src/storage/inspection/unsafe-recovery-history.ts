@@ -48,8 +48,8 @@ export async function readUnsafeRecoveries(
 }
 
 /**
- * Returns all entries of the history, including invalid ones, so that a rewrite keeps them. The text of a
- * file that is not a JSON array becomes one entry.
+ * Returns all entries of `unsafe-recoveries.json`, including invalid ones, so that a rewrite keeps them. The
+ * text of a file that is not a JSON array becomes one entry.
  */
 async function readEntries(fileSystem: FileSystem, directory: string): Promise<unknown[]> {
   const bytes = await readFileIfExists(fileSystem, `${directory}/${HISTORY_FILE_NAME}`)

@@ -44,8 +44,8 @@ export class JournalSnapshotEncoder {
   #isDone = false
 
   /**
-   * `lsn` is the sequence number of the last record applied to `groups`. Groups with an ID of `nextRef` or
-   * higher are newer than the snapshot.
+   * Starts a snapshot of the Raft groups in the journal. `lsn` is the sequence number of the last record
+   * applied to `groups`. Groups with an ID of `nextRef` or higher are newer than the snapshot.
    */
   constructor(groups: ReadonlyMap<number, JournalGroup>, lsn: number, nextRef: number) {
     this.#groups = groups

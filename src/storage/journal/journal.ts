@@ -42,7 +42,10 @@ const HEADROOM_BYTES_MIN = 131072
 const COMPACT_BYTES = 8388608
 const CLAIM_FLUSH_MS = 1000
 const CLAIM_FLUSH_BYTES = 67108864
-/** How long `raft.lsn` may lag behind the journal. Startup cannot detect the loss of newer records. */
+/**
+ * How long the file `raft.lsn`, which stores the Raft journal's last durable sequence number, may lag behind.
+ * Startup cannot detect the loss of newer records.
+ */
 const CHECKPOINT_MS = 250
 
 interface JournalOptions {
@@ -214,8 +217,8 @@ export class Journal {
   }
 
   /**
-   * Registers a function that returns the durable position of a group's log. The journal calls it to update
-   * the group's durability claim.
+   * Registers a function that returns the durable position of a Raft group's log. The journal stores that
+   * position as the group's durability claim, so that startup can detect lost records.
    */
   registerClaim(ref: number, getPosition: () => LogPosition): void {
     this.#claimProviders.set(ref, getPosition)
@@ -227,8 +230,8 @@ export class Journal {
   }
 
   /**
-   * Reports that `bytes` more bytes of a group's log are durable. The new durability claim is stored with the
-   * next journal write, or when a time or size threshold is reached.
+   * Reports that `bytes` more bytes of a Raft group's log are durable. The log's new durable position (its
+   * claim) is stored with the next journal write, or when a time or size threshold is reached.
    */
   scheduleClaimUpdate(ref: number, bytes: number): void {
     if (this.#isClosing) return
@@ -238,7 +241,10 @@ export class Journal {
     else this.#claimTimer ??= this.#options.environment.setTimer(CLAIM_FLUSH_MS, () => this.writeClaims())
   }
 
-  /** Queues a journal record for each durability claim that has changed. */
+  /**
+   * Queues a Raft journal record for each log whose durability claim (the highest position that it may have
+   * acknowledged as durable) has changed.
+   */
   writeClaims(): void {
     this.#claimTimer?.cancel()
     this.#claimTimer = null

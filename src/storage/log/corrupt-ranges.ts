@@ -23,7 +23,7 @@ export class CorruptRanges {
     return this.#ranges.filter((range) => range.endOffset > baseOffset && range.baseOffset < endOffset)
   }
 
-  /** Adds a range. Returns false if a range with that base offset is already known. */
+  /** Records a corrupt offset range. Returns false if a range with that base offset is already known. */
   add(range: CorruptRange): boolean {
     if (this.#ranges.some(({ baseOffset }) => baseOffset === range.baseOffset)) return false
     this.#ranges = [...this.#ranges, range].sort((a, b) => a.baseOffset - b.baseOffset)

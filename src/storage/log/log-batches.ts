@@ -52,8 +52,9 @@ export class LogBatches {
   #truncationWaiters: (() => void)[] = []
 
   /**
-   * `onProgress` is called synchronously when the written or durable end offset changes, or writes become
-   * blocked or unblocked. For `hasWriteWaiters`, see `Log`.
+   * Creates the batch storage of one log. `onProgress` is called synchronously when the written or durable
+   * end offset changes, or writes become blocked or unblocked. `hasWriteWaiters` returns whether a caller is
+   * waiting for batches to be written, as opposed to fsynced.
    */
   constructor(
     context: LogContext,

@@ -20,7 +20,10 @@ import type { AbortedTransaction } from './transaction-index.ts'
 export interface PendingSnapshot {
   /** Writes the snapshot to an empty file, in chunks so that the event loop is not blocked for long. */
   writeTo(file: OpenFile): Promise<void>
-  /** Releases the captured state for modification. Call it after the snapshot is written or discarded. */
+  /**
+   * Allows the producer state that this snapshot captured to be modified again. Call it after the snapshot is
+   * written or discarded.
+   */
   release(): void
 }
 
@@ -41,8 +44,8 @@ export interface LogHooks {
    */
   visit(buffer: Buffer, position: number): AbortedTransaction | null
   /**
-   * Captures the state of all batches below `offset`, and must be fast. Returns null if there is no state to
-   * save.
+   * Captures the producer state of all batches below `offset`, and must be fast. Returns null if there is no
+   * state to save.
    */
   takeSnapshot(offset: number): PendingSnapshot | null
 }

@@ -17,7 +17,7 @@ import { TailCache } from './tail-cache.ts'
 
 const SMALL_SEGMENTS = { segmentBytesMax: 1000 }
 
-/** Writes the current durability claims to the journal and waits for the fsync. */
+/** Writes each log's durable position (its claim) to the Raft journal and waits for the fsync. */
 function persistClaims({ journal }: DataDirectory): Promise<void> {
   journal.writeClaims()
   return journal.durable(journal.lastLsn)

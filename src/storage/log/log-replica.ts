@@ -19,7 +19,10 @@ export class LogReplica {
   readonly #group: JournalGroup
   readonly #batches: LogBatches
   readonly #markWriter: TermMarkWriter
-  /** The durable position and the total of fsynced bytes at the last update of the durability claim. */
+  /**
+   * The log's durable position at the last update of its durability claim, the Raft journal entry with which
+   * recovery detects lost records.
+   */
   #claimedPosition: LogPosition
   #claimedBytes = 0
   readonly #onProgress: () => void
@@ -36,8 +39,9 @@ export class LogReplica {
   #unreadableOffset: number | null = null
 
   /**
-   * `onProgress` is called synchronously when the log's written or durable position, or its writability, may
-   * have changed. `restoreState` is called after a truncation to rebuild the state derived from the batches.
+   * Creates the Raft storage of one partition replica. `onProgress` is called synchronously when the log's
+   * written or durable position, or its writability, may have changed. `restoreState` is called after a
+   * truncation to rebuild the state derived from the batches.
    */
   constructor(options: {
     readonly batches: LogBatches
@@ -150,8 +154,8 @@ export class LogReplica {
   }
 
   /**
-   * Whether term marks can be appended, which is true unless a write is blocked. Marks go to the Raft
-   * journal, which may use the reserved disk space.
+   * Whether term marks (Raft entries that start a term or change the voters) can be appended, which is true
+   * unless a write is blocked. Marks go to the Raft journal, which may use the reserved disk space.
    */
   get acceptsMarks(): boolean {
     const { appender, context } = this.#batches
@@ -228,8 +232,8 @@ export class LogReplica {
   }
 
   /**
-   * Appends a term mark that this replica (`isLocal`) or its leader created. Returns the journal sequence
-   * number to await for durability.
+   * Appends a term mark (a Raft entry that starts a term or changes the voters) that this replica (`isLocal`)
+   * or its leader created. Returns the journal sequence number to await for durability.
    */
   appendMark(mark: Mark, isLocal = true): number {
     const { endOffset, isTruncating } = this.#batches
@@ -325,7 +329,7 @@ export class LogReplica {
 
   /**
    * Empties an intact log, or truncates a damaged log like `truncateDamage`, so that it is replicated again.
-   * The durability claim still covers the removed records.
+   * The Raft journal still records that this replica may have acknowledged the removed records.
    */
   async discardForResync(): Promise<void> {
     const reason = 'the log is being discarded and replicated again'
@@ -381,7 +385,10 @@ export class LogReplica {
     this.#onProgress()
   }
 
-  /** Updates the durability claim and notifies the log's owner after a write, fsync or truncation. */
+  /**
+   * Schedules storing the log's durable position in the Raft journal, and notifies the log's owner, after a
+   * write, fsync or truncation.
+   */
   handleProgress(): void {
     this.#updateClaim()
     this.#onProgress()

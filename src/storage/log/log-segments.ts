@@ -23,8 +23,8 @@ interface SegmentSwap {
   /** How long the old files are kept for reads in progress. */
   readonly deleteDelayMs: number
   /**
-   * Runs just before the swap, while other file changes are excluded. If it fails on a full disk, the swap
-   * does not happen.
+   * Runs just before the new segment replaces the old ones, while other file changes are excluded. If it
+   * fails on a full disk, the swap does not happen.
    */
   beforeSwap(): Promise<void>
   /** Called synchronously when the new segment becomes visible to readers. */

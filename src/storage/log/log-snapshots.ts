@@ -44,8 +44,8 @@ export class LogSnapshots {
   readonly #fileChanges = new SerialQueue()
 
   /**
-   * `beforeWrite` must persist the data on which a snapshot at that offset depends, such as the transaction
-   * index.
+   * Creates the manager of a log's producer snapshots. `beforeWrite` must persist the data on which a
+   * snapshot at the given offset depends, such as the transaction index.
    */
   constructor(
     context: LogContext,

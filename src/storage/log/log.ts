@@ -152,7 +152,7 @@ export class Log {
     return this.batches.config
   }
 
-  /** Takes effect with the next append, roll or retention pass. */
+  /** Replaces the log's topic settings. They take effect with the next append, roll or retention pass. */
   set config(config: LogConfig) {
     this.batches.config = config
   }

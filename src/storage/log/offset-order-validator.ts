@@ -22,7 +22,10 @@ export class OffsetOrderValidator {
    */
   followsGap = false
 
-  /** `lastOffsetMin` is the lowest valid last offset for the first batch to be checked. */
+  /**
+   * Creates a validator for the order of one segment's batch offsets. `lastOffsetMin` is the lowest valid
+   * last offset for the first batch to be checked.
+   */
   constructor(segment: Segment, lastOffsetMin = segment.baseOffset) {
     this.#segment = segment
     this.#endOffset = segment.endOffset

@@ -16,7 +16,10 @@ const UNKNOWN_CRC = 1
 export class SegmentSummaryStore {
   readonly #journal: Journal
   #group: JournalGroup | null
-  /** The summaries of an imported log, until the journal has a group for it. */
+  /**
+   * The segment file sizes and checksums of a log imported from Kafka, buffered until the log is added to the
+   * Raft journal.
+   */
   #pending: [baseOffset: number, summary: SegmentSummary][] = []
   /** The base offsets of an imported log's segments that contain transaction markers. */
   readonly #segmentsWithMarkers = new Set<number>()
@@ -32,7 +35,10 @@ export class SegmentSummaryStore {
     return this.#group === null
   }
 
-  /** Stores the summaries that were collected while an imported log was scanned. */
+  /**
+   * Stores in the Raft journal the segment file sizes and checksums that were collected while a log imported
+   * from Kafka was scanned.
+   */
   attach(group: JournalGroup): void {
     this.#group = group
     for (const [baseOffset, summary] of this.#pending.splice(0)) this.set(baseOffset, summary)
@@ -84,7 +90,7 @@ export class SegmentSummaryStore {
     return this.#journal.durableUnlessFull(this.#txnIndexLsn)
   }
 
-  /** Removes the entries of all segments other than those at `baseOffsets`. */
+  /** Removes the stored file sizes and checksums of all segments other than those at `baseOffsets`. */
   retain(baseOffsets: readonly number[]): void {
     const { ref, segments, txnIndexCrcs } = this.#group!
     if (this.#journal.isClosing || segments.size + txnIndexCrcs.size === 0) return

@@ -143,7 +143,9 @@ export class Segment {
     return this.file.isOnDisk
   }
 
-  /** Whether `position` lies within the last `recentBytes` of the file. */
+  /**
+   * Whether `position` lies in the part of the segment file that was appended since the last retention check.
+   */
   isRecent(position: number): boolean {
     return position >= this.byteLength - this.recentBytes
   }
@@ -414,7 +416,10 @@ export class Segment {
     })
   }
 
-  /** Like `add`, for the batch to which the last index entry points. Does not add another index entry. */
+  /**
+   * Updates the segment's in-memory state for the batch to which the last index entry points, without adding
+   * another index entry.
+   */
   #resumeAtEntry(buffer: Buffer, at: number, entry: number): void {
     const base = batchBaseOffset(buffer, at) - this.baseOffset
     const last = batchLastOffset(buffer, at) - this.baseOffset

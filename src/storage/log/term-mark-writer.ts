@@ -15,10 +15,16 @@ export class TermMarkWriter {
   #pendingLsns: number[] = []
   /** The journal sequence number of the latest change to the log start offset. */
   #startLsn = 0
-  /** The term mark that is still on disk because its replacement is not durable yet, if any. */
+  /**
+   * The term mark (a Raft entry that starts a term or changes the voters) that is still on disk because its
+   * replacement is not durable yet, if any.
+   */
   #superseded: Mark | null = null
 
-  /** `onDurable` is called synchronously whenever more term marks become durable. */
+  /**
+   * Creates the writer of a log's term marks, the Raft entries that start a term or change the voters.
+   * `onDurable` is called synchronously whenever more marks become durable.
+   */
   constructor(journal: Journal, group: JournalGroup, onDurable: () => void) {
     this.#journal = journal
     this.#group = group
@@ -58,7 +64,10 @@ export class TermMarkWriter {
     return this.#trackPending(lsn, append.length)
   }
 
-  /** Replaces all term marks with `mark`. Returns the journal sequence number to await for durability. */
+  /**
+   * Replaces all of the log's term marks (Raft entries that start a term or change the voters) with `mark`.
+   * Returns the journal sequence number to await for durability.
+   */
   reset(mark: Mark, startOffset: number, keepsClaim: boolean): number {
     const lsn = this.#journal.append({ type: 'reset', ref: this.#group.ref, mark, startOffset, keepsClaim })
     this.#pendingLsns = []

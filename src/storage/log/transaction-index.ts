@@ -34,7 +34,7 @@ export const TRANSACTION_INDEX_SUFFIX = '.txnindex'
 
 const ENTRY_BYTES = 34
 const ENTRY_VERSION = 0
-/** The number of entries per read or write. Processing them takes a fraction of a millisecond. */
+/** The number of `.txnindex` entries per read or write. Processing them takes a fraction of a millisecond. */
 const SLICE_ENTRIES = 4096
 
 /** Encodes entries of a `.txnindex` file. */
@@ -149,8 +149,8 @@ export class TransactionIndex {
   }
 
   /**
-   * Replaces the entries from `incompleteFrom` to `incompleteEnd` with those of a replay. `persist` writes
-   * them.
+   * Replaces the incomplete range of the aborted transaction index with the transactions found by a log
+   * replay. `persist` writes them.
    */
   replaceIncomplete(transactions: readonly AbortedTransaction[]): Promise<void> {
     return this.#enqueue(async () => {

@@ -11,8 +11,8 @@ import {
 } from './producer-snapshot.ts'
 
 /**
- * The largest encoded size of one slab. A chunk of four slabs (about 5,000 entries) encodes in under a
- * millisecond.
+ * The largest size of one slab (the state of up to 256 producers) in a snapshot file. A chunk of four slabs
+ * (about 5,000 entries) encodes in under a millisecond.
  */
 const SLAB_BYTES_MAX = SLAB_PRODUCERS_MAX * PRODUCER_BATCHES_RETAINED * PRODUCER_ENTRY_BYTES
 const CHUNK_BYTES = 4 * SLAB_BYTES_MAX
@@ -28,7 +28,10 @@ const CHUNK_BYTES = 4 * SLAB_BYTES_MAX
 export class PendingProducerSnapshot implements PendingSnapshot {
   #slabs: readonly ProducerSlab[]
 
-  /** References the slabs, which makes them copy-on-write until `release` is called. */
+  /**
+   * Captures a snapshot by referencing `slabs`, the blocks of producer state. They are copy-on-write until
+   * `release` is called.
+   */
   constructor(slabs: readonly ProducerSlab[]) {
     this.#slabs = slabs
     for (const slab of slabs) slab.snapshotRefCount++

@@ -65,7 +65,7 @@ const IN_TRANSACTION: ProducerCheckResult = { kind: 'in-transaction' }
 
 const NONE = -1
 const PRODUCERS_MAX = 100_000
-/** How many slots are processed between checks of the time slice. */
+/** How many entries of the producer table are processed between chances to yield to the event loop. */
 const SLICE_SLOTS = 256
 
 /**
@@ -95,8 +95,9 @@ export class ProducerStateManager {
   #logStartOffset = 0
 
   /**
-   * Above `producersMax`, the least recently active producers are evicted. Producers with an open transaction
-   * are exempt. So are the broker's own state machines, which may retry a batch after any delay.
+   * Creates the empty producer state of a partition. Above `producersMax`, the least recently active
+   * producers are evicted. Producers with an open transaction are exempt. So are the broker's own state
+   * machines, which may retry a batch after any delay.
    */
   constructor(options: { readonly producersMax?: number } = {}) {
     this.#producersMax = options.producersMax ?? PRODUCERS_MAX

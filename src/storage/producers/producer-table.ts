@@ -62,7 +62,10 @@ export class ProducerTable {
     else this.#lists.append(FREE, slot)
   }
 
-  /** Returns the slab of an occupied slot for reading. It is valid until the table is next modified. */
+  /**
+   * Returns the block of producer state (slab) that contains an occupied slot, for reading. It is valid until
+   * the table is next modified.
+   */
   slab(slot: number): ProducerSlab {
     return this.#slabs[slot >> SLAB_BITS]!
   }

@@ -5,7 +5,7 @@ const NEXT = 0
 const PREVIOUS = 1
 const LINKS_PER_SLOT = 2
 
-/** Shared by all empty instances, to avoid an allocation. */
+/** The link array that all empty `SlotLinkedLists` share, to avoid an allocation. */
 const NO_LINKS = new Int32Array(0)
 
 /**

@@ -9,7 +9,10 @@ import type { SegmentSummaryStore } from '../log/segment-summary-store.ts'
 import { completeInterruptedSwaps } from '../log/segment-swaps.ts'
 
 const INDEX_FILE_PATTERN = /\.(?:index|timeindex)$/
-/** Temporary files. A `.log.swap` file has already been renamed when this is checked. */
+/**
+ * Matches the names of temporary files in a partition directory. Recovery has already renamed any `.log.swap`
+ * file when this is checked.
+ */
 const TEMPORARY_FILE_PATTERN = /\.(?:tmp|cleaned|swap)$/
 
 /** Creates the segment objects of a log that is being opened. */

@@ -242,7 +242,10 @@ export class SegmentRepair {
     return createEmptyBatches(marks, from, discardedEnd)
   }
 
-  /** Like `fetchNext`, but gaps are expected. Empty batches fill a gap at the start or the end. */
+  /**
+   * Fetches the next batches for the repair of a compacted segment from another replica. Offset gaps are
+   * expected, and empty batches fill a gap at the start or the end.
+   */
   async #fetchCompacted(to: number): Promise<readonly Buffer[] | null> {
     const from = this.#newSegment.endOffset
     const { startOffset, marks } = this.#log

@@ -143,7 +143,10 @@ function isDeletedWithOwner({ before, after }: Change, transition: Transition): 
   return after === null && ![...transition.after.facts.keys()].some((key) => key.startsWith(owner))
 }
 
-/** Yields the canary strings in `bytes`. Skips the bare prefix, which is the name in prefixed ACLs. */
+/**
+ * Yields the canaries in `bytes`: marked strings that reveal data leaks. Skips the bare canary prefix, which
+ * is the name in prefixed ACLs.
+ */
 export function* canariesIn(bytes: Buffer): Generator<string> {
   for (let at = bytes.indexOf(CANARY); at >= 0; at = bytes.indexOf(CANARY, at + 1)) {
     const canary = bytes.toString('latin1', at, at + CANARY.length + 2)
@@ -152,8 +155,8 @@ export function* canariesIn(bytes: Buffer): Generator<string> {
 }
 
 /**
- * Returns the first canary in a response that the actor may not see and did not send, or null if there is
- * none.
+ * Returns the first canary (a marked secret string) in a response that the client may not see and did not
+ * send, or null if there is none.
  */
 export function leakedCanary(
   actor: Actor,

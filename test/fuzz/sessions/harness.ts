@@ -6,7 +6,7 @@ import { Random } from '../random.ts'
 import { REQUESTS_MAX, sessions } from './auth-fuzz-target.ts'
 import { MUTANT_HINTS, MUTANTS } from './mutants.ts'
 
-/** Each seed that is a multiple of this also fuzzes the service endpoints. */
+/** A fuzz run whose seed is a multiple of this also fuzzes the HTTP, Redis and gRPC endpoints. */
 const SERVICE_SEED_STEP = 40
 
 export const harness = defineHarness({

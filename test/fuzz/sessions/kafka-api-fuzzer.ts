@@ -432,7 +432,10 @@ export class KafkaRun {
     }
   }
 
-  /** Returns all canaries that a user has sent. A fetch session may return them in later responses. */
+  /**
+   * Returns all canaries (marked strings that reveal data leaks) that a user has sent. A fetch session may
+   * return them in later responses.
+   */
   #fetchedBy(user: string | null): Set<string> {
     const sentCanaries = this.#fetched.get(user) ?? new Set()
     this.#fetched.set(user, sentCanaries)

@@ -116,7 +116,7 @@ export const MUTANTS: readonly Mutant[] = [
   ),
 ]
 
-/** Arguments with which a mutant is found sooner. */
+/** Fuzzer arguments that detect a mutant (a deliberate bug) sooner, by mutant name. */
 export const MUTANT_HINTS: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(SERVICE_MUTANTS.map(({ name }) => [name, ['--services']])),
   'the PLAIN authorization ID is not verified': ['--seed', '14'],

@@ -185,7 +185,10 @@ class ServiceRun {
     }
   }
 
-  /** Random ACLs seldom allow a whole definition, so most attempts are given the permissions first. */
+  /**
+   * Tries to save a resource that acts with its owner's permissions, such as a webhook, as a random client.
+   * Random ACLs seldom allow that, so most attempts are granted the permissions first.
+   */
   async #saveDefinition(): Promise<void> {
     const random = this.#random
     const definition = random.pick(DEFINITIONS)

@@ -3,23 +3,31 @@ import type { EndpointFixture } from '../../integration/authorization/endpoints/
 import { YEARLY } from '../../integration/authorization/endpoints/resource-fixtures.ts'
 import { invariant } from '../target.ts'
 
-/** The name of each definition, and the prefix of its topics. */
+/** The name of each resource whose ownership is fuzzed, such as a webhook, and the prefix of its topics. */
 const OWNED = 'owned'
-/** Longer than a service needs to act on a record, a run or a rejected check. */
+/** How long to wait for a service to act on a record, a schedule run or a rejected rate-limit check. */
 const ACTION_MS = 300
 const CATCH_UP_MS_MAX = 30_000
 
-/** A stored definition that acts with the permissions of its owner. */
+/** A stored resource, such as a webhook, that acts with the permissions of its owner. */
 interface Definition {
   readonly path: string
   body(fixture: EndpointFixture): object
-  /** The permission to save it, which the owner does not have to keep. */
+  /**
+   * The permission needed to save the resource, such as a webhook. The owner does not have to keep it
+   * afterwards.
+   */
   readonly toSave: Permission
   /** The permissions that the owner needs at each use. */
   readonly toUse: readonly Permission[]
-  /** Gives the definition work as the super user, and returns a check of whether the work was done. */
+  /**
+   * Triggers the resource, such as a webhook, as the super user. Returns a function that checks whether the
+   * resource did its work.
+   */
   use?(fixture: EndpointFixture, id: string): Promise<() => Promise<boolean>>
-  /** Work that arrives during a pause is done after it. */
+  /**
+   * Whether the resource, such as a webhook, processes work that arrived while it was paused once it resumes.
+   */
   readonly catchesUp?: boolean
 }
 
@@ -71,12 +79,15 @@ export const DEFINITIONS: readonly Definition[] = [
 ]
 
 /**
- * Models the owner of each definition, and validates that a definition works exactly while its owner has the
- * permissions.
+ * Models the owners of resources such as webhooks, and validates that each resource works exactly while its
+ * owner has the permissions.
  */
 export class OwnedDefinitions {
   readonly #fixture: EndpointFixture
-  /** null: the owner was deleted. A definition without an entry belongs to the super user. */
+  /**
+   * The owner of each resource, such as a webhook, or null if the owner was deleted. A resource without an
+   * entry belongs to the super user.
+   */
   readonly #owners = new Map<Definition, Identity | null>()
   readonly #pending: (() => Promise<boolean>)[] = []
   #useCount = 0
@@ -122,7 +133,10 @@ export class OwnedDefinitions {
     }
   }
 
-  /** Gives every definition work. The active ones must do it, and the paused ones must not. */
+  /**
+   * Triggers every owned resource, such as a webhook. The active ones must do their work, and the paused ones
+   * must not.
+   */
   async checkWork(): Promise<void> {
     const checks = new Map<Definition, () => Promise<boolean>>()
     for (const definition of DEFINITIONS)
@@ -139,7 +153,10 @@ export class OwnedDefinitions {
     }
   }
 
-  /** Resumes every definition under the super user, and validates that the pauses lost nothing. */
+  /**
+   * Resumes every owned resource, such as a webhook, under the super user, and validates that no work was
+   * lost while it was paused.
+   */
   async finish(): Promise<void> {
     await this.#takeOver()
     await this.checkStatus()

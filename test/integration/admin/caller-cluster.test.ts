@@ -25,7 +25,10 @@ const SCOPED = {
   scope: createApiKeyScope([{ operation: 'delete', type: 'topic', pattern: 'literal', name: 'mine' }]),
 }
 
-/** Starts brokers. `as` opens the client that a route on broker 1 would get. */
+/**
+ * Starts secured brokers. The returned `as` opens the admin client that an HTTP handler on broker 1 would use
+ * for a given principal.
+ */
 async function start(options: Parameters<typeof AdminApi.start>[0]) {
   const onReady = vi.spyOn(BrokerHttpServer.prototype, 'onReady')
   const api = await AdminApi.start({ isSecured: true, ...options })

@@ -20,7 +20,7 @@ import {
 import { summarizeResponse } from './response-summary.ts'
 
 const PRINCIPAL = 'User:bob'
-/** Kafka's default maximum, which outlasts the survey. */
+/** The timeout of the test's transactions: Kafka's default maximum, so that none expires during the test. */
 const TRANSACTION_MS = 900_000
 
 /**

@@ -174,7 +174,10 @@ export class OwnerFixture {
     return this.receiver.received.filter((one) => one.path === path).map(({ body }) => body)
   }
 
-  /** The sum of the metric of paused definitions over all brokers. */
+  /**
+   * Returns how many of a service's resources, such as webhooks, are paused, summed over the metrics of all
+   * brokers.
+   */
   async pausedCount(service: string): Promise<number> {
     const headers = { authorization: `Basic ${btoa('admin:admin-secret')}` }
     const series = `millrace_service_paused_definitions{service="${service}"} `

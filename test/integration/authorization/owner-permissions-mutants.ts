@@ -9,7 +9,10 @@ const mutant = (name: string, scenario: string, file: string, find: string, repl
   edits: [edit(file, find, replace)],
 })
 
-/** Each removes one check of an owner's permissions. */
+/**
+ * Deliberate bugs for mutation testing. Each removes one check that a service acts with the permissions of a
+ * resource's owner.
+ */
 export const OWNER_MUTANTS: readonly (Mutant & { readonly scenario: string })[] = [
   mutant(
     'a definition is saved without authorization',

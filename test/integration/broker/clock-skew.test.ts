@@ -11,7 +11,7 @@ import { produce } from '../../support/clients/kafka-request-helpers.ts'
 import { recordsOf } from '../../support/fixtures/delay-topic-fixture.ts'
 
 const MONTH_MS = 30 * 86_400_000
-/** Longer than one poll of the clocks and one check of retention. */
+/** Simulated time to wait so that the brokers poll the clocks and check retention at least once. */
 const CHECKED_MS = 2500
 
 let cluster: MemoryCluster

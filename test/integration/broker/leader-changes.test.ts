@@ -30,7 +30,7 @@ const CONTEXT = {
   connection: { closed: false, principal: ANONYMOUS },
 } as unknown as RequestContext
 
-/** Three replicas, of which the first leads and has committed one record. */
+/** Starts a test Raft group of three replicas, of which the first leads and has committed one record. */
 async function start() {
   const group = await ReplicaGroup.open(['1', '2', '3'], ['4'])
   const [first, second] = group.replicas as [TestReplica, TestReplica]

@@ -1,7 +1,10 @@
 import { expect, test } from 'vitest'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 
-/** In simulated time, which advances only while waiting and excludes CPU time. */
+/**
+ * The longest that a produce may take while its leader shuts down gracefully. In simulated time, which
+ * advances only while waiting and excludes CPU time.
+ */
 const GAP_MS_MAX = 200
 const SETTLE_MS = 3000
 

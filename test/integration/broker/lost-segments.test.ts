@@ -9,7 +9,7 @@ let cluster: MemoryCluster
 afterEach(() => cluster.stop())
 
 const TRANSACTIONS = 5
-/** A transaction takes two offsets, and has a segment of its own. */
+/** The number of offsets per test transaction. Each transaction has a segment of its own. */
 const OFFSETS = 2
 
 /** Creates a topic whose even transactions are committed and whose odd transactions are aborted. */

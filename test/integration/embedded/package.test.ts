@@ -11,6 +11,8 @@ const directory = testDirectory(join(packageRoot, 'dist'))
 const PUBLISHED_PATHS = [
   /^dist\/bundle\/[\w-]+\.js$/,
   /^dist\/bundle\/swagger-ui\/(?:swagger-ui[\w.-]+|LICENSE|NOTICE)$/,
+  /^dist\/bundle\/console\/(?:index\.html|LICENSES\.txt|\w+-\w+\.(?:js|css|svg))$/,
+  /^docs\/images\/console-\w+\.png$/,
   /^dist\/types\/[\w/-]+\.d\.ts$/,
   /^dist\/bin\/millrace\.cjs$/,
   /^deploy\/[\w.]+$/,
@@ -28,6 +30,7 @@ test('the npm package contains only runtime files, public types and docs', async
   expect(paths).toEqual(
     expect.arrayContaining([
       'dist/bundle/index.js',
+      'dist/bundle/console/index.html',
       'dist/bundle/swagger-ui/swagger-ui-bundle.js',
       'dist/types/index.d.ts',
       'README.md',

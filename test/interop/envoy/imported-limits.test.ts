@@ -12,7 +12,7 @@ import { promisesSettled } from '../../support/runtime/wait.ts'
 
 const rate = (count: number, unit = 'day') => `rate_limit: { unit: ${unit}, requests_per_unit: ${count} }`
 
-/** A broker that is not the leader, with an imported configuration. */
+/** Creates the rate limiter of a non-leader broker, with limits imported from Envoy descriptors in YAML. */
 function brokerOf(descriptors: string) {
   const fixture = new LimiterFixture()
   const limits = new LimitChecker(fixture.port())

@@ -39,8 +39,8 @@ class TrialGenerator {
   /** The descriptors of the configuration, for requests that are likely to match. */
   readonly #paths: (readonly (readonly [key: string, pattern: string])[])[] = []
   /**
-   * Overrides use one unit, because envoyproxy/ratelimit mixes up the counters of windows that start
-   * together.
+   * The time unit of all per-request limit overrides. They share one, because envoyproxy/ratelimit mixes up
+   * the counters of windows that start together.
    */
   readonly #overrideUnit: string
 

@@ -44,7 +44,7 @@ interface ChaosPlan {
   readonly log: (line: string) => void
 }
 
-/** `gapsMs` has one failover time for each partition whose leader was killed. */
+/** The result of a chaos run. `gapsMs` has one failover time for each partition whose leader was killed. */
 interface ChaosReport extends LoadReport {
   readonly rounds: number
   /** The number of responses per service, as text. */
@@ -76,12 +76,13 @@ const HTTP_SETTINGS = {
   'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,HTTP:SASL_PLAINTEXT',
   'listener.name.http.plain.sasl.jaas.config': 'x required user_chaos="chaos";',
 }
-/** Startup is slow on an overloaded host. */
+/** How long to wait for a broker to become ready. Startup is slow on an overloaded host. */
 const READY_MS_MAX = 120_000
 const LOAD_MS_MAX = 1500
 const FAULT_MS_MAX = 5000
 /**
- * Longer than `broker.session.timeout.ms` (9 s), `replica.lag.time.max.ms` above and `delete.retention.ms`.
+ * The duration of a fault that must outlast `broker.session.timeout.ms` (9 s), `replica.lag.time.max.ms` and
+ * `delete.retention.ms`.
  */
 const LASTING_FAULT_MS = 12_000
 const REPAIR_MS_MAX = 90_000

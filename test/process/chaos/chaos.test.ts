@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { runUnchecked } from '../../support/runtime/child-process.ts'
 import { builtFile } from '../../support/runtime/package-root.ts'
 
-/** A smoke test with one fault. For a full run, use `npm run harness -- chaos`. */
+/** The arguments of a chaos smoke test with one fault. For a full run, use `npm run harness -- chaos`. */
 const ARGS = [
   '--runs',
   '1',

@@ -24,7 +24,10 @@ export class FaultRecorder implements FaultTimeline {
     this.#clocks = clocks
   }
 
-  /** Includes the second after each fault, because a busy client may respond late on a closed connection. */
+  /**
+   * The times at which a fault may have broken connections. Includes the second after each fault, because a
+   * busy client may respond late on a closed connection.
+   */
   get disconnectTimesMs(): readonly number[] {
     return this.faultTimesMs.flatMap((ms) => [ms, ms + STEP_MS, ms + 2 * STEP_MS])
   }

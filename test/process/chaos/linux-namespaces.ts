@@ -89,8 +89,8 @@ function changeRate(namespaceArgs: readonly string[], device: string, bitsPerSec
 }
 
 /**
- * Packets are dropped at their first hop. That is the router, or the broker for packets from clients, which
- * run on the router.
+ * Adds or deletes the routing rules that drop packets from one node to another at their first hop. That is
+ * the router, or the broker for packets from clients, which run on the router.
  */
 function changeRule(change: 'add' | 'delete', from: number, to: number): void {
   const namespaceArgs = from === CLIENTS ? ['-n', hostName(to)] : []

@@ -7,8 +7,11 @@ import { seededRandom } from '../../support/data/seeded-random.ts'
 import { freePorts } from '../../support/runtime/free-ports.ts'
 import type { CrashServer } from './crash-runner.ts'
 
-/** Segments are small, so that some kills happen during a segment roll. */
-/** Long runs store more responses for idempotency keys than the default budget holds. */
+/**
+ * Broker configs for crash tests. Small segments make some kills hit a segment roll. The memory budget of the
+ * built-in services is raised, because long runs store more responses for idempotency keys than the default
+ * holds.
+ */
 const SETTINGS = { 'log.segment.bytes': '1048576', 'service.memory.bytes': String(4 * 1024 ** 3) }
 const KILL_ALL_PROBABILITY = 0.2
 

@@ -32,7 +32,7 @@ interface LoadOptions {
   readonly directory: string
   /** A Python interpreter with confluent_kafka, or null to run without librdkafka clients. */
   readonly python: string | null
-  /** See `WorkloadTarget`. */
+  /** Records per 20 ms, for producers with an adjustable rate. Default: 20. */
   readonly recordsPerTick?: number
 }
 

@@ -111,7 +111,10 @@ async function createPlan(options: Values<typeof OPTIONS>): Promise<Plan> {
   }
 }
 
-/** Brokers may still be writing. Their exit handler was registered earlier, so it kills them first. */
+/**
+ * Deletes the run's data directory at process exit, unless `--keep` is set. Brokers may still be writing, but
+ * their exit handler was registered earlier and kills them first.
+ */
 function removeDataOnExit({ directory, options }: Plan): void {
   if (!options.keep) process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
 }

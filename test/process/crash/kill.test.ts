@@ -4,7 +4,9 @@ import { testDirectory } from '../../support/runtime/test-directory.ts'
 import { standaloneServer } from './brokers-under-test.ts'
 import { runCrashRounds } from './crash-runner.ts'
 
-/** A smoke test. For a full run, use `npm run harness -- crash --runs 100`. */
+/**
+ * The number of broker kills in the smoke test. For a full run, use `npm run harness -- crash --runs 100`.
+ */
 const ROUNDS = 3
 const SEED = 20
 

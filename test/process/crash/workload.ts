@@ -101,8 +101,8 @@ function kafkajsClient(bootstrap: string): Kafka {
 }
 
 /**
- * kafkajs does not refresh its metadata after a request timeout. With its defaults, it retries a frozen
- * leader until the metadata expires, five minutes later.
+ * The request timeout and maximum metadata age for kafkajs. It does not refresh metadata after a request
+ * timeout, so by default it retries a frozen leader for five minutes.
  */
 const FAILOVER_MS = 5_000
 

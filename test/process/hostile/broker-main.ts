@@ -14,7 +14,10 @@ const settings = Object.fromEntries(
 )
 const broker = await EmbeddedBroker.start({ dataDirectory: process.argv[2]!, settings })
 
-/** Linux only. The first field is this thread's CPU time in ns. */
+/**
+ * The descriptor of this thread's scheduler statistics file (Linux only). Its first field is the thread's CPU
+ * time in ns.
+ */
 const schedstat = openSync('/proc/thread-self/schedstat', 'r')
 const text = Buffer.alloc(64)
 

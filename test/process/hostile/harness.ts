@@ -24,7 +24,10 @@ interface Result {
 }
 
 const TOPIC = 'neighbour'
-/** An abuse can take a long time to set up or to finish a round. */
+/**
+ * How long to wait for a child process's next output line. A denial-of-service attack can take a long time to
+ * set up or to finish a round.
+ */
 const OUTPUT_TIMEOUT_MS = 300_000
 const MIB = 1024 * 1024
 const BEGIN = '<!-- hostile: begin -->'

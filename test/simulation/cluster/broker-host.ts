@@ -238,7 +238,10 @@ export class BrokerHost {
     return new Promise(() => {})
   }
 
-  /** A dead process cannot listen or connect, even if its pending promises still run. */
+  /**
+   * Creates the network access of a simulated broker process. A dead process cannot listen or connect, even
+   * if its pending promises still run.
+   */
   #createNetwork(process: SimulatedProcess): Network {
     const network = this.#context.network.at(this.name)
     const never = new Promise<never>(() => {})
@@ -251,7 +254,7 @@ export class BrokerHost {
     }
   }
 
-  /** Outbound HTTP is not affected by network partitions. */
+  /** Creates the outbound HTTP client of a simulated broker process. Network partitions do not affect it. */
   #createSender(process: SimulatedProcess): HttpSender {
     const { outboundHttp, onError } = this.#context
     const never = new Promise<never>(() => {})
@@ -328,8 +331,8 @@ export class BrokerHost {
 }
 
 /**
- * An injected disk error can interrupt the damaging of files. The broker then starts with the damage done so
- * far.
+ * Rethrows any error except an injected disk failure. Such a failure can interrupt deliberate file
+ * corruption; the broker then starts with the damage done so far.
  */
 function unlessInjected(error: unknown): void {
   if (!String(error).includes('injected failure')) throw error

@@ -38,7 +38,10 @@ export class ClientConnection implements ConnectionReader {
     wire.start(this)
   }
 
-  /** @throws NoResponseError */
+  /**
+   * Connects a simulated Kafka client to one broker.
+   * @throws NoResponseError
+   */
   static async open(
     network: Network,
     host: string,

@@ -97,7 +97,7 @@ export class ClusterSimulation {
   /** The times at which a leadership ended, by partition. */
   readonly deposedMs = new Map<string, number[]>()
 
-  /** `print` receives each line of the event log. */
+  /** Creates a simulated cluster for `scenario`. `print` receives each line of the event log. */
   constructor(scenario: Scenario, print?: (line: string) => void) {
     const { seed, brokers, late, hosts } = scenario
     this.scenario = scenario

@@ -74,7 +74,10 @@ export class CompactedTopicClients {
     }
   }
 
-  /** A deleted key is never written again, so a replica that revives it stays wrong until the final check. */
+  /**
+   * Sets and deletes random keys of a compacted topic until the run ends. A deleted key is never written
+   * again, so a replica that revives it stays wrong until the final check.
+   */
   async #writeKeys(
     { process }: ClusterClient,
     prefix: string,

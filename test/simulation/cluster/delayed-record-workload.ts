@@ -9,7 +9,10 @@ const DELAY_TOPIC = 'waiting'
 /** The short retention forces the broker to rewrite records with long delays. */
 const DELAY_TOPIC_CONFIGS = { 'delayed.target': TARGET, 'retention.ms': '5000', 'segment.ms': '2000' }
 const RECORDS_MAX = 4
-/** Some records are due immediately, and others only after several failovers. */
+/**
+ * The longest delivery delay of a test record. Some records are due immediately, and others only after
+ * several failovers.
+ */
 const DELAY_MS_MAX = 30_000
 const POLL_MS = 2_000
 /** How long to wait for late duplicates. */

@@ -12,7 +12,10 @@ const IDLE_TOPIC = 'idle'
 const OFFSETS_TOPIC = '__consumer_offsets'
 const IDLE_ELECTIONS = 80
 const COORDINATOR_ELECTIONS = 30
-/** The bounds are far below one per election, and leave room for state that is released lazily. */
+/**
+ * The most term marks (entries that record the start of a Raft term) that a replica may keep after many
+ * elections. Far below one per election, with a margin for lazy cleanup.
+ */
 const MARKS_MAX = 30
 const MACHINES_MAX = 10
 const POLL_MS = 10

@@ -28,7 +28,10 @@ interface Fault {
 }
 
 const DOWNTIME_MS_MAX = 5_000
-/** Longer than the default retention of records, committed offsets and producer IDs. */
+/**
+ * The error of a deliberately wrong broker clock. It exceeds the default retention of records, committed
+ * offsets and producer IDs.
+ */
 const CLOCK_ERROR_MS = 30 * 86_400_000
 /** The probability that a run includes a given kind of fault. */
 const KIND_PROBABILITY = 0.5

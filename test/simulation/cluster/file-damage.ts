@@ -118,7 +118,10 @@ export async function damageJournal(simulation: ClusterSimulation, host: BrokerH
   simulation.countEvent(`a file is damaged: ${JOURNAL_NAME}`)
 }
 
-/** A clean shutdown matters, because the next start then skips the scan of the logs. */
+/**
+ * Stops a broker or cuts its power, and returns a function that restarts it after applying `damage` to its
+ * disk. Clean shutdowns are included because the next start then skips the log scan.
+ */
 function restartWith(
   simulation: ClusterSimulation,
   host: BrokerHost,

@@ -12,8 +12,8 @@ import { simulate } from './simulate.ts'
 const TAIL_LINES = 120
 const MUTANT_MS_MAX = 1_800_000
 /**
- * A change to the broker changes the run of every seed. If the recorded seed misses a mutant, later seeds are
- * tried.
+ * How many seeds to try per mutant (deliberate bug), starting at its recorded seed. That seed may miss,
+ * because any change to the broker changes every run.
  */
 const MUTANT_SEEDS = 100
 
@@ -45,7 +45,10 @@ function mutants({ known }: Values<typeof OPTIONS>) {
   return { list: SIM_MUTANTS.filter(({ isQuick }) => isQuick || !known), detect }
 }
 
-/** Accepts only the violation that the mutant should cause. */
+/**
+ * Runs the cluster simulator on a build with a deliberate bug. Returns the finding if it is the violation
+ * that the bug should cause, and otherwise null.
+ */
 async function detect(mutant: SimMutant): Promise<string | null> {
   const command = ['cluster', '--first', '--seed', mutant.seed, '--runs', MUTANT_SEEDS, ...mutant.args]
   const finding = await rerunMutated(command, MUTANT_MS_MAX)(mutant)

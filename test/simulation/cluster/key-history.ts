@@ -16,7 +16,10 @@ export function tableOf(records: readonly FetchedRecord[]): ReadonlyMap<string, 
  * The values that each key of a compacted partition may have. Each key must have a single, sequential writer.
  */
 export class KeyHistory {
-  /** null stands for an absent key. A key has several entries after a commit with an unknown outcome. */
+  /**
+   * The values that each key of the compacted topic may have; null means absent. A key has several after a
+   * commit with an unknown outcome.
+   */
   readonly #allowed = new Map<string, readonly (string | null)[]>()
 
   /** Records a write. A null value deletes the key. */

@@ -15,9 +15,12 @@ import { TransactionalProducer } from './transactional-producer.ts'
  * timeouts.
  */
 const ROUND_MS_MAX = 30_000
-/** Longer than fencing. */
+/** The duration of a short simulated outage: longer than it takes to fence a broker. */
 const SHORT_OUTAGE_MS = 12_000
-/** Longer than replica.lag.time.max.ms and the broker's other timeouts, which are at most 30 s. */
+/**
+ * The duration of a long simulated outage. It exceeds replica.lag.time.max.ms and the broker's other
+ * timeouts, which are at most 30 s.
+ */
 const LONG_OUTAGE_MS = 35_000
 const EXTRA_MS_MAX = 10_000
 const POLL_MS = 200
@@ -140,8 +143,8 @@ class ProgressProbe {
   }
 
   /**
-   * The transaction directly follows the creation of its topic, while some brokers may not know the topic
-   * yet.
+   * Checks availability: creates a topic, commits a transaction and an offset, and produces to `targets`. The
+   * transaction directly follows the topic's creation, while some brokers may not know the topic yet.
    */
   async run(targets: readonly Target[]): Promise<void> {
     this.#round++

@@ -3,7 +3,10 @@ import type { BrokerHost } from './broker-host.ts'
 import type { ClusterSimulation } from './cluster-simulation.ts'
 
 const ISOLATION_MS_MAX = 6_000
-/** A membership change completes within a few milliseconds. */
+/**
+ * The longest delay before a fault aimed at a Raft membership change, which completes within a few
+ * milliseconds.
+ */
 const VOTER_CHANGE_MS_MAX = 8
 const TERMS_MAX = 5
 /** A sync delay that exceeds the timeout of a leadership transfer. */

@@ -132,7 +132,8 @@ export class TransactionalProducer {
   }
 
   /**
-   * `next` is the session for the next transaction, or null if the coordinator did not confirm the result.
+   * Sends EndTxn to commit or abort. In the result, `next` is the producer session for the next transaction,
+   * or null if the coordinator did not confirm the outcome.
    */
   async #end(
     session: Session,

@@ -2,7 +2,10 @@ import type { PartitionId } from '../../../src/state-machine/service/service-mac
 import { RESENT_PREFIX } from './resending-word-count.ts'
 import { Violation } from './violation.ts'
 
-/** The effects that one state machine has committed for one target, and how many of them were delivered. */
+/**
+ * The output records (effects) that one state machine has committed for one target partition, and how many of
+ * them were delivered.
+ */
 interface TargetEffects {
   readonly target: PartitionId
   readonly firstSequence: number
@@ -11,12 +14,13 @@ interface TargetEffects {
 }
 
 /**
- * Compares the effects in a state machine's committed log with the records that its targets have committed.
+ * Compares the output records (effects) in a state machine's committed log with the records that their target
+ * partitions have committed.
  */
 export class EffectHistory {
   readonly #byTarget = new Map<string, TargetEffects>()
   readonly #ofDeletedTopics: TargetEffects[] = []
-  /** The values of all effects ever decided. */
+  /** The values of all output records that the state machine has ever emitted. */
   readonly values = new Set<string>()
   readonly #isDeleted: (topicId: string) => boolean
 
@@ -33,7 +37,10 @@ export class EffectHistory {
       this.#byTarget.set(keyOf(target), { target, firstSequence, values: [], deliveredCount: 0 })
   }
 
-  /** Records a committed effect. Returns true if it is new, and false if a checkpoint repeats it. */
+  /**
+   * Records an output record that the state machine committed for `target`. Returns true if it is new, and
+   * false if a checkpoint repeats it.
+   */
   decided(target: PartitionId, sequence: number, value: string): boolean {
     this.begin(target, 0)
     const effects = this.#byTarget.get(keyOf(target))!
@@ -82,7 +89,10 @@ export class EffectHistory {
       }
   }
 
-  /** Checks that every effect was delivered, or returned as undeliverable if its topic was deleted. */
+  /**
+   * Checks that every output record of the state machine was delivered, or returned as undeliverable if its
+   * topic was deleted.
+   */
   checkAllDelivered(): void {
     for (const { target, values, deliveredCount } of [...this.#ofDeletedTopics, ...this.#byTarget.values()])
       for (const value of values.slice(deliveredCount)) {

@@ -35,12 +35,15 @@ interface RunProfile {
   readonly withTransactions: boolean
   readonly outrunsReaders: boolean
   readonly beginsNearWrap: boolean
-  /** Whether targets lose their producer state, which permits duplicate effects. */
+  /** Whether output partitions lose their idempotent producer state, which permits duplicate records. */
   readonly losesProducerState: boolean
   readonly startsAt: 'earliest' | 'latest'
   readonly outboxBytesMax: number
   readonly batchBytesMax: number
-  /** Whether state machines consume digests instead of single records. */
+  /**
+   * Whether state machines consume digests (pre-aggregated summaries of input records) instead of single
+   * records.
+   */
   readonly digests: boolean
 }
 
@@ -63,11 +66,17 @@ const BROKERS = 3
 const ATTEMPTS_MAX = 4
 const USERS = 32
 const SEQUENCES = 2 ** 31
-/** Large enough for a complete digest, which cannot be split. */
+/**
+ * A batch size that fits a complete digest (a pre-aggregated summary of input records), which cannot be
+ * split.
+ */
 const DIGEST_BATCH_BYTES = 2_200
 const WORDS = ['a', 'b', 'c', 'd', '-a', '-b']
 
-/** Runs the real code that decides commands, sends effects and reads sources on simulated partitions. */
+/**
+ * Runs the real state machine code for handling commands, writing output records (effects) and reading input
+ * topics on simulated partitions.
+ */
 export class EffectsSimulation {
   readonly random: Random
   readonly clock: Clock
@@ -78,7 +87,7 @@ export class EffectsSimulation {
   readonly machines: readonly MachinePartition[]
   readonly sources: readonly SourcePartition[]
   readonly hosts: readonly Host[]
-  /** Ordered from oldest to newest. */
+  /** The current and stale leaderships of the simulated state machine partitions, oldest first. */
   leaderships: Leadership[] = []
   readers: ActiveReader[] = []
   #nextProducerId = 1_000

@@ -7,7 +7,10 @@ const STORED_REPLIES = 'src/state-machine/service/idempotency-store.js'
 const WRAPPER = 'src/state-machine/service/service-wrapper.js'
 const SENDER = 'src/state-machine/service/outbox-sender.js'
 const READER = 'src/state-machine/service/source-reader.js'
-/** The simulated partitions implement part of the protocol, so they are mutated too. */
+/**
+ * The compiled file of the simulated output partition. It implements part of the exactly-once protocol, so
+ * mutation tests edit it too.
+ */
 const TARGET = 'test/simulation/effects/target-partition.js'
 const SOURCE = 'test/simulation/effects/source-partition.js'
 /** The example state machine, for the rules that service authors must follow. */

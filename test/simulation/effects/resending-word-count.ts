@@ -15,13 +15,22 @@ export const OUTPUT = 'output'
 /** The value prefix of an effect that is resent after it was undeliverable. */
 export const RESENT_PREFIX = 'again '
 
-/** An event that lists the names of the records that it consumed from a digest. */
+/**
+ * A word-count event that lists the names of the input records that it consumed from a digest (a
+ * pre-aggregated summary).
+ */
 export type DigestedEvent = WordEvent & { readonly names?: readonly string[] }
 
-/** The most records per word that the state machine accepts in a coarse digest. */
+/**
+ * The most records per word that the word-count state machine accepts in a coarse digest (a pre-aggregated
+ * summary of input records).
+ */
 const COARSE_RECORDS_MAX = 3
 
-/** A word count that resends the pending effects of a deleted topic to the re-created topic. */
+/**
+ * A word-count test service that resends its pending output records for a deleted topic to the re-created
+ * topic.
+ */
 export class ResendingWordCount extends WordCount {
   consumeDigest(digest: unknown): readonly DigestedEvent[] | null {
     const { isFine, names: namesByWord } = digest as DigestedWords

@@ -2,7 +2,7 @@ import { type RecordCursor, readRecord } from '../../../src/protocol/records.ts'
 import { partitionOfKey } from '../../../src/state-machine/partition-of-key.ts'
 import type { SourceDigest } from '../../../src/state-machine/service/input-aggregation.ts'
 
-/** The part of a digest for one state machine: record names, by word. */
+/** One state machine's share of a pre-aggregated summary of input records: record names, by word. */
 export interface DigestedWords {
   readonly isFine: boolean
   readonly names: ReadonlyMap<string, readonly string[]>

@@ -10,7 +10,9 @@ import { nextTurn } from '../../support/runtime/wait.ts'
 const VOTERS = ['1', '2', '3']
 const LOG_CONFIG = { segmentBytesMax: 700, indexIntervalBytes: 200, fileDeleteDelayMs: 0 }
 const MESSAGES_MAX = 60
-/** Batches have several records, so that the log start can fall inside a batch. */
+/**
+ * The most records per test batch. Batches have several, so that the log start offset can fall inside one.
+ */
 const RECORDS_MAX = 3
 const RECOVERY_ROUNDS_MAX = 50
 /** One in this many runs starts with a single voter and adds others. */

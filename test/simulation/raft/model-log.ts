@@ -5,7 +5,10 @@ import { type Mark, Marks } from '../../../src/raft/model/term-marks.ts'
 import type { HardState } from '../../../src/raft/raft-group.ts'
 import { endPosition, type LogChange, type ReplicatedLog } from '../../../src/raft/replicated-log.ts'
 
-/** Far fewer than a broker keeps, so that replicas often differ in which empty terms they have dropped. */
+/**
+ * How many Raft terms without records the simulated log keeps. Far fewer than a broker keeps, so that
+ * replicas often differ in which ones they have dropped.
+ */
 const EMPTY_TERMS_MAX = 2
 
 /** A model batch: one value, and the term in which it was written. */
@@ -38,9 +41,12 @@ interface JournalState {
 export interface InitialLog {
   readonly marks: readonly Mark[]
   readonly batches?: readonly Batch[]
-  /** Default: the replica has not voted since the last term in the log. */
+  /** The replica's initial Raft term and vote. Default: it has not voted since the last term in the log. */
   readonly vote?: HardState
-  /** The durability claim. Default: the log end, so the replica has lost nothing. */
+  /**
+   * The highest log position that the replica may have acknowledged as durable. Default: the log end, so the
+   * replica has lost nothing.
+   */
   readonly claim?: LogPosition
 }
 
@@ -283,8 +289,8 @@ export class ModelLog implements ReplicatedLog {
   }
 
   /**
-   * Whether the last term mark is durable, empty and has this replica as sole voter. Only learners can also
-   * have it.
+   * Whether a new term mark (the entry that starts a Raft term) replaces the last one. The last must be
+   * durable, have no records and have this replica as sole voter, so only learners can also have it.
    */
   #isReplacedBy({ startOffset, voters, oldVoters }: Mark): boolean {
     const last = this.marks.last()
@@ -353,13 +359,19 @@ export class ModelLog implements ReplicatedLog {
     this.#startTruncation(true)
   }
 
-  /** Discards any sync in progress, because it covers the log as it was before the truncation. */
+  /**
+   * Starts truncating the simulated log. Discards any sync in progress, because it covers the log as it was
+   * before the truncation.
+   */
   #startTruncation(isReset: boolean): void {
     this.#flush = null
     this.#truncation = { requiredRecords: this.#records.length, isReset, hasBegun: false }
   }
 
-  /** After a reset, recovery ignores the file until the journal records that the old files are deleted. */
+  /**
+   * Completes a truncation of the simulated log. After a reset, recovery ignores the batch file until the
+   * Raft journal records that the old files are deleted.
+   */
   #finishTruncation(isReset: boolean): void {
     this.#truncation = null
     if (!isReset) return

@@ -86,7 +86,10 @@ export class ModelReplica {
     }
   }
 
-  /** See `ModelLog.crash`. */
+  /**
+   * Simulates a process crash or a power loss. The disk keeps all synced and some unsynced data, then loses
+   * `lostFraction` of the batches.
+   */
   crash(isPowerLoss: boolean, lostFraction: number): void {
     this.group = null
     this.#pending = []

@@ -15,7 +15,10 @@ const SKIP_LONGEST_LOG_WAIT = edit(
   'if (true)',
 )
 
-/** Makes an intact replica vote by its log alone, ignoring its durability claim. */
+/**
+ * A mutation that makes an intact Raft replica vote by its log alone, ignoring the highest position that it
+ * may have acknowledged (its durability claim).
+ */
 const WITHOUT_CLAIMS = edit(
   VOTING,
   'if (claim !== null && comparePositions(position, claim) < 0)',
@@ -152,7 +155,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   ),
 ]
 
-/** Each removes a rule that makes it safe to drop the marks of empty terms (ADR 41). */
+/** Deliberate Raft bugs. Each removes a rule that makes it safe to forget terms without records (ADR 41). */
 export const ELECTION_MUTANTS: readonly Mutant[] = [
   {
     name: 'a follower expects its leader to have every committed empty term',

@@ -75,7 +75,10 @@ export class PatternGenerator {
     return this.#list(() => this.#item(first, last, names))
   }
 
-  /** `end` is the maximum of the field, if that differs from `last`. */
+  /**
+   * Generates one item of a cron field, such as a wildcard, range or step, from the values `first` to `last`.
+   * `end` is the maximum of the field, if that differs from `last`.
+   */
   #item(first: number, last: number, names: readonly string[], end = last): Item<number> {
     const from = this.#between(first, last)
     const to = this.#between(from, last)

@@ -1,4 +1,7 @@
-/** The mutants that each of the later trials finds. */
+/**
+ * The names of deliberate storage bugs (mutants), by the disk fault scenario that detects them. Lists only
+ * scenarios that run late.
+ */
 const MUTANTS_BY_TRIAL: Readonly<Record<string, readonly string[]>> = {
   'file corruption': ['an index rebuilt from a corrupt segment is treated as complete'],
   'disk faults in a running broker': [

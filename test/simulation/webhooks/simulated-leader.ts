@@ -33,7 +33,7 @@ interface Entry {
 
 /** Is notified of commits and failovers. */
 interface Observer {
-  /** Called with the effects of each committed decision. */
+  /** Called with the output records (effects) of each committed command of the webhook state machine. */
   committed(effects: readonly Effect[]): void
   /** Called when the leader changes and uncommitted decisions are lost. */
   onFailover(): void
@@ -52,7 +52,7 @@ export class SimulatedLeader {
   process: SimulatedProcess
   /** If set, every command from the worker is rejected with this reason. */
   rejection: Rejection | null = null
-  /** See `WorkerContext.saturatedTopics`. */
+  /** The topics that are reported to the webhook worker as having too many pending writes in the outbox. */
   readonly saturatedTopics = new Set<Uuid>()
   /** While true, the worker's commands are decided but not committed. */
   isStalled = false

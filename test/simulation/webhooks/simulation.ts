@@ -28,7 +28,10 @@ const TOTAL_WEIGHT = ACTIONS.reduce((sum, [weight]) => sum + weight, 0)
  */
 const DRAIN_MS = 400_000
 const IDLE_MS = 60_000
-/** Allows for topic polling and long-poll timeouts during `IDLE_MS`. */
+/**
+ * The most timers that may fire while webhook delivery is idle for one minute. Allows for topic polling and
+ * long-poll timeouts.
+ */
 const IDLE_TIMERS_MAX = 3_000
 
 /**

@@ -7,11 +7,14 @@ import { sleep } from '../runtime/wait.ts'
 
 /** Options for starting a broker process. */
 interface BrokerOptions {
-  /** Retained when the broker stops. Default: a temporary directory, which `stop` deletes. */
+  /**
+   * The broker's data directory, which is retained when it stops. Default: a temporary directory, which
+   * `stop` deletes.
+   */
   readonly dataDirectory?: string
-  /** Default: 127.0.0.1. */
+  /** The host on which the test broker listens. Default: 127.0.0.1. */
   readonly host?: string
-  /** Default: 0, which picks a free port. */
+  /** The test broker's Kafka port. Default: 0, which picks a free port. */
   readonly port?: number
   /** File descriptor limit. Default: that of this process. */
   readonly openFilesMax?: number

@@ -61,7 +61,10 @@ export class MultiAuthBroker {
     this.#sign = sign
   }
 
-  /** `settings` are additional broker configs. */
+  /**
+   * Starts an in-process broker with a listener for each security protocol. `settings` are additional broker
+   * configs.
+   */
   static async start(
     directory: string,
     settings: Readonly<Record<string, string>> = {},

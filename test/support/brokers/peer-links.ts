@@ -99,7 +99,9 @@ class Link {
   readonly #owner: LinkOwner
   readonly #caller: Socket
   readonly #calleeNode: number
-  /** undefined until HELLO arrives; null if the caller has no node id. */
+  /**
+   * The node id of the connecting broker. Undefined until its HELLO frame arrives; null if it has no node id.
+   */
   #callerNode: number | null | undefined = undefined
   #callee: Socket | null = null
   #hello: Buffer = Buffer.alloc(0)

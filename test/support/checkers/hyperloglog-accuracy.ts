@@ -3,7 +3,10 @@ import { HyperLogLog } from '../../../src/base/sketch/hyperloglog.ts'
 import { sampleSketch } from '../data/hyperloglog-sampler.ts'
 import { RandomBits } from '../data/random-bits.ts'
 
-/** Larger sketches are sampled instead of built element by element. */
+/**
+ * The largest cardinality at which a HyperLogLog sketch is built element by element. Larger sketches are
+ * sampled.
+ */
 const ADDED_MAX = 10_000
 
 /** The relative error of HyperLogLog estimates at one cardinality. */

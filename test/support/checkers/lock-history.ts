@@ -10,7 +10,7 @@ export type LockOperation = {
   | { readonly kind: 'renewed' | 'released' | 'lost'; readonly token: number }
 )
 
-/** An operation prepared for the search, in which every grant has a token. */
+/** A lock operation prepared for the linearizability search, in which every grant has a fencing token. */
 type Step = LockOperation & { readonly token?: number }
 
 /** The state of the lock after a step. */
@@ -25,7 +25,10 @@ interface LockState {
 }
 
 interface SearchNode extends LockState {
-  /** The applied steps are all those before `from`, plus those in `more`. */
+  /**
+   * The index before which the linearizability search has applied all lock operations. `more` lists the later
+   * ones that it has also applied.
+   */
   readonly from: number
   readonly more: readonly number[]
 }

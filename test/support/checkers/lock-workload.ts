@@ -26,7 +26,7 @@ export interface LockClient {
   readonly sleep: (ms: number) => Promise<void>
   /** Backs off before a retry. */
   readonly pause: () => Promise<void>
-  /** Resolves to null if the request was rejected or no response arrived. */
+  /** Sends a lock request. Resolves to null if it was rejected or no response arrived. */
   readonly send: (request: LockClientRequest) => Promise<LockClientResponse | null>
 }
 
@@ -42,7 +42,7 @@ const RELEASE_PROBABILITY = 0.7
  * be linearizable.
  */
 export class LockWorkload {
-  /** By lock name. */
+  /** The recorded operations of each lock, by lock name. */
   readonly #histories = new Map<string, LockOperation[]>(NAMES.map((name) => [name, []]))
 
   /** All operations so far. */

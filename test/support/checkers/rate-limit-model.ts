@@ -14,7 +14,9 @@ export class LimitModel {
   #level = 0
   #levelMs = 0
 
-  /** `periodMs`: the duration of the window or lease. */
+  /**
+   * Creates a reference model of one key of a rate limit. `periodMs` is the duration of the window or lease.
+   */
   constructor(definition: LimitDefinition, periodMs: number) {
     const { algorithm, burst, limit } = definition
     this.#definition = definition

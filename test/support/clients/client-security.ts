@@ -14,7 +14,10 @@ export function clientSecurity(): ClientSecurity {
   return loadCommandConfig(io).security
 }
 
-/** The kafkajs default of 1 s is too short for a TLS handshake if all CPUs are busy. */
+/**
+ * The kafkajs connection timeout with TLS. The default of 1 s is too short for a handshake if all CPUs are
+ * busy.
+ */
 const HANDSHAKE_MS_MAX = 5_000
 
 /** Creates a kafkajs client with logging turned off. */

@@ -18,9 +18,9 @@ export interface Outcome {
 /** One way to check the limit `api` of the default domain, which must have `match: { user: '*' }`. */
 export interface LimitEndpoint {
   readonly name: string
-  /** Whether a rejected cost is charged too. */
+  /** Whether this rate limiter endpoint counts the cost of a rejected request against the limit. */
   readonly chargesRejected?: true
-  /** Whether a cost of 0 means 1. */
+  /** Whether this rate limiter endpoint treats a request cost of 0 as 1. */
   readonly needsCost?: true
   check(key: string, cost: number): Promise<Outcome>
   refund?(key: string, cost: number): Promise<Outcome>

@@ -63,7 +63,7 @@ export class TransactionalClient {
     return { error: errorName(errorCode), producerId, producerEpoch }
   }
 
-  /** The error of each partition, in the order of the request. */
+  /** Sends AddPartitionsToTxn. Resolves to the error of each partition, in request order. */
   async addPartitions(
     partitions: Partitions,
     overrides: Overrides & { verifyOnly?: boolean } = {},

@@ -5,7 +5,10 @@ import {
 } from '../../../src/cli/security/certificates.ts'
 import type { TlsOptions, TlsOptionValues } from '../../../src/security/tls/tls-options.ts'
 
-/** Covers both the start time of a `ManualEnvironment` and the real time. */
+/**
+ * The validity period of test certificates. It covers both the start time of the manual test clock and the
+ * real time.
+ */
 const VALIDITY = { notBefore: new Date('2020-01-01T00:00:00Z'), notAfter: new Date('2100-01-01T00:00:00Z') }
 
 /** A CA with a server certificate for 127.0.0.1 and localhost, and a client certificate for alice. */

@@ -68,7 +68,7 @@ export class FakeBroker {
     server.on(event, (socket: Socket) => this.#serve(socket))
   }
 
-  /** Pass a key and certificate in `tls` to serve TLS. */
+  /** Starts a fake Kafka broker with scripted responses. Pass a key and certificate in `tls` to serve TLS. */
   static async listen(handlers: FakeHandlers = {}, tls: TlsOptions | null = null): Promise<FakeBroker> {
     const server = tls === null ? createServer() : createTlsServer(tls)
     const broker = new FakeBroker(server, handlers)

@@ -57,7 +57,7 @@ export class FakeIo implements Io {
     for await (const chunk of this.inputChunks) yield Buffer.from(chunk)
   }
 
-  /** Uses one input chunk per prompt. */
+  /** Simulates password prompts, using one chunk of the fake stdin as the response to each. */
   async promptSecrets(prompts: readonly string[]): Promise<readonly string[]> {
     this.notes.push(...prompts)
     const typed: string[] = []

@@ -3,7 +3,10 @@ import { NamespaceState } from '../../../src/extensions/counters/state/namespace
 import { MemoryPool } from '../../../src/state-machine/service/memory-account.ts'
 import { MemoryBudget, type PartitionMemory } from '../../../src/state-machine/service/memory-budget.ts'
 
-/** Returns a partition's memory in which every pool has `bytes`, and no reserve. */
+/**
+ * Returns the memory budget of one partition of a built-in service, in which every pool has a capacity of
+ * `bytes` and no reserve.
+ */
 export function limitedMemory(bytes: number, userPercent = 100, resourcePercent = 100): PartitionMemory {
   const config = {
     totalBytes: () => bytes,

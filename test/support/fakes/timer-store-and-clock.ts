@@ -17,7 +17,7 @@ export class MemoryBlocks implements TimerBlockStore {
   readonly stored = new Map<number, Buffer>()
   acceptsWrites = true
   writeCount = 0
-  /** Operations wait until this is resolved. */
+  /** Operations on the fake timer storage wait for this promise, so a test can stall them. */
   ready = Promise.resolve()
   readonly #used = new Set<number>()
   readonly #reading = new Set<number>()

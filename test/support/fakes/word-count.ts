@@ -13,12 +13,15 @@ export type WordCommand =
   | { readonly kind: 'add'; readonly word: string; readonly by: number; readonly why?: string }
   /** Moves a word's entire count to another word. */
   | { readonly kind: 'move'; readonly word: string; readonly to: string }
-  /** Adds one at `dueMs`. */
+  /** A command that adds one to the word's count at `dueMs`. */
   | { readonly kind: 'later'; readonly word: string; readonly dueMs: number }
 export type WordQuery = { readonly word: string }
 export type WordReply = { readonly count: number }
 
-/** `count` sets an absolute value, and `changed` applies a delta. A count that reaches 0 is deleted. */
+/**
+ * An event of the word-count test service. `count` sets an absolute value, and `changed` applies a delta. A
+ * count that reaches 0 is deleted.
+ */
 export type WordEvent =
   | { readonly kind: 'count'; readonly word: string; readonly count: number }
   | { readonly kind: 'changed'; readonly word: string; readonly by: number }
@@ -39,7 +42,7 @@ export class WordCount implements ServiceMachine<WordCommand, WordEvent, WordRep
   readonly #timerQueue: TimerQueue
   readonly #output: string | null
   #nextId = 0
-  /** Effects that were reported as undeliverable. */
+  /** The service's output records (effects) that were reported as undeliverable. */
   readonly returned: Effect[] = []
 
   constructor(timerQueue: TimerQueue, output: string | null = null) {

@@ -9,7 +9,7 @@ const { NONE, INVALID_REQUEST, POLICY_VIOLATION, UNSUPPORTED_VERSION } = ERROR_C
 const RATE = 'producer_byte_rate'
 
 type Entity = readonly (readonly [entityType: string, entityName: string | null])[]
-/** A null value removes the quota. */
+/** Client quota changes as key-value pairs. A null value removes the quota. */
 type Quotas = readonly (readonly [key: string, value: number | null])[]
 type Filter = readonly (readonly [entityType: string, matchType?: number, match?: string | null])[]
 

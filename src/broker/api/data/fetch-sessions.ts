@@ -74,7 +74,7 @@ const MEMORY_BYTES_MAX = 64 * 1024 * 1024
 const SESSION_BYTES = 512
 /** The estimated memory use of one partition of a fetch session, without the topic name. */
 const TARGET_BYTES = 320
-/** The number of partitions processed between checks of the time slice. */
+/** The number of Fetch partitions processed between checks of whether to yield to the event loop. */
 const PARTITIONS_PER_CHUNK = 500
 
 /**
@@ -233,8 +233,8 @@ function targetBytes(topic: string): number {
 }
 
 /**
- * Converts the partitions of a large Fetch request to targets, and yields to the event loop whenever the time
- * slice expires.
+ * Builds the fetch session entry of each partition in a large Fetch request, periodically yielding to the
+ * event loop.
  */
 export async function collectFetchTargets(
   topics: FetchTopics,
@@ -252,8 +252,8 @@ export async function collectFetchTargets(
 }
 
 /**
- * Adds or updates `targets` from the result of `collectFetchTargets`. Returns the additional memory used, in
- * bytes.
+ * Adds or updates a fetch session's partitions from the result of `collectFetchTargets`. Returns the
+ * additional memory used, in bytes.
  */
 function mergeTargets(
   targets: Map<string, FetchTarget>,
@@ -276,7 +276,8 @@ function mergeTargets(
 }
 
 /**
- * Adds or updates `targets` from the topics of a Fetch request. Returns the additional memory used, in bytes.
+ * Adds or updates a fetch session's partitions from the topics of a Fetch request. Returns the additional
+ * memory used, in bytes.
  */
 function mergeTopics(targets: Map<string, FetchTarget>, topics: FetchTopics): number {
   let bytes = 0

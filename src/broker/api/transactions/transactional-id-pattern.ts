@@ -23,7 +23,10 @@ type PatternNode =
 const PATTERN_LENGTH_MAX = 255
 const REPEAT_MAX = 1000
 const STATES_MAX = 4000
-/** Bounds the time to compile a pattern. `STATES_MAX` does not, because an empty group adds no state. */
+/**
+ * The maximum number of nodes in a regular expression after its repetitions are expanded. Bounds compile
+ * time, which `STATES_MAX` does not, because an empty group adds no state.
+ */
 const EXPANDED_NODES_MAX = 20_000
 const GROUP_DEPTH_MAX = 50
 

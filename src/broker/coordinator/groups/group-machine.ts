@@ -85,7 +85,10 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
   /** A counter that numbers offset commits in log order. */
   #sequence = 0
 
-  /** @param memory The memory account that all group state machines of a broker share. */
+  /**
+   * Creates the state machine for the consumer groups of one `__consumer_offsets` partition.
+   * @param memory The memory account that all group state machines of a broker share.
+   */
   constructor(config: GroupConfig, memory: GroupMemory = GroupMemory.create(config.memoryBytesMax)) {
     this.#config = config
     this.#memory = memory.createChild()

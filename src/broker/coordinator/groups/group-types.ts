@@ -48,7 +48,7 @@ export interface MemberRecord extends MemberIdentity {
  * empty since `stateTimestampMs`.
  */
 export interface GroupRecord {
-  /** Empty if no member has ever joined. */
+  /** The group's protocol type, such as `consumer`. Empty if no member has ever joined. */
   readonly protocolType: string
   readonly generation: number
   readonly protocol: string | null
@@ -120,7 +120,7 @@ export interface JoinCommand {
  */
 export interface SyncCommand extends MemberCommand {
   readonly kind: 'sync'
-  /** Null if the client does not send a protocol type. */
+  /** The protocol type in the SyncGroup request, or null if the client sent none. */
   readonly protocolType: string | null
   readonly protocol: string | null
   /** The assignments computed by the group leader. Empty in requests from other members. */
@@ -184,7 +184,10 @@ export interface FetchOffsetsCommand {
   readonly topics: readonly TopicPartitions[] | null
   /** If true, partitions with a pending transactional commit return UNSTABLE_OFFSET_COMMIT (KIP-447). */
   readonly requireStable: boolean
-  /** Hides the offsets of deleted topics. The caller must confirm the IDs with a metadata read barrier. */
+  /**
+   * Looks up current topic IDs, so that OffsetFetch hides the offsets of deleted topics. The caller must
+   * confirm the IDs with a metadata read barrier.
+   */
   readonly topicIdOf?: TopicIdOf
 }
 

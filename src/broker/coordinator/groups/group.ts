@@ -38,7 +38,7 @@ export class Group {
 
   state: Exclude<GroupState, 'Dead'> = 'Empty'
   generation = 0
-  /** Null if no member has ever joined. */
+  /** The group's protocol type, such as `consumer`. Null if no member has ever joined. */
   protocolType: string | null = null
   protocol: string | null = null
   leader: string | null = null
@@ -54,8 +54,8 @@ export class Group {
   /** The monotonic time at which the session expiry timer fires, or Infinity if the timer is not set. */
   sessionTimerDueMs = Number.POSITIVE_INFINITY
   /**
-   * Null if unknown: this is not a consumer group, a member's metadata is malformed, or the subscriptions are
-   * too large.
+   * The topics that the group's members subscribe to. Null if unknown: this is not a consumer group, a
+   * member's metadata is malformed, or the subscriptions are too large.
    */
   #subscribedTopics: ReadonlySet<string> | null = null
   readonly #memberCountByProtocol = new Map<string, number>()

@@ -188,7 +188,10 @@ export function deleteAllOffsets(group: Group, decision: GroupDecisionBuilder): 
     deleteOffset(group, topic, partition, decision)
 }
 
-/** Deletes the group's offsets for deleted topics. Stops when the decision has `eventsMax` events. */
+/**
+ * Deletes the group's offsets for deleted topics. Stops when `decision`, the output of the current
+ * coordinator command, has `eventsMax` events.
+ */
 export function deleteOffsetsOfTopics(
   group: Group,
   { topics, untilMs }: TopicsDeletedCommand,

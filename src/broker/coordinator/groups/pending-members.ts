@@ -9,7 +9,10 @@ export class PendingMembers {
   readonly #deadlines = new Map<string, number>()
   readonly #memory: ByteAccount
 
-  /** @param memory The account that the pending member IDs are charged to. */
+  /**
+   * Creates an empty set of member IDs that were issued but not yet used in JoinGroup.
+   * @param memory The account that they are charged to.
+   */
   constructor(memory: ByteAccount) {
     this.#memory = memory
   }

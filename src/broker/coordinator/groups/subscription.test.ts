@@ -6,7 +6,7 @@ import {
 import { encodeVersioned } from '../../../protocol/version-prefix.ts'
 import { parseSubscribedTopics } from './subscription.ts'
 
-/** Encodes a subscription at version 0. */
+/** Encodes a consumer's topic subscription (its JoinGroup metadata) at version 0. */
 function subscription(...topics: readonly string[]): Buffer {
   const value = { ...defaultConsumerProtocolSubscription(), topics: [...topics] }
   return Buffer.from(encodeVersioned(writeConsumerProtocolSubscription, 0, value))

@@ -1,12 +1,18 @@
 /** The configuration of the transaction coordinator. */
 export interface TransactionConfig {
-  /** transaction.max.timeout.ms */
+  /** The longest transaction timeout that a producer may request (transaction.max.timeout.ms). */
   readonly timeoutMsMax: number
-  /** transaction.abort.timed.out.transaction.cleanup.interval.ms */
+  /**
+   * The interval between checks for timed-out transactions
+   * (transaction.abort.timed.out.transaction.cleanup.interval.ms).
+   */
   readonly timeoutCheckMs: number
-  /** transactional.id.expiration.ms */
+  /** How long an inactive transactional ID is kept (transactional.id.expiration.ms). */
   readonly idExpirationMs: number
-  /** transaction.remove.expired.transaction.cleanup.interval.ms */
+  /**
+   * The interval between checks for expired transactional IDs
+   * (transaction.remove.expired.transaction.cleanup.interval.ms).
+   */
   readonly expirationCheckMs: number
   /**
    * How long a request waits for the previous transaction's markers before it fails with

@@ -104,10 +104,14 @@ export class TransactionMachine
   readonly #waiters = new Map<string, Waiter[]>()
   readonly #memory: ByteAccount
   readonly #isKnownTopic: (topicId: Uuid) => boolean
-  /** The transactional IDs for which `needsBarrier` is true. */
+  /**
+   * The transactional IDs whose transaction may have written to a topic that this broker's metadata does not
+   * list yet.
+   */
   readonly #idsNeedingBarrier = new Set<string>()
 
   /**
+   * Creates the state machine of one `__transaction_state` partition.
    * @param memory The account that all transaction state machines of a broker share.
    * @param isKnownTopic Returns whether a topic is in this broker's metadata image.
    */

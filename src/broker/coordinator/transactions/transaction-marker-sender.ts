@@ -101,8 +101,8 @@ export class TransactionMarkerSender {
   }
 
   /**
-   * Retries a marker write until it is committed. Writes the marker again if the topic's ID has changed after
-   * `barrier`.
+   * Retries writing a transaction marker until it is committed. `barrier` resolves when this broker's
+   * metadata is up to date; if the topic's ID has changed by then, the marker is written again.
    */
   async #write(
     topic: string,

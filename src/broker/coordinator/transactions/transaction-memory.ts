@@ -1,7 +1,8 @@
 import type { TransactionRecord } from './transaction-types.ts'
 
 /**
- * Heap overhead per object, excluding strings, rounded up from measurements. A character counts as two bytes.
+ * Heap overhead per transactional ID, topic and partition, excluding strings, rounded up from measurements. A
+ * character counts as two bytes.
  */
 const ID_BYTES = 1024
 const TOPIC_BYTES = 256

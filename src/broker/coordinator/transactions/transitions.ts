@@ -21,7 +21,7 @@ interface ReplyOnly {
   readonly error: ErrorName
 }
 
-/** A transition that replaces the stored record. The request succeeds. */
+/** The outcome of a successful transaction request that replaces the transactional ID's stored state. */
 interface Write {
   readonly kind: 'write'
   readonly record: TransactionRecord

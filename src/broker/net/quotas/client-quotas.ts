@@ -66,11 +66,16 @@ interface CachedQuotas {
  * burst.
  */
 interface ClientQuotaOptions {
-  /** quota.window.num x quota.window.size.seconds. */
+  /**
+   * How many seconds of unused quota can accumulate as a burst: quota.window.num x quota.window.size.seconds.
+   */
   readonly burstSeconds: number
-  /** quota.window.size.seconds. */
+  /** The duration of one quota sample window (quota.window.size.seconds). */
   readonly windowSeconds: number
-  /** Like `burstSeconds`, from the controller.quota.window settings. */
+  /**
+   * How many seconds of unused controller_mutation_rate quota can accumulate as a burst, from the
+   * controller.quota.window settings.
+   */
   readonly mutationBurstSeconds: number
   /**
    * Returns whether Kafka's byte rate quotas apply to the cluster as a whole. Default: they apply per broker.
@@ -100,7 +105,10 @@ export class ClientQuotas {
   readonly #cache = new WeakMap<object, CachedQuotas>()
   #changeCount = 0
 
-  /** Call `onQuotasChanged` after every change to `table`. */
+  /**
+   * Creates the enforcer of the client quotas in `table`. Call `onQuotasChanged` after every change to
+   * `table`.
+   */
   constructor(
     table: QuotaTable,
     options: ClientQuotaOptions,

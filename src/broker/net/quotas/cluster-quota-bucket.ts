@@ -9,11 +9,11 @@ export interface BucketUsage {
   readonly epoch: number
   /** The cumulative usage in this epoch, so that the next report makes up for a lost one. */
   readonly used: number
-  /** The usage since the previous report. */
+  /** The quota that the sending broker's clients have used since its previous usage report. */
   readonly delta: number
   /**
-   * The time until the sender's bucket would be full, excluding `delta`. Negative if it would have been full
-   * for that long.
+   * The time until the sending broker's token bucket would be full, excluding the usage since its previous
+   * report (`delta`). Negative if it would have been full for that long.
    */
   readonly fullInMs: number
 }

@@ -23,7 +23,7 @@ class QuotaCluster {
     ],
   ])
   readonly brokers: ClientQuotas[] = []
-  /** The messages, as `from>to`. */
+  /** The quota usage reports sent between the simulated brokers, as `from>to`. */
   readonly messages: string[] = []
   deliveryOf: (from: number, to: number) => Delivery = () => 'arrives'
 

@@ -10,8 +10,8 @@ const REPORT_INTERVAL_MS = 200
 /** Reporting stops after this long without local usage or incoming reports. */
 const IDLE_TIMEOUT_MS = 2000
 /**
- * A broker that was unreachable for this long is sent a reset, so that it does not charge the usage that it
- * missed.
+ * A broker that was unreachable for this long must discard this broker's earlier quota usage reports, so that
+ * it does not charge clients for the usage that it missed.
  */
 const RESET_AFTER_MS = 1000
 /** The maximum number of buckets in one usage report. The rest follow in the next report. */
@@ -75,7 +75,10 @@ export class ClusterQuotaTracker implements ClusterBucketOwner {
   readonly #rounds: PeriodicTask
   #isIdle = true
 
-  /** `sizeOf` returns a bucket's size under the current quotas, or null if the quota does not exist. */
+  /**
+   * Creates a tracker of cluster-wide quota usage. `sizeOf` returns a token bucket's size under the current
+   * quotas, or null if the quota does not exist.
+   */
   constructor(
     environment: Environment,
     peers: QuotaPeers,
@@ -88,7 +91,10 @@ export class ClusterQuotaTracker implements ClusterBucketOwner {
     this.#buckets = new QuotaBuckets((size, key) => new ClusterQuotaBucket(key, ++this.#epoch, size, this))
   }
 
-  /** Changes when buckets are evicted. See `QuotaBuckets`. */
+  /**
+   * The number of eviction passes over the quota token buckets. When it changes, callers must look up their
+   * cached buckets again.
+   */
   get sweepCount(): number {
     return this.#buckets.sweepCount
   }

@@ -17,7 +17,8 @@ export class ConnectionQuotas {
   readonly #hostNameByAddress = new Map<string, string>()
 
   /**
-   * Call `onQuotaChanged` after every change to `table`. Up to `burstSeconds` of unused quota can accumulate.
+   * Creates the enforcer of per-IP connection rate quotas. Call `onQuotaChanged` after every change to
+   * `table`. Up to `burstSeconds` of unused quota can accumulate.
    */
   constructor(table: QuotaTable, burstSeconds: number, environment: Environment, resolve: ResolveHost) {
     this.#table = table

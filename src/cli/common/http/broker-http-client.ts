@@ -60,7 +60,10 @@ export class BrokerHttpClient implements HttpClient {
   readonly PUT: HttpClient['PUT'] = this.#json.PUT
   readonly POST: HttpClient['POST'] = this.#json.POST
   readonly DELETE: HttpClient['DELETE'] = this.#json.DELETE
-  /** A client that behaves as the SDK's own: it has no timeout, and rejects with `HttpProblemError`. */
+  /**
+   * A broker HTTP client that behaves like the SDK's default: it has no timeout, and rejects with
+   * `HttpProblemError`.
+   */
   readonly sdk = this.#createClient((request) =>
     this.#send(request, request.signal).catch((error: unknown) => {
       request.signal.throwIfAborted()

@@ -58,7 +58,10 @@ export async function listTopicPartitions(cluster: Cluster, topic: string): Prom
   return (await findTopic(cluster, topic)).partitions.map(({ index }) => ({ topic, partition: index }))
 }
 
-/** Returns the offset of one position in each of the partitions, by `partitionKey`. */
+/**
+ * Resolves a position, such as the end or a timestamp, to an offset in each of the partitions. The result is
+ * keyed by `partitionKey`.
+ */
 export function offsetsAt(
   cluster: Cluster,
   partitions: readonly TopicPartition[],

@@ -47,7 +47,7 @@ export function NameField({
   return <TextField {...props} label={kind} suggestions={data ?? []} hint={isUnknown && warning} />
 }
 
-/** The type and name of one resource. */
+/** The form fields for the type and name of one ACL resource. */
 export function ResourceFields({ value: { type, name }, onChange }: Binding<Resource>) {
   const Field = type === 'topic' ? TopicField : TextField
   return (

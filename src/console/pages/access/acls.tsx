@@ -19,7 +19,10 @@ import {
 } from './rules.ts'
 import { SecuritySetup, WithAcls } from './setup.tsx'
 
-/** Listing ACLs scans all of them, so it is repeated less often than other requests. */
+/**
+ * Polling options for ACL lists. The interval is longer than for other requests, because listing scans all
+ * ACLs.
+ */
 export const ACL_POLLING = { refreshMs: 15_000, debounceMs: 100 }
 
 function Principal({ principal }: { readonly principal: string }) {

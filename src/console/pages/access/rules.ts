@@ -11,7 +11,7 @@ export interface Resource {
   readonly name: string
 }
 
-/** Each of the operations on each of the resources, which is what one CLI command can express. */
+/** A set of ACL permissions: each of `operations` on each of `resources`. One CLI command can express it. */
 export interface Grant {
   readonly resources: readonly Resource[]
   readonly operations: readonly Operation[]

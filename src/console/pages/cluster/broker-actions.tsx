@@ -9,7 +9,7 @@ import { Loaded, Notice } from '../../ui/status.tsx'
 import type { Broker } from './brokers.tsx'
 import { Rebalance } from './move-actions.tsx'
 
-/** Polls what a drain has to move, and what blocks it. */
+/** Polls a preview of draining broker `id`: what must move to other brokers, and what blocks the drain. */
 export function useDrainPreview(id: number) {
   return useQuery(
     [id],
@@ -54,7 +54,7 @@ export function DrainOrReturn({ broker: { id, state } }: { readonly broker: Brok
   )
 }
 
-/** The lifecycle actions that apply to a broker in its state. */
+/** The buttons that apply to a broker in its current state, such as maintenance, drain and decommission. */
 export function BrokerActions({ broker }: { readonly broker: Broker }) {
   const { id, state, online } = broker
   return (

@@ -58,7 +58,7 @@ export function DiskUsage({
   )
 }
 
-/** Warns that a list lacks the entries of some brokers. */
+/** Warns that a cluster-wide list may be incomplete, because the brokers in `ids` did not respond. */
 export function MissingBrokers({ ids = [] }: { readonly ids: readonly number[] | undefined }) {
   return ids.length === 0 ? null : (
     <Notice tone="warning">

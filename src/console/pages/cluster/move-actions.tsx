@@ -98,7 +98,7 @@ function MoveFields({ partitions, brokers, values: { ids }, set }: MoveProps & F
   )
 }
 
-/** The button that cancels the moves of `partitions`. Default: all moves. */
+/** The button that cancels the replica reassignments of `partitions`. Default: all reassignments. */
 export function CancelMoves({ partitions }: { readonly partitions?: readonly Partition[] }) {
   return (
     <Action

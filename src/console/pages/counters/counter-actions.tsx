@@ -15,7 +15,7 @@ const UPDATES = { add: 'Amount', uniq: 'Unique element', top: 'Top item', quanti
 interface SavedSettings {
   readonly namespace: string
   readonly settings: CounterSettings
-  /** The ETag, or null if the namespace has no settings. */
+  /** The ETag of the counter namespace's settings, or null if it has none. */
   readonly version: string | null
 }
 

@@ -15,7 +15,9 @@ import { TopicField } from '../topics/topic-field.tsx'
 interface RedriveProps {
   readonly topic: string
   readonly label: string
-  /** Default: all dead letters that have not been redriven. */
+  /**
+   * The dead-letter records to redrive (send back for processing). Default: all that have not been redriven.
+   */
   readonly letters?: readonly DeadLetter[]
   readonly reason?: string
 }
@@ -75,7 +77,10 @@ export function RedriveAction({ topic, label, letters, reason = '' }: RedrivePro
   )
 }
 
-/** Previews the destinations. Any writer of the topic can forge them, so the redrive uses only the checked ones. */
+/**
+ * Previews the destination topics of a dead-letter redrive. Any writer of the dead-letter topic can forge
+ * them, so the redrive uses only those that the user leaves checked.
+ */
 function Destinations({
   topic,
   values: { reason, onlyTo = [] },

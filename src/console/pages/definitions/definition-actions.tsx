@@ -27,7 +27,10 @@ interface ChangeProps {
   readonly type: keyof typeof EFFECTS
   readonly verb: keyof typeof VERBS
   readonly of: readonly { readonly id: string }[]
-  /** The ETag that a single definition must have to be deleted. */
+  /**
+   * The ETag that the webhook or schedule must still have to be deleted. Applies only when deleting a single
+   * one.
+   */
   readonly version?: string
 }
 

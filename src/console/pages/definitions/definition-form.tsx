@@ -7,7 +7,10 @@ import { TopicField } from '../topics/topic-field.tsx'
 /** The text of each form field, by its path. */
 export type Texts = Readonly<Record<string, string>>
 
-/** Converts between a value of a definition and the text of its field. `parse` throws if the text is invalid. */
+/**
+ * Converts between a setting in a JSON definition, such as a webhook, and the text of its form field. `parse`
+ * throws if the text is invalid.
+ */
 interface Codec {
   format(value: unknown): string
   parse(text: string): unknown
@@ -15,10 +18,13 @@ interface Codec {
 
 /** One setting of a JSON definition, such as a webhook. An empty field selects the broker's default. */
 export interface Field {
-  /** The location in the definition, such as `retry.profile`. */
+  /** The dotted path of this form field's setting in the edited JSON object, such as `retry.profile`. */
   readonly path: string
   readonly label: string
-  /** Default: the value is the text. */
+  /**
+   * Converts between the setting's JSON value and the text in its form field. Default: the text is stored as
+   * a string.
+   */
   readonly codec?: Codec
   /** The CLI option that accepts the field's text, or each element of a list. */
   readonly flag?: string
@@ -88,7 +94,7 @@ const PAIRS = listOf(
   '\n',
 )
 
-/** An object of strings, with one `name: value` per line. */
+/** Converts between an object of strings and form field text with one `name: value` per line. */
 export const NAMED_VALUES: Codec = {
   format: (value: Texts) => PAIRS.format(Object.entries(value)),
   parse: (text) => Object.fromEntries(PAIRS.parse(text) as string[][]),
@@ -98,7 +104,10 @@ function valueAt(definition: object, path: string): unknown {
   return path.split('.').reduce<unknown>((parent, key) => (parent as Texts | null)?.[key], definition)
 }
 
-/** Returns whether a field's text would parse to another value, as if a list element contains a comma. */
+/**
+ * Returns whether a setting would change if formatted as form field text and parsed again, for example
+ * because a list element contains a comma.
+ */
 function isAmbiguous({ path, codec = TEXT }: Field, definition: object): boolean {
   const value = valueAt(definition, path)
   const text = value && codec !== JSON_VALUE ? codec.format(value) : ''
@@ -109,7 +118,7 @@ function isAmbiguous({ path, codec = TEXT }: Field, definition: object): boolean
   }
 }
 
-/** Returns the text of each field for a definition. */
+/** Formats the settings of a JSON definition, such as a webhook, as form field texts keyed by path. */
 export function textsOf(fields: readonly Field[], definition: object): Texts {
   return Object.fromEntries(
     fields.map(({ path, codec }) => {
@@ -173,7 +182,10 @@ export function flagsOf(
   )
 }
 
-/** Returns the settings that a definition specifies, by label, for `Properties`. */
+/**
+ * Returns the settings that a webhook or schedule specifies, keyed by label, for display in a `Properties`
+ * list.
+ */
 export function settingsOf(fields: readonly Field[], definition: object) {
   const texts = textsOf(fields, definition)
   return Object.fromEntries(

@@ -141,7 +141,10 @@ function DelayTopicPage({ topic }: { readonly topic: string }) {
   )
 }
 
-/** Resolves to null if retention has deleted the record. The broker then delivers its own copy. */
+/**
+ * Loads a delayed record by its `PARTITION/OFFSET` ID. `data` is null if retention has deleted the record;
+ * the broker then delivers its own copy.
+ */
 async function loadPayload(topic: string, id: string, signal: AbortSignal) {
   const [partition = 0, offset = 0] = id.split('/').map(Number)
   const query = { partition, offset, direction: 'forward', limit: 1 } as const

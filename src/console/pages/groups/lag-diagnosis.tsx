@@ -16,7 +16,10 @@ export function nextRecordUrl({ topic, partition, committed_offset = 0 }: GroupP
   return href(['topics', topic, 'records', partition, committed_offset])
 }
 
-/** Compares the recent samples of a group since its last change of state. Returns null if there is only one. */
+/**
+ * Computes a consumer group's lag trend from the recent samples since its last change of state. Returns null
+ * if there are fewer than two.
+ */
 export function trendOf(history: readonly { readonly timeMs: number; readonly sample: Group }[]) {
   const last = history.at(-1)
   const recent = history

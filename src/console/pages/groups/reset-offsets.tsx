@@ -59,7 +59,7 @@ export function ResetOffsets(props: ResetProps) {
   )
 }
 
-/** Returns the selected target as a CLI option and as fields of the request. */
+/** Returns the position selected in the offset reset form, as a CLI option and as request fields. */
 function targetOf({ to, time, shift, offset, source }: Values) {
   return {
     latest: { flag: { to: 'end' }, fields: {} },

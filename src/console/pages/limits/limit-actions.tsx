@@ -15,7 +15,10 @@ export interface LimitRef {
   readonly name: string
 }
 
-/** The button that sends a burst of checks. By default it sends slightly more than `limit` allows. */
+/**
+ * The button that tests a rate limit with a burst of checks. By default it sends slightly more than `limit`
+ * allows.
+ */
 export function TestLimit({ name, domain, limit }: LimitRef & { readonly limit: number }) {
   return (
     <Action

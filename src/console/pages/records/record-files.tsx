@@ -108,7 +108,10 @@ function jsonLine(record: StoredRecord): string {
   return JSON.stringify(Object.fromEntries(COLUMNS.map((name) => [name, record[name]])))
 }
 
-/** An apostrophe stops spreadsheets from running a cell as a formula, or from rounding a long number. */
+/**
+ * Formats a record as one CSV line. Prefixes a cell with an apostrophe if a spreadsheet would run it as a
+ * formula or round it as a long number.
+ */
 function csvLine(record: StoredRecord): string {
   return COLUMNS.map((name) => {
     const value = record[name]

@@ -78,7 +78,10 @@ async function extend<Row>(
   }
 }
 
-/** Adds the records after `last.previous`. If more have arrived than a tail keeps, jumps to the newest. */
+/**
+ * Polls a topic's live tail, and prepends the new records to the `last` page. If more have arrived than the
+ * tail keeps, jumps to the newest.
+ */
 async function tail<Row>(last: SearchPage<Row> | undefined, request: Request<Row>): Promise<SearchPage<Row>> {
   if (last === undefined) return request({ limit: PAGE_SIZE })
   const page = await request({ direction: 'forward', cursor: last.previous, limit: LIVE_RECORDS_MAX })

@@ -6,7 +6,7 @@ import { Loaded, Notice } from '../../ui/status.tsx'
 import { Time } from '../../ui/values.tsx'
 import type { Texts } from '../definitions/definition-form.tsx'
 
-/** The names of common patterns. */
+/** The display names of common cron patterns. */
 export const PRESETS: Texts = {
   '@every 10s': 'Every 10 seconds',
   '* * * * *': 'Every minute',

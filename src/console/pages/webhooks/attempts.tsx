@@ -13,7 +13,10 @@ import { Code, Time } from '../../ui/values.tsx'
 import { explainFailure } from './explain-failure.ts'
 import { Resend } from './webhook-actions.tsx'
 
-/** How long attempts are polled after a counter changes. The broker logs attempts in batches. */
+/**
+ * How long the console keeps polling a webhook's delivery attempts after its delivery counts change, because
+ * the broker logs attempts in batches.
+ */
 const SETTLE_MS = 10_000
 const FILTERS = { '': 'All', failed: 'Failed', dead: 'Dead-lettered', delivered: 'Delivered' }
 const RESULTS = {

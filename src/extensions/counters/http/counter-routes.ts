@@ -34,13 +34,19 @@ import {
 } from './problems.ts'
 import { COUNTER_ROUTE_DOCS } from './route-docs.ts'
 
-/** The access fields of the routes of a namespace. They validate names and bodies with their own messages. */
+/**
+ * Returns the required ACL permission and path parameters for an HTTP route of a counter namespace. Such
+ * routes validate names and bodies themselves.
+ */
 export const namespaceAccess = resourceAccess('counter', 'namespace', {
   parameters: NAMESPACE_PARAMETER,
   isSelfValidating: true,
 })
 
-/** Returns the access fields of a route of one counter. ACLs apply to its whole namespace. */
+/**
+ * Returns the required ACL permission and path parameters for an HTTP route of one counter. ACLs apply to its
+ * whole namespace.
+ */
 export function counterAccess(operation: Operation) {
   return { ...namespaceAccess(operation), parameters: COUNTER_PARAMETERS }
 }

@@ -10,7 +10,10 @@ import { NOT_AN_INTEGER_ERROR, RespCounters } from './resp-counters.ts'
 /** The integer syntax of Redis: no plus sign and no leading zeros. */
 const INTEGER_PATTERN = /^(?:0|-?[1-9]\d{0,18})$/
 const READ_ALL_KEYS = keyPermissions('read')
-/** Requires the write permission for the first argument only, because the second is an amount. */
+/**
+ * The ACL check for a Redis counter command of the form `key amount`: it requires write permission for the
+ * first argument only.
+ */
 const WRITE_FIRST_KEY = keyPermissions('write', 0, 1)
 const DECREMENT_OVERFLOW_ERROR = respError('ERR decrement would overflow')
 

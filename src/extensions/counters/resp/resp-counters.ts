@@ -23,7 +23,7 @@ type ReplyFormatter = (value: Int64, encoded?: Buffer) => RespValue
  */
 export class RespCounters {
   readonly #port: CounterPort
-  /** One per partition, created on first use. */
+  /** The batchers that group-commit Redis counter operations: one per partition, created on first use. */
   readonly #committers = new Map<string, GroupCommitter>()
   readonly #keys = new CounterKeyParser()
 

@@ -29,8 +29,10 @@ export class AuxiliaryChanges {
   readonly #nowMs: number
 
   /**
+   * Creates the staging area for the side effects of one batch of counter operations.
    * @param isDirect True for client requests, false for topic records.
-   * @param epoch The epoch for local contributions that start in this batch.
+   * @param epoch The epoch for this cluster's contributions to multi-cluster counters, if they start in this
+   * batch.
    */
   constructor(
     calendars: CalendarCache,

@@ -32,7 +32,8 @@ export type AuxiliaryEvent = { readonly namespace: string } & (
    */
   | { readonly kind: 'own-part'; readonly name: string; readonly part: Contribution }
   /**
-   * Records the highest local contribution epoch among deleted counters. The namespace is the empty string.
+   * Records the highest epoch (reset generation) of this cluster's contributions to deleted multi-cluster
+   * counters. The namespace is the empty string.
    */
   | { readonly kind: 'epoch'; readonly epoch: number }
   | DistinctWindowEvent

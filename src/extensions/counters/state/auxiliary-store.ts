@@ -20,7 +20,8 @@ const TOUCH_BYTES = 72
 export class AuxiliaryStore {
   readonly #calendars = new CalendarCache()
   /**
-   * The highest local contribution epoch among deleted counters. A re-created counter gets a higher epoch.
+   * The highest epoch (reset generation) of this cluster's contributions to deleted multi-cluster counters. A
+   * re-created counter gets a higher epoch.
    */
   #lastDeletedEpoch = 0
 

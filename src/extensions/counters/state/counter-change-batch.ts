@@ -140,7 +140,10 @@ export class CounterChangeBatch {
   readonly #sketches: SketchChanges
   readonly #expirations: ExpirationChanges
 
-  /** @param namespaces The stored counter state, before this batch. */
+  /**
+   * Creates an empty batch of counter operations.
+   * @param namespaces The stored counter state, before this batch.
+   */
   constructor(
     namespaces: Namespaces,
     memory: MemoryReservations,

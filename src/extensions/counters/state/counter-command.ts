@@ -112,17 +112,23 @@ export type CounterReply =
    * `limit` was reached.
    */
   | { readonly hasWindows: boolean; readonly limit?: string }
-  /** Reply to `catch-up`. True if the wait timed out. */
+  /**
+   * Reply to `catch-up`, which waits until a counter's source topic has been counted up to given offsets.
+   * True if the wait timed out.
+   */
   | { readonly isBehind: boolean }
-  /** Reply to the `page` command. */
+  /** Reply to the `page` command: the names and values of one page of a namespace's counters. */
   | { readonly counts: readonly CounterEntry[] }
   /** Reply to the `namespaces` command. */
   | { readonly namespaces: readonly NamespaceSummary[] }
-  /** Reply to `snapshot-counters`. Omits counters that do not exist. */
+  /**
+   * Reply to `snapshot-counters`: each counter's value and history, for verification by a recount. Omits
+   * counters that do not exist.
+   */
   | { readonly snapshots: readonly CounterSnapshot[]; readonly until: TopicPositions | null }
   /**
-   * Reply to the `parts` command. Null if the counter does not exist, or if the memory limit described in
-   * `limit` was reached.
+   * Reply to `parts`: each cluster's contribution to a multi-cluster counter. Null if the counter does not
+   * exist, or if the memory limit described in `limit` was reached.
    */
   | { readonly parts: Contributions | null; readonly limit?: string }
   /** Reply to the commands for namespace settings. */

@@ -82,6 +82,7 @@ export class CounterMachine
   #skippedRecords = 0
 
   /**
+   * Creates the state machine for one partition of the counter service.
    * @param timerQueue Schedules counter expiration. Without it, an expired counter is hidden from reads but
    * stays stored until the next operation on it.
    */

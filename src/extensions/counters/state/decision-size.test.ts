@@ -8,7 +8,10 @@ import { CounterMachine } from './counter-machine.ts'
 
 const DAY_MS = 86_400_000
 const TOPIC = 'a topic with 16b' as Uuid
-/** Size limit for the events of one decision. They share an 8 MB log batch with other records. */
+/**
+ * Size limit for the events that one state machine command writes. They share an 8 MB log batch with other
+ * records.
+ */
 const BYTES_MAX = 7_500_000
 
 function bytesOf(events: readonly CounterEvent[]): number {

@@ -8,7 +8,9 @@ import { IncrementDigest } from './increment-aggregation.ts'
 const MACHINE = 0
 const machineOf = () => MACHINE
 
-/** Builds a digest from `"name amount"` records. Returns it with the number of records it accepted. */
+/**
+ * Aggregates `"name amount"` records into per-counter sums. Returns them with the number of records accepted.
+ */
 function digestOf(entries: readonly string[], isFine = false, timestampOf = (_index: number) => 0) {
   const records = entries.map((text, index) => {
     const [key, value] = text.split(' ')

@@ -17,17 +17,20 @@ interface Entry extends AggregatedIncrements {
 }
 
 /**
- * The maximum number of entries in a digest of counter increments. This bounds it to a few milliseconds of
- * work and a few MB of log.
+ * The maximum number of entries when a range of topic records is aggregated per counter. This bounds the
+ * result to a few milliseconds of work and a few MB of log.
  */
 const ENTRIES_MAX = 4_000
 /**
- * The maximum total size of counter names and top-k items in a digest. Each may be written to the log several
- * times.
+ * The maximum total size of counter names and top-k items in one aggregated range of topic records. Each may
+ * be written to the log several times.
  */
 const TEXT_BYTES_MAX = 512 * 1024
 const NO_SKETCH_UPDATES: readonly SketchUpdate[] = []
-/** A shared empty list. Most entries need no list, and allocating one for each would dominate the cost. */
+/**
+ * The shared empty list of extra per-second sums, for counters whose aggregated increments all fall in one
+ * second. Allocating a list for each would dominate the cost.
+ */
 const NO_OTHER_SECONDS: Int64[] = []
 const NO_UPDATE_LISTS: (readonly SketchUpdate[])[] = []
 /** The size of the hash table: a power of two, about twice `ENTRIES_MAX`. */
@@ -168,8 +171,8 @@ export class IncrementDigest implements SourceDigest {
   }
 
   /**
-   * Adds a record to an existing entry. Returns false if the sum would overflow, or if the record needs more
-   * space and the digest is full.
+   * Adds a topic record's increment to a counter's running totals. Returns false if the sum would overflow,
+   * or if the record needs more space and the aggregate is full.
    */
   #addToEntry(entry: Entry, by: Int64, sketchUpdates: readonly SketchUpdate[]): boolean {
     const { otherSeconds } = entry

@@ -17,10 +17,16 @@ export interface CounterLimitError {
 
 interface Reservation {
   readonly account: MemoryAccount
-  /** Whether this batch assigns the namespace to a user. If so, the memory account is temporary. */
+  /**
+   * Whether this batch of counter operations sets the user who is charged for the namespace's memory. If so,
+   * the reservation uses a temporary memory account.
+   */
   readonly assignsOwner: boolean
   bytes: number
-  /** Shared by all rejected changes, so that a stored response contains the text once. */
+  /**
+   * The memory limit error for this counter namespace, or null. All rejected operations of the batch share
+   * it, so that a stored response contains the text once.
+   */
   rejection: CounterLimitError | null
 }
 

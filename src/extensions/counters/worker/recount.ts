@@ -30,7 +30,10 @@ interface RecountPlan {
   /** The first offset to count in each partition of the source topic. */
   readonly from: readonly number[]
   readonly until: readonly number[]
-  /** Null if the counter has no history, so that a mismatch does not prove its value wrong. */
+  /**
+   * The start of the period to recompute, in Unix seconds. Null if the counter has no history, so that a
+   * mismatch does not prove its value wrong.
+   */
   readonly sinceS: number | null
   sum: Int64
   unverifiedReason: string | null

@@ -12,21 +12,24 @@ const RETRY_MS = 250
 /** Maximum number of records that are returned to the timer queue at once. */
 const RELEASED_MAX = 5_000
 /**
- * Number of retries without progress after which released records stop holding up the rest of the backlog.
- * Their delay topic may be unreadable.
+ * Number of retries without progress after which delayed records that were requeued for delivery stop holding
+ * up the rest of their target partition's backlog. Their delay topic may be unreadable.
  */
 const IDLE_RETRIES_MAX = 8
 
 interface TargetBacklog {
-  /** The owner of the first record. */
+  /** The user on whose behalf the first delayed record in this target partition's backlog is written. */
   readonly user: string | undefined
   ids: number[]
   /**
-   * Timer IDs of the records that are back in the timer queue. Only these may be sent, because all other
-   * records are newer.
+   * Timer IDs of the postponed delayed records that were requeued for delivery. Only these may be sent,
+   * because all other records for the target partition are newer.
    */
   readonly released: Set<number>
-  /** Released records that found the target blocked again. They come before `ids`. */
+  /**
+   * Timer IDs of delayed records that were requeued for delivery but found the target partition blocked
+   * again. They are retried before `ids`.
+   */
   readonly reblocked: number[]
   idleRetries: number
 }
@@ -41,7 +44,10 @@ export class BlockedRecords {
   readonly #isPending: (id: number) => boolean
   readonly #backlogs = new Map<string, TargetBacklog>()
 
-  /** `isPending` returns false for a record that was cancelled. */
+  /**
+   * Creates the backlog of due delayed records whose target partition cannot accept writes. `isPending`
+   * returns false for a record that was cancelled.
+   */
   constructor(timerQueue: TimerQueue, isPending: (id: number) => boolean) {
     this.#timerQueue = timerQueue
     this.#isPending = isPending

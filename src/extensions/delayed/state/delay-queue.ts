@@ -28,12 +28,21 @@ export class DelayQueue {
   /** The routing key of this partition; see `delayQueueKey`. */
   readonly key: string
   readonly topic: string
-  /** Due times of the records that have no copy, by offset. */
+  /**
+   * Due times of the pending delayed records, by offset. Excludes records that were copied to an internal
+   * topic to outlive retention.
+   */
   readonly rows = new OffsetTable()
-  /** Due times of the records that have a copy, by original offset. */
+  /**
+   * Due times of the pending delayed records that were copied to an internal topic to outlive retention, by
+   * original offset.
+   */
   readonly #copiedRows = new OffsetTable()
   readonly #copyOffsets = new OffsetTable()
-  /** Shared by all delay queues of the state machine. */
+  /**
+   * The delivery timer ID of each delayed record that was copied to an internal topic, by the copy's offset.
+   * Shared by all delay topic partitions of the state machine.
+   */
   readonly #timerIdsByCopyOffset: OffsetTable
   readonly #offsetsByScheduleId = new Map<string, number>()
   readonly #scheduleIdsByOffset = new Map<number, string>()

@@ -26,7 +26,10 @@ export interface RecordsPendingEvent {
    * pending record with the same ID. An offset that is not in `rows` only cancels the earlier record.
    */
   readonly scheduleIds: readonly (number | string)[]
-  /** Omitted if none of the records has a copy. */
+  /**
+   * The locations of these delayed records' copies in an internal topic, which let retention delete the
+   * originals. Omitted if none has a copy.
+   */
   readonly copies?: RecordCopies
 }
 

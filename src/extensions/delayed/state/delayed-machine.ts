@@ -113,8 +113,8 @@ export class DelayedMachine
   }
 
   /**
-   * Returns whether the memory quota prevents adding the digest's pending records. Digests that only cancel
-   * or copy records are always accepted.
+   * Returns whether the user's memory quota prevents adding the delayed records in `digest`, a summary of
+   * newly consumed records. A summary that only cancels or copies records is always accepted.
    */
   isFull(digest: unknown, user: string | null): boolean {
     const [pending] = (digest ?? []) as readonly DelayedEvent[]

@@ -10,7 +10,7 @@ import { DELIVER_AFTER, DELIVER_AT, SCHEDULE_ID } from '../../formats/delay-head
 interface DeliveryMetadata {
   readonly name: string
   readonly dueMs: number
-  /** See `firedAtHeader`. */
+  /** The `fired-at` header, which holds the time at which the delayed record is delivered. */
   readonly firedAt: RecordHeader
 }
 

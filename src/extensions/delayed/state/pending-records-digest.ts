@@ -5,7 +5,10 @@ import { DelayHeaders } from '../delay-header-parser.ts'
 import { delayQueueKey } from '../manifest.ts'
 import type { RecordsPendingEvent } from './delayed-event.ts'
 
-/** Maximum records per digest, which keeps the state machine's work to a few milliseconds. */
+/**
+ * Maximum delayed records that are summarized for the state machine at once, which keeps its work to a few
+ * milliseconds.
+ */
 const RECORDS_MAX = 4_000
 
 /**

@@ -21,13 +21,16 @@ import { toCopiedRecord } from './relocated-record.ts'
 const DELAYED_PARTITION_COUNT = delayedManifest.partitionCount
 
 /**
- * Records are copied only if at most one in this many is still pending, so that copying frees more space than
- * it uses.
+ * Pending delayed records are copied out of an offset range that retention would delete only if at most one
+ * in this many is still pending. Copying then frees more space than it uses.
  */
 const SPARSITY_MIN = 4
 /** Maximum records copied per retention pass. Scheduling this many takes a few milliseconds. */
 export const COPIES_PER_PASS_MAX = 20_000
-/** Interval between two copies, so that due deliveries take priority. */
+/**
+ * Interval between copying two long-delayed records to the internal copies topic, so that due deliveries take
+ * priority.
+ */
 const COPY_INTERVAL_MS = 2
 const MISSING_TOPIC_RETRY_MS = 500
 

@@ -13,7 +13,10 @@ import type { DelayedEvent } from './delayed-event.ts'
 /** The last header of a copy. Its value is the original record's `TOPIC-ID/PARTITION/OFFSET`. */
 const COPY_OF_HEADER = 'copy-of'
 
-/** Maximum records per digest, which keeps the state machine's work to a few milliseconds. */
+/**
+ * Maximum copies of delayed records that are summarized for the state machine at once, which keeps its work
+ * to a few milliseconds.
+ */
 const RECORDS_MAX = 4_000
 
 /** Builds the copy of a delayed record, with a last header that identifies the original. */

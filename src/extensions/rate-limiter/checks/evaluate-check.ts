@@ -59,10 +59,14 @@ const NO_LEASES: readonly ConcurrencyLease[] = []
  */
 export const CHECK_WORK_PER_ITERATION_MAX = 60_000
 /**
- * Work units per check, and per limit that applies to it. Matching a descriptor against one limit is 1 unit.
+ * The estimated CPU cost per rate limit check, and per limit that applies to it. One unit is the cost of
+ * matching request attributes against one limit.
  */
 const CHECK_WORK = 30
-/** Work units per value that a limit stores for a key. */
+/**
+ * The estimated CPU cost that each value stored for a key adds to a rate limit check, in the units of
+ * `estimateCheckWork`.
+ */
 const CELL_WORK = 0.5
 
 /** Estimates the CPU cost, in work units, of checking `levels` in a domain that has `limitCount` limits. */

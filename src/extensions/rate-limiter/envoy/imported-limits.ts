@@ -37,8 +37,9 @@ export class ImportedLimits {
   }
 
   /**
-   * Adds the names of the limits that the next check replaces. Call this until it returns false before
-   * calling `resolveLevel`. The checks of an HTTP batch are independent and replace nothing.
+   * Adds to `replaced` the rate limits that an Envoy request's next check disables through `replaces`. Call
+   * this until it returns false before calling `resolveLevel`. The checks of an HTTP batch are independent
+   * and replace nothing.
    */
   collectReplaced(checks: readonly LimitCheck[], replaced: ReplacedLimits): boolean {
     const target = checks[replaced.checkCount]?.target
@@ -49,7 +50,10 @@ export class ImportedLimits {
     return true
   }
 
-  /** Returns the imported limit that applies to a target, or null. */
+  /**
+   * Returns the rate limit imported from an Envoy configuration that applies to a check's descriptor, with
+   * its key, or null.
+   */
   resolveLevel(target: LimitCheckTarget, replaced: ReplacedLimits): LimitLevel<ImportedLimit> | null {
     if (target.kind !== 'descriptor') return null
     const entries =
@@ -75,8 +79,8 @@ export class ImportedLimits {
 }
 
 /**
- * An imported limit or an override during one check. It applies its own size and window to the domain's
- * counters.
+ * A rate limit imported from Envoy, or an Envoy request's limit override, during one check. It applies its
+ * own size and window to the domain's shared usage counters.
  */
 class ImportedLimit implements CheckableLimit {
   readonly rule: LimitRule
@@ -128,7 +132,10 @@ interface TreeNode<Limit> {
 interface Wildcard<Limit> {
   readonly order: number
   readonly node: TreeNode<Limit>
-  /** The text that stands for every matching entry in a counter's key; null if each has its own counter. */
+  /**
+   * The text that replaces every Envoy descriptor entry matching this wildcard in a rate limit counter's key.
+   * Null if each entry has its own counter.
+   */
   readonly sharedKey: string | null
   matches(entry: string): boolean
 }
@@ -186,7 +193,7 @@ function emptyNode<Limit>(): TreeNode<Limit> {
   return { children: new Map(), wildcards: [], limit: null }
 }
 
-/** Returns the child for a step, and adds it if it is missing. */
+/** Returns the child node for one level of an Envoy rate limit descriptor, and adds it if it is missing. */
 function getOrCreateChild<Limit>(parent: TreeNode<Limit>, step: DescriptorStep): TreeNode<Limit> {
   const text = compositeKey(step)
   const existing = parent.children.get(text)

@@ -10,7 +10,7 @@ import type { RlsUnit } from './rls-messages.ts'
 export interface DescriptorStep {
   readonly key: string
   readonly value?: string
-  /** If absent, a `*` is an ordinary character. */
+  /** Enables wildcard matching for this Envoy descriptor value. If absent, a `*` is an ordinary character. */
   readonly wildcard?: {
     /** Precedence among the wildcards of one level: the match with the lowest order wins. */
     readonly order: number

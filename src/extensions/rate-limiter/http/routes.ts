@@ -39,7 +39,10 @@ export function limiterRoutes(port: Port, limits: LimitChecker): readonly HttpRo
   return [...bindRoutes('Limits', LIMITER_ROUTE_DOCS, port, routes), limitCheckRoute(limits)]
 }
 
-/** ACLs apply to a domain, not to individual limits. */
+/**
+ * Returns the required ACL permission and query schema for a rate limit route. ACLs apply to a domain (a
+ * namespace of limits), not to individual limits.
+ */
 const domainAccess = resourceAccess('limit', 'domain', { query: LIMIT_DOMAIN_QUERY, isSelfValidating: true })
 
 const listLimits = defineRoute('GET', '/v1/limits', {

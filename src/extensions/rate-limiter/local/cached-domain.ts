@@ -24,7 +24,10 @@ import type { LocalEvaluator } from './local-evaluator.ts'
 interface DomainOptions {
   readonly port: ServicePort<LimiterCommand, LimiterReply>
   readonly environment: Environment
-  /** See `UsageSyncRequest.sessionId`. */
+  /**
+   * Identifies this broker's cache of a rate limit domain in its usage reports to the leader. Unique across
+   * brokers and restarts.
+   */
   readonly sessionId: string
   /** The domain's memory account for cached usage. `reportAccount` covers unreported usage. */
   readonly account: ByteAccount
@@ -33,7 +36,10 @@ interface DomainOptions {
 
 /** A rate limit whose rule this broker has fetched from the leader. */
 interface CachedLimit extends MatchableLimit {
-  /** Null for a `strict` limit, which only the leader evaluates. */
+  /**
+   * Decides this rate limit's checks on this broker. Null for a `strict` limit, which only the leader
+   * evaluates.
+   */
   readonly evaluator: LocalEvaluator | null
   /** The number of values stored locally per key, used to estimate the work of a check. */
   readonly width: number

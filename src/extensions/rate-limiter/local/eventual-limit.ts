@@ -43,8 +43,9 @@ export class EventualLimit implements LocalEvaluator {
   readonly #reportAccount: ByteAccount
 
   /**
-   * Takes ownership of both memory accounts. When `account` (cached usage) is full, keys are evicted. When
-   * `reportAccount` (unreported usage) is full, checks of new keys go to the leader.
+   * Creates the local evaluator of an `eventual` rate limit, which takes ownership of both memory accounts.
+   * When `account` (cached usage) is full, keys are evicted. When `reportAccount` (unreported usage) is full,
+   * checks of new keys go to the leader.
    */
   constructor(rule: LimitRule, environment: Environment, account: ByteAccount, reportAccount: ByteAccount) {
     this.rule = rule

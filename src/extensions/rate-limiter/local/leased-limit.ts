@@ -23,7 +23,10 @@ interface LeasedKey {
   /** Expired or exhausted grants that have not been reported yet. */
   finishedGrants: { readonly id: number; readonly used: number }[]
   stats: CheckStats
-  /** Checks since the last report, plus 1 if the key was busy before that report. */
+  /**
+   * The rate limit checks of this key since the last usage report to the leader, plus 1 if the key was busy
+   * before that report.
+   */
   checkCount: number
   requestedCost: number
   lastReportMs: number
@@ -34,7 +37,10 @@ interface LeasedKey {
    * as exhausted.
    */
   rejectUntilMs: number
-  /** Earliest time for another urgent grant request. */
+  /**
+   * Earliest monotonic time at which this broker may again urgently request rate limit quota for this key
+   * from the leader.
+   */
   nextRequestMs: number
   /** The key's quota status in the leader's last response, received at `statusAtMs`. */
   status: LimitResult
@@ -56,14 +62,15 @@ export class LeasedLimit implements LocalEvaluator {
   readonly #environment: Environment
   readonly #requestSync: () => void
   readonly #keys = new Map<string, LeasedKey>()
-  /** Keys that need a grant immediately. */
+  /** The rate limit keys for which this broker must lease quota from the leader immediately. */
   readonly #urgentKeys = new Set<string>()
   #lastReportMs = 0
   readonly #account: ByteAccount
 
   /**
-   * Calls `requestSync` when a grant is needed immediately. Takes ownership of the memory `account`; when it
-   * is full, checks of new keys go to the leader.
+   * Creates the local evaluator of a `leased` rate limit. It calls `requestSync` when it needs quota from the
+   * leader immediately. Takes ownership of the memory `account`; when it is full, checks of new keys go to
+   * the leader.
    */
   constructor(rule: LimitRule, environment: Environment, account: ByteAccount, requestSync: () => void) {
     this.#account = account

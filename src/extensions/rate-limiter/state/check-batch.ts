@@ -58,7 +58,10 @@ export function continueCheckBatch(
   }
 }
 
-/** Well below the maximum size of the record batch that one command may write. */
+/**
+ * Maximum size of the rate limit usage that is persisted with one reply. Well below the maximum size of the
+ * record batch that one command may write.
+ */
 const BYTES_MAX = 1024 * 1024
 
 /**

@@ -57,14 +57,20 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
   readonly secret: number
   /** The state machine's count of rule changes when this limit was created. */
   readonly createdRevision: number
-  /** For `concurrency`: the highest limit so far, so that lowering the limit drops no lease. */
+  /**
+   * The number of leases per key that a `concurrency` rate limit can store: its highest limit so far, so that
+   * lowering the limit drops no lease.
+   */
   slotCount: number
   readonly usage: KeyedLimit
   readonly topKeys: TopKeys
   readonly memory: Memory
   readonly #emit: LimitEventEmitter
   #matcher: DescriptorMatcher
-  /** Null until a broker first requests a grant. */
+  /**
+   * The parts of this rate limit's quota that are leased to other brokers. Null until a broker first requests
+   * some.
+   */
   #grants: OutstandingGrants | null = null
   readonly #counts = { allowed: 0, near: 0, rejected: 0, shadow: 0 }
 

@@ -17,7 +17,10 @@ interface EventSubject {
   readonly key: string
 }
 
-/** Caps on one second's events: keys per owner, keys in total, and bytes. */
+/**
+ * Caps on what rate limits publish to their events topics per second: keys per owner, keys in total, and
+ * bytes.
+ */
 const OWNER_KEYS_MAX = 1_000
 const KEYS_MAX = 10_000
 const BYTES_MAX = 1024 * 1024

@@ -11,9 +11,15 @@ import { createRuleMeter, type LimitRule } from '../rules/limit-rule.ts'
 const PREPAID_BYTES = 2_048
 /** Estimated object overhead of a limit without keys. */
 const LIMIT_BYTES = 2_500
-/** A key table starts with eight rows of doubles, even if the limit's share is used up. */
+/**
+ * The initial memory of a rate limit's key table, per value stored for a key. The table starts with eight
+ * rows of doubles, even if the limit's memory quota is used up.
+ */
 const FIRST_ROWS_BYTES_PER_CELL = 64
-/** The key table and the table of blocked keys each use one pointer per 8,192 keys of capacity. */
+/**
+ * The keys of capacity per byte of a rate limit's fixed memory overhead. Its key table and its table of
+ * blocked keys each use one pointer per 8,192 keys.
+ */
 const KEYS_PER_BYTE = 512
 
 /** Estimates the memory use of a limit without keys. */
@@ -57,7 +63,7 @@ export class LimitMemory extends ByteAccount {
     return this.#domainAccount(owner).rejection(bytes)
   }
 
-  /** Charges the definition and the keys to `owner`. */
+  /** Charges the memory of a rate limit's definition and tracked keys to `owner`. */
   chargeDefinition(rule: LimitRule, owner: Owner | undefined): void {
     this.#share.clear()
     this.#definitionBytes = limitBytes(rule, owner)

@@ -90,7 +90,10 @@ export type LimiterEvent = { readonly domain: string; readonly name: string } & 
        * dropped.
        */
       readonly atMs?: number
-      /** Set in checkpoints; see `LeaderLimit.slotCount`. */
+      /**
+       * The highest limit that a `concurrency` rate limit has had, so that lowering it drops no lease. Set in
+       * checkpoints.
+       */
       readonly slotCount?: number
       readonly owner?: Owner | undefined
     }
@@ -120,12 +123,12 @@ export type LimiterReply =
   | { readonly capacityError: string }
   /** Reply to `set` if the limit cannot be changed for a few seconds. */
   | { readonly busy: string }
-  /** Reply to `throttle`. */
+  /** Reply to `throttle`: the results of a batch of Redis CL.THROTTLE rate limit checks. */
   | { readonly throttleResults: readonly ThrottleCheckResult[] }
   | UsageSyncResponse
   /** Reply to `set` and `delete` if the version precondition failed. */
   | { readonly versionConflict: string }
-  /** Reply to `top`. The list is null if the limit does not exist. */
+  /** Reply to `top`: a rate limit's busiest keys, or null if the limit does not exist. */
   | { readonly top: TopKeyList | null }
 
 type Limit = LeaderLimit<LimitMemory>
@@ -139,7 +142,10 @@ const PUBLISH_INTERVAL_MS = 1_000
 const WATCH_INTERVAL_MS = 1_000
 /** Delay before the next flush if the previous flush could not write all changed usage. */
 const FLUSH_BACKLOG_DELAY_MS = 5
-/** Keeps one flush to a few milliseconds of work. */
+/**
+ * Maximum bytes of changed rate limit usage that one flush persists, which keeps it to a few milliseconds of
+ * work.
+ */
 const FLUSH_BYTES_MAX = 128 * 1024
 const EVENT_BYTES_MAX = 64 * 1024
 /**

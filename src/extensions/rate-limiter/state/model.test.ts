@@ -30,7 +30,10 @@ const DEFINITIONS: readonly LimitDefinition[] = [
 ]
 const STEP_COUNT = 100
 
-/** A limit, its model, and a broker that is not the leader. */
+/**
+ * A randomized test setup: a rate limit, the reference model that it is compared with, and a broker that is
+ * not the leader.
+ */
 class Trial {
   readonly fixture = new LimiterFixture()
   readonly endpoints = limitEndpoints(new LimitChecker(this.fixture.port()))

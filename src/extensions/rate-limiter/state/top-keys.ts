@@ -59,12 +59,18 @@ export interface KeyTotals {
 interface Entry {
   used: number
   rejected: number
-  /** `used` plus `rejected`, minus the amounts subtracted in eviction rounds. */
+  /**
+   * The key's score for staying in a rate limit's list of busiest keys: units `used` plus `rejected`, minus
+   * the amounts subtracted in eviction rounds.
+   */
   weight: number
 }
 
 const KEYS_MAX = 200
-/** Scratch buffer for finding the median weight. */
+/**
+ * Scratch buffer for finding the median weight of a rate limit's busiest keys, in order to evict the lighter
+ * ones.
+ */
 const WEIGHTS = new Float64Array(KEYS_MAX)
 /** Upper bound on an entry's memory use, excluding the key string. */
 const ENTRY_BYTES = 128

@@ -18,13 +18,19 @@ export type KeyUsageReport = { readonly limit: string; readonly key: string; rea
       readonly heldUnits: number
       readonly requestedUnits: number
     }
-  /** `used` is the units that the broker allowed in the window that ends at `windowEndMs`. */
+  /**
+   * The usage report for one key of an `eventual` rate limit: the broker allowed `used` units in the window
+   * that ends at `windowEndMs`.
+   */
   | { readonly mode: 'eventual'; readonly used: number; readonly windowEndMs: number }
 )
 
 /** The leader's response to the usage report for one key. */
 export type KeySyncResult =
-  /** `status` is the key's quota status for a cost of 1, excluding the granted units. */
+  /**
+   * The leader's response for one key of a `leased` rate limit: any quota granted to the broker, and the
+   * key's `status` for a cost of 1, excluding the granted units.
+   */
   | { readonly mode: 'leased'; readonly grant: QuotaGrant | null; readonly status: LimitResult }
   /** The leader's usage state for the key, including all reports so far. */
   | { readonly mode: 'eventual'; readonly rows: readonly StoredRow[] }
@@ -66,7 +72,7 @@ const SESSIONS_MAX = 10_000
 export class UsageSyncHandler {
   /** The highest sequence number received, by session ID. */
   readonly #lastSequences = new Map<string, number>()
-  /** Null until the first request. */
+  /** The ID for the next grant of rate limit quota to a broker. Null until the first request. */
   #nextGrantId: number | null = null
 
   /**

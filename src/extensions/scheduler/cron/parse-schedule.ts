@@ -32,7 +32,10 @@ export interface ScheduleSettings {
   readonly name?: string | undefined
   /** An IANA time zone name. Default: the zone in the expression's `CRON_TZ=` prefix, or else UTC. */
   readonly zone?: string | undefined
-  /** Default: `millrace`, but a pattern that means something else in another dialect is rejected. */
+  /**
+   * The cron syntax of the pattern. Default: `millrace`, but a pattern that means something else in another
+   * dialect is rejected.
+   */
   readonly dialect?: DialectName | undefined
   /** How to handle daylight saving changes. The default depends on the cron dialect. */
   readonly dst?: DstMode | undefined

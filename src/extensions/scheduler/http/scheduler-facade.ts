@@ -23,7 +23,10 @@ const EMPTY_REPLIES: Readonly<Record<SchedulerQuery['kind'], SchedulerReply>> = 
 
 /** The interface through which HTTP handlers send commands and queries to the scheduler's state machine. */
 export class SchedulerFacade {
-  /** Shared by previews, which clients poll. Computing a zone's UTC offsets is most of their cost. */
+  /**
+   * The time zone cache shared by cron schedule previews, which clients poll. Computing a zone's UTC offsets
+   * is most of their cost.
+   */
   readonly zones = new TimeZoneCache()
   readonly #port: RoutePort<SchedulerCommand, SchedulerReply, SchedulerQuery>
 

@@ -151,7 +151,7 @@ export type WorkCommand =
   | { readonly kind: 'offer'; readonly worker: string }
 
 export type WorkReply =
-  /** The reply to `take` if a run was leased. */
+  /** The reply to a worker's request for a schedule run (`take`), if a run was leased to it. */
   | { readonly kind: 'leased'; readonly run: WorkerRun; readonly target: ScheduleTarget }
   /** The reply to `take` if no run is available, and to `withdraw`. */
   | { readonly kind: 'no-run' }

@@ -402,7 +402,10 @@ export class SchedulerMachine
     return { ...event, run: { ...event.run, lastNotified: '' } }
   }
 
-  /** Converts a decision of `RunLeases` to a decision of this state machine. */
+  /**
+   * Converts the events, replies and timers from leasing schedule runs to workers (`RunLeases`) into a result
+   * of the scheduler's state machine.
+   */
   #fromWorkDecision(work: ServiceDecision<WorkCommand, RunEvent, WorkReply>): SchedulerDecision {
     const { timers = [], events, ...decision } = work
     const wrapped = timers.map((timer) =>

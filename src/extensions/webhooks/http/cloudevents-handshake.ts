@@ -5,7 +5,7 @@ import type { WebhookDefinition } from '../definition.ts'
 const MINUTE_MS = 60_000
 const DAY_MS = 86_400_000
 const TIMEOUT_MS = 10_000
-/** The origin sent in the handshake if the webhook has no custom `Origin` header. */
+/** The origin sent in the CloudEvents validation handshake if the webhook has no custom `Origin` header. */
 const DEFAULT_ORIGIN = 'millrace'
 /** The shortest duration of each calendar-based rate limit window. */
 const CALENDAR_WINDOW_MS: Readonly<Record<string, number>> = {

@@ -21,7 +21,7 @@ interface ParsedReplayRequest extends Omit<ReplayRequest, 'since' | 'until'> {
 const RECORDS_MAX = 10_000
 /** The maximum number of distinct message IDs tracked during a search of the attempt log. */
 const SEEN_MESSAGES_MAX = 200_000
-/** The time limit for searching the attempt log. */
+/** The time limit for searching a webhook's logged delivery attempts for records to replay. */
 const SEARCH_TIMEOUT_MS = 20_000
 
 /**

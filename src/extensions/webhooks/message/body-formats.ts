@@ -11,7 +11,10 @@ import { isJson } from './json-syntax.ts'
 import { formatMessageTime, type WebhookContent, type WebhookMessage } from './webhook-message.ts'
 
 const EMPTY = Buffer.alloc(0)
-/** Larger text is embedded as base64, because JSON escapes can make it six times as long. */
+/**
+ * The maximum size of a record key or value that a webhook's JSON body embeds as text. Larger text is
+ * embedded as base64, because JSON escapes can make it six times as long.
+ */
 const TEXT_BYTES_MAX = 2 * 1024 * 1024
 
 /**

@@ -42,7 +42,7 @@ export function isJson(bytes: Buffer): boolean {
   return false
 }
 
-/** Skips a member name and its colon. */
+/** Skips a JSON object key and its colon. Returns the position after the colon, or `INVALID`. */
 function skipName(bytes: Buffer, from: number): number {
   const end = bytes[from] === QUOTE ? skipString(bytes, from) : INVALID
   if (end === INVALID) return INVALID

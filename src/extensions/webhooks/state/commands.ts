@@ -8,7 +8,10 @@ import type { CursorUpdate } from './delivery-cursor.ts'
 
 /** A webhook signing secret. `untilMs` is its expiry in Unix milliseconds, or null if it does not expire. */
 export interface SigningSecret {
-  /** Encrypted in commands, events and replies; see WebhookCipher. */
+  /**
+   * The key that signs webhook requests. It is encrypted in commands, events and replies; see
+   * `WebhookCipher`.
+   */
   readonly secret: string
   readonly untilMs: number | null
 }
@@ -63,7 +66,7 @@ export interface PartitionReplay {
 export interface ProgressCommand {
   readonly kind: 'progress'
   readonly cursorUpdates: readonly CursorUpdate[]
-  /** Cursors that are not needed any more. */
+  /** The webhooks' stored read positions (cursors) to delete, because they are no longer needed. */
   readonly droppedCursors: readonly { readonly id: string; readonly cursor: string }[]
   readonly sharedOffsets: readonly SharedOffset[]
   /** Source partitions that were deleted or that no webhook reads any more. */
@@ -105,11 +108,12 @@ export interface SharedOffset {
 }
 
 export type WebhookEvent =
-  /** Creates a webhook without cursors. Later events add the cursors. */
+  /** Creates a webhook without read positions (cursors). Later events add them. */
   | { readonly kind: 'webhook'; readonly webhook: Webhook }
   | { readonly kind: 'changed'; readonly id: string; readonly change: Partial<Webhook> }
   /**
-   * Records the start or end of a failure streak. It comes from the worker, so the worker is not notified.
+   * Records when a webhook's requests started to fail, or that they no longer fail. The delivery worker
+   * reports this itself, so it is not notified.
    */
   | { readonly kind: 'failing'; readonly id: string; readonly sinceMs: number | null }
   | { readonly kind: 'cursor-updated'; readonly update: CursorUpdate }
@@ -127,7 +131,8 @@ interface PartitionPosition extends SharedOffset {
   /** The number of unfinished deliveries before `offset`. */
   readonly unfinishedCount: number
   /**
-   * False if the webhook follows the partition's shared scan, in which case it may already be past `offset`.
+   * Whether the webhook reads the partition on its own. If false, it shares a reader with the other caught-up
+   * webhooks, and may already be past `offset`.
    */
   readonly isDetached: boolean
 }
@@ -168,12 +173,12 @@ export type WebhookReply =
   | { readonly kind: 'webhooks'; readonly states: readonly WebhookState[]; readonly isTruncated: boolean }
   | { readonly kind: 'unknown' }
   | { readonly kind: 'version-conflict'; readonly error: string }
-  /** `limit` names the memory limit that was reached. */
+  /** The webhook command was rejected because it would exceed the memory limit that `limit` names. */
   | { readonly kind: 'too-many'; readonly limit: string }
   | { readonly kind: 'too-many-replays' }
   /** The replay was accepted, and covers `offsetCount` offsets. */
   | { readonly kind: 'replayed'; readonly offsetCount: number }
-  /** The progress command was applied. */
+  /** The batch of webhook delivery results was applied. */
   | { readonly kind: 'accepted' }
-  /** The progress command was rejected because these topics do not exist. */
+  /** The batch of webhook delivery results was rejected because these target topics do not exist. */
   | { readonly kind: 'missing-topics'; readonly topics: readonly string[] }

@@ -138,7 +138,10 @@ export class WebhookMachine
     for (const [id, { webhook }] of this.store.entries()) yield [id, webhookDenialReason(webhook, denialOf)]
   }
 
-  /** Uses the worker's cached results, because a list evaluates this for every webhook. */
+  /**
+   * Returns whether a webhook has failing requests, was disabled automatically, or lacks a permission or
+   * decryption key. Uses cached checks, because listing calls this for every webhook.
+   */
   #isFailing({ id, pause, failingSinceMs }: Webhook): boolean {
     if (pause !== null) return pause.reason !== 'paused'
     return failingSinceMs !== null || this.store.denied.has(id) || this.store.undecryptable.has(id)

@@ -89,7 +89,10 @@ export class CircuitBreaker {
     return this.#state
   }
 
-  /** The concurrency limit while the breaker ramps up after an outage; otherwise infinity. */
+  /**
+   * The number of concurrent requests that the circuit breaker allows while it ramps up after an outage;
+   * otherwise infinity.
+   */
   get concurrencyLimit(): number {
     return this.#concurrencyLimit
   }

@@ -98,7 +98,7 @@ export function restoreDeliveries(
  */
 export class PartitionProgress {
   readonly dispatcher: Dispatcher
-  /** The name of the cursor. */
+  /** The key under which this webhook read position is stored. It identifies the partition or the replay. */
   readonly name: string
   readonly source: PartitionId
   readonly topic: string
@@ -116,7 +116,10 @@ export class PartitionProgress {
   readonly #uncommitted = new Set<number>()
   #finished: number[] = []
   #changed = new Set<WebhookDelivery>()
-  /** Whether `isDetached` has changed, which requires a cursor update even if nothing was delivered. */
+  /**
+   * Whether the webhook has left or rejoined the partition's shared reader. That must be committed even if
+   * nothing was delivered.
+   */
   #hasAttachmentChanged = false
   /** The changes in the latest cursor update, retained until the state machine accepts or rejects it. */
   #prepared: {

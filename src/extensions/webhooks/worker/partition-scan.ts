@@ -36,9 +36,12 @@ export class PartitionScan {
   /** The subscribers whose webhooks cannot accept more records. */
   readonly #fullSubscribers = new Set<PartitionProgress>()
   readonly #dependencies: PartitionScanDependencies
-  /** The shared scan that this scan is catching up with. Null for the shared scan itself and for replays. */
+  /**
+   * The partition reader that caught-up webhooks share, and that this reader is catching up with. Null for
+   * the shared reader itself and for replays.
+   */
   readonly #sharedScan: PartitionScan | null
-  /** Moves a subscriber that cannot keep up to its own catch-up scan. */
+  /** Moves a webhook that cannot keep up with the shared partition reader to a reader of its own. */
   readonly #detach: (progress: PartitionProgress) => void
   readonly #firstPosition: number
   #hasStarted = false
@@ -69,7 +72,7 @@ export class PartitionScan {
     return this.subscriptions.size === 0
   }
 
-  /** The lowest position at which a subscriber can join without missing records. */
+  /** The lowest offset at which a webhook can join this partition reader without missing records. */
   get firstPosition(): number {
     return this.#hasStarted ? this.position : this.#firstPosition
   }
@@ -195,8 +198,8 @@ export class PartitionScan {
   }
 
   /**
-   * Waits until all subscribers can accept records. Unless all are full, the full ones are detached:
-   * immediately if they are at most half, and otherwise after `DETACH_TIMEOUT_MS`.
+   * Waits until all webhooks on this partition reader can accept records. Unless all are full, the full ones
+   * get their own readers: immediately if they are at most half, and otherwise after `DETACH_TIMEOUT_MS`.
    */
   async #waitForCapacity(): Promise<void> {
     const { environment } = this.#dependencies
@@ -240,7 +243,7 @@ export class PartitionScanManager {
   readonly sharedScan: PartitionScan
   readonly #dependencies: PartitionScanDependencies
   readonly #dedicatedScans = new Set<PartitionScan>()
-  /** The position of the shared scan in the latest progress command that included it. */
+  /** The offset last submitted for commit for the partition reader that caught-up webhooks share. */
   committedOffset: number
 
   constructor(dependencies: PartitionScanDependencies, source: PartitionId, topic: string, position: number) {

@@ -48,8 +48,8 @@ interface PendingChanges {
 }
 
 /**
- * The contents of one progress command. `hasCapacity` is whether it can also take cursor updates that do not
- * belong to its dead letters.
+ * The webhook delivery results that are committed in one command. `hasCapacity` is whether it can also take
+ * position updates unrelated to its dead letters.
  */
 interface CommitBatch extends PendingChanges {
   readonly hasCapacity: boolean
@@ -219,13 +219,17 @@ export class ProgressCommitter {
     if (this.#pending.deadLetters.length > 0 || this.#isSharedOffsetDue) this.#scheduleCommit()
   }
 
-  /** Whether the commit interval has passed and a shared scan is ahead of its committed offset. */
+  /**
+   * Whether to commit the read offsets that caught-up webhooks share: the commit interval has passed, and at
+   * least one has advanced.
+   */
   get #isSharedOffsetDue(): boolean {
     return (this.#dueScans()?.length ?? 0) > 0
   }
 
   /**
-   * Returns the scans that are ahead of their committed offsets, or null until the commit interval passes.
+   * Returns the webhook partition readers that are ahead of their committed offsets, or null until the commit
+   * interval passes.
    */
   #dueScans(): PartitionScanManager[] | null {
     const { environment, scans } = this.#dependencies

@@ -37,7 +37,10 @@ interface RequestOutcome {
   readonly requestedDelayMs: number | null
 }
 
-/** The bounds of a pause after a 429 response. Retry-After can exceed the maximum. */
+/**
+ * The shortest pause of a webhook's requests after a 429 response. Only Retry-After can extend a pause beyond
+ * `THROTTLE_MS_MAX`.
+ */
 const THROTTLE_MS_MIN = 1_000
 const THROTTLE_MS_MAX = 60_000
 
@@ -66,7 +69,10 @@ export class ReceiverState {
   /** When the current failure streak began, or null if there is none. The value may not be committed yet. */
   #failingSinceMs: number | null
 
-  /** `isNew` means that the webhook has never sent a request. */
+  /**
+   * Starts tracking the health of a webhook's HTTP endpoint. `isNew` means that the webhook has never sent a
+   * request.
+   */
   constructor(webhook: Webhook, isNew: boolean, dependencies: ReceiverDependencies) {
     this.#dependencies = dependencies
     this.#webhook = webhook
@@ -246,7 +252,10 @@ export class WebhookRateLimiter {
   readonly #meter: Meter
   readonly #row: MeterRow
 
-  /** `isNew` means that the webhook has sent nothing yet. */
+  /**
+   * Creates the rate limiter for a webhook's requests. `isNew` means that the webhook has sent nothing yet;
+   * otherwise a short window starts exhausted.
+   */
   constructor(definition: LimitDefinition, isNew: boolean, environment: Environment) {
     this.#environment = environment
     this.#meter = createMeter(definition)

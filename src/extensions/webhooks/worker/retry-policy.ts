@@ -166,7 +166,10 @@ export type FailureCause = 'record' | 'unknown' | 'overload' | 'connection'
 
 const ERRORS_AFTER_SENDING = new Set<SendErrorCode>(['timeout', 'connection_reset', 'network_error'])
 const OVERLOAD_STATUSES = new Set([408, 502, 503, 504])
-/** A wrong secret or URL causes these client errors for every record. */
+/**
+ * The 4xx statuses that do not prove a record is bad, because a wrong webhook secret or URL causes them for
+ * every record.
+ */
 const AMBIGUOUS_STATUSES = new Set([401, 403, 404, 405])
 
 /** Returns the probable cause of a failed webhook request. */

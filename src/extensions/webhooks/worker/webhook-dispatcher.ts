@@ -65,7 +65,10 @@ interface RetryHints {
 const READY_MAX = 200
 /** The number of records that are loaded at a time when an entire ordering queue is dead-lettered. */
 const DEAD_LETTER_CHUNK_SIZE = 100
-/** The longest backoff of a throttled record, and the number of such backoffs in about a day. */
+/**
+ * The longest backoff of a record that a webhook's receiver has throttled. `THROTTLES_MAX` such backoffs last
+ * about a day.
+ */
 const THROTTLE_MS_MAX = 300_000
 const THROTTLES_MAX = 288
 
@@ -102,7 +105,10 @@ export class WebhookDispatcher {
   #wasFull = false
   readonly #counts = { delivered: 0, failed: 0, dead: 0 }
 
-  /** `isNew` is true for a newly created webhook, and false for one restored after a restart or failover. */
+  /**
+   * Creates the dispatcher that delivers one webhook's records. `isNew` is false if the webhook was restored
+   * after a restart or failover.
+   */
   constructor(webhook: Webhook, isNew: boolean, dependencies: DispatcherDependencies) {
     this.id = webhook.id
     this.#webhook = webhook
@@ -336,7 +342,7 @@ export class WebhookDispatcher {
     this.dispatch()
   }
 
-  /** Returns a delivery to the end of its queue from which `#next` takes it. */
+  /** Requeues an unsent webhook delivery so that it is the next one taken from its queue. */
   #putBack(delivery: WebhookDelivery): void {
     if (isRetry(delivery)) this.#retries.putBack(delivery)
     else if (this.#receiver.isProbing) this.#ready.push(delivery)
@@ -401,8 +407,8 @@ export class WebhookDispatcher {
   }
 
   /**
-   * Backs off without using an attempt. `ReceiverState` enforces the Retry-After delay for all records, until
-   * the webhook's URL changes.
+   * Schedules the retry of a throttled webhook delivery without counting an attempt. `ReceiverState` enforces
+   * the Retry-After delay for all records, until the webhook's URL changes.
    */
   #handleThrottled(delivery: WebhookDelivery, attempt: CompletedAttempt, hints: RetryHints): void {
     const { requestedDelayMs, isRecordSpecific } = hints

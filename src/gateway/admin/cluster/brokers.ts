@@ -11,13 +11,6 @@ import {
   object,
   string,
 } from '../../../extensions/api/json-schemas.ts'
-import {
-  cancelMovesFrom,
-  findDrainObstacles,
-  rackWarning,
-  restoreLeadership,
-  successorsOf,
-} from '../../../sdk/kafka/broker-lifecycle.ts'
 import { alterBrokerState } from '../../../sdk/kafka/broker-state-admin.ts'
 import type { Cluster } from '../../../sdk/kafka/cluster.ts'
 import {
@@ -25,6 +18,13 @@ import {
   describeMetadataQuorum,
   unregisterBroker,
 } from '../../../sdk/kafka/cluster-admin.ts'
+import {
+  cancelMovesFrom,
+  findDrainObstacles,
+  rackWarning,
+  restoreLeadership,
+  successorsOf,
+} from '../../../sdk/kafka/drain-and-decommission.ts'
 import {
   countReplicas,
   PARTITIONS_PER_REQUEST,

@@ -18,7 +18,7 @@ const CACHE_MS_MAX = 30_000
 const CACHED_LISTS_MAX = 8
 
 interface CachedList {
-  /** The caller's name and host, and the states of the brokers. */
+  /** The cache key of a partition list: the caller's name and host, and the brokers with their states. */
   readonly key: string
   readonly scope: Caller['principal']['scope']
   readonly placements: readonly Placement[]

@@ -38,7 +38,10 @@ const CATCH_UP = 'Start any broker that is down, and let the replicas catch up b
 const CHECK_LOG = "Check the broker's log for the cause."
 const CHECK_DISK = "Check the broker's disk and log."
 
-/** The severity and next step of each kind of finding. Kinds that are not listed are warnings. */
+/**
+ * The severity and suggested next step for each kind of cluster health problem. Kinds that are not listed are
+ * warnings.
+ */
 const ADVICE: Readonly<Record<string, readonly [Finding['severity'], string]>> = {
   'no-controller': ['error', 'Start a majority of the brokers. Topics and configs cannot change until then.'],
   'broker-down': ['error', 'Restart the broker. If it is permanently lost, replace or decommission it.'],
@@ -76,7 +79,10 @@ const STATE_MESSAGES = {
   leaving: 'is being decommissioned',
 }
 
-/** Keyed by the result of `recentPlacements`, so that a health check is reused for as long as that list. */
+/**
+ * Caches cluster health checks by the partition list that they examined, so that a check expires with that
+ * cached list.
+ */
 const checks = new WeakMap<object, ClusterHealth>()
 
 const getClusterHealth = defineRoute('GET', '/v1/cluster/health', {

@@ -27,7 +27,10 @@ const GROUPS_PER_REQUEST = 50
 const OFFSETS_PER_REQUEST = 300
 const PLAIN_ID_LENGTH_MAX = 200
 const HASH_SUFFIX = /~[0-9a-f]{32}$/
-/** The budget of one response for reading the timestamps of unconsumed records. */
+/**
+ * The maximum number of fetches per admin API response for measuring consumer lag as time, from the
+ * timestamps of unconsumed records.
+ */
 const AGE_FETCHES_MAX = 64
 const AGE_BYTES_MAX = 4 * 1024 * 1024
 

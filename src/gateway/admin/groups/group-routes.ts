@@ -92,7 +92,10 @@ const DOCS = {
   },
 }
 
-/** The path may hold a key instead of the group ID, so only the Kafka requests can check permissions. */
+/**
+ * The options shared by the routes for one consumer group. The path may hold a shortened, hashed group ID, so
+ * only the Kafka requests can check permissions.
+ */
 const OF_GROUP = { requires: 'authentication', parameters: GROUP_PARAMETERS } as const
 
 /** The routes that manage consumer groups and their offsets. */

@@ -8,11 +8,20 @@ import { openCallerCluster } from '../caller-cluster.ts'
 import { PartitionReader } from '../topics/partition-reader.ts'
 import { describeAvailableGroups, groupKey, listAvailableGroups } from './group-reader.ts'
 
-/** A survey is reused for this long per group and offset, so surveys take a bounded share of the CPU. */
+/**
+ * How long the cached lag of all consumer groups is reused, per group and offset in it. This bounds the CPU
+ * share spent on recomputing it.
+ */
 const LIFETIME_MS_PER_ENTRY = 5
-/** A survey of up to this many groups and offsets is cheap enough to repeat for each request. */
+/**
+ * Up to this many consumer groups and offsets, the lag of all groups is cheap enough to recompute for each
+ * request.
+ */
 const UNCACHED_ENTRIES_MAX = 200
-/** How long a request waits for a new survey if it has an alternative. */
+/**
+ * How long a request waits for the lag of all consumer groups to be recomputed, if it can use older data or
+ * omit the lag.
+ */
 export const SURVEY_WAIT_MS = 300
 
 interface TopicLag {

@@ -33,7 +33,10 @@ import {
 } from './dead-letter-schemas.ts'
 import { SEARCH_QUERY, scannerOf, search } from './record-search.ts'
 
-/** After this time, a request returns its progress so far. */
+/**
+ * The time limit for inspecting or redriving dead-letter topics in one request. The request then returns its
+ * progress so far.
+ */
 const WORK_MS_MAX = 2000
 const INSPECTED_TOPICS_MAX = 1000
 const TEXT_LENGTH_MAX = 1024
@@ -84,7 +87,7 @@ function visiblePartitions(cluster: Cluster, { isVisible }: Pick<HttpRequest, 'i
   )
 }
 
-/** Headers can be as large as a record. */
+/** Truncates text from a dead letter's headers, which can be as large as a record. */
 function clip(text: string): string {
   return text.slice(0, TEXT_LENGTH_MAX)
 }

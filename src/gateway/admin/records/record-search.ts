@@ -22,7 +22,7 @@ import { quotaBytesOf } from '../../http/record-quotas.ts'
 import { RECORD, type TOPIC_PARAMETERS } from '../../http/record-schemas.ts'
 
 const SCAN_BYTES_MAX = 32 * 1024 * 1024
-/** The total budget of one user's concurrent scans. Further scans wait. */
+/** The total byte budget of one user's concurrent record searches. Further searches wait. */
 const USER_BYTES_MAX = 2 * SCAN_BYTES_MAX
 /** The budget of all users. A scan takes its user's budget first, so one user cannot fill this queue. */
 const TOTAL_BYTES_MAX = 8 * SCAN_BYTES_MAX
@@ -233,7 +233,10 @@ function shorten(record: ConsumedRecord): ConsumedRecord {
   return { ...record, key: prefixOf(record.key), value: prefixOf(record.value), headers }
 }
 
-/** Truncates between UTF-8 characters, so that text does not become binary. */
+/**
+ * Returns a preview of record data, of at most `PREVIEW_BYTES_MAX` bytes. Truncates between UTF-8 characters,
+ * so that text does not become binary.
+ */
 function prefixOf(bytes: Buffer | null): Buffer | null {
   if (bytes === null || bytes.length <= PREVIEW_BYTES_MAX) return bytes
   let end = PREVIEW_BYTES_MAX

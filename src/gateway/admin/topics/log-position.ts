@@ -33,7 +33,10 @@ export function requireField<Body, Name extends keyof Body & string>(
   throw httpProblemError('bad-request', `this position requires the field '${name}'`)
 }
 
-/** Fails the request if it has a field of another position, because ignoring that field could lose records. */
+/**
+ * Fails the request with 400 if a body field does not apply to the chosen kind of log position, such as
+ * `time` with `earliest`. Ignoring the field could lose records.
+ */
 export function rejectUnusedFields(kind: string, body: object): void {
   const used = ['earliest', 'latest', 'committed'].includes(kind) ? 'shift' : kind
   const unused = ['offset', 'time', 'shift', 'group', 'offsets'].find((name) => name !== used && name in body)

@@ -15,7 +15,10 @@ import {
 /** The number of topics or partitions per Kafka request, which bounds how long it blocks the event loop. */
 const CHUNK_SIZE = 200
 const BROKER_TIMEOUT_MS = 2_000
-/** A Fetch returns its first batch even if that exceeds the limits (KIP-74). */
+/**
+ * Fetch limits that read only one record batch. A Fetch returns its first batch even if that exceeds the
+ * limits (KIP-74).
+ */
 const ONE_BATCH = { maxWaitMs: 0, minBytes: 0, maxBytes: 1, partitionBytesMax: 1, isolationLevel: 0 } as const
 
 /**

@@ -81,7 +81,9 @@ export class Clients {
     this.#ports = ports
   }
 
-  /** `line` is the method and the path. Reads only the start of a streaming response. */
+  /**
+   * Sends an HTTP request. `line` is the method and the path. Reads only the start of a streaming response.
+   */
   async http(
     identity: Identity | null,
     line: string,
@@ -104,8 +106,8 @@ export class Clients {
   }
 
   /**
-   * Each identity keeps its login until `logOut`, so that later ACL changes and revocations meet an open
-   * session.
+   * Sends a Redis command as `identity`. Each identity stays logged in until `logOut`, so that later ACL
+   * changes and revocations affect an open session.
    */
   async redis(identity: Identity | null, command: string): Promise<Response> {
     // Replies are small, and the broker writes each in one piece.

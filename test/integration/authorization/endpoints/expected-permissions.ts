@@ -30,7 +30,10 @@ export interface Expectation {
   readonly lists?: { readonly text: string; readonly permission: Permission; readonly or?: Permission }
   /** The start of an error that an allowed request may return. */
   readonly error?: string
-  /** The Redis command changes the state of its connection. */
+  /**
+   * Whether the test client must discard its Redis session after this command, because the command changes
+   * the connection's state, as AUTH and QUIT do.
+   */
   readonly endsSession?: boolean
 }
 

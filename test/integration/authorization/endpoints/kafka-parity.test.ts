@@ -20,7 +20,7 @@ const ROWS = EXPECTATIONS.flatMap((row) => {
   return kafka === undefined ? [] : [[row.request, row, kafka] as const]
 })
 
-/** On one idle broker these find nothing to change, so they send no request that would be audited. */
+/** Admin HTTP requests that change nothing on a single idle broker, and so leave no audit event. */
 const WITHOUT_EFFECT = [
   'POST /v1/cluster/reassignments/cancel',
   'POST /v1/cluster/rebalance',

@@ -13,11 +13,11 @@ import {
   type Values,
 } from './resource-fixtures.ts'
 
-/** A client, and what the model expects of it. */
+/** A test client's credentials, and the permissions that the reference ACL model gives it. */
 export interface Subject {
   /** null: the client sends no credentials. */
   readonly identity: Identity | null
-  /** null: the client is not authenticated. */
+  /** Checks whether the client is expected to have a permission. Null if the client is not authenticated. */
   readonly may: ((permission: Permission) => boolean) | null
 }
 

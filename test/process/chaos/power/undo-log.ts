@@ -7,7 +7,7 @@ const PAGE_BYTES = 4096
 interface Change {
   readonly kind: string
   readonly inode: number
-  /** Nanoseconds. */
+  /** The monotonic time of the recorded file operation, in nanoseconds. */
   readonly stamp: number
   readonly position: number
   readonly count: number

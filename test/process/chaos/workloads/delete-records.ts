@@ -8,7 +8,7 @@ import { describe, fetchFrom, type ReplicaLocation, readReplica, replicasOf } fr
 import { eventually, WAIT_MS_MAX, type Workload, type WorkloadContext } from './workload.ts'
 
 const TRIMMED_TOPIC = 'chaos-trimmed'
-/** Enough for every broker of five to lead one. */
+/** The partition count of the test topic: enough for each of five brokers to lead one. */
 const PARTITIONS = 5
 const KEPT_RECORDS = 10
 const CATCH_UP_MS = 60_000

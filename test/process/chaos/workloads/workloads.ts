@@ -9,7 +9,10 @@ import { TrimmedLog } from './delete-records.ts'
 import { ShortLivedTopics } from './short-lived-topics.ts'
 import { eventually, type Workload, type WorkloadContext } from './workload.ts'
 
-/** Short, because a network partition drops packets without closing the connection. */
+/**
+ * Client timeouts for chaos workloads. They are short, because a network partition drops packets without
+ * closing the connection.
+ */
 const TIMEOUTS = { connectTimeoutMs: 3_000, requestTimeoutMs: 8_000 }
 const PROGRESS_MS = 90_000
 

@@ -2,7 +2,10 @@ import { expect, it } from 'vitest'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
 import { runRestoreDrill } from './restore-runner.ts'
 
-/** A smoke test. For a full run, use `npm run harness -- crash --workload backup-restore --runs 100`. */
+/**
+ * The number of backups in the smoke test. For a full run, use `npm run harness -- crash --workload
+ * backup-restore --runs 100`.
+ */
 const BACKUPS = 3
 const SEED = 1
 

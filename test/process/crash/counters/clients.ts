@@ -6,7 +6,10 @@ import type { Violation } from '../violations.ts'
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'f']
 const ADDERS = 6
 const PRODUCERS = 3
-/** Larger than one slice that the service reads from a topic. */
+/**
+ * The most records that a test producer sends at once. It exceeds what the counter service reads from a topic
+ * in one step.
+ */
 const RECORDS_MAX = 400
 const PAUSE_MS_MAX = 10
 const RETRY_BACKOFF_MS = 50

@@ -2,7 +2,10 @@ import { expect, it } from 'vitest'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
 import { runCounterRounds } from './crash-runner.ts'
 
-/** A smoke test. For a full run, use `npm run harness -- crash --workload counters --runs 1000`. */
+/**
+ * The number of broker kills in the smoke test. For a full run, use `npm run harness -- crash --workload
+ * counters --runs 1000`.
+ */
 const ROUNDS = 3
 const SEED = 1
 

@@ -42,8 +42,8 @@ const REPLICAS = 3
 const TOPIC = 'drained'
 const GROUP = 'drained-group'
 /**
- * Low enough for cold brokers that share two CPU cores. Each record is one batch and is synced on three
- * replicas.
+ * Records that a producer sends per 20 ms. Low enough for cold brokers that share two CPU cores: each record
+ * is one batch and is synced on three replicas.
  */
 const RECORDS_PER_TICK = 4
 const SETTINGS = { 'log.segment.bytes': '1048576', 'offsets.topic.num.partitions': '3' }

@@ -2,7 +2,7 @@ import type { WrittenValue } from '../history.ts'
 import { type Violation, Violations } from '../violations.ts'
 import type { CopiedRecord, FinalState, PipelineOutcome, SourceRange } from './copied-record.ts'
 
-/** The rules that copies can violate. */
+/** The exactly-once guarantees that a transactional copy from one topic to another can violate. */
 type CopyRule =
   /** A source record is missing from the target, or is duplicated there. */
   | 'not-copied'

@@ -15,7 +15,7 @@ import { Observer } from './final-state.ts'
 
 /** The options of an exactly-once run. */
 export interface CopyPlan extends CrashPlan {
-  /** Kills copiers only. */
+  /** Whether to kill only the consume-transform-produce clients, and never the broker. */
   readonly sparesBroker?: boolean
   /** Makes the copiers commit offsets outside their transactions. The checker must detect this. */
   readonly careless?: boolean
@@ -54,7 +54,10 @@ const PAUSE_MS_MAX = 200
 const KILL_WHILE_STARTING_PROBABILITY = 0.2
 const STARTING_MS_MAX = 400
 const STALL_PROBABILITY = 0.1
-/** Longer than the session timeout and the transaction timeout. */
+/**
+ * The longest pause of a consume-transform-produce client. It exceeds the session timeout and the transaction
+ * timeout.
+ */
 const STALL_MS_MAX = 6000
 const ROUNDS_PER_PROGRESS = 5
 const PROGRESS_MS = 120_000

@@ -4,7 +4,10 @@ import { testDirectory } from '../../../support/runtime/test-directory.ts'
 import { standaloneServer } from '../brokers-under-test.ts'
 import { COPY_SETTINGS, runCopyRounds } from './crash-runner.ts'
 
-/** A smoke test. For a full run, use `npm run harness -- crash --workload exactly-once --runs 1000`. */
+/**
+ * The number of kill rounds in the smoke test. For a full run, use `npm run harness -- crash --workload
+ * exactly-once --runs 1000`.
+ */
 const ROUNDS = 8
 const SEED = 11
 

@@ -10,7 +10,10 @@ type LimitRule =
   /** A limit differs from its last update. */
   | 'limit-lost'
 
-/** Usage is persisted once per second. The other second allows for a busy disk and CPU. */
+/**
+ * How much recent rate-limit usage a crash may lose. Usage is persisted once per second; the other second
+ * allows for a busy disk and CPU.
+ */
 const LOSS_WINDOW_MS = 2_000
 
 /**

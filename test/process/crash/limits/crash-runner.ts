@@ -9,7 +9,10 @@ interface LimitReport {
   readonly violations: readonly Violation[]
 }
 
-/** Long enough for much of the usage to fall outside the loss window. */
+/**
+ * The longest time under load between two kills. Long enough that much of the rate-limit usage is persisted
+ * and must survive.
+ */
 const LOAD_MS_MAX = 5_000
 
 /**

@@ -2,7 +2,10 @@ import { describe, expect, it } from 'vitest'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
 import { runLimitRounds } from './crash-runner.ts'
 
-/** A smoke test. For a full run, use `npm run harness -- crash --workload limits --runs 1000`. */
+/**
+ * The number of broker kills in the smoke test. For a full run, use `npm run harness -- crash --workload
+ * limits --runs 1000`.
+ */
 const ROUNDS = 6
 const SEED = 1
 

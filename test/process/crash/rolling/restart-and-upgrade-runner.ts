@@ -27,9 +27,9 @@ export interface RollingReport extends LoadReport {
 const TOPIC = 'rolling'
 const PARTITIONS = 6
 const ALL_PARTITIONS = Array.from({ length: PARTITIONS }, (_, partition) => partition)
-/** About as long as a restart takes. */
+/** How long produce gaps are measured without restarts, as a baseline. About as long as a restart takes. */
 const BASELINE_MS = 3000
-/** Long enough for an overloaded host. */
+/** How long to wait for a broker to become ready, allowing for an overloaded host. */
 const READY_MS = 180_000
 const FEATURE = 'millrace.version'
 const SETTINGS = {

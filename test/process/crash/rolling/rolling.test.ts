@@ -3,7 +3,10 @@ import { findPythonWith } from '../../../support/clients/external-clients.ts'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
 import { runRollingRestarts } from './restart-and-upgrade-runner.ts'
 
-/** A smoke test. For a full run, use `npm run harness -- crash --workload rolling --runs 50`. */
+/**
+ * The number of rolling restarts in the smoke test. For a full run, use `npm run harness -- crash --workload
+ * rolling --runs 50`.
+ */
 const ROUNDS = 1
 
 it('loses and duplicates no records during a rolling restart', async () => {

@@ -3,7 +3,7 @@ import { type Violation, Violations } from '../violations.ts'
 /** A record that is expected in the target topic at a given time. */
 export interface DueRecord {
   readonly name: string
-  /** Unix time. */
+  /** The Unix time at which the record is due for delivery. */
   readonly dueMs: number
   /** False if the outcome of the request is unknown, so that the record may be absent. */
   readonly isRequired: boolean

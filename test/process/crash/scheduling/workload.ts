@@ -52,7 +52,10 @@ export async function startSchedulingWorkload({
   const scheduleClients = new ScheduleClients(http, JOBS, random)
   const writers = await DelayProducers.start(bootstrap, DELAY_TOPIC, random)
   scheduleClients.start()
-  /** A schedule that existed during clock skew may have extra or skipped runs. */
+  /**
+   * Returns the clock error to tolerate for a schedule, or 0. A schedule that existed during clock skew may
+   * have extra or skipped runs.
+   */
   const errorMsOf = ({ putMs, deletedMs }: ScheduleLifetime): number =>
     timeline.clockSkews.some(({ fromMs, toMs }) => fromMs <= deletedMs && putMs <= toMs + CLOCK_NOTICED_MS)
       ? CLOCK_ERROR_MS_MAX
@@ -130,7 +133,9 @@ function toDelivery(name: string, record: ConsumedRecord): DeliveredRecord {
   }
 }
 
-/** These runs finish immediately, so the run history has one record for each. */
+/**
+ * Parses a record of the scheduler's run history. The test's runs finish immediately, so each has one record.
+ */
 function parseHistoryRecord({ key, value, timestampMs }: ConsumedRecord): DeliveredRecord {
   const run = JSON.parse(String(value)) as Readonly<Record<'scheduled_for' | 'fired_at', string>>
   return {

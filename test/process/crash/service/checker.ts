@@ -111,7 +111,7 @@ class ChangesCheck {
   readonly #machineCount: number
   readonly #report: (rule: WordCountRule, detail: string) => void
   readonly #counts = new Map<string, number>()
-  /** Keyed by state machine and source partition. */
+  /** The last source offset that caused an output record, by state machine and source partition. */
   readonly #lastOffsets = new Map<string, number>()
   /** The send time of the latest command, by state machine. */
   readonly #sentAt = new Map<number, number>()

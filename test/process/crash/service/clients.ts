@@ -9,11 +9,13 @@ const WORDS = ['w0', 'w1', 'w2', 'w3', '-w4', 'w5']
 const CLIENTS_PER_WORD = 2
 const PAUSE_MS_MAX = 20
 const RETRY_BACKOFF_MS = 100
-/** Enough to outlast a broker restart. */
+/** The most retries of a command that has an Idempotency-Key: enough to outlast a broker restart. */
 const RETRIES_MAX = 300
 const CONCURRENT_QUERIES = 10
 const RESPONSE_TIMEOUT_MS = 30_000
-/** Longer than a broker restart. */
+/**
+ * The longest delay of a timer that must fire during the test. It exceeds the duration of a broker restart.
+ */
 const DELAY_MS_MAX = 2_000
 /** The delay of timers that must not fire during the run. */
 const FAR_MS = 10 * 3_600_000

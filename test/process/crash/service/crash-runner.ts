@@ -15,7 +15,10 @@ import { MACHINES, SOURCE, TARGET } from './settings.ts'
 import { transactionalProducer } from './transactional-producer.ts'
 import { bundledHost } from './word-count-broker-bundle.ts'
 
-/** The run always uses a Millrace broker, with its data in `directory`. */
+/**
+ * The options of a crash test of the word-count test service. It always uses a Millrace broker, with its data
+ * in `directory`.
+ */
 interface WordCountPlan extends Omit<CrashPlan, 'server'> {
   readonly directory: string
 }

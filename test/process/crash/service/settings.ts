@@ -9,7 +9,8 @@ export const MACHINES = 3
 export const SOURCE = 'words'
 export const TARGET = 'changes'
 /**
- * Small, so that most kills interrupt a checkpoint, and many happen between two batches for one partition.
+ * Batch and checkpoint sizes of the word-count test service. They are small, so that most kills interrupt a
+ * checkpoint, and many happen between two batches for one partition.
  */
 export const SIZES: ServiceSizes = {
   ...DEFAULT_SERVICE_SIZES,

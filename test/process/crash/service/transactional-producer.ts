@@ -5,7 +5,7 @@ import { writeKey, writeValue } from '../history.ts'
 import type { Workload, WorkloadTarget } from '../workload.ts'
 
 const NAME = 'transactional'
-/** Longer than a broker restart. */
+/** The transaction timeout. It exceeds the duration of a broker restart. */
 const TIMEOUT_MS = 30_000
 /** The backoff is short, because a broker runs for only about a second between kills. */
 const RETRY = { timeoutMs: 60_000, backoffMs: 20, backoffMsMax: 100 }

@@ -3,7 +3,10 @@ import { findPythonWith } from '../../../support/clients/external-clients.ts'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
 import { runWordCountRounds } from './crash-runner.ts'
 
-/** A smoke test. For a full run, use `npm run harness -- crash --workload service --runs 1000`. */
+/**
+ * The number of broker kills in the smoke test. For a full run, use `npm run harness -- crash --workload
+ * service --runs 1000`.
+ */
 const ROUNDS = 8
 const SEED = 1
 

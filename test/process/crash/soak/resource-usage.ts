@@ -18,21 +18,32 @@ interface Usage {
    * them leads.
    */
   readonly heapBytes: number
-  /** The sum of all brokers. */
+  /** The number of open file descriptors, summed over all brokers. */
   readonly descriptors: number
   /** The size of the records in the largest Raft journal. */
   readonly journalBytes: number
-  /** The highest number of term marks that a replica has at one offset. */
+  /**
+   * The most term marks that a replica has at one offset. A term mark records the start of a Raft term or a
+   * voter change, and occupies no offset.
+   */
   readonly marksAtOneOffset: number
 }
 
-/** Allows for V8's type feedback, which is still warming up, and for one mark per term that has records. */
+/**
+ * The heap growth that the soak test tolerates. Allows for V8's type feedback, which is still warming up, and
+ * for one metadata entry per Raft term that has records.
+ */
 const HEAP_GROWTH_BYTES_MAX = 12e6
-/** Allows for client connections that come and go. */
+/**
+ * The growth in open file descriptors that the soak test tolerates, because client connections come and go.
+ */
 const DESCRIPTOR_GROWTH_MAX = 40
 /** The journal is replaced by a snapshot at 8 MiB. */
 const JOURNAL_BYTES_MAX = 9 * 1024 * 1024
-/** The first mark of a log and eight empty terms. */
+/**
+ * The most term marks (entries that record the start of a Raft term) allowed at one offset: the log's first,
+ * plus eight terms without records.
+ */
 const MARKS_AT_ONE_OFFSET_MAX = 9
 const POLL_MS = 20
 

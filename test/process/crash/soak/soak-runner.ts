@@ -29,8 +29,8 @@ export const LEAKING: Mutant = {
 }
 
 /**
- * The cache of recent batches is bounded, but at its real size it takes many minutes to fill and would look
- * like a leak.
+ * A patch to the compiled broker that shrinks its cache of recent batches. At its real size, the cache takes
+ * many minutes to fill and would look like a leak.
  */
 export const SMALL_CACHE = edit(
   'src/broker/startup/broker.js',

@@ -15,7 +15,8 @@ const DELAYED = 'soak-delayed'
 const IDLE = 'soak-idle'
 const IDLE_PARTITIONS = 4
 /**
- * With an offset in each idle partition, these groups hold 4 MB, so a leaked group coordinator is obvious.
+ * The number of consumer groups that exist only to use memory. With an offset in each idle partition they
+ * hold 4 MB, so a leaked group coordinator is obvious.
  */
 const BALLAST_GROUPS = 250
 const BALLAST_METADATA_BYTES = 4000

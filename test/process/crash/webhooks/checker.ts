@@ -111,7 +111,10 @@ function messagesOf(history: WebhookHistory, report: Report): ReadonlyMap<string
   return messages
 }
 
-/** `ids` maps message ids to record names, and record names to message ids. */
+/**
+ * Checks that each record delivered to a webhook keeps one unique message id. `ids` maps message ids to
+ * record names, and record names to message ids.
+ */
 function checkIds(
   { record, requests, attempts, deadLetters }: Message,
   ids: Map<string, string>,

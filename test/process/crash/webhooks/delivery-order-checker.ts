@@ -2,7 +2,9 @@ import type { ReceivedRequest, TestedWebhook, WebhookHistory, WrittenRecord } fr
 
 /** The longest delay before a busy receiver sees a request. */
 const LATE_MS_MAX = 500
-/** Clocks of different processes are read in whole milliseconds. */
+/**
+ * The tolerance for comparing timestamps of different processes, whose clocks are read in whole milliseconds.
+ */
 const ROUNDING_MS = 1
 
 /** The records of one partition or key that a webhook must receive in order. */

@@ -23,7 +23,7 @@ export interface ReceivedRequest {
   readonly name: string
   /** The logical time of arrival, counted over all requests and acceptances. */
   readonly receivedAt: number
-  /** Unix time. */
+  /** The Unix time at which the webhook request arrived. */
   readonly receivedMs: number
   /** The logical time of the 2xx response, or infinity if there was none. */
   acceptedAt: number
@@ -57,7 +57,7 @@ export interface WebhookHistory {
   readonly webhooks: readonly TestedWebhook[]
   /** The Unix times at which connections may have broken, losing the receiver's responses. */
   readonly disconnectTimesMs: readonly number[]
-  /** In arrival order. */
+  /** The requests that the webhook receiver got, in arrival order. */
   readonly requests: readonly ReceivedRequest[]
   readonly attempts: readonly LoggedAttempt[]
   readonly deadLetters: readonly DeadLetter[]

@@ -22,7 +22,7 @@ const IDLE_MS_MAX = 60_000
 
 /** The HTTP server for all webhooks. Records each request and whether it was accepted. */
 export class Receiver {
-  /** In arrival order. */
+  /** The webhook requests received so far, in arrival order. */
   readonly requests: ReceivedRequest[] = []
   /** Messages that were accepted or are always rejected. */
   readonly #finished = new Set<string>()

@@ -34,7 +34,8 @@ export class NumberWriter {
   }
 
   /**
-   * `isBehind` applies backpressure: it returns true while too many of the written records are undelivered.
+   * Starts a producer of unique numbers for webhooks to deliver. `isBehind` applies backpressure: it returns
+   * true while too many of the written records are undelivered.
    */
   static async start(
     bootstrap: string,

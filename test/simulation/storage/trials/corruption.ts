@@ -13,7 +13,10 @@ const POSITIONS_PER_FILE = 12
 
 type Corruption = 'bit' | 'zeros' | 'cut' | 'gone'
 
-/** Writes a log and stops. If `isClaimed`, the durability claim covers all records, and otherwise none. */
+/**
+ * Writes a log, stops, and returns the disk with a model of its records. If `isClaimed`, the Raft journal
+ * marks all records as possibly acknowledged, and otherwise none.
+ */
 async function prepareDisk(
   isClosed: boolean,
   isClaimed: boolean,

@@ -5,7 +5,10 @@ import { LogModel } from './log-model.ts'
 
 const STARTS = 40
 
-/** Checks that repeated restarts do not accumulate term marks. */
+/**
+ * Checks that repeated restarts do not accumulate term marks, the entries that record the start of each Raft
+ * term.
+ */
 export const manyRestarts: Trial = {
   name: 'repeated restarts',
   async run() {

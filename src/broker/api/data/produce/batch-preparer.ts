@@ -58,7 +58,10 @@ export class BatchPreparer {
     return pending.length === 0 ? null : Promise.all(pending).then(() => {})
   }
 
-  /** Prepares the writes from index `from` onward, in later event loop iterations. */
+  /**
+   * Checks, and if needed recompresses, a Produce request's batches from index `from` onward, in later event
+   * loop iterations.
+   */
   async #prepareRemaining(plan: ProducePlan, from: number, lease: RecompressionLease | null): Promise<void> {
     const timeSlice = new TimeSlice(this.#environment)
     const pending: Promise<void>[] = []

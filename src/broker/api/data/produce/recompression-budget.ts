@@ -31,7 +31,10 @@ export class RecompressionBudget {
     }
   }
 
-  /** Releases a granted lease and passes it to the next waiting request, if any. */
+  /**
+   * Releases a Produce request's memory reservation for recompressed batches, and passes it to the next
+   * waiting request, if any.
+   */
   release(): void {
     const next = this.#waiting.shift()
     if (next === undefined) this.#grantedCount--

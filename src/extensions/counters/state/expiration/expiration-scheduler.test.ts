@@ -69,7 +69,7 @@ class MachineFixture {
     this.#environment.advance(seconds * SECOND_MS)
   }
 
-  /** Executes changes in one decision and returns the result of each. */
+  /** Executes counter operations as one batch and returns the result of each. */
   change(...changes: readonly CounterChange[]): readonly unknown[] {
     this.machine.decide({ kind: 'change', namespace: 'web', changes }, 0, this.now())
     const { events, replies } = this.machine.decide({ kind: 'flush' }, -1, this.now())

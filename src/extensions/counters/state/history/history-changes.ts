@@ -16,7 +16,10 @@ import {
 /** The staged changes to one counter's history. */
 interface StagedHistory {
   readonly history: CounterHistory
-  /** Whether the entire history must be logged, rather than only the amount added. */
+  /**
+   * Whether this batch replaces the counter's history. If so, the entire history is written to the log,
+   * rather than only the amount added.
+   */
   readonly isReplaced: boolean
   /** The sum of this batch's increments to an existing history. */
   readonly added: Int64
@@ -38,7 +41,10 @@ export class HistoryChanges {
   readonly #staged = new StagedMap<StagedHistory | null>()
   readonly #positions = new Map<string, TopicPositions | null>()
 
-  /** @param isDirect True for client requests, false for topic records. */
+  /**
+   * Creates the staging area for one batch's updates to counter histories.
+   * @param isDirect True for client requests, false for topic records.
+   */
   constructor(context: ServiceContext, isDirect: boolean, memory: MemoryReservations) {
     this.#context = context
     this.#memory = memory

@@ -18,13 +18,19 @@ export type ContributionMerge = Readonly<{ kind: 'merge'; name: string; origin: 
 /** The staged per-cluster contributions of one counter. */
 interface StagedContributions {
   readonly parts: Contributions
-  /** Whether all contributions must be logged, rather than only the local cluster's. */
+  /**
+   * Whether this batch replaces the per-cluster totals of a multi-cluster counter. If so, all of them are
+   * written to the log, rather than only the local cluster's.
+   */
   readonly isReplaced: boolean
 }
 
 /** Stages the updates to per-cluster contributions for one batch of counter operations. */
 export class ContributionChanges {
-  /** The epoch for local contributions that start in this batch. */
+  /**
+   * The epoch (reset generation) for this cluster's contributions to multi-cluster counters, if they start in
+   * this batch.
+   */
   readonly #epoch: number
   /** The staged contributions by namespace and counter name. Null marks a deleted counter. */
   readonly #staged = new StagedMap<StagedContributions | null>()
@@ -81,7 +87,8 @@ export class ContributionChanges {
   }
 
   /**
-   * Yields the log events for the staged contributions. They must follow the events for the counter values.
+   * Yields the log events for the staged per-cluster totals of multi-cluster counters. They must follow the
+   * events for the counter values.
    */
   *events(): Generator<CounterEvent, void, undefined> {
     for (const [namespace, byName] of this.#staged)

@@ -15,14 +15,18 @@ export interface Contribution {
 /** A contribution to a counter that was merged from another cluster. */
 interface ImportedContribution extends Contribution {
   /**
-   * The contribution's net amount when the counter was last reset locally. Only the change since then counts.
+   * The other cluster's net total for this counter when the counter was last reset locally. Only the change
+   * since then counts.
    */
   readonly base: Amount
 }
 
 /** The contributions of the local cluster and of other clusters to one counter. */
 export interface Contributions {
-  /** The local cluster's contribution, or null until a client first requests it. */
+  /**
+   * The local cluster's increment and decrement totals for a multi-cluster counter, or null until a client
+   * first requests them.
+   */
   readonly own: Contribution | null
   readonly imported: readonly (readonly [origin: string, part: ImportedContribution])[]
 }

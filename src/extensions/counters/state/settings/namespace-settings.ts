@@ -39,7 +39,10 @@ const DURATION_FIELD = {
   isValid: (value: unknown) => parseSeconds(value) !== null,
   requirement: 'be a duration such as 10s, 5m, 1h or 30d, up to 366d',
 }
-/** Accepted and ignored, so that a client can send back settings as it has read them. */
+/**
+ * Validator for a read-only field of counter namespace settings, such as `owner`. It is accepted and ignored,
+ * so that a client can send back settings as it has read them.
+ */
 const READ_ONLY_FIELD = { isValid: (value: unknown) => typeof value === 'string', requirement: 'be a string' }
 const FIELDS: FieldValidators<keyof NamespaceSettings | 'owner' | 'blocked_reason'> = {
   owner: READ_ONLY_FIELD,

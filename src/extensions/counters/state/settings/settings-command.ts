@@ -48,7 +48,10 @@ export type SettingsSnapshotCommand =
 
 export type SettingsSnapshotReply =
   | { readonly snapshot: SettingsSnapshot }
-  /** False if more namespaces differ from the snapshot than one command can update. */
+  /**
+   * Reply to copying a snapshot of counter namespace settings to a partition. False if more namespaces differ
+   * than one command can update.
+   */
   | { readonly isAdopted: boolean }
 
 /** The reply to a command that reads or changes counter namespace settings. */

@@ -15,7 +15,7 @@ const visit = (name: string, visitor: string | number): SketchUpdate => {
   return { kind: 'sketch-update', name, sketch: 'uniques', key, by: 1 }
 }
 
-/** Executes changes in one decision and returns the events and results. */
+/** Executes counter operations as one batch and returns the events and results. */
 function applyChanges(machine: CounterMachine, ...changes: readonly CounterChange[]) {
   machine.decide({ kind: 'change', namespace: 'web', changes }, 0, fakeServiceContext())
   const { events, replies } = machine.decide({ kind: 'flush' }, -1, fakeServiceContext())

@@ -62,7 +62,7 @@ class MachineFixture {
     }
   }
 
-  /** Executes changes in one decision. */
+  /** Executes counter operations as one batch. */
   change(...changes: readonly CounterChange[]): void {
     this.machine.decide({ kind: 'change', namespace: 'web', changes }, 0, this.#context)
     this.#apply(this.machine.decide({ kind: 'flush' }, -1, this.#context))

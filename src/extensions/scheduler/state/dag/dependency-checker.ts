@@ -12,7 +12,10 @@ import { dependenciesOf } from './dependencies.ts'
 const ANCESTORS_MAX = 100
 const STEPS_MAX = 1_500
 const HORIZON_MS = 5 * 366 * 86_400_000
-/** A search result is reused for this long, unless one of the schedules changes. */
+/**
+ * How long the result of checking whether a schedule's upstream schedules share a run time is cached, unless
+ * one of the schedules changes.
+ */
 const RESULT_TTL_MS = 3_600_000
 const NEVER = Number.POSITIVE_INFINITY
 
@@ -34,8 +37,8 @@ export class DependencyChecker {
   readonly #parsedSchedules: ParsedScheduleCache
   readonly #results = new WeakMap<object, CachedResult>()
   /**
-   * The search steps used in the current event loop iteration. Limiting them bounds the cost of a long list
-   * or a burst of runs.
+   * The steps spent in this event loop iteration on searching for run times that upstream schedules share.
+   * Limiting them bounds the cost of a long schedule list or a burst of runs.
    */
   #steps = 0
   #context: ServiceContext | null = null
@@ -109,8 +112,8 @@ export class DependencyChecker {
   }
 
   /**
-   * Returns a lower bound for the child's first time at or after `fromMs`. It equals `fromMs` only if the
-   * child runs for that time.
+   * Returns a lower bound for the first run time of the dependent schedule `child` at or after `fromMs`. It
+   * equals `fromMs` only if `child` runs for that time.
    */
   #earliestFrom(child: StoredSchedule, ancestors: Ancestors, fromMs: number): number {
     const bounds = new Map<string, number>()

@@ -350,7 +350,10 @@ function retryDelayMs(attempt: number, retry: ScheduleDefinition['retry'] = {}):
   return backoffMs(Math.max(0, attempt - 1), delayMs, Math.max(delayMs, delayMsMax))
 }
 
-/** Adds a reply that contains the run as `decision` updates it. */
+/**
+ * Returns the state machine's `decision` with an added reply to the worker, which contains the schedule run
+ * as `decision` updates it.
+ */
 function withRunReply(decision: Decision, { id }: WorkerRun, requestId: number): Decision {
   const event = decision.events.find(
     (candidate) => candidate.kind === 'run-updated' && candidate.run.id === id,

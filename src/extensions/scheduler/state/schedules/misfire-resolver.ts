@@ -49,7 +49,10 @@ class MissedRunCounter {
   #candidates: number[] = []
   #next: number | null
 
-  /** `progress.nextMs` is the first missed run. It need not match the schedule's current pattern. */
+  /**
+   * Creates a counter of a schedule's missed runs. `progress.nextMs` is the first missed run, which need not
+   * match the schedule's current pattern.
+   */
   constructor(schedule: ParsedSchedule, { definition, progress }: StoredSchedule, nowMs: number) {
     const { policy = 'fire_once', max = DEFAULT_CATCH_UP_MAX } = definition.misfire ?? {}
     const windowMs = definition.misfire?.window_ms ?? DEFAULT_WINDOW_MS
