@@ -40,7 +40,7 @@ const START = objectOf({
   id: COUNT,
   user: nullOr(TEXT),
   /**
-   * Whose permissions a forwarded request has: `broker` if the sending broker acts for itself. A user named
+   * The kind of caller of a forwarded request: `broker` if the sending broker acts for itself. A user named
    * BROKER must not get a broker's permissions.
    */
   actor: oneOf('client', 'broker'),
