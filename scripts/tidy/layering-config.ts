@@ -117,7 +117,10 @@ export const LAYERS: readonly Layer[] = [
     folder: 'src/broker/peers/',
     mayImport: [...CONTRACTS, 'src/protocol/record-batch*.ts', 'src/protocol/crc32c.ts', 'src/raft/'],
   },
-  { folder: 'src/broker/coordinator/', mayImport: [...CONTRACTS, 'src/protocol/', 'src/state-machine/'] },
+  {
+    folder: 'src/broker/coordinator/',
+    mayImport: [...CONTRACTS, 'src/protocol/', 'src/state-machine/', 'src/broker/options/'],
+  },
   {
     folder: 'src/broker/metadata/',
     mayImport: [...CONTRACTS, 'src/protocol/', 'src/state-machine/', 'src/broker/options/'],

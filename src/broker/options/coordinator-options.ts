@@ -1,20 +1,19 @@
 import { boolean, int, list, long, type OptionDetails, short, string } from '../../base/options.ts'
-import type { groupOptions } from './group-options.ts'
+import { deadLetterOptions } from './dead-letter-options.ts'
+import type { GroupOptionName } from './group-options.ts'
 import {
   COALESCED_WRITES,
   FIXED_LOAD_BUFFER,
   ignored,
   NO_INTERNAL_COMPRESSION,
-  NO_KIP_848,
-  NO_SHARE_GROUPS,
-  NO_STREAMS_GROUPS,
   NO_THREAD_POOLS,
   NO_TWO_PHASE_COMMIT,
+  OWN_SHARE_STATE,
 } from './ignored-option-reasons.ts'
 
 /** Returns a function that defines a broker option with the given relation to a group config. */
 function groupConfigOption(relation: string) {
-  return (config: keyof typeof groupOptions, defaultValue: string, details?: OptionDetails) =>
+  return (config: GroupOptionName, defaultValue: string, details?: OptionDetails) =>
     int(defaultValue, `${relation} the group config ${config}.`, details)
 }
 
@@ -24,40 +23,43 @@ const lowerBound = groupConfigOption('Lower bound of')
 
 /** The broker options for groups, committed offsets and transactions. */
 export const coordinatorOptions = {
-  ...ignored(NO_KIP_848, {
-    'group.consumer.assignment.interval.ms': defaultOf('consumer.assignment.interval.ms', '1000', {
-      min: 0,
-      dynamic: true,
-    }),
-    'group.consumer.assignors': list(
-      'uniform,range',
-      'Server-side assignors for consumer groups. The first is the default.',
-    ),
-    'group.consumer.heartbeat.interval.ms': defaultOf('consumer.heartbeat.interval.ms', '5000', { min: 1 }),
-    'group.consumer.max.assignment.interval.ms': upperBound('consumer.assignment.interval.ms', '15000', {
-      min: 0,
-    }),
-    'group.consumer.max.heartbeat.interval.ms': upperBound('consumer.heartbeat.interval.ms', '15000', {
-      min: 1,
-    }),
-    'group.consumer.max.session.timeout.ms': upperBound('consumer.session.timeout.ms', '60000', { min: 1 }),
-    'group.consumer.max.size': int('2147483647', 'Maximum number of members in a consumer group.', {
-      min: 1,
-    }),
-    'group.consumer.migration.policy': string(
-      'bidirectional',
-      'The directions in which a group may migrate between the classic and consumer protocols.',
-      { oneOf: ['DISABLED', 'DOWNGRADE', 'UPGRADE', 'BIDIRECTIONAL'], ignoreCase: true },
-    ),
-    'group.consumer.min.assignment.interval.ms': lowerBound('consumer.assignment.interval.ms', '0', {
-      min: 0,
-    }),
-    'group.consumer.min.heartbeat.interval.ms': lowerBound('consumer.heartbeat.interval.ms', '5000', {
-      min: 1,
-    }),
-    'group.consumer.min.session.timeout.ms': lowerBound('consumer.session.timeout.ms', '45000', { min: 1 }),
-    'group.consumer.session.timeout.ms': defaultOf('consumer.session.timeout.ms', '45000', { min: 1 }),
+  ...deadLetterOptions,
+  'group.consumer.assignment.interval.ms': defaultOf('consumer.assignment.interval.ms', '1000', {
+    min: 0,
+    dynamic: true,
   }),
+  'group.consumer.assignors': list(
+    'uniform,range',
+    'Server-side assignors for consumer groups. The first is the default.',
+    {
+      oneOf: ['uniform', 'range'],
+      check: (text) => (text.trim() === '' ? 'Value must name at least one assignor' : null),
+    },
+  ),
+  'group.consumer.heartbeat.interval.ms': defaultOf('consumer.heartbeat.interval.ms', '5000', { min: 1 }),
+  'group.consumer.max.assignment.interval.ms': upperBound('consumer.assignment.interval.ms', '15000', {
+    min: 0,
+  }),
+  'group.consumer.max.heartbeat.interval.ms': upperBound('consumer.heartbeat.interval.ms', '15000', {
+    min: 1,
+  }),
+  'group.consumer.max.session.timeout.ms': upperBound('consumer.session.timeout.ms', '60000', { min: 1 }),
+  'group.consumer.max.size': int('2147483647', 'Maximum number of members in a consumer group.', {
+    min: 1,
+  }),
+  'group.consumer.migration.policy': string(
+    'bidirectional',
+    'The directions in which a group may migrate between the classic and consumer protocols.',
+    { oneOf: ['DISABLED', 'DOWNGRADE', 'UPGRADE', 'BIDIRECTIONAL'], ignoreCase: true },
+  ),
+  'group.consumer.min.assignment.interval.ms': lowerBound('consumer.assignment.interval.ms', '0', {
+    min: 0,
+  }),
+  'group.consumer.min.heartbeat.interval.ms': lowerBound('consumer.heartbeat.interval.ms', '5000', {
+    min: 1,
+  }),
+  'group.consumer.min.session.timeout.ms': lowerBound('consumer.session.timeout.ms', '45000', { min: 1 }),
+  'group.consumer.session.timeout.ms': defaultOf('consumer.session.timeout.ms', '45000', { min: 1 }),
   'group.coordinator.append.linger.ms': int(
     '-1',
     'Time that the group coordinator waits to batch writes, in milliseconds. -1 means adaptive.',
@@ -75,7 +77,7 @@ export const coordinatorOptions = {
   'group.coordinator.rebalance.protocols': list(
     'classic,consumer,streams',
     'The enabled group rebalance protocols.',
-    { oneOf: ['consumer', 'classic', 'share', 'streams'], ignoredReason: NO_KIP_848 },
+    { oneOf: ['consumer', 'classic', 'share', 'streams'], ignoredReason: 'all group protocols are enabled' },
   ),
   'group.coordinator.threads': int('4', 'Number of threads of the group coordinator.', {
     min: 1,
@@ -100,79 +102,77 @@ export const coordinatorOptions = {
     '6000',
     'Minimum session timeout that a group member may request, in milliseconds.',
   ),
-  ...ignored(NO_SHARE_GROUPS, {
-    'group.share.assignment.interval.ms': defaultOf('share.assignment.interval.ms', '1000', {
-      min: 0,
-      dynamic: true,
-    }),
-    'group.share.assignors': list('simple', 'Server-side assignors of share groups.'),
-    'group.share.delivery.count.limit': defaultOf('share.delivery.count.limit', '5', { min: 2, max: 10 }),
-    'group.share.heartbeat.interval.ms': defaultOf('share.heartbeat.interval.ms', '5000', { min: 1 }),
-    'group.share.max.assignment.interval.ms': upperBound('share.assignment.interval.ms', '15000', { min: 0 }),
-    'group.share.max.delivery.count.limit': upperBound('share.delivery.count.limit', '10', {
-      min: 5,
-      max: 25,
-    }),
-    'group.share.max.heartbeat.interval.ms': upperBound('share.heartbeat.interval.ms', '15000', { min: 1 }),
-    'group.share.max.partition.max.record.locks': upperBound('share.partition.max.record.locks', '4000', {
-      min: 2000,
-      max: 10000,
-    }),
-    'group.share.max.record.lock.duration.ms': upperBound('share.record.lock.duration.ms', '60000', {
-      min: 30000,
-      max: 3600000,
-    }),
-    'group.share.max.session.timeout.ms': upperBound('share.session.timeout.ms', '60000', { min: 1 }),
-    'group.share.max.share.sessions': int('2000', 'Maximum number of share sessions.', { min: 1 }),
-    'group.share.max.size': int('200', 'Maximum number of members in a share group.', { min: 1, max: 1000 }),
-    'group.share.min.assignment.interval.ms': lowerBound('share.assignment.interval.ms', '0', { min: 0 }),
-    'group.share.min.delivery.count.limit': lowerBound('share.delivery.count.limit', '2', { min: 2, max: 5 }),
-    'group.share.min.heartbeat.interval.ms': lowerBound('share.heartbeat.interval.ms', '5000', { min: 1 }),
-    'group.share.min.partition.max.record.locks': lowerBound('share.partition.max.record.locks', '100', {
-      min: 100,
-      max: 2000,
-    }),
-    'group.share.min.record.lock.duration.ms': lowerBound('share.record.lock.duration.ms', '15000', {
-      min: 1000,
-      max: 30000,
-    }),
-    'group.share.min.session.timeout.ms': lowerBound('share.session.timeout.ms', '45000', { min: 1 }),
-    'group.share.partition.max.record.locks': defaultOf('share.partition.max.record.locks', '2000', {
-      min: 100,
-      max: 10000,
-    }),
-    'group.share.record.lock.duration.ms': defaultOf('share.record.lock.duration.ms', '30000', {
-      min: 1000,
-      max: 3600000,
-    }),
-    'group.share.session.timeout.ms': defaultOf('share.session.timeout.ms', '45000', { min: 1 }),
+  'group.share.assignment.interval.ms': defaultOf('share.assignment.interval.ms', '1000', {
+    min: 0,
+    dynamic: true,
   }),
-  ...ignored(NO_STREAMS_GROUPS, {
-    'group.streams.assignment.interval.ms': defaultOf('streams.assignment.interval.ms', '1000', {
-      min: 0,
-      dynamic: true,
-    }),
-    'group.streams.heartbeat.interval.ms': defaultOf('streams.heartbeat.interval.ms', '5000', { min: 1 }),
-    'group.streams.initial.rebalance.delay.ms': defaultOf('streams.initial.rebalance.delay.ms', '3000', {
-      min: 0,
-    }),
-    'group.streams.max.assignment.interval.ms': upperBound('streams.assignment.interval.ms', '15000', {
-      min: 0,
-    }),
-    'group.streams.max.heartbeat.interval.ms': upperBound('streams.heartbeat.interval.ms', '15000', {
-      min: 1,
-    }),
-    'group.streams.max.session.timeout.ms': upperBound('streams.session.timeout.ms', '60000', { min: 1 }),
-    'group.streams.max.size': int('2147483647', 'Maximum number of members in a streams group.', { min: 1 }),
-    'group.streams.max.standby.replicas': upperBound('streams.num.standby.replicas', '2', { min: 0 }),
-    'group.streams.min.assignment.interval.ms': lowerBound('streams.assignment.interval.ms', '0', { min: 0 }),
-    'group.streams.min.heartbeat.interval.ms': lowerBound('streams.heartbeat.interval.ms', '5000', {
-      min: 1,
-    }),
-    'group.streams.min.session.timeout.ms': lowerBound('streams.session.timeout.ms', '45000', { min: 1 }),
-    'group.streams.num.standby.replicas': defaultOf('streams.num.standby.replicas', '0', { min: 0 }),
-    'group.streams.session.timeout.ms': defaultOf('streams.session.timeout.ms', '45000', { min: 1 }),
+  'group.share.assignors': list('simple', 'Server-side assignors of share groups.', {
+    ignoredReason: 'share groups always use the simple assignor',
   }),
+  'group.share.delivery.count.limit': defaultOf('share.delivery.count.limit', '5', { min: 2, max: 10 }),
+  'group.share.heartbeat.interval.ms': defaultOf('share.heartbeat.interval.ms', '5000', { min: 1 }),
+  'group.share.max.assignment.interval.ms': upperBound('share.assignment.interval.ms', '15000', { min: 0 }),
+  'group.share.max.delivery.count.limit': upperBound('share.delivery.count.limit', '10', {
+    min: 5,
+    max: 25,
+  }),
+  'group.share.max.heartbeat.interval.ms': upperBound('share.heartbeat.interval.ms', '15000', { min: 1 }),
+  'group.share.max.partition.max.record.locks': upperBound('share.partition.max.record.locks', '4000', {
+    min: 2000,
+    max: 10000,
+  }),
+  'group.share.max.record.lock.duration.ms': upperBound('share.record.lock.duration.ms', '60000', {
+    min: 30000,
+    max: 3600000,
+  }),
+  'group.share.max.session.timeout.ms': upperBound('share.session.timeout.ms', '60000', { min: 1 }),
+  'group.share.max.share.sessions': int('2000', 'Maximum number of share sessions.', { min: 1 }),
+  'group.share.max.size': int('200', 'Maximum number of members in a share group.', { min: 1, max: 1000 }),
+  'group.share.min.assignment.interval.ms': lowerBound('share.assignment.interval.ms', '0', { min: 0 }),
+  'group.share.min.delivery.count.limit': lowerBound('share.delivery.count.limit', '2', { min: 2, max: 5 }),
+  'group.share.min.heartbeat.interval.ms': lowerBound('share.heartbeat.interval.ms', '5000', { min: 1 }),
+  'group.share.min.partition.max.record.locks': lowerBound('share.partition.max.record.locks', '100', {
+    min: 100,
+    max: 2000,
+  }),
+  'group.share.min.record.lock.duration.ms': lowerBound('share.record.lock.duration.ms', '15000', {
+    min: 1000,
+    max: 30000,
+  }),
+  'group.share.min.session.timeout.ms': lowerBound('share.session.timeout.ms', '45000', { min: 1 }),
+  'group.share.partition.max.record.locks': defaultOf('share.partition.max.record.locks', '2000', {
+    min: 100,
+    max: 10000,
+  }),
+  'group.share.record.lock.duration.ms': defaultOf('share.record.lock.duration.ms', '30000', {
+    min: 1000,
+    max: 3600000,
+  }),
+  'group.share.session.timeout.ms': defaultOf('share.session.timeout.ms', '45000', { min: 1 }),
+  'group.streams.assignment.interval.ms': defaultOf('streams.assignment.interval.ms', '1000', {
+    min: 0,
+    dynamic: true,
+  }),
+  'group.streams.heartbeat.interval.ms': defaultOf('streams.heartbeat.interval.ms', '5000', { min: 1 }),
+  'group.streams.initial.rebalance.delay.ms': defaultOf('streams.initial.rebalance.delay.ms', '3000', {
+    min: 0,
+  }),
+  'group.streams.max.assignment.interval.ms': upperBound('streams.assignment.interval.ms', '15000', {
+    min: 0,
+  }),
+  'group.streams.max.heartbeat.interval.ms': upperBound('streams.heartbeat.interval.ms', '15000', {
+    min: 1,
+  }),
+  'group.streams.max.session.timeout.ms': upperBound('streams.session.timeout.ms', '60000', { min: 1 }),
+  'group.streams.max.size': int('2147483647', 'Maximum number of members in a streams group.', { min: 1 }),
+  'group.streams.max.standby.replicas': upperBound('streams.num.standby.replicas', '2', { min: 0 }),
+  'group.streams.min.assignment.interval.ms': lowerBound('streams.assignment.interval.ms', '0', { min: 0 }),
+  'group.streams.min.heartbeat.interval.ms': lowerBound('streams.heartbeat.interval.ms', '5000', {
+    min: 1,
+  }),
+  'group.streams.min.session.timeout.ms': lowerBound('streams.session.timeout.ms', '45000', { min: 1 }),
+  'group.streams.num.standby.replicas': defaultOf('streams.num.standby.replicas', '0', { min: 0 }),
+  'group.streams.session.timeout.ms': defaultOf('streams.session.timeout.ms', '45000', { min: 1 }),
   'offset.metadata.max.bytes': int(
     '4096',
     'Maximum size of the metadata string in an offset commit, in bytes.',
@@ -296,7 +296,7 @@ export const coordinatorOptions = {
     'Idle time after which a transactional ID expires, in milliseconds.',
     { min: 1 },
   ),
-  ...ignored(NO_SHARE_GROUPS, {
+  ...ignored(OWN_SHARE_STATE, {
     'share.coordinator.append.linger.ms': int(
       '-1',
       'Time that the share coordinator waits to batch writes, in milliseconds. -1 means adaptive.',

@@ -14,7 +14,6 @@ export const FIXED_CLEANER_BUFFERS = 'the log cleaner uses fixed-size buffers'
 export const FIXED_CLEANER_LOAD_FACTOR = "the log cleaner's load factor is fixed at 0.75"
 export const COALESCED_WRITES = 'the coordinator batches the writes of each event loop iteration'
 export const USES_DURABILITY = 'the durability config controls when logs are flushed'
-export const NO_KIP_848 = 'the KIP-848 consumer group protocol is not supported'
 export const PARTIAL_JAAS =
   'only users (`user_NAME="PASSWORD"`) and the options for unsecured OAUTHBEARER tokens are read'
 export const NO_JVM = 'Millrace cannot load Java classes'
@@ -41,8 +40,8 @@ export const NO_PER_LISTENER_RATE = 'Kafka also supports a per-listener limit on
 export const NO_TIERED_STORAGE = 'tiered storage is not supported'
 export const PUSH_REPLICATION = 'leaders push records to followers with Raft'
 export const NO_PROCESS_ROLES = 'every broker can take part in the metadata quorum'
-export const NO_SHARE_GROUPS = 'share groups are not supported'
-export const NO_STREAMS_GROUPS = 'streams groups are not supported'
+export const OWN_SHARE_STATE =
+  "Millrace stores share state in its own format, without Kafka's share coordinator"
 export const NO_CLIENT_METRICS = 'client metrics are not collected'
 export const STORE_FORMAT_DETECTED =
   'the store format is detected from the file content: PEM, or PKCS12 for a key store'

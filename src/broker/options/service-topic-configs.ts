@@ -48,10 +48,10 @@ function ownerConfigOf(option: SourceOption): string {
 }
 
 /**
- * Parses the hidden topic config that records who enabled a built-in service. Returns undefined if it is
+ * Parses a hidden config that records which client set another config. Returns undefined if it is
  * missing or invalid JSON. The text can come from an unvalidated client request.
  */
-function parseOwner(text: string | undefined): Owner | undefined {
+export function parseOwner(text: string | undefined): Owner | undefined {
   try {
     return text === undefined ? undefined : (JSON.parse(text) as Owner)
   } catch {

@@ -237,6 +237,11 @@ export const topicOptions = {
     { ignoredReason: NO_UNCLEAN_ELECTION, brokerOption: 'unclean.leader.election.enable' },
   ),
   ...serviceTopicOptions,
+  'errors.deadletterqueue.group.enable': boolean(
+    'false',
+    'Lets share groups use this topic as their dead-letter topic.',
+    {},
+  ),
   'fence.enable': boolean(
     'false',
     'Rejects records whose fence.lock and fence.token headers carry a stale fencing token for a distributed lock.',

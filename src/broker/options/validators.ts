@@ -25,14 +25,32 @@ export function validateBrokerIds(text: string): string | null {
     : 'Value must be a comma-separated list of broker IDs'
 }
 
+/** Where a share group starts in a partition: at either end, or at the first record of the given age. */
+export type OffsetReset = 'earliest' | 'latest' | { readonly durationMs: number }
+
+const BY_DURATION =
+  /^by_duration:P(?=\d|T\d)(?:(\d+)D)?(?:T(?=\d)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d{1,9})?)S)?)?$/
+
 /**
- * Returns an error message unless `text` is `earliest`, `latest`, or `by_duration:` with an ISO 8601 duration
- * in days or smaller units.
+ * Parses `earliest`, `latest`, or `by_duration:` with an ISO 8601 duration in days or smaller units. Returns
+ * null for other text.
  */
+export function parseOffsetReset(text: string): OffsetReset | null {
+  if (text === 'earliest' || text === 'latest') return text
+  const match = BY_DURATION.exec(text)
+  if (match === null) return null
+  const durationMs = [86_400_000, 3_600_000, 60_000, 1000].reduce(
+    (sum, unitMs, index) => sum + unitMs * Number(match[index + 1] ?? 0),
+    0,
+  )
+  return { durationMs: Math.min(Math.round(durationMs), Number.MAX_SAFE_INTEGER) }
+}
+
+/** Returns an error message unless `parseOffsetReset` accepts `text`. */
 export function validateOffsetReset(text: string): string | null {
-  if (text === 'earliest' || text === 'latest') return null
-  const isDuration = /^by_duration:P(?=\d|T\d)(\d+D)?(T(?=\d)(\d+H)?(\d+M)?(\d+(\.\d{1,9})?S)?)?$/.test(text)
-  return isDuration ? null : 'Value must be earliest, latest or by_duration:<ISO 8601 duration>'
+  return parseOffsetReset(text) === null
+    ? 'Value must be earliest, latest or by_duration:<ISO 8601 duration>'
+    : null
 }
 
 /** Returns an error message unless `text` is a list of host:count pairs. */

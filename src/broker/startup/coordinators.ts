@@ -13,6 +13,7 @@ import { OFFSETS_TOPIC, TRANSACTION_TOPIC } from '../metadata/internal-topics.ts
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { ProducerIdAllocator } from '../metadata/producer-id-allocator.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
+import { groupSettingsLookup } from '../options/group-settings.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import type { BrokerComponents } from './broker-components.ts'
 import { TransactionMarkerWriter } from './transaction-marker-writer.ts'
@@ -32,7 +33,7 @@ export async function openCoordinators(
   const coordinator = new GroupCoordinator({
     topic: offsetsTopic,
     topics,
-    config: groupConfigOf(options),
+    config: groupConfigOf(options, metadata),
     environment,
     logger,
     batchBytesMax: defaults.messageBytesMax,
@@ -83,10 +84,11 @@ function transactionConfigOf(options: BrokerOptions): TransactionConfig {
   }
 }
 
-function groupConfigOf(options: BrokerOptions): GroupConfig {
+function groupConfigOf(options: BrokerOptions, metadata: MetadataNode): GroupConfig {
   const isDelaySet = options.configuredText('group.initial.rebalance.delay.ms') !== null
   return {
     ...GROUP_CONFIG_DEFAULTS,
+    settingsOf: groupSettingsLookup(options, metadata.image),
     sessionTimeoutMsMin: options.get('group.min.session.timeout.ms'),
     sessionTimeoutMsMax: options.get('group.max.session.timeout.ms'),
     initialRebalanceDelayMs: isDelaySet ? options.get('group.initial.rebalance.delay.ms') : null,

@@ -1,5 +1,8 @@
+import { type GroupSettingsLookup, staticGroupSettings } from '../../options/group-settings.ts'
+
 /** The configuration of the group coordinator. */
 export interface GroupConfig {
+  readonly settingsOf: GroupSettingsLookup
   readonly sessionTimeoutMsMin: number
   readonly sessionTimeoutMsMax: number
   /**
@@ -26,6 +29,7 @@ export interface GroupConfig {
 }
 
 export const GROUP_CONFIG_DEFAULTS: GroupConfig = {
+  settingsOf: staticGroupSettings(),
   sessionTimeoutMsMin: 6_000,
   sessionTimeoutMsMax: 1_800_000,
   initialRebalanceDelayMs: null,
