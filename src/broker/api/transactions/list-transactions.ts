@@ -1,4 +1,5 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
+import type { PatternMatcher } from '../../../base/untrusted-pattern.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   defaultListTransactionsResponse,
@@ -11,7 +12,6 @@ import {
 import type { Handler } from '../../net/handler.ts'
 import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
 import type { TransactionApiPorts } from './handler-dependencies.ts'
-import { compileTransactionalIdPattern } from './transactional-id-pattern.ts'
 
 /**
  * Handles ListTransactions: returns the transactions that this broker coordinates and that match the
@@ -29,8 +29,8 @@ export function listTransactionsHandler({
     const unknownStateFilters = stateFilters.filter((name) => !isState(name))
     if (states.length === 0 && unknownStateFilters.length > 0) return { ...response, unknownStateFilters }
     const pattern = request.transactionalIdPattern ?? ''
-    const matches = pattern === '' ? () => true : compileTransactionalIdPattern(pattern)
-    if (matches === null) return { ...response, errorCode: ERROR_CODES.INVALID_REGULAR_EXPRESSION }
+    const matches = pattern === '' ? null : await compile(pattern, timeSlice)
+    if (typeof matches === 'string') return { ...response, errorCode: ERROR_CODES.INVALID_REGULAR_EXPRESSION }
     const listed = await transactions.list({
       states: new Set(states),
       producerIds: new Set(request.producerIdFilters),
@@ -39,12 +39,17 @@ export function listTransactionsHandler({
     if ('rejected' in listed) return { ...response, errorCode: coordinatorErrorCode(listed.rejected) }
     const transactionStates: ListTransactionsResponseTransactionState[] = []
     for (const { transactionalId, producerId, state } of listed) {
-      if (matches(transactionalId))
+      if (matches === null || (await timeSlice.run(matches(transactionalId))))
         transactionStates.push({ transactionalId, producerId, transactionState: state })
       if (timeSlice.isExpired) await timeSlice.next()
     }
     return { ...response, unknownStateFilters, transactionStates }
   }
+}
+
+async function compile(pattern: string, timeSlice: TimeSlice): Promise<PatternMatcher | string> {
+  const { compilePattern } = await import('../../../base/untrusted-pattern.ts')
+  return timeSlice.run(compilePattern(pattern))
 }
 
 function isState(name: string): name is TransactionState {
