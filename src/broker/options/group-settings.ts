@@ -54,13 +54,15 @@ export interface ShareGroupSettings extends MembershipSettings {
   /** The delay before the second delivery of a record. It doubles with each delivery. 0 disables it. */
   readonly redeliveryBackoffMs: number
   readonly redeliveryBackoffMsMax: number
-  /** Null if the group has no dead-letter topic, or the name lacks the prefix that the broker requires. */
+  /** Null if the group has no dead-letter topic. */
   readonly deadLetter: DeadLetterSettings | null
 }
 
 /** The destination of the records that a share group rejected or failed to process (KIP-1191). */
 export interface DeadLetterSettings {
   readonly topic: string
+  /** False if the broker's required prefix has changed since the topic was set. Dead letters then wait. */
+  readonly hasPrefix: boolean
   /** The user with whose permissions the broker reads the records and writes the dead letters (ADR 45). */
   readonly owner: Owner | undefined
   /** Whether a dead letter has the key and value of the original record. */
@@ -230,11 +232,11 @@ function settingsOf(values: GroupConfigValues): GroupSettings {
 
 function deadLetterOf(values: GroupConfigValues): DeadLetterSettings | null {
   const topic = values.get(DEAD_LETTER_NAME_CONFIG)
-  if (topic === '' || !topic.startsWith(values.broker('errors.deadletterqueue.topic.name.prefix')))
-    return null
+  if (topic === '') return null
   return {
     topic,
     owner: parseOwner(values.overrides.get(DEAD_LETTER_OWNER_CONFIG)),
+    hasPrefix: topic.startsWith(values.broker('errors.deadletterqueue.topic.name.prefix')),
     copiesRecord: values.get('errors.deadletterqueue.copy.record.enable'),
     createsTopic: values.broker('errors.deadletterqueue.auto.create.topics.enable'),
   }

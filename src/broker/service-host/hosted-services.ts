@@ -10,6 +10,7 @@ import type {
   ServiceSources,
 } from '../../state-machine/service/define-service.ts'
 import { lazyService } from '../../state-machine/service/define-service.ts'
+import type { MemoryConfig } from '../../state-machine/service/memory-budget.ts'
 import type { EffectRouter } from '../../state-machine/service/service-machine.ts'
 import type { SourceTopics } from '../../state-machine/service/source-topics.ts'
 import { TIMER_BLOCK_BYTES } from '../../state-machine/timers/timer-block-store.ts'
@@ -110,7 +111,7 @@ export class HostedServices implements ServiceHooks {
    * of source topics has been started. Retention, compaction and client listeners must not start earlier.
    */
   async start(): Promise<void> {
-    const { metadata, registry } = this.#dependencies
+    const { options, metadata, registry } = this.#dependencies
     metadata.subscribe((change) => {
       if (change.kind === 'snapshot-loaded') for (const guard of this.#sourceRetentionGuards) guard.reset()
       if (change.kind === 'topic-configs-changed')
@@ -122,15 +123,17 @@ export class HostedServices implements ServiceHooks {
       if (change.kind !== 'topic-deleted') return
       for (const host of this.hosts.values()) host.topicDeleted(change.topic.id)
     })
-    for (const service of this.#services) await this.#startService(service)
+    const names = this.#services.map(({ name }) => name)
+    for (const service of this.#services)
+      await this.startService(service, createServiceMemoryConfig(service.name, names, options, metadata))
   }
 
-  async #startService(service: BuiltInService): Promise<void> {
+  /** Starts one service. The broker also calls this for internal services that have their own memory budget. */
+  async startService(service: BuiltInService, memory: MemoryConfig): Promise<void> {
     const dependencies = this.#dependencies
-    const { options, metadata, registry, sender, environment, logger } = dependencies
+    const { metadata, registry, sender, environment, logger } = dependencies
     const name = serviceTopic(service.name)
     const topic = new StateMachineTopic(name, dependencies, serviceTopicSpec(name, service.partitionCount))
-    const serviceNames = this.#services.map(({ name }) => name)
     const access = new BrokerServiceAccess(service, this.owners, metadata)
     const find = createSourceFinder(metadata, service.hasWorkers ? workerSources(service) : service.sources)
     const host = service.open({
@@ -150,7 +153,7 @@ export class HostedServices implements ServiceHooks {
       environment,
       logger,
       batchBytesMax: SERVICE_BATCH_BYTES_MAX,
-      memory: createServiceMemoryConfig(service.name, serviceNames, options, metadata),
+      memory,
     })
     this.hosts.set(service.name, host)
     if (service.isLazy) await topic.attachHostOnFirstUse(host, () => this.#load(service))

@@ -31,6 +31,7 @@ import type { LogMaintenance } from '../partition/log-maintenance.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { Scrubber } from '../partition/scrubber.ts'
 import type { HostedServices } from '../service-host/hosted-services.ts'
+import type { LazyShareState } from '../share/state/lazy-share-state.ts'
 import type { TransactionMarkerWriter } from './transaction-marker-writer.ts'
 
 /** `BrokerSettings` with the defaults filled in. The `environment` is the one that `clock` provides. */
@@ -70,8 +71,8 @@ export interface BrokerComponents {
   /** Runs leader elections on request. Null for a standalone broker. */
   readonly elections: PreferredLeaderElections | null
   readonly quorum: MetadataQuorumMonitor
-  /** The built-in services, or null if the broker hosts none. */
-  readonly services: HostedServices | null
+  readonly services: HostedServices
+  readonly shareState: LazyShareState
   readonly health: BrokerHealth
 }
 

@@ -168,7 +168,7 @@ function createAdminPorts(
     logLevels: () => new Map([['root', 'INFO']]),
     validateCertificates: (configs, changedNames) =>
       validateListenerCertificates(options, configs, changedNames),
-    prepareAlterations: async (alterations) => components.services?.removalGuard.prepare(alterations) ?? true,
+    prepareAlterations: async (alterations) => components.services.removalGuard.prepare(alterations),
     ownerOf: (caller, topic, configs) => {
       const values = new Map(configs.map(({ name, value }) => [name, value?.trim() ?? '']))
       const permissions = enabledSourceOptions(values).flatMap((option) =>

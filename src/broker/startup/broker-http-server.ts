@@ -18,7 +18,6 @@ import { type AclRouteContext, aclAndRoleRoutes } from '../../security/acl/route
 import { apiKeyRoutes } from '../../security/api-keys/routes.ts'
 import { clusterKeyRoute } from '../../security/cluster-key-routes.ts'
 import { sessionRoutes } from '../../security/sessions/routes.ts'
-import type { RunningService } from '../../state-machine/service/define-service.ts'
 import { loadEndpoints } from '../../state-machine/service/define-service.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { type MeteredFileSystem, meteredFileSystem } from '../../storage/files/metered-file-system.ts'
@@ -174,7 +173,7 @@ export class BrokerHttpServer {
     loadAdminBackend: () => Promise<AdminBackend>,
   ): void {
     const { coordinator, transactions, registry } = components
-    const services = components.services?.hosts ?? new Map<string, RunningService>()
+    const services = components.services.hosts
     const { options, clock } = this.#settings
     const limits = {
       topicsMax: options.get('metrics.topics.max'),
@@ -194,7 +193,7 @@ export class BrokerHttpServer {
       logMaintenanceMetrics(components.compactor.counters, components.logMaintenance, components.scrubber),
       clockMetrics(clock),
       serviceMetrics(services.values()),
-      [pausedDefinitionMetric(() => components.services?.pauseMonitor.pausedCounts() ?? [])],
+      [pausedDefinitionMetric(() => components.services.pauseMonitor.pausedCounts())],
       serviceMemoryMetrics(services),
     )
     const { acls, tables, audit } = components.security

@@ -33,6 +33,7 @@ import { PartitionRegistry } from '../partition/partition-registry.ts'
 import { logConfigOf } from '../partition/topic-to-log-config.ts'
 import { BUILT_IN_SERVICES, HostedServices } from '../service-host/hosted-services.ts'
 import { EffectWriter } from '../service-host/outbox-record-writer.ts'
+import { LazyShareState } from '../share/state/lazy-share-state.ts'
 import type { BrokerComponents, ResolvedSettings, ServingComponents } from './broker-components.ts'
 import { createBrokerDispatcher } from './broker-dispatcher.ts'
 import type { BrokerHttpServer } from './broker-http-server.ts'
@@ -270,11 +271,11 @@ async function openComponents(
   const metadataLog = registry.privatePartition(METADATA_TOPIC)!
   add(opened, { quorum: member?.quorum ?? new MetadataQuorumMonitor(metadataLog, null, environment) })
   const hosting = { ...settings, ...opened, effects, keyring: secretsKey.keyring }
-  add(opened, {
-    services: settings.services.length === 0 ? null : new HostedServices(settings.services, hosting),
-  })
+  add(opened, { services: new HostedServices(settings.services, hosting) })
+  add(opened, { shareState: new LazyShareState({ ...settings, ...opened }) })
   add(opened, { health: new BrokerHealth({ ...settings, ...opened, secretsKey }) })
-  await opened.services?.start()
+  await opened.services.start()
+  await opened.shareState.start()
   return startServing(settings, opened)
 }
 

@@ -21,7 +21,7 @@ export function startMaintenanceTasks(
     logger,
     intervalMs: options.get('log.retention.check.interval.ms'),
     producerExpirationMs: dynamicOption('producer.id.expiration.ms', options, metadata),
-    firstNeededOffset: (partition) => services?.firstNeededOffset(partition) ?? null,
+    firstNeededOffset: (partition) => services.firstNeededOffset(partition),
     passBarrier: () => metadata.barrier.pass(),
     isDiskSpaceLow: () => directory.health.spaceLevel !== 'normal',
   })
@@ -36,7 +36,7 @@ export function startMaintenanceTasks(
     passBarrier: () => metadata.barrier.pass(),
     // Only state machines write to internal topics.
     firstNeededOffset: (partition) =>
-      registry.isInternal(partition.topic) ? null : (services?.compactionLimit(partition) ?? null),
+      registry.isInternal(partition.topic) ? null : services.compactionLimit(partition),
   })
   if (options.get('log.cleaner.enable')) compactor.start()
 

@@ -420,6 +420,11 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
     return this.#host.machines()
   }
 
+  /** Yields the service's own state machines in the partitions that this broker leads. Only read them. */
+  *serviceMachines(): Iterable<unknown> {
+    for (const wrapper of this.machines()) yield wrapper.serviceMachine
+  }
+
   get metrics(): readonly ServiceMetric[] {
     return this.#options.metrics ?? []
   }

@@ -275,6 +275,8 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
    * Returns the events that remove the state for a deleted topic that the state machine has read or written.
    */
   topicDeleted?(topicId: Uuid): readonly Event[]
+  /** Yields further topics for which the state machine needs `topicDeleted`, besides those it reads or writes. */
+  topicIds?(): Iterable<Uuid>
   /** Returns the current values of a metric at scrape time. Required if the service declares metrics. */
   samples?(metric: string): Iterable<ServiceSample>
   /**

@@ -130,6 +130,10 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     this.checkpointSizes = sizes.checkpoint
   }
 
+  get serviceMachine(): ServiceMachine<Command, Event, Reply, Query> {
+    return this.#machine
+  }
+
   isOverloaded(command: WrapperCommand<Command>): boolean {
     const { kind } = command
     if (
@@ -387,9 +391,13 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     return this.#machine.statuses?.(denials, partition) ?? []
   }
 
-  /** Returns the IDs of the topics that the state machine has written to or consumed. */
+  /** Returns the IDs of the topics that the state machine has written to, has consumed or has state for. */
   topicIds(): ReadonlySet<Uuid> {
-    return new Set([...this.outbox.topicIds(), ...this.inbox.topicIds()])
+    return new Set([
+      ...this.outbox.topicIds(),
+      ...this.inbox.topicIds(),
+      ...(this.#machine.topicIds?.() ?? []),
+    ])
   }
 
   /**
