@@ -188,6 +188,18 @@ export class OwnerAuthorizer {
     }
   }
 
+  /**
+   * Returns the owner for a definition whose topics are not known in advance, such as the dead-letter configs
+   * of a share group. An API key's scope keeps all its rules for topics.
+   */
+  ownerForAnyTopic(caller: Caller): Owner | undefined {
+    const owner = this.ownerOf(caller)
+    if (owner?.scope === undefined) return owner
+    const { scope, ...user } = owner
+    const topicRules = caller.principal.scope?.rules?.filter(({ type }) => type === 'topic')
+    return topicRules === undefined ? user : { ...user, scope: [...scope, ...topicRules] }
+  }
+
   #accountIdOf({ name, credential, isRevoked }: Principal): string | null {
     if (credential !== undefined) return accountIdOf(credential.keys)
     return isRevoked?.() ? REVOKED_ACCOUNT_ID : this.#options.security.accounts.idOf(name)

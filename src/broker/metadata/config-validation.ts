@@ -1,10 +1,16 @@
 import { type OptionDefinition, parseOption, splitList, unknownOptionMessage } from '../../base/options.ts'
 import type { ErrorName } from '../../protocol/error-codes.ts'
-import { brokerOptions, isBrokerOption } from '../options/broker-option-table.ts'
+import { brokerOptions } from '../options/broker-option-table.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { clientMetricsOptions } from '../options/client-metrics-options.ts'
 import { clientQuotaOptions } from '../options/client-quota-options.ts'
+import {
+  DEAD_LETTER_NAME_CONFIG,
+  DEAD_LETTER_OWNER_CONFIG,
+  isDeadLetterConfig,
+} from '../options/dead-letter-options.ts'
 import { groupOptions } from '../options/group-options.ts'
+import { GroupConfigValues } from '../options/group-settings.ts'
 import { NO_JVM } from '../options/ignored-option-reasons.ts'
 import { brokerOptionDefinitionOf, parseListenerOptionName } from '../options/listener-options.ts'
 import {
@@ -21,9 +27,11 @@ import {
 } from '../options/service-topic-configs.ts'
 import { validateTopicDefaults } from '../options/topic-config.ts'
 import { topicOptions } from '../options/topic-options.ts'
+import { GROUP_PROTOCOLS_LEVEL, isAtLevel } from './features.ts'
 import { type ConfigAlteration, type ItemOutcome, reject } from './metadata-command.ts'
 import type { ConfigChange, ConfigResource } from './metadata-event.ts'
 import { configsLengthOf, type MetadataImage } from './metadata-image.ts'
+import { validateTopicName } from './topic-name.ts'
 
 /** The maximum number of configs on one topic, group or broker. */
 const CONFIGS_MAX = 200
@@ -185,6 +193,7 @@ export function planConfigChanges(
   }
   if (alteration.replace) for (const name of current.keys()) if (!seenNames.has(name)) planned.set(name, null)
   if (resource === 'topic') planOwners(planned, alteration.owner)
+  if (resource === 'group') planDeadLetterOwner(planned, current, alteration.owner)
   const changes = [...planned].filter(([name, value]) => (current.get(name) ?? null) !== value)
   return { changes }
 }
@@ -199,6 +208,22 @@ function planOwners(planned: Map<string, string | null>, owner: string | undefin
     if (isOwnerConfig(name)) planned.delete(name)
     else if (value !== null) newValues.set(name, value)
   for (const [name, value] of ownerChanges(newValues, owner)) planned.set(name, value)
+}
+
+/**
+ * Records the client in `planned` as the owner of a group's dead letters if it sets one of their configs. The
+ * owner is deleted only together with the topic name.
+ */
+function planDeadLetterOwner(
+  planned: Map<string, string | null>,
+  current: ReadonlyMap<string, string>,
+  owner: string | undefined,
+): void {
+  planned.delete(DEAD_LETTER_OWNER_CONFIG)
+  const topic = (planned.has(DEAD_LETTER_NAME_CONFIG) ? planned : current).get(DEAD_LETTER_NAME_CONFIG)
+  if (!topic) planned.set(DEAD_LETTER_OWNER_CONFIG, null)
+  else if ([...planned].some(([name, value]) => value !== null && isDeadLetterConfig(name)))
+    planned.set(DEAD_LETTER_OWNER_CONFIG, owner ?? null)
 }
 
 /**
@@ -232,8 +257,10 @@ function validateCombination(
       const added = enabledSourceOptions(configs).filter((option) => !sourceValueOf(option, before))
       return added.find((option) => option.alreadyCompactedError)?.alreadyCompactedError ?? null
     }
-    case 'group':
-      return validateGroupConfigs(configs, options)
+    case 'group': {
+      const values = new GroupConfigValues(configs, options, dynamic)
+      return values.validate() ?? validateDeadLetterTopic(values, name, image)
+    }
     case 'client-metrics':
     case 'client-quota':
     case 'access':
@@ -242,6 +269,10 @@ function validateCombination(
       const isLocalBroker = name === String(image.nodeId)
       if (name !== '' && !isLocalBroker) return null
       const after = name === '' ? { ...dynamic, cluster: configs } : { ...dynamic, broker: configs }
+      const groupError = new GroupConfigValues(new Map(), options, after).validate()
+      // A default that a restart has put out of bounds is clamped, and must not block other changes.
+      if (groupError !== null && groupError !== new GroupConfigValues(new Map(), options, dynamic).validate())
+        return groupError
       return validateTopicDefaults(options, after) ?? validateTopicConfigs(new Map(), options, after)
     }
   }
@@ -267,22 +298,21 @@ function validateSize(configs: ReadonlyMap<string, string>, resource: ConfigReso
     : null
 }
 
-/**
- * Validates group configs against the broker's bounds. For example, `group.share.min.session.timeout.ms`
- * bounds `share.session.timeout.ms`.
- */
-function validateGroupConfigs(configs: ReadonlyMap<string, string>, options: BrokerOptions): string | null {
-  for (const [name, text] of configs) {
-    const dot = name.indexOf('.')
-    const [kind, rest] = [name.slice(0, dot), name.slice(dot + 1).replace(/^num\./, '')]
-    for (const side of ['min', 'max'] as const) {
-      const boundName = `group.${kind}.${side}.${rest}`
-      const bound = isBrokerOption(boundName) ? Number(options.get(boundName)) : Number.NaN
-      if (side === 'min' ? Number(text) < bound : Number(text) > bound)
-        return `${name} is ${text}, which is outside the limit set by ${boundName} (${bound})`
-    }
-  }
-  return null
+/** Validates a group's dead-letter topic if it changes (KIP-1191). The topic need not exist yet. */
+function validateDeadLetterTopic(
+  values: GroupConfigValues,
+  groupId: string,
+  image: MetadataImage,
+): string | null {
+  const topic = values.get(DEAD_LETTER_NAME_CONFIG)
+  if (topic === '' || topic === image.groupConfigs(groupId).get(DEAD_LETTER_NAME_CONFIG)) return null
+  if (!isAtLevel(image, GROUP_PROTOCOLS_LEVEL))
+    return `${DEAD_LETTER_NAME_CONFIG} requires a finalized upgrade: run 'millrace cluster features --upgrade'`
+  if (topic.startsWith('__')) return `${DEAD_LETTER_NAME_CONFIG} must not start with __`
+  const prefix = values.broker('errors.deadletterqueue.topic.name.prefix')
+  return topic.startsWith(prefix)
+    ? validateTopicName(topic)
+    : `${DEAD_LETTER_NAME_CONFIG} must start with '${prefix}' (errors.deadletterqueue.topic.name.prefix)`
 }
 
 function applyListOperation(operation: 'append' | 'subtract', current: string | null, value: string): string {

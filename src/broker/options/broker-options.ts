@@ -6,6 +6,7 @@ import {
   brokerOptions,
   isBrokerOption,
 } from './broker-option-table.ts'
+import { GroupConfigValues } from './group-settings.ts'
 import {
   type HostAndPort,
   parseHostAndPort,
@@ -253,6 +254,8 @@ export class BrokerOptions {
           `${name}: this cluster-wide config cannot be set at startup; see \`millrace broker --help\` for the commands that set it`,
         )
     this.#validatePeers(errors)
+    const groupError = new GroupConfigValues(new Map(), this).validate()
+    if (groupError !== null) errors.push(groupError)
     const topicError = validateTopicDefaults(this)
     if (topicError !== null) errors.push(topicError)
     if (this.get('default.replication.factor') < 1)

@@ -27,3 +27,8 @@ export const deadLetterOptions = {
 export function acceptsDeadLetters(overrides: ReadonlyMap<string, string>): boolean {
   return overrides.get(DEAD_LETTER_TOPIC_CONFIG)?.trim().toLowerCase() === 'true'
 }
+
+/** Returns whether a group config controls dead letters. The client that sets one becomes their owner. */
+export function isDeadLetterConfig(name: string): boolean {
+  return name.startsWith('errors.deadletterqueue.')
+}

@@ -180,9 +180,10 @@ export class GroupConfigValues {
 
   #exceededBound(name: GroupOptionName): BrokerOptionName | null {
     const { min, max } = brokerOptionsFor(name)
+    if (max === null) return null
     const value = Number(this.#configured(name))
     if (min !== null && value < Number(this.broker(min))) return min
-    return max !== null && value > Number(this.broker(max)) ? max : null
+    return value > Number(this.broker(max)) ? max : null
   }
 }
 

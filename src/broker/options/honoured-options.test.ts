@@ -5,6 +5,9 @@ import { packageRoot } from '../../../test/support/runtime/package-root.ts'
 import { type OptionTable, optionSupport } from '../../base/options.ts'
 import { brokerOptions } from './broker-option-table.ts'
 import { BrokerOptions } from './broker-options.ts'
+import { DEAD_LETTER_TOPIC_CONFIG } from './dead-letter-options.ts'
+import { groupOptions } from './group-options.ts'
+import { brokerOptionsFor } from './group-settings.ts'
 import { brokerSynonymNames, isTopicOption } from './resolved-option.ts'
 import { SOURCE_CONFIG_NAMES } from './service-topic-configs.ts'
 import { topicConfigOf } from './topic-config.ts'
@@ -36,14 +39,16 @@ it('every supported broker option is read by production code', () => {
   const text = sourceWithout(DECLARATIONS)
   const unused = honoured(brokerOptions).filter((name) => !text.includes(`'${name}'`))
   const topicDefaults = honoured(topicOptions).filter(isTopicOption).flatMap(brokerSynonymNames)
-  expect(unused.filter((name) => !topicDefaults.includes(name))).toEqual([])
+  const forGroups = honoured(groupOptions).flatMap((name) => Object.values(brokerOptionsFor(name)))
+  expect(unused.filter((name) => ![...topicDefaults, ...forGroups].includes(name))).toEqual([])
 })
 
 it('every supported topic option is mapped into TopicConfig', () => {
   const text = readFileSync(join(packageRoot, 'src/broker/options/topic-config.ts'), 'utf8')
+  const readFromMetadata = [...SOURCE_CONFIG_NAMES, DEAD_LETTER_TOPIC_CONFIG]
   const withoutField = honoured(topicOptions)
     .filter(isTopicOption)
-    .filter((name) => topicOptions[name].field === undefined && !SOURCE_CONFIG_NAMES.includes(name))
+    .filter((name) => topicOptions[name].field === undefined && !readFromMetadata.includes(name))
   expect(withoutField.filter((name) => !text.includes(`value('${name}')`))).toEqual([])
 })
 

@@ -12,6 +12,7 @@ import { partitionLeaderOf, reachableBrokers } from '../api/admin/reachable-brok
 import { FetchSessions } from '../api/data/fetch-sessions.ts'
 import { dataHandlers } from '../api/data/handlers.ts'
 import { createReplicaSelector } from '../api/data/replica-selector.ts'
+import { withFeatureGate } from '../api/groups/feature-gate.ts'
 import type { CoordinatorLocator } from '../api/groups/handler-dependencies.ts'
 import { groupHandlers } from '../api/groups/handlers.ts'
 import { withChangeAuditing } from '../api/security/change-auditing.ts'
@@ -48,8 +49,12 @@ export function createBrokerDispatcher(
   const { image } = metadata
   const topics = createTopicLookup(metadata)
   const isAutoCreateEnabled = () => options.get('auto.create.topics.enable')
-  const guards =
-    authorizer === null ? null : createRequestGuards({ authorizer, environment, topics, isAutoCreateEnabled })
+  const guards = withFeatureGate(
+    authorizer === null
+      ? null
+      : createRequestGuards({ authorizer, environment, topics, isAutoCreateEnabled }),
+    metadata,
+  )
   const stranded = new StrandedClients(environment, () =>
     components.quorum.isIsolatedFrom(image.brokers.keys()),
   )
@@ -176,6 +181,7 @@ function createAdminPorts(
       )
       return JSON.stringify(components.services?.owners.ownerOf(caller, permissions))
     },
+    groupOwnerOf: (caller) => JSON.stringify(components.services?.owners.ownerForAnyTopic(caller)),
     quotas,
     resolveHost: resolveByDns,
   }

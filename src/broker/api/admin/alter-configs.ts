@@ -5,6 +5,7 @@ import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ConfigAlteration, ConfigOperation, ItemOutcome } from '../../metadata/metadata-command.ts'
 import type { ConfigResource } from '../../metadata/metadata-event.ts'
 import type { Handler, RequestContext } from '../../net/handler.ts'
+import { isDeadLetterConfig } from '../../options/dead-letter-options.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
 import { controllerResult, TIMED_OUT } from './controller-outcome.ts'
 import { CONFIG_RESOURCE } from './describe-configs.ts'
@@ -86,6 +87,11 @@ async function alterResources(
   const results = await submitValidAlterations(outcomes, async (positions) => {
     const alterations = positions.map((position) => {
       const resource = requested[position]!
+      if (
+        resource.resourceType === CONFIG_RESOURCE.group &&
+        resource.changes?.some(({ name }) => isDeadLetterConfig(name))
+      )
+        return alterationOf(resource, ports.groupOwnerOf?.(context.connection))
       return alterationOf(
         resource,
         ports.ownerOf?.(context.connection, resource.resourceName, resource.changes ?? []),

@@ -4,10 +4,11 @@ import {
   defaultDescribeConfigsResponseResultConfig,
 } from '../../../protocol/generated/index.ts'
 import { HEALTH_CONFIG, type HealthReport } from '../../model/health-report.ts'
-import { brokerOptions, isBrokerOption } from '../../options/broker-option-table.ts'
+import { brokerOptions } from '../../options/broker-option-table.ts'
 import type { BrokerOptions } from '../../options/broker-options.ts'
 import { clientMetricsOptions } from '../../options/client-metrics-options.ts'
 import { groupOptions } from '../../options/group-options.ts'
+import { brokerOptionsFor } from '../../options/group-settings.ts'
 import { brokerOptionDefinitionOf, parseListenerOptionName } from '../../options/listener-options.ts'
 import {
   type ConfigSynonym,
@@ -133,10 +134,11 @@ export function groupConfigEntries(
   dynamic: DynamicBrokerConfigs,
 ): ConfigEntry[] {
   return Object.entries<OptionDefinition>(groupOptions).map(([name, definition]) => {
-    const brokerName = `group.${name}`
-    const broker = isBrokerOption(brokerName)
-      ? resolveBrokerOption(brokerName, options, dynamic)
-      : valueFrom(name, definition.default, 'default')
+    const brokerName = brokerOptionsFor(name).fallback
+    const broker =
+      brokerName !== null
+        ? resolveBrokerOption(brokerName, options, dynamic)
+        : valueFrom(name, definition.default, 'default')
     const override = overrides.get(name)
     if (override === undefined) return createEntry(name, definition, broker)
     return createEntry(name, definition, valueFrom(name, override, 'group', broker.synonyms))

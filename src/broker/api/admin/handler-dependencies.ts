@@ -99,6 +99,8 @@ export interface AdminPorts {
     topic: string,
     configs: readonly { readonly name: string; readonly value: string | null }[],
   ) => string | undefined
+  /** Returns the owner to store, as JSON, with the dead-letter configs that the caller sets on a group. */
+  readonly groupOwnerOf?: (caller: Caller) => string | undefined
   readonly quotas: ClientQuotas
   readonly resolveHost: ResolveHost
 }

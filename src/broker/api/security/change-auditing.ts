@@ -14,6 +14,11 @@ type AnyGuard = Guard<ApiName>
 const topicNames = ({ topics }: { readonly topics: readonly { readonly name: string }[] }): string[] =>
   topics.map(({ name }) => name)
 
+const shareOffsetNames = ({ groupId, topics }: RequestOf<'DeleteShareGroupOffsets'>): string[] => [
+  groupId,
+  ...topics.map(({ topicName }) => topicName),
+]
+
 type ConfigApi = 'AlterConfigs' | 'IncrementalAlterConfigs'
 
 const TOPIC_RESOURCE_TYPE = 2
@@ -69,6 +74,8 @@ const AUDITED_APIS: { readonly [A in ApiName]?: NamesOf<A> } = {
   ExpireDelegationToken: () => [],
   DeleteGroups: ({ groupsNames }) => groupsNames,
   OffsetDelete: ({ groupId }) => [groupId],
+  AlterShareGroupOffsets: shareOffsetNames,
+  DeleteShareGroupOffsets: shareOffsetNames,
   UpdateFeatures: ({ featureUpdates }) => featureUpdates.map(({ feature }) => feature),
   UnregisterBroker: ({ brokerId }) => [String(brokerId)],
   AlterPartitionReassignments: topicNames,

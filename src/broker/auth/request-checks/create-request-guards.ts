@@ -2,6 +2,7 @@ import { API_TABLE, type Api, type ApiName } from '../../../protocol/api.ts'
 import type { GuardsFor } from '../../net/handler.ts'
 import { ADMIN_CHECKS } from './admin-checks.ts'
 import { GROUP_CHECKS } from './group-checks.ts'
+import { GROUP_PROTOCOL_CHECKS } from './group-protocol-checks.ts'
 import { DATA_CHECKS } from './produce-fetch-checks.ts'
 import type { RequestCheck, RequestCheckDependencies } from './request-check.ts'
 import { SECURITY_CHECKS } from './security-checks.ts'
@@ -16,6 +17,7 @@ const CHECKS = {
   ...DATA_CHECKS,
   ...TOPIC_CHECKS,
   ...GROUP_CHECKS,
+  ...GROUP_PROTOCOL_CHECKS,
   ...TRANSACTION_CHECKS,
   ...ADMIN_CHECKS,
   ...SECURITY_CHECKS,

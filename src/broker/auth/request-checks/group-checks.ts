@@ -1,11 +1,7 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
+import type { ResponseOf } from '../../../protocol/api.ts'
 import { standardError } from '../../../protocol/error-codes.ts'
-import {
-  defaultConsumerGroupDescribeResponseGroup,
-  defaultDescribeGroupsResponseGroup,
-  defaultShareGroupDescribeResponseGroup,
-  defaultStreamsGroupDescribeResponseGroup,
-} from '../../../protocol/generated/index.ts'
+import { defaultDescribeGroupsResponseGroup } from '../../../protocol/generated/index.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import { mapTimeSliced } from '../../api/time-sliced-iteration.ts'
 import { checkOffsetFetch } from './offset-fetch.ts'
@@ -67,29 +63,31 @@ export function partitionErrors<Topic extends RequestedPartitions>(topic: Topic,
   return { ...nameAndId, partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })) }
 }
 
-/**
- * Returns a function that builds the response entry for a denied group, with Kafka's standard error message.
- */
-function deniedGroup<Group extends object>(emptyGroup: () => Group) {
-  return (groupId: string, errorCode: number) => ({ ...emptyGroup(), groupId, ...standardError(errorCode) })
-}
-
-/**
- * Limits `authorizedOperations` in a DescribeGroups response to the operations that the client may perform.
- */
-const filterGroupOperations: RequestCheck<'DescribeGroups'> =
-  (dependencies) => (request, context, handler) => {
+/** Returns a check that limits each described group's `authorizedOperations` to those of the client. */
+export function filterGroupOperations<A extends 'DescribeGroups' | 'ShareGroupDescribe'>(): RequestCheck<A> {
+  return (dependencies) => (request, context, handler) => {
     const outcome = handler(request, context)
     if (!request.includeAuthorizedOperations) return outcome
-    return mapResponse<'DescribeGroups'>(outcome, async (response) => ({
+    return mapResponse<A>(outcome, async (response) => ({
       ...response,
-      groups: await mapTimeSliced(new TimeSlice(dependencies.environment), response.groups, (group) => {
-        const { groupId, authorizedOperations: bits } = group
-        const authorizedOperations = filterAuthorizedOperations(dependencies, context, 'group', groupId, bits)
-        return { ...group, authorizedOperations }
-      }),
+      groups: await mapTimeSliced(
+        new TimeSlice(dependencies.environment),
+        response.groups,
+        (group: ResponseOf<A>['groups'][number]) => {
+          const { groupId, authorizedOperations: bits } = group
+          const authorizedOperations = filterAuthorizedOperations(
+            dependencies,
+            context,
+            'group',
+            groupId,
+            bits,
+          )
+          return { ...group, authorizedOperations }
+        },
+      ),
     }))
   }
+}
 
 /**
  * The authorization checks for the group APIs. Offset APIs require a permission on each topic as well as on
@@ -114,7 +112,7 @@ export const GROUP_CHECKS = {
   ),
   ListGroups: unlessClusterPermission('describe', filterResponseList('groups', GROUP.describe, groupOf)),
   DescribeGroups: chainChecks(
-    filterGroupOperations,
+    filterGroupOperations(),
     requireForEach(['groups', 'groups'], GROUP.describe, identity, (groupId, errorCode) => ({
       ...defaultDescribeGroupsResponseGroup(),
       groupId,
@@ -125,37 +123,4 @@ export const GROUP_CHECKS = {
     groupId,
     errorCode,
   })),
-  // The following group types are not implemented and their responses reveal no topics, so only the group
-  // permission is checked.
-  ConsumerGroupHeartbeat: requirePermission(GROUP.read, groupOf),
-  ShareGroupHeartbeat: requirePermission(GROUP.read, groupOf),
-  StreamsGroupHeartbeat: requirePermission(GROUP.read, groupOf),
-  ShareFetch: requirePermission(GROUP.read, groupOf),
-  ShareAcknowledge: requirePermission(GROUP.read, groupOf),
-  ConsumerGroupDescribe: requireForEach(
-    ['groupIds', 'groups'],
-    GROUP.describe,
-    identity,
-    deniedGroup(defaultConsumerGroupDescribeResponseGroup),
-  ),
-  ShareGroupDescribe: requireForEach(
-    ['groupIds', 'groups'],
-    GROUP.describe,
-    identity,
-    deniedGroup(defaultShareGroupDescribeResponseGroup),
-  ),
-  StreamsGroupDescribe: requireForEach(
-    ['groupIds', 'groups'],
-    GROUP.describe,
-    identity,
-    deniedGroup(defaultStreamsGroupDescribeResponseGroup),
-  ),
-  DescribeShareGroupOffsets: requireForEach(
-    ['groups', 'groups'],
-    GROUP.describe,
-    groupOf,
-    ({ groupId }, errorCode) => ({ groupId, topics: [], ...standardError(errorCode) }),
-  ),
-  AlterShareGroupOffsets: requirePermission(GROUP.read, groupOf),
-  DeleteShareGroupOffsets: requirePermission(GROUP.delete, groupOf),
 } satisfies RequestChecks

@@ -248,6 +248,7 @@ export function requireForEach<
     item: RequestItem<A, RequestField>,
     errorCode: number,
     dependencies: RequestCheckDependencies,
+    context: RequestContext,
   ) => ElementOf<ResponseOf<A>[ResponseField]>,
 ): RequestCheck<A> {
   type Item = RequestItem<A, RequestField>
@@ -265,7 +266,9 @@ export function requireForEach<
       const allowedSet = new Set(allowed)
       const denials = items
         .filter((item) => !allowedSet.has(item))
-        .map((item) => deniedResult(item, DENIAL_ERROR_CODES[permissionFor(item).type], dependencies))
+        .map((item) =>
+          deniedResult(item, DENIAL_ERROR_CODES[permissionFor(item).type], dependencies, context),
+        )
       const allowedResponse =
         allowed.length === 0
           ? api.defaultResponse()
@@ -357,7 +360,7 @@ function isResponse<A extends ApiName>(result: HandlerResult<A>): result is Resp
 }
 
 /** Kafka's sentinel for an authorized-operations field that was not requested or is not available. */
-const AUTHORIZED_OPERATIONS_OMITTED = -2147483648
+export const AUTHORIZED_OPERATIONS_OMITTED = -2147483648
 /** Kafka's ACL operation code for the first entry of `OPERATIONS`. The other codes are consecutive. */
 const FIRST_OPERATION_CODE = 3
 

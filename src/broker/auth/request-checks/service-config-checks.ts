@@ -11,11 +11,14 @@ import {
   permissionDeniedMessage,
 } from '../../../security/model/permissions.ts'
 import { findMissingServicePermission } from '../../../security/model/service-permissions.ts'
+import { truncateForMessage } from '../../api/truncate-for-message.ts'
 import type { RequestContext } from '../../net/handler.ts'
+import { DEAD_LETTER_NAME_CONFIG } from '../../options/dead-letter-options.ts'
 import { enabledSourceOptions } from '../../options/service-topic-configs.ts'
 import { mapResponse, type RequestCheck, type RequestCheckDependencies } from './request-check.ts'
 
 const TOPIC_RESOURCE = 2
+const GROUP_RESOURCE = 32
 
 type Configs = readonly { readonly name: string; readonly value: string | null }[]
 type AlterApi = 'AlterConfigs' | 'IncrementalAlterConfigs'
@@ -49,6 +52,28 @@ function checkServiceConfigs(
     return { errorCode: ERROR_CODES.TOPIC_AUTHORIZATION_FAILED, errorMessage }
   }
   return null
+}
+
+/**
+ * Checks that a client may write to the dead-letter topic that it sets for a share group. The group's source
+ * topics are not known yet, so the broker checks those when it writes a dead letter.
+ */
+function checkDeadLetterTopic(
+  { authorizer }: RequestCheckDependencies,
+  { connection }: RequestContext,
+  configs: Configs,
+): Denial | null {
+  const name = configs.find((config) => config.name === DEAD_LETTER_NAME_CONFIG)?.value?.trim()
+  if (!name || authorizer.allows(connection, 'write', 'topic', name)) return null
+  const reason = permissionDeniedMessage(connection, {
+    operation: 'write',
+    type: 'topic',
+    name: truncateForMessage(name),
+  })
+  return {
+    errorCode: ERROR_CODES.TOPIC_AUTHORIZATION_FAILED,
+    errorMessage: `Cannot set ${DEAD_LETTER_NAME_CONFIG}: ${reason}`,
+  }
 }
 
 /** Splits the items of a request into the allowed items and the error results for the denied items. */
@@ -87,7 +112,7 @@ export const checkServiceConfigsOnCreate: RequestCheck<'CreateTopics'> =
 
 /**
  * Returns the AlterConfigs or IncrementalAlterConfigs check for topic configs that enable a built-in service,
- * such as `delayed.target`.
+ * such as `delayed.target`, and for the dead-letter topic of a group.
  */
 export function checkServiceConfigsOnAlter<Api extends AlterApi>(): RequestCheck<Api> {
   // The two APIs differ only in a field that this check does not read.
@@ -97,10 +122,11 @@ export function checkServiceConfigsOnAlter<Api extends AlterApi>(): RequestCheck
       resourceName,
       configs,
     }: RequestOf<'AlterConfigs'>['resources'][number]) => {
+      if (resourceType !== TOPIC_RESOURCE && resourceType !== GROUP_RESOURCE) return null
       const denial =
         resourceType === TOPIC_RESOURCE
           ? checkServiceConfigs(dependencies, context, resourceName, configs)
-          : null
+          : checkDeadLetterTopic(dependencies, context, configs)
       return denial && { ...denial, resourceType, resourceName }
     }
     const { allowed, denials } = splitDenied(request.resources, denialOf)
