@@ -1,5 +1,5 @@
 import type { LocalGroups } from '../../gateway/admin/admin-backend.ts'
-import { assignmentOrEmpty } from '../../sdk/kafka/group-admin.ts'
+import { assignmentOrEmpty } from '../../sdk/kafka/group-membership.ts'
 import type { Placement } from '../../sdk/kafka/partition-placement.ts'
 import type { AdminPorts } from '../api/admin/handler-dependencies.ts'
 import { partitionLeaderOf, replicaStatesOf } from '../api/admin/reachable-brokers.ts'
@@ -39,6 +39,7 @@ export function readLocalGroups(components: BrokerComponents): LocalGroups {
       for (const group of coordinator.groups())
         yield {
           groupId: group.id,
+          type: 'classic',
           state: group.state,
           nodeId: registry.nodeId,
           readLags: () => readLags(components, group),

@@ -34,6 +34,7 @@ export const PRODUCE_HELP: readonly string[] = [
 export const CONSUME_HELP: readonly string[] = [
   ...POSITION_HELP,
   'A range excludes its end. Examples: 10-20, :20, 10:end, @2h:1h, @2026-01-31:@2026-02-01.',
+  'A new share group starts at the end, unless its config share.auto.offset.reset is earliest.',
   'Tokens in --format:',
   `  %t %p %o             topic, partition, offset
   %k %v                key, value (empty if null; %s is the same as %v)

@@ -1,4 +1,6 @@
+import { Option } from 'commander'
 import { describeGroup, type GroupDescription, listGroups, totalLag } from '../../sdk/kafka/group-admin.ts'
+import { GROUP_TYPES, type GroupType } from '../../sdk/kafka/group-membership.ts'
 import { groupByTopic } from '../../sdk/kafka/topic-partition.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -6,16 +8,20 @@ import type { CliSession } from '../common/connection/cli-session.ts'
 import { forEachName, REGEX_HELP } from '../common/names/name-arguments.ts'
 import { matchingNames } from '../common/names/name-selection.ts'
 import { collectStrings } from '../common/option-parsers.ts'
+import { formatGroup } from './format-group.ts'
 import { formatOffsetFile } from './offset-file.ts'
 import { addGroupChangeCommands } from './reset-and-delete-commands.ts'
 
-/** Implements `group list`: lists consumer groups with their state and type, optionally filtered by state. */
-async function groupList(session: CliSession, options: { state?: readonly string[] }): Promise<void> {
+/** Implements `group list`: lists groups, optionally filtered by state and type. */
+async function groupList(
+  session: CliSession,
+  options: { state?: readonly string[]; type?: GroupType },
+): Promise<void> {
   const { output } = session
   const states = options.state?.map((state) => state.toLowerCase())
   for (const state of options.state ?? []) checkState(state)
   const groups = (await listGroups(session.cluster)).filter(
-    ({ state }) => states === undefined || states.includes(state.toLowerCase()),
+    ({ state, type }) => (states?.includes(state.toLowerCase()) ?? true) && type === (options.type ?? type),
   )
   await output.list(groups, {
     empty: 'no groups',
@@ -138,44 +144,19 @@ function groupToJson({ groupId, ...rest }: GroupDescription): object {
   return { group: groupId, ...rest }
 }
 
-function formatGroup({ output }: CliSession, group: GroupDescription): string {
-  const name = output.bold(group.groupId)
-  const assignor = group.assignor === '' ? '' : `, assignor ${group.assignor}`
-  const lag = totalLag(group.progress)
-  const hasStaticMembers = group.members.some(({ instanceId }) => instanceId !== null)
-  let text = `${name}  ${group.state}, ${group.type}${assignor}, members ${group.members.length}, lag ${lag}\n`
-  if (group.members.length > 0)
-    text += `\n${output.formatTable(group.members, [
-      { title: 'MEMBER', value: (member) => member.memberId },
-      { title: 'INSTANCE', isHidden: !hasStaticMembers, name: true, value: (member) => member.instanceId },
-      { title: 'CLIENT', value: (member) => member.clientId },
-      { title: 'HOST', value: (member) => member.clientHost },
-      { title: 'PARTITIONS', numeric: true, value: (member) => member.assignment.length },
-    ])}`
-  if (group.progress.length > 0)
-    text += `\n${output.formatTable(group.progress, [
-      { title: 'TOPIC', name: true, value: (entry) => entry.topic },
-      { title: 'PARTITION', numeric: true, value: (entry) => entry.partition },
-      { title: 'COMMITTED', numeric: true, value: (entry) => entry.committed },
-      { title: 'END', numeric: true, value: (entry) => entry.end },
-      { title: 'LAG', numeric: true, value: (entry) => entry.lag },
-      { title: 'MEMBER', value: (entry) => entry.memberId },
-    ])}`
-  return text
-}
-
 /** Registers the `group` command and its subcommands. */
 export function addGroupCommands(program: CliCommand): void {
-  const group = program.command('group').description('manage consumer groups and their offsets')
+  const group = program.command('group').description('manage consumer, share and streams groups')
   group
     .command('list')
     .alias('ls')
-    .description('list consumer groups')
+    .description('list groups')
     .option(
       '-s, --state <state>',
       'only groups in this state, such as Stable or Empty; repeatable',
       collectStrings,
     )
+    .addOption(new Option('--type <type>', 'only groups of this type').choices(GROUP_TYPES))
     .kafkaAction(groupList)
     .examples('millrace group list', 'millrace group list --state Empty')
   group
@@ -187,6 +168,9 @@ export function addGroupCommands(program: CliCommand): void {
     .option('-t, --by-topic', 'print one line per group and topic with its total lag')
     .option('-c, --commits', "print one group's committed offsets in the format of reset-offsets --to-file")
     .kafkaAction(groupDescribe)
+    .details(
+      "For a share group, START is the first unfinished offset, and LAG omits acknowledged records after it. TARGET is a member's assignment after the current rebalance. Use 'millrace config get group NAME' to show a group's configs.",
+    )
     .examples(
       'millrace group describe billing',
       'millrace group describe --summary',

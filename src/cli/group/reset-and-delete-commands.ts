@@ -1,5 +1,5 @@
-import { deleteOffsets, fetchCommittedOffsets } from '../../sdk/kafka/committed-offsets.ts'
-import { deleteGroup, describeGroup } from '../../sdk/kafka/group-admin.ts'
+import { deleteGroup, deleteGroupOffsets, fetchGroupOffsets } from '../../sdk/kafka/group-admin.ts'
+import { describeMembership } from '../../sdk/kafka/group-membership.ts'
 import { isPartitionSelected } from '../../sdk/kafka/topic-partition.ts'
 import { CliError, EXIT_NOT_FOUND } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -36,9 +36,8 @@ async function groupDeleteOffsets(
   options: DeleteOffsetsOptions,
 ): Promise<void> {
   const selections = parseTopicSelections(options.topic, options.partition)
-  // Throws if the group does not exist.
-  await describeGroup(cluster, groupId)
-  const offsets = (await fetchCommittedOffsets(cluster, groupId)).filter(({ topic, partition }) =>
+  const group = await describeMembership(cluster, groupId)
+  const offsets = (await fetchGroupOffsets(cluster, group)).filter(({ topic, partition }) =>
     isPartitionSelected(selections, topic, partition),
   )
   if (offsets.length === 0)
@@ -46,7 +45,7 @@ async function groupDeleteOffsets(
       `group ${groupId} has no committed offsets for ${options.topic.join(', ')}`,
       EXIT_NOT_FOUND,
     )
-  await deleteOffsets(cluster, groupId, offsets)
+  await deleteGroupOffsets(cluster, group, offsets)
   for (const { topic, partition, offset } of offsets)
     await output.status(
       { group: groupId, topic, partition, before: offset, deleted: true },
@@ -60,7 +59,7 @@ export function addGroupChangeCommands(group: CliCommand): void {
   group
     .command('delete')
     .argument('<name...>', 'group IDs')
-    .description('delete empty consumer groups and their committed offsets')
+    .description('delete empty groups and their offsets')
     .kafkaAction(groupDelete)
     .examples('millrace group delete billing')
   group

@@ -1,10 +1,5 @@
 import { readFileSync } from 'node:fs'
-import {
-  applyOffsetReset,
-  countMembers,
-  planOffsetReset,
-  type ResetTarget,
-} from '../../sdk/kafka/offset-reset.ts'
+import { applyOffsetReset, planOffsetReset, type ResetTarget } from '../../sdk/kafka/offset-reset.ts'
 import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
@@ -24,6 +19,7 @@ interface ResetOptions {
   readonly toFile?: string
   readonly topic?: readonly string[]
   readonly partition?: number
+  readonly share?: boolean
   readonly execute?: boolean
 }
 
@@ -39,13 +35,12 @@ async function groupResetOffsets(session: CliSession, groupId: string, options: 
   const selections = parseTopicSelections(options.topic, options.partition)
   const executed = options.execute === true
   const target = parseTarget(options, io.environment.wallMs())
-  const reset = { groupId, target, selections }
-  const memberCount = await countMembers(cluster, reset)
+  const plan = await planOffsetReset(cluster, { groupId, target, selections, share: options.share })
+  const { type, memberCount, resets } = plan
   if (memberCount > 0)
     throw new CliError(
       `cannot reset offsets while group ${groupId} has ${formatCount(memberCount, 'active member')}: stop its consumers first`,
     )
-  const resets = await planOffsetReset(cluster, reset)
   if (resets.length === 0 && (toFile ?? toGroup) !== undefined) {
     const suffix = selections === null ? '' : ' for the topics given with --topic'
     throw new CliError(`${toFile ?? `group ${toGroup}`} has no offsets${suffix}`, EXIT_NOT_FOUND)
@@ -55,7 +50,7 @@ async function groupResetOffsets(session: CliSession, groupId: string, options: 
       `group ${groupId} has no committed offsets: specify topics with --topic`,
       EXIT_NOT_FOUND,
     )
-  if (executed) await applyOffsetReset(cluster, groupId, resets)
+  if (executed) await applyOffsetReset(cluster, plan)
   const rows = resets.map((reset) => ({ group: groupId, ...reset, lag: reset.end - reset.after, executed }))
   if (json) for (const row of rows) await output.json(row)
   else
@@ -63,7 +58,7 @@ async function groupResetOffsets(session: CliSession, groupId: string, options: 
       output.formatTable(rows, [
         { title: 'TOPIC', name: true, value: (row) => row.topic },
         { title: 'PARTITION', numeric: true, value: (row) => row.partition },
-        { title: 'COMMITTED', numeric: true, value: (row) => row.before },
+        { title: type === 'share' ? 'START' : 'COMMITTED', numeric: true, value: (row) => row.before },
         { title: 'NEW', numeric: true, value: (row) => row.after },
         { title: 'END', numeric: true, value: (row) => row.end },
         { title: 'LAG', numeric: true, value: (row) => row.lag },
@@ -110,11 +105,13 @@ export function addGroupResetCommand(group: CliCommand): void {
       collectStrings,
     )
     .option('-p, --partition <number>', 'only this partition; requires exactly one --topic', parseNonNegative)
+    .option('--share', 'if the group does not exist, create it as a share group')
     .option('--execute', "commit the group's new offsets (default: dry run)")
     .kafkaAction(groupResetOffsets)
     .details(
       'Stop the consumers of the group first. Offsets outside the log are clamped to its start or ' +
         'end. A group that does not exist is created if you pass --topic, --to-group or --to-file.',
+      'For a share group, this sets the start offsets and discards acknowledgements and delivery counts.',
       ...POSITION_HELP,
     )
     .examples(

@@ -6,6 +6,7 @@ import { recordToJson } from '../../sdk/kafka/json-record.ts'
 import type { IsolationLevel } from '../../sdk/kafka/offset-lookup.ts'
 import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
 import type { RecordConditions } from '../../sdk/kafka/record-filter.ts'
+import type { Acknowledgement } from '../../sdk/kafka/share-session.ts'
 import { findTopic } from '../../sdk/kafka/topic-admin.ts'
 import { partitionKey, type StartPosition, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
@@ -18,6 +19,7 @@ import { offsetsAt } from '../common/names/resolve-partitions.ts'
 import { collectIntegers, collectPairs, parseCount } from '../common/option-parsers.ts'
 import { parsePosition, splitRange } from '../common/time-arguments.ts'
 import { createConsumeFilter } from './consume-filter.ts'
+import { consumeShared } from './consume-shared.ts'
 import { formatOptionParser } from './format-string.ts'
 import { compileOutputFormat } from './output-format.ts'
 
@@ -25,6 +27,8 @@ import { compileOutputFormat } from './output-format.ts'
 interface ConsumeOptions extends RecordConditions {
   readonly from: string
   readonly group?: string
+  readonly shareGroup?: string
+  readonly ack?: Acknowledgement
   readonly count?: number
   readonly partition?: readonly number[]
   readonly regex?: boolean
@@ -36,6 +40,9 @@ interface ConsumeOptions extends RecordConditions {
 }
 
 const POLL_TIMEOUT_MS = 500
+const ACK_TYPES: readonly Acknowledgement[] = ['accept', 'release', 'reject']
+/** The options of `consume` that select offsets. In a share group, the broker selects them. */
+const POSITION_OPTIONS = ['group', 'from', 'until', 'exitAtEnd', 'partition', 'readUncommitted']
 
 type Position = TopicPartition & { offset: number }
 
@@ -58,10 +65,19 @@ async function consume(session: CliSession, args: readonly string[], options: Co
   if (options.group !== undefined && options.partition !== undefined)
     throw usageError('--partition cannot be used with --group, because the group assigns partitions')
   const filter = createConsumeFilter(options)
+  if (options.shareGroup === undefined && options.ack !== undefined)
+    throw usageError('--ack requires --share-group')
+  if (options.shareGroup !== undefined && filter !== null)
+    throw usageError(
+      'filters cannot be used with --share-group, because skipped records would leave the queue',
+    )
   const print = json ? jsonPrinter(options.base64 === true) : compileOutputFormat(options.format)
   const isolationLevel: IsolationLevel = options.readUncommitted === true ? 0 : 1
   const topics = await resolveTopicNames(session, args, options)
   const partitions = await selectPartitions(session, topics, options.partition)
+  const { shareGroup, ack = 'accept', count: countMax = Number.POSITIVE_INFINITY } = options
+  if (shareGroup !== undefined)
+    return consumeShared(session, { groupId: shareGroup, topics, ack, countMax, print })
   const stop = until ?? (options.exitAtEnd === true ? ({ kind: 'latest' } as const) : null)
   const ends = stop === null ? null : await resolveEndOffsets(session, partitions, stop, isolationLevel)
   const source =
@@ -69,7 +85,6 @@ async function consume(session: CliSession, args: readonly string[], options: Co
       ? await openStandaloneSource(session, partitions, start, isolationLevel, ends, until === null)
       : openGroupSource(session, options.group, topics, start, isolationLevel)
   if (source === null) return
-  const countMax = options.count ?? Number.POSITIVE_INFINITY
   return printAll(session, source, { print, filter, countMax, ends })
 }
 
@@ -165,8 +180,11 @@ function hasReachedEnds(source: RecordSource, ends: ReadonlyMap<string, number>)
   )
 }
 
-function jsonPrinter(base64: boolean): (record: ConsumedRecord) => Buffer {
-  return (record) => Buffer.from(`${JSON.stringify(recordToJson(record, base64))}\n`)
+function jsonPrinter(base64: boolean): (record: ConsumedRecord & { deliveryCount?: number }) => Buffer {
+  return (record) =>
+    Buffer.from(
+      `${JSON.stringify({ ...recordToJson(record, base64), deliveryCount: record.deliveryCount })}\n`,
+    )
 }
 
 async function selectPartitions(
@@ -311,6 +329,17 @@ export function addConsumeCommand(program: CliCommand): void {
       'beginning',
     )
     .option('-g, --group <name>', 'join this consumer group, resume from its offsets and commit progress')
+    .addOption(
+      new Option(
+        '--share-group <name>',
+        'join this share group and take records from its work queue',
+      ).conflicts(POSITION_OPTIONS),
+    )
+    .addOption(
+      new Option('--ack <type>', 'with --share-group, how to acknowledge records (default: accept)').choices(
+        ACK_TYPES,
+      ),
+    )
     .option(
       '-p, --partition <number>',
       'read only these partitions (comma-separated); repeatable',
@@ -352,6 +381,7 @@ export function addConsumeCommand(program: CliCommand): void {
       'millrace consume orders --from 1h --format "%p:%o %k=%v\\n"',
       'millrace consume orders -o -10 -e',
       'millrace consume orders payments --group billing --json',
+      'millrace consume jobs --share-group workers --count 1',
       'millrace consume orders --exit-at-end --key customer-17 --value "/error|failed/i"',
     )
 }

@@ -1,12 +1,14 @@
 import type { Environment } from '../../base/environment.ts'
 import type { ActivityQuery, BrokerActivity } from '../../broker/model/broker-activity.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
+import type { GroupType } from '../../sdk/kafka/group-membership.ts'
 import type { Placement } from '../../sdk/kafka/partition-placement.ts'
 import type { Caller } from '../../security/model/access-control.ts'
 
 /** A group and the broker that coordinates it. */
 export interface ListedGroup {
   readonly groupId: string
+  readonly type: GroupType
   readonly state: string
   readonly nodeId: number
   /** Only for a local group: returns the lag of each partition, or null unless this broker leads them all. */

@@ -8,7 +8,12 @@ import type { Connection } from './connection.ts'
  * Selects one of several connections to the same broker. A broker responds in order on each connection, so
  * long-running requests such as Fetch and JoinGroup use separate connections to avoid head-of-line blocking.
  */
-export type ConnectionChannel = 'main' | 'produce' | 'fetch' | `fetch:${number}` | `group:${string}`
+export type ConnectionChannel =
+  | 'main'
+  | 'produce'
+  | 'fetch'
+  | `fetch:${number}`
+  | `${'group' | 'share'}:${string}`
 
 /** Opens a connection that is ready for requests. Rejects with a `ClientError` on failure. */
 type OpenConnection = (address: Address, nodeId?: number) => Promise<Connection>

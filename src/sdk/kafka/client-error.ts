@@ -250,6 +250,10 @@ const ERROR_HELP: Readonly<Record<string, ErrorHelp>> = {
     hint: 'stop its consumers first',
   },
   UNKNOWN_MEMBER_ID: { reason: 'this consumer is no longer a member of the group', hint: 'rejoin the group' },
+  INVALID_RECORD_STATE: {
+    reason: 'the acquisition lock has expired',
+    hint: 'acknowledge sooner, or raise share.record.lock.duration.ms',
+  },
   INCONSISTENT_GROUP_PROTOCOL: {
     reason: 'the members of the group have no assignor in common',
     hint: 'use another group name',

@@ -1,36 +1,22 @@
-import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import type { ConsumerGroupDescribeResponseGroup } from '../../protocol/generated/consumer-groups.ts'
-import type { DescribeGroupsResponseGroup } from '../../protocol/generated/groups.ts'
 import { ignoreClientError, missingEntryError, throwOnError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
-import { fetchCommittedOffsets } from './committed-offsets.ts'
-import { CONSUMER_PROTOCOL, decodeAssignment } from './consumer-protocol.ts'
+import { deleteOffsets, fetchCommittedOffsets } from './committed-offsets.ts'
+import { describeMembership, type GroupMembership, type GroupType, toGroupType } from './group-membership.ts'
 import { resolveOffsets } from './offset-lookup.ts'
-import { type PartitionOffset, partitionKey, type TopicPartition } from './topic-partition.ts'
+import { deleteShareOffsets, fetchShareOffsets, type GroupOffset } from './share-offsets.ts'
+import { partitionKey, type TopicPartition } from './topic-partition.ts'
 
-/**
- * An entry of a ListGroups response. `type` is `classic`, `consumer`, `share` or `streams`, or empty if the
- * broker is too old to report it.
- */
+/** An entry of a ListGroups response. */
 interface GroupListing {
   readonly groupId: string
   readonly protocolType: string
   readonly state: string
-  readonly type: string
-}
-
-/** A group member and its assigned partitions. */
-interface MemberDescription {
-  readonly memberId: string
-  readonly instanceId: string | null
-  readonly clientId: string
-  readonly clientHost: string
-  readonly assignment: readonly TopicPartition[]
+  readonly type: GroupType
 }
 
 /**
  * A group's committed offset and lag in one partition. `end` and `lag` are null if the partition is
- * unavailable.
+ * unavailable. In a share group, `committed` is the start offset, and `memberId` is one of the members.
  */
 export interface PartitionLag extends TopicPartition {
   readonly committed: number | null
@@ -39,13 +25,8 @@ export interface PartitionLag extends TopicPartition {
   readonly memberId: string | null
 }
 
-/** A consumer group's state, members and lag per partition. */
-export interface GroupDescription {
-  readonly groupId: string
-  readonly state: string
-  readonly type: string
-  readonly assignor: string
-  readonly members: readonly MemberDescription[]
+/** A group's state, members and lag per partition. */
+export interface GroupDescription extends GroupMembership {
   readonly progress: readonly PartitionLag[]
 }
 
@@ -66,24 +47,45 @@ export async function listGroups(cluster: Cluster): Promise<GroupListing[]> {
       groupId,
       protocolType,
       state: groupState,
-      type: groupType,
+      type: toGroupType(groupType),
     }))
     .sort((a, b) => (a.groupId < b.groupId ? -1 : 1))
 }
 
 /**
- * Describes a group that uses the classic or the consumer protocol, including its lag.
+ * Describes a group of any type, including its lag.
  * @throws KafkaError such as GROUP_ID_NOT_FOUND
  */
 export async function describeGroup(cluster: Cluster, groupId: string): Promise<GroupDescription> {
   const group = await describeMembership(cluster, groupId)
-  const partitions = groupPartitions(group.members, await fetchCommittedOffsets(cluster, groupId))
+  const partitions = groupPartitions(group, await fetchGroupOffsets(cluster, group))
   return { ...group, progress: withLag(partitions, await fetchEndOffsets(cluster, partitions)) }
 }
 
-/** Returns a consumer group's state and members. Unlike `describeGroup`, omits offsets and lag. */
-export async function describeMembership(cluster: Cluster, groupId: string): Promise<GroupMembership> {
-  return (await describeConsumerGroup(cluster, groupId)) ?? describeClassicGroup(cluster, groupId)
+/**
+ * Returns the start offsets of a share group, or the committed offsets of any other group. With
+ * `requireStable`, waits for pending transactional offset commits.
+ */
+export function fetchGroupOffsets(
+  cluster: Cluster,
+  { groupId, type }: Pick<GroupMembership, 'groupId' | 'type'>,
+  requireStable = true,
+): Promise<GroupOffset[]> {
+  return type === 'share'
+    ? fetchShareOffsets(cluster, groupId)
+    : fetchCommittedOffsets(cluster, groupId, null, requireStable)
+}
+
+/**
+ * Deletes the offsets of a group of any type in `partitions`.
+ * @throws ClientError if the group is active, or if it is a share group and only part of a topic is selected
+ */
+export function deleteGroupOffsets(
+  cluster: Cluster,
+  { groupId, type }: GroupMembership,
+  partitions: readonly TopicPartition[],
+): Promise<void> {
+  return (type === 'share' ? deleteShareOffsets : deleteOffsets)(cluster, groupId, partitions)
 }
 
 /**
@@ -100,97 +102,39 @@ export async function deleteGroup(cluster: Cluster, groupId: string): Promise<vo
   })
 }
 
-type GroupMembership = Omit<GroupDescription, 'progress'>
-
-/**
- * Describes a group with ConsumerGroupDescribe. Returns null if the broker does not support that API or has
- * no consumer-protocol group with this ID.
- */
-async function describeConsumerGroup(cluster: Cluster, groupId: string): Promise<GroupMembership | null> {
-  return cluster.withRetries({ groupId }, async () => {
-    const connection = await cluster.connection(await cluster.coordinator(groupId), 'main')
-    if (!connection.supports('ConsumerGroupDescribe')) return null
-    const body = { groupIds: [groupId] }
-    const response = await connection.request('ConsumerGroupDescribe', body)
-    const group = response.groups.find((entry) => entry.groupId === groupId)
-    if (group === undefined || group.errorCode === ERROR_CODES.GROUP_ID_NOT_FOUND) return null
-    throwOnDescribeError(groupId, group.errorCode, group.errorMessage)
-    return fromConsumerGroup(group)
-  })
-}
-
-function fromConsumerGroup(group: ConsumerGroupDescribeResponseGroup): GroupMembership {
-  return {
-    groupId: group.groupId,
-    state: group.groupState,
-    type: 'consumer',
-    assignor: group.assignorName,
-    members: group.members.map(({ memberId, instanceId, clientId, clientHost, assignment }) => ({
-      memberId,
-      instanceId,
-      clientId,
-      clientHost,
-      assignment: assignment.topicPartitions.flatMap(({ topicName, partitions }) =>
-        partitions.map((partition) => ({ topic: topicName, partition })),
-      ),
-    })),
-  }
-}
-
-async function describeClassicGroup(cluster: Cluster, groupId: string): Promise<GroupMembership> {
-  return cluster.withRetries({ groupId }, async () => {
-    const body = { groups: [groupId] }
-    const response = await cluster.sendToCoordinator({ groupId }, 'DescribeGroups', body)
-    const group = response.groups.find((entry) => entry.groupId === groupId)
-    if (group === undefined) throw missingEntryError(`group ${groupId}`)
-    throwOnDescribeError(groupId, group.errorCode, group.errorMessage)
-    if (group.groupState === 'Dead') throwOnDescribeError(groupId, ERROR_CODES.GROUP_ID_NOT_FOUND, null)
-    return fromClassicGroup(group)
-  })
-}
-
-/** Converts an entry of a DescribeGroups response. A malformed assignment counts as empty. */
-export function fromClassicGroup(group: DescribeGroupsResponseGroup): GroupMembership {
-  return {
-    groupId: group.groupId,
-    state: group.groupState,
-    type: 'classic',
-    assignor: group.protocolData,
-    members: group.members.map(({ memberId, groupInstanceId, clientId, clientHost, memberAssignment }) => ({
-      memberId,
-      instanceId: groupInstanceId,
-      clientId,
-      clientHost,
-      assignment: group.protocolType === CONSUMER_PROTOCOL ? assignmentOrEmpty(memberAssignment) : [],
-    })),
-  }
-}
-
-/** Decodes a consumer's assignment. The group leader supplies the bytes, so they may be malformed. */
-export function assignmentOrEmpty(bytes: Buffer): TopicPartition[] {
-  try {
-    return decodeAssignment(bytes)
-  } catch (error) {
-    return ignoreClientError(error) ?? []
-  }
-}
-
 /**
  * Returns the partitions that are assigned to a group or have a committed offset, sorted by topic and
  * partition. `withLag` fills in `end` and `lag`.
  */
 export function groupPartitions(
-  members: readonly MemberDescription[],
-  offsets: readonly PartitionOffset[],
+  { type, members }: GroupMembership,
+  offsets: readonly GroupOffset[],
 ): PartitionLag[] {
   const partitions = new Map<string, PartitionLag>()
-  const add = ({ topic, partition }: TopicPartition, offset: number | null, memberId: string | null) => {
-    const key = partitionKey(topic, partition)
-    const committed = offset ?? partitions.get(key)?.committed ?? null
-    partitions.set(key, { topic, partition, committed, end: null, lag: null, memberId })
-  }
-  for (const entry of offsets) add(entry, entry.offset, null)
-  for (const { memberId, assignment } of members) for (const entry of assignment) add(entry, null, memberId)
+  for (const { topic, partition, offset, lag = null } of offsets)
+    partitions.set(partitionKey(topic, partition), {
+      topic,
+      partition,
+      committed: offset,
+      end: null,
+      lag,
+      memberId: null,
+    })
+  for (const { memberId, assignment } of members)
+    for (const { topic, partition } of assignment) {
+      const key = partitionKey(topic, partition)
+      // A subtopology can have more tasks than one of its inputs has partitions, but partition 0 always exists.
+      if (type === 'streams' && partition > 0 && !partitions.has(key)) continue
+      partitions.set(key, {
+        topic,
+        partition,
+        committed: null,
+        end: null,
+        lag: null,
+        ...partitions.get(key),
+        memberId,
+      })
+    }
   return [...partitions.values()].sort((a, b) =>
     a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,
   )
@@ -204,7 +148,7 @@ export function withLag(
   return partitions.map((entry) => {
     const end = endOffsets.get(partitionKey(entry.topic, entry.partition)) ?? null
     const lag = entry.committed === null || end === null ? null : Math.max(0, end - entry.committed)
-    return { ...entry, end, lag }
+    return { ...entry, end, lag: entry.lag ?? lag }
   })
 }
 
@@ -230,8 +174,4 @@ async function fetchEndOffsets(
     .filter(({ topic, partition }) => withLeader.has(partitionKey(topic, partition)))
     .map(({ topic, partition }) => ({ topic, partition, start: { kind: 'latest' as const } }))
   return (await resolveOffsets(cluster, queries).catch(ignoreClientError)) ?? new Map()
-}
-
-function throwOnDescribeError(name: string, errorCode: number, message: string | null): void {
-  throwOnError(errorCode, `describe group ${name}`, message, { kind: 'group', name })
 }

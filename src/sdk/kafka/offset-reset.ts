@@ -1,9 +1,11 @@
 import { groupBy } from '../../base/collections.ts'
 import { InvalidOperationError, isKafkaError } from './client-error.ts'
 import type { Cluster } from './cluster.ts'
-import { commitOffsets, fetchCommittedOffsets } from './committed-offsets.ts'
-import { describeMembership } from './group-admin.ts'
+import { commitOffsets } from './committed-offsets.ts'
+import { fetchGroupOffsets } from './group-admin.ts'
+import { describeMembership, type GroupType } from './group-membership.ts'
 import { resolveOffsetRanges, resolveOffsets } from './offset-lookup.ts'
+import { alterShareOffsets } from './share-offsets.ts'
 import { findTopic } from './topic-admin.ts'
 import {
   indexesByTopic,
@@ -30,6 +32,8 @@ interface ResetRequest {
    * target lists, or else all topics with committed offsets.
    */
   readonly selections: readonly TopicSelection[] | null
+  /** Requires a share group, and creates a missing group as one. Default: a missing group becomes classic. */
+  readonly share?: boolean | undefined
 }
 
 interface OffsetReset extends TopicPartition {
@@ -38,48 +42,55 @@ interface OffsetReset extends TopicPartition {
   readonly end: number
 }
 
-/**
- * Returns the number of group members, which must be 0 for a reset because members commit their own offsets.
- * @throws KafkaError with GROUP_ID_NOT_FOUND, unless the request names the partitions for a new group
- */
-export async function countMembers(
-  cluster: Cluster,
-  { groupId, target, selections }: ResetRequest,
-): Promise<number> {
+/** The group that an offset reset changes, and its new offsets. The reset fails unless `memberCount` is 0. */
+interface ResetPlan {
+  readonly groupId: string
+  readonly type: GroupType
+  readonly memberCount: number
+  readonly resets: readonly OffsetReset[]
+}
+
+/** Looks up a group. A missing group counts as an empty one of `missingType`, or is an error if that is null. */
+async function findGroup(cluster: Cluster, groupId: string, missingType: GroupType | null) {
   try {
-    return (await describeMembership(cluster, groupId)).members.length
+    const { type, members } = await describeMembership(cluster, groupId)
+    return { groupId, type, memberCount: members.length }
   } catch (error) {
-    const canCreate = selections !== null || target.kind === 'group' || target.kind === 'offsets'
-    if (canCreate && isKafkaError(error, 'GROUP_ID_NOT_FOUND')) return 0
-    throw error
+    if (missingType === null || !isKafkaError(error, 'GROUP_ID_NOT_FOUND')) throw error
+    return { groupId, type: missingType, memberCount: 0 }
   }
 }
 
 /**
  * Returns the new offset of each selected partition, clamped to the log's range. Changes nothing.
  * @throws InvalidOperationError if a partition does not exist
+ * @throws KafkaError with GROUP_ID_NOT_FOUND, unless the request names the partitions for a new group
  */
-export async function planOffsetReset(cluster: Cluster, request: ResetRequest): Promise<OffsetReset[]> {
-  const committed = await fetchCommittedOffsets(cluster, request.groupId)
+export async function planOffsetReset(cluster: Cluster, request: ResetRequest): Promise<ResetPlan> {
+  const { groupId, target, selections, share } = request
+  const canCreate = selections !== null || target.kind === 'group' || target.kind === 'offsets'
+  const group = await findGroup(cluster, groupId, canCreate ? (share ? 'share' : 'classic') : null)
+  if (share && group.type !== 'share')
+    throw new InvalidOperationError(
+      `${groupId} is a ${group.type} group: choose another ID for the share group`,
+    )
+  const committed = await fetchGroupOffsets(cluster, group)
   const before = new Map(committed.map((entry) => [keyOf(entry), entry.offset]))
   const targets = await resolveTarget(cluster, request, committed)
   const [starts, ends] = await resolveOffsetRanges(cluster, targets)
-  return targets.map(({ topic, partition, offset }) => {
+  const resets = targets.map(({ topic, partition, offset }) => {
     const key = partitionKey(topic, partition)
     const end = ends.get(key)!
     const after = Math.min(end, Math.max(starts.get(key)!, offset))
     return { topic, partition, before: before.get(key) ?? null, after, end }
   })
+  return { ...group, resets }
 }
 
 /** Commits the result of `planOffsetReset`. */
-export function applyOffsetReset(
-  cluster: Cluster,
-  groupId: string,
-  plan: readonly OffsetReset[],
-): Promise<void> {
-  const offsets = plan.map(({ topic, partition, after }) => ({ topic, partition, offset: after }))
-  return commitOffsets(cluster, groupId, offsets)
+export function applyOffsetReset(cluster: Cluster, { groupId, type, resets }: ResetPlan): Promise<void> {
+  const offsets = resets.map(({ topic, partition, after }) => ({ topic, partition, offset: after }))
+  return (type === 'share' ? alterShareOffsets : commitOffsets)(cluster, groupId, offsets)
 }
 
 async function resolveTarget(
@@ -90,7 +101,9 @@ async function resolveTarget(
   const isSelected = ({ topic, partition }: TopicPartition) =>
     isPartitionSelected(selections, topic, partition)
   if (target.kind === 'group')
-    return (await fetchCommittedOffsets(cluster, target.groupId)).filter(isSelected)
+    return (await fetchGroupOffsets(cluster, await findGroup(cluster, target.groupId, 'classic'))).filter(
+      isSelected,
+    )
   if (target.kind === 'offsets') {
     const offsets = target.offsets.filter(isSelected)
     // An offset lookup would retry an unknown partition until its timeout.

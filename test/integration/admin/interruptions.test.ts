@@ -6,7 +6,8 @@ import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { Redrive } from '../../../src/sdk/consumer/redrive.ts'
 import { ignoreClientError, KafkaError } from '../../../src/sdk/kafka/client-error.ts'
 import { Cluster } from '../../../src/sdk/kafka/cluster.ts'
-import { applyOffsetReset, planOffsetReset } from '../../../src/sdk/kafka/offset-reset.ts'
+import { commitOffsets } from '../../../src/sdk/kafka/committed-offsets.ts'
+import { planOffsetReset } from '../../../src/sdk/kafka/offset-reset.ts'
 import { createTopic } from '../../../src/sdk/kafka/topic-admin.ts'
 import { describeTransaction } from '../../../src/sdk/kafka/transaction-admin.ts'
 import { TransactionalProducer } from '../../../src/sdk/kafka/transactional-producer.ts'
@@ -89,7 +90,7 @@ test('a reset to a time does not skip a newer record that arrives during the loo
   await write('quiet', 1, { timestamp: timestampMs - 1 })
   afterResponse('ListOffsets', () => write('quiet', 1, { timestamp: timestampMs }))
   const selections = [{ topic: 'quiet', partitions: null }]
-  const plan = await planOffsetReset(kafka, {
+  const { resets: plan } = await planOffsetReset(kafka, {
     groupId: 'late',
     target: { kind: 'timestamp', timestampMs },
     selections,
@@ -99,7 +100,7 @@ test('a reset to a time does not skip a newer record that arrives during the loo
 
 test('a list by lag is incomplete if the end of a partition is unavailable', async () => {
   await write('offline', 1)
-  await applyOffsetReset(kafka, 'stuck', [{ topic: 'offline', partition: 0, before: null, after: 0, end: 1 }])
+  await commitOffsets(kafka, 'stuck', [{ topic: 'offline', partition: 0, offset: 0 }])
   // As if another broker led the partition: only then is its end read with ListOffsets.
   vi.spyOn(BrokerAdminBackend.prototype, 'localGroups').mockImplementationOnce(function (
     this: BrokerAdminBackend,

@@ -18,6 +18,8 @@ interface Resource {
   readonly name: string
   /** The name in API paths. Default: `name`. */
   readonly pathName?: string
+  /** Matches the configs that affect the resource. Others are listed only if they are set. Default: all. */
+  readonly relevant?: RegExp
 }
 
 interface ConfigProps extends Resource {
@@ -41,6 +43,8 @@ function ConfigTable(resource: Resource) {
     { refreshMs: 10_000 },
   )
   const filter = parameter('filter').toLowerCase()
+  const isListed = ({ name, overridden }: Config) =>
+    name.includes(filter) && (overridden || resource.relevant?.test(name) !== false)
   const rank = (config: Config) =>
     config.overridden ? 0 : config.source !== 'default' ? 1 : config.read_only ? 3 : 2
   return (
@@ -50,7 +54,7 @@ function ConfigTable(resource: Resource) {
         {({ configs }) => (
           <Table
             label="Configs"
-            rows={configs.filter(({ name }) => name.includes(filter)).sort((a, b) => rank(a) - rank(b))}
+            rows={configs.filter(isListed).sort((a, b) => rank(a) - rank(b))}
             rowKey={({ name }) => name}
             empty={<EmptyList title="No configs are set" />}
             details={(config) => (

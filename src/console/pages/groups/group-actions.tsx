@@ -6,7 +6,12 @@ import { navigate, route } from '../../lib/router.ts'
 import { Action } from '../../ui/action.tsx'
 import { groupName, partitionName } from './labels.ts'
 
-const CONSEQUENCE = 'A consumer then starts from the position in its auto.offset.reset setting.'
+function consequenceFor(groups: readonly GroupSummary[]): string {
+  const setting = groups.every(({ type }) => type === 'share')
+    ? "the group's share.auto.offset.reset"
+    : 'its auto.offset.reset'
+  return `A consumer then starts from the position in ${setting} setting.`
+}
 
 /** The button that deletes one or more groups without members. */
 export function DeleteGroups({ groups }: { readonly groups: readonly GroupSummary[] }) {
@@ -16,7 +21,7 @@ export function DeleteGroups({ groups }: { readonly groups: readonly GroupSummar
     <Action
       label={groups.length === 1 ? 'Delete group' : 'Delete groups'}
       variant="danger"
-      description={`Deletes ${groups.map(groupName).join(', ')}, with all committed offsets. ${CONSEQUENCE}`}
+      description={`Deletes ${groups.map(groupName).join(', ')}, with all committed offsets. ${consequenceFor(groups)}`}
       permission={ids.map((id) => ['delete', 'group', id] as const)}
       disabledReason={active && `Stop the consumers of ${groupName(active)} first.`}
       confirmText={confirmationOf(ids, 'group')}
@@ -50,7 +55,7 @@ export function DeleteOffsets({
     <Action
       label="Delete offsets"
       variant="danger"
-      description={`Deletes the committed offsets of ${partitions.map(partitionName).join(', ')}. ${CONSEQUENCE}`}
+      description={`Deletes the committed offsets of ${partitions.map(partitionName).join(', ')}. ${consequenceFor([group])}`}
       permission={['delete', 'group', group.id]}
       disabledReason={assigned && `Stop the consumers of ${assigned.topic} first.`}
       confirmText={confirmationOf([group.id], 'group')}

@@ -9,10 +9,11 @@ import { Badge, Loaded, Notice } from '../../ui/status.tsx'
 import { type Column, EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
 import { Code } from '../../ui/values.tsx'
 import { DeleteGroups } from './group-actions.tsx'
-import { groupName } from './labels.ts'
+import { GROUP_TYPES, groupName } from './labels.ts'
 
 const COLUMNS: readonly Column<GroupSummary>[] = [
   { header: 'Group', cell: (group) => <a href={href(['groups', group.key])}>{groupName(group)}</a> },
+  { header: 'Type', cell: ({ type }) => GROUP_TYPES[type] },
   { header: 'State', cell: (group) => <GroupState group={group} /> },
   {
     header: 'Topics',
@@ -34,9 +35,12 @@ const COLUMNS: readonly Column<GroupSummary>[] = [
 export function GroupList({ topic = '' }) {
   const { filter: search, ...page } = listParameters()
   const sort = parameter('sort') === 'lag' ? 'lag' : 'name'
-  const query = useDetailedList([search, topic, sort, page], (details, signal) =>
+  const type = Object.hasOwn(GROUP_TYPES, parameter('type'))
+    ? (parameter('type') as GroupSummary['type'])
+    : ''
+  const query = useDetailedList([search, type, topic, sort, page], (details, signal) =>
     api.GET('/v1/groups', {
-      params: { query: { search, sort, details, ...page, ...(topic && { topic }) } },
+      params: { query: { search, sort, details, ...page, ...(topic && { topic }), ...(type && { type }) } },
       signal,
     }),
   )
@@ -49,6 +53,12 @@ export function GroupList({ topic = '' }) {
           options={{ name: 'All', lag: 'Largest lags' }}
           value={sort}
           onChange={(sort) => setParameters({ sort, cursor: '' })}
+        />
+        <Segmented
+          label="Group type"
+          options={{ '': 'Any type', ...GROUP_TYPES }}
+          value={type}
+          onChange={(type) => setParameters({ type, cursor: '' })}
         />
         {query.data && <span class="muted small row-end">{formatCount(query.data.total, 'group')}</span>}
       </div>
@@ -68,6 +78,8 @@ export function GroupList({ topic = '' }) {
             empty={
               sort === 'lag' ? (
                 <EmptyList title="No group lags" />
+              ) : type ? (
+                <EmptyList title={`No groups of type ${GROUP_TYPES[type]}`} />
               ) : (
                 <EmptyList title={topic ? 'No group consumes this topic' : 'No consumer groups yet'}>
                   <p>A group appears when a consumer connects with a group ID.</p>
@@ -90,5 +102,6 @@ export function GroupList({ topic = '' }) {
 export function GroupState({ group: { state, lag } }: { readonly group: GroupSummary }) {
   if (state === 'Stable') return <Badge tone="good">Stable</Badge>
   if (state === 'Empty') return <Badge tone={lag ? 'warning' : 'neutral'}>No members</Badge>
+  if (state === 'NotReady') return <Badge tone="warning">Not ready</Badge>
   return <Badge tone="info">{state.endsWith('Rebalance') ? 'Rebalancing' : state}</Badge>
 }

@@ -4,15 +4,24 @@ import { formatCompact, formatDuration, formatNumber, ifKnown } from '../../lib/
 import { href } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { Chart, useHistory } from '../../ui/chart.tsx'
-import { Card, Page, Properties, Stat, Stats, Tabs } from '../../ui/layout.tsx'
+import { Card, Page, Stat, Stats, Tabs } from '../../ui/layout.tsx'
 import { Badge, Empty, Loaded } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
 import { ConfigEditor } from '../configs/config-editor.tsx'
+import { DeadLetterSetup } from './dead-letter-setup.tsx'
 import { DeleteGroups, DeleteOffsets } from './group-actions.tsx'
 import { GroupState } from './group-list.tsx'
-import { groupName, partitionName } from './labels.ts'
+import { Members, Topology } from './group-members.tsx'
+import { GROUP_TYPES, groupName, offsetHeader, partitionName } from './labels.ts'
 import { LagDiagnosis, nextRecordUrl, trendOf } from './lag-diagnosis.tsx'
 import { ResetOffsets } from './reset-offsets.tsx'
+
+const RELEVANT_CONFIGS = {
+  classic: /^consumer\./,
+  consumer: /^consumer\./,
+  share: /^(share|errors)\./,
+  streams: /^streams\./,
+}
 
 const formatRate = (rate: number) => `${formatCompact(Number(rate.toFixed(2)))}/s`
 
@@ -28,10 +37,18 @@ export function GroupPage({ groupKey }: { readonly groupKey: string }) {
     <Page
       title={data ? groupName(data) : groupKey}
       parents={[['Consumer groups', href(['groups'])]]}
-      status={data && <GroupState group={data} />}
+      status={
+        data && (
+          <>
+            <Badge>{GROUP_TYPES[data.type]} group</Badge>
+            <GroupState group={data} />
+          </>
+        )
+      }
       actions={
         data && (
           <>
+            {data.type === 'share' && <DeadLetterSetup group={data} />}
             <ResetOffsets group={data} />
             <DeleteGroups groups={[data]} />
           </>
@@ -63,21 +80,7 @@ export function GroupPage({ groupKey }: { readonly groupKey: string }) {
                 format={formatCompact}
               />
             </Card>
-            <Tabs
-              tabs={{
-                Partitions: <Partitions group={group} />,
-                Members: <Members group={group} />,
-                Configuration: (
-                  <>
-                    <p class="muted">
-                      These configs are stored for compatibility, and do not affect the classic group
-                      protocol.
-                    </p>
-                    <ConfigEditor type="group" name={group.id} pathName={group.key} />
-                  </>
-                ),
-              }}
-            />
+            <GroupTabs group={group} />
           </>
         )}
       </Loaded>
@@ -85,8 +88,37 @@ export function GroupPage({ groupKey }: { readonly groupKey: string }) {
   )
 }
 
+function GroupTabs({ group }: { readonly group: Group }) {
+  return (
+    <Tabs
+      tabs={{
+        Partitions: <Partitions group={group} />,
+        Members: <Members group={group} />,
+        ...(group.topology && { Topology: <Topology topology={group.topology} /> }),
+        Configuration: (
+          <>
+            {group.type === 'classic' && (
+              <p class="muted">These configs apply once the consumers use group.protocol=consumer.</p>
+            )}
+            <ConfigEditor
+              type="group"
+              name={group.id}
+              pathName={group.key}
+              relevant={RELEVANT_CONFIGS[group.type]}
+            />
+          </>
+        ),
+      }}
+    />
+  )
+}
+
 function Partitions({ group }: { readonly group: Group }) {
-  const clientIds = new Map(group.members.map(({ id, client_id }) => [id, client_id || id]))
+  const consumers = new Map<string, string[]>()
+  for (const { id, client_id, assignment } of group.members)
+    for (const { topic, partitions } of assignment)
+      for (const name of partitions.map((partition) => partitionName({ topic, partition })))
+        consumers.set(name, [...(consumers.get(name) ?? []), client_id || id])
   return (
     <>
       {group.partition_count > group.partitions.length && (
@@ -115,8 +147,12 @@ function Partitions({ group }: { readonly group: Group }) {
             kind: 'number',
             cell: ({ lag_ms }) => (lag_ms ? formatDuration(lag_ms) : null),
           },
-          { header: 'Consumer', kind: 'fill', cell: ({ member_id = '' }) => clientIds.get(member_id) },
-          { header: 'Committed', kind: 'number', cell: (row) => ifKnown(row.committed_offset, formatNumber) },
+          { header: 'Consumer', kind: 'fill', cell: (row) => consumers.get(partitionName(row))?.join(', ') },
+          {
+            header: offsetHeader(group),
+            kind: 'number',
+            cell: (row) => ifKnown(row.committed_offset, formatNumber),
+          },
           { header: 'End offset', kind: 'number', cell: (row) => ifKnown(row.end_offset, formatNumber) },
           {
             header: 'Actions',
@@ -127,34 +163,5 @@ function Partitions({ group }: { readonly group: Group }) {
         ]}
       />
     </>
-  )
-}
-
-function Members({ group }: { readonly group: Group }) {
-  const assignmentOf = ({ assignment }: Group['members'][number]) =>
-    assignment.map(({ topic, partitions }) => `${topic} [${partitions.join(', ')}]`).join(', ')
-  return (
-    <Table
-      label="Members"
-      rows={group.members}
-      rowKey={({ id }) => id}
-      empty={<Empty title="No consumer is connected" />}
-      details={(member) => (
-        <Properties
-          of={{
-            'Member ID': member.id,
-            'Instance ID': member.instance_id,
-            Assignor: group.assignor,
-            Partitions: assignmentOf(member),
-          }}
-        />
-      )}
-      columns={[
-        { header: 'Client ID', cell: ({ client_id }) => client_id || null },
-        { header: 'Host', cell: ({ host }) => host },
-        { header: 'Partitions', kind: 'fill', cell: (member) => assignmentOf(member) || <Badge>idle</Badge> },
-        { header: 'Lag', kind: 'number', cell: ({ lag }) => formatNumber(lag) },
-      ]}
-    />
   )
 }

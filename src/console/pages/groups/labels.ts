@@ -12,3 +12,11 @@ export function groupName({ id }: GroupSummary): string {
 export function partitionName({ topic, partition }: GroupPartition): string {
   return `${topic} [${partition}]`
 }
+
+/** The display names of Kafka's group types. */
+export const GROUP_TYPES = { classic: 'Classic', consumer: 'Consumer', share: 'Share', streams: 'Streams' }
+
+/** Returns the name of a group's position in a partition, for a column header. */
+export function offsetHeader({ type }: GroupSummary): string {
+  return type === 'share' ? 'Start offset' : 'Committed'
+}

@@ -11,6 +11,25 @@ const COMMIT_DELAY_MS = 8_000
 type Trend = ReturnType<typeof trendOf>
 type Diagnosis = readonly [tone: Tone, title: string, advice: string, culprit?: GroupPartition]
 
+const REBALANCING: Diagnosis = [
+  'warning',
+  'The group is rebalancing',
+  'Consumption can pause until all members have rejoined. If this repeats, check for consumers that restart or exceed max.poll.interval.ms.',
+]
+const TRANSITIONS: Readonly<Record<string, Diagnosis>> = {
+  Assigning: ['info', 'A new assignment is due', 'Members keep consuming while the broker computes it.'],
+  Reconciling: [
+    'info',
+    'Partitions are moving between members',
+    'Only those partitions pause. If this lasts, check the Members tab for a member that has not reached its target.',
+  ],
+  NotReady: [
+    'warning',
+    'The topology is not ready',
+    "A topic on the Topology tab is missing or has the wrong number of partitions. The application's log names it.",
+  ],
+}
+
 /** Returns the URL of the first record of a partition that the group has not committed. */
 export function nextRecordUrl({ topic, partition, committed_offset = 0 }: GroupPartition): string {
   return href(['topics', topic, 'records', partition, committed_offset])
@@ -28,9 +47,12 @@ export function trendOf(history: readonly { readonly timeMs: number; readonly sa
   const [first] = recent
   if (first === undefined || last === undefined || first.timeMs >= last.timeMs) return null
   const spanMs = last.timeMs - first.timeMs
-  const earlier = new Map(first.sample.partitions.map((row) => [partitionName(row), row]))
-  const growth = (row: GroupPartition, field: 'end_offset' | 'committed_offset') =>
-    Math.max(0, (row[field] ?? 0) - (earlier.get(partitionName(row))?.[field] ?? Number.POSITIVE_INFINITY))
+  const earlier = new Map(first.sample.partitions.map((row) => [partitionName(row), countersOf(row)]))
+  const growth = (row: GroupPartition, field: 'end_offset' | 'committed_offset' | 'processed') =>
+    Math.max(
+      0,
+      (countersOf(row)[field] ?? 0) - (earlier.get(partitionName(row))?.[field] ?? Number.POSITIVE_INFINITY),
+    )
   const { partitions } = last.sample
   const rate = (field: Parameters<typeof growth>[1]) =>
     (partitions.reduce((sum, row) => sum + growth(row, field), 0) * 1000) / spanMs
@@ -40,7 +62,13 @@ export function trendOf(history: readonly { readonly timeMs: number; readonly sa
       growth(row, 'committed_offset') === 0 &&
       (row.lag_ms === undefined ? earlier.get(partitionName(row))?.lag : row.lag_ms > COMMIT_DELAY_MS),
   )
-  return { spanMs, stuck, producedPerSecond: rate('end_offset'), consumedPerSecond: rate('committed_offset') }
+  return { spanMs, stuck, producedPerSecond: rate('end_offset'), consumedPerSecond: rate('processed') }
+}
+
+/** Adds the number of processed records, which in a share group includes some after the start offset. */
+function countersOf(row: GroupPartition) {
+  const { end_offset, lag } = row
+  return { ...row, processed: end_offset === undefined || lag === undefined ? undefined : end_offset - lag }
 }
 
 /** Explains whether and why a group lags, and what to do next. */
@@ -71,12 +99,7 @@ function diagnoseState({ state, partitions, lag, lag_ms }: Group): Diagnosis | n
       `${partitionName(offline)} is unavailable`,
       'Its lag is unknown. Check the brokers on the Cluster page.',
     ]
-  if (state.endsWith('Rebalance'))
-    return [
-      'warning',
-      'The group is rebalancing',
-      'Consumption can pause until all members have rejoined. If this repeats, check for consumers that restart or exceed max.poll.interval.ms.',
-    ]
+  if (state !== 'Stable' && state !== 'Empty') return TRANSITIONS[state] ?? REBALANCING
   if (state === 'Empty')
     return lag && lag_ms !== 0
       ? [
@@ -98,7 +121,7 @@ function diagnoseState({ state, partitions, lag, lag_ms }: Group): Diagnosis | n
   ]
 }
 
-function diagnoseTrend({ lag = 0, members, partition_count }: Group, trend: Trend): Diagnosis {
+function diagnoseTrend({ type, lag = 0, members, partition_count }: Group, trend: Trend): Diagnosis {
   if (trend === null || trend.spanMs < COMMIT_DELAY_MS)
     return [
       'info',
@@ -110,7 +133,10 @@ function diagnoseTrend({ lag = 0, members, partition_count }: Group, trend: Tren
   if (worst) {
     const others =
       stuck.length > 1 ? ` The same applies to ${formatCount(stuck.length - 1, 'other partition')}.` : ''
-    const advice = `Its consumer has not advanced for at least ${formatDuration(spanMs)}, and may be failing on the next record.${others} Check the consumer's log, or stop it and reset the offset to skip the record.`
+    const advice =
+      type === 'share'
+        ? `The record has not been accepted or rejected for at least ${formatDuration(spanMs)}.${others} Later records are delivered until share.partition.max.record.locks is reached.`
+        : `Its consumer has not advanced for at least ${formatDuration(spanMs)}, and may be failing on the next record.${others} Check the consumer's log, or stop it and reset the offset to skip the record.`
     return ['warning', `${partitionName(worst)} is stuck at offset ${worst.committed_offset}`, advice, worst]
   }
   const gain = consumedPerSecond - producedPerSecond
@@ -121,9 +147,11 @@ function diagnoseTrend({ lag = 0, members, partition_count }: Group, trend: Tren
       `At this rate, it needs about ${formatDuration((lag / gain) * 1000)}.`,
     ]
   const remedy =
-    members.length < partition_count
-      ? `Run more consumers (up to ${partition_count})`
-      : 'Add partitions and consumers'
+    type === 'share'
+      ? 'Run more consumers'
+      : members.length < partition_count
+        ? `Run more consumers (up to ${partition_count})`
+        : 'Add partitions and consumers'
   return [
     'warning',
     'Consumers are slower than producers',

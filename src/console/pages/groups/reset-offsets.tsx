@@ -7,7 +7,7 @@ import { Action, type Form } from '../../ui/action.tsx'
 import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
 import { Empty, Loaded, Notice } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
-import { groupName, partitionName } from './labels.ts'
+import { groupName, offsetHeader, partitionName } from './labels.ts'
 
 const TARGETS = {
   latest: 'The end: skip the backlog',
@@ -41,6 +41,10 @@ export function ResetOffsets(props: ResetProps) {
     <Action
       label="Reset offsets"
       title={`Reset the offsets of ${groupName(group)}`}
+      description={
+        group.type === 'share' &&
+        'Every record from the new start offset is delivered again, even if it was accepted or rejected.'
+      }
       variant="primary"
       isWide
       permission={['read', 'group', group.id]}
@@ -133,9 +137,16 @@ function Preview({ group, plan }: { readonly group: Group; readonly plan: Offset
           {
             header: 'Effect',
             kind: 'fill',
-            cell: (row) => ifKnown(row.committed_offset, (offset) => describeMove(row.new_offset - offset)),
+            cell: (row) =>
+              group.type === 'share'
+                ? `Delivers ${formatCount(row.lag, 'record')}`
+                : ifKnown(row.committed_offset, (offset) => describeMove(row.new_offset - offset)),
           },
-          { header: 'Committed', kind: 'number', cell: (row) => ifKnown(row.committed_offset, formatNumber) },
+          {
+            header: offsetHeader(group),
+            kind: 'number',
+            cell: (row) => ifKnown(row.committed_offset, formatNumber),
+          },
           { header: 'New offset', kind: 'number', cell: (row) => formatNumber(row.new_offset) },
           { header: 'New lag', kind: 'number', cell: ({ lag }) => formatNumber(lag) },
         ]}

@@ -12,13 +12,15 @@ import {
 } from '../../../protocol/record-batch.ts'
 import type { Cluster } from '../../../sdk/kafka/cluster.ts'
 import { FETCH_BY_NAME_VERSION_MAX } from '../../../sdk/kafka/committed-offsets.ts'
+import type { Connection } from '../../../sdk/kafka/connection.ts'
 import {
-  fromClassicGroup,
   type GroupDescription,
   groupPartitions,
   type PartitionLag,
   withLag,
 } from '../../../sdk/kafka/group-admin.ts'
+import { type GroupType, requestMemberships, toGroupType } from '../../../sdk/kafka/group-membership.ts'
+import { type GroupOffset, toShareOffsets } from '../../../sdk/kafka/share-offsets.ts'
 import { partitionKey } from '../../../sdk/kafka/topic-partition.ts'
 import type { AdminBackend, ListedGroup } from '../admin-backend.ts'
 import { PartitionReader } from '../topics/partition-reader.ts'
@@ -72,8 +74,11 @@ export async function listAvailableGroups(reader: PartitionReader, backend?: Adm
     }
     const response = await reader.tryBroker(nodeId, () => cluster.sendToNode(nodeId, 'ListGroups', {}))
     isComplete &&= response?.errorCode === 0
-    await scanInBackground(cluster.environment, response?.groups ?? [], ({ groupId, groupState }) =>
-      add({ groupId, state: groupState, nodeId }),
+    await scanInBackground(
+      cluster.environment,
+      response?.groups ?? [],
+      ({ groupId, groupState, groupType }) =>
+        add({ groupId, type: toGroupType(groupType), state: groupState, nodeId }),
     )
   }
   return { groups, isComplete }
@@ -84,11 +89,12 @@ export async function* describeAvailableGroups(
   reader: PartitionReader,
   groups: Iterable<ListedGroup>,
 ): AsyncGenerator<GroupDescription> {
-  for (const [nodeId, coordinated] of groupBy(groups, (group) => group.nodeId))
+  for (const coordinated of groupBy(groups, ({ nodeId, type }) => `${nodeId} ${type}`).values())
     for (let batchSize = 1; coordinated.length > 0; ) {
+      const { nodeId, type } = coordinated[0]!
       const ids = coordinated.splice(0, batchSize).map(({ groupId }) => groupId)
       const described =
-        (await reader.tryBroker(nodeId, () => describeOnBroker(reader.cluster, nodeId, ids))) ?? []
+        (await reader.tryBroker(nodeId, () => describeOnBroker(reader.cluster, nodeId, type, ids))) ?? []
       const partitions = described.flatMap(({ progress }) => progress)
       const ends = await reader.offsets(partitions, 'latest')
       for (const group of described) yield { ...group, progress: withLag(group.progress, ends) }
@@ -101,31 +107,47 @@ export async function* describeAvailableGroups(
 async function describeOnBroker(
   cluster: Cluster,
   nodeId: number,
+  type: GroupType,
   ids: string[],
 ): Promise<GroupDescription[]> {
-  const described = await cluster.sendToNode(nodeId, 'DescribeGroups', { groups: ids })
-  const groups = ids.map((groupId) => ({ ...defaultOffsetFetchRequestGroup(), groupId, topics: null }))
-  const fetched = await cluster.sendToNode(
-    nodeId,
-    'OffsetFetch',
-    { groups },
-    { versionMax: FETCH_BY_NAME_VERSION_MAX },
+  const connection = await cluster.connection(nodeId, 'main')
+  const described = await requestMemberships(connection, type, ids)
+  const offsetsById = await (type === 'share' ? requestStartOffsets : requestCommittedOffsets)(
+    connection,
+    ids,
   )
-  return described.groups.flatMap((entry) => {
-    const committed = fetched.groups.find(({ groupId }) => groupId === entry.groupId)
-    if (entry.errorCode !== 0 || committed?.errorCode !== 0) return []
-    const offsets = committed.topics
-      .flatMap(({ name, partitions }) =>
+  return described.flatMap(({ errorCode, group }) => {
+    const offsets = offsetsById.get(group.groupId)
+    return errorCode === 0 && offsets ? { ...group, progress: groupPartitions(group, offsets) } : []
+  })
+}
+
+/** The offsets of several groups, by group ID. The value is null if the request failed for that group. */
+type OffsetsById = ReadonlyMap<string, readonly GroupOffset[] | null>
+
+async function requestStartOffsets(connection: Connection, ids: string[]): Promise<OffsetsById> {
+  const body = { groups: ids.map((groupId) => ({ groupId, topics: null })) }
+  const { groups } = await connection.request('DescribeShareGroupOffsets', body)
+  return new Map(groups.map((group) => [group.groupId, group.errorCode === 0 ? toShareOffsets(group) : null]))
+}
+
+async function requestCommittedOffsets(connection: Connection, ids: string[]): Promise<OffsetsById> {
+  const body = {
+    groups: ids.map((groupId) => ({ ...defaultOffsetFetchRequestGroup(), groupId, topics: null })),
+  }
+  const { groups } = await connection.request('OffsetFetch', body, { versionMax: FETCH_BY_NAME_VERSION_MAX })
+  return new Map(
+    groups.map(({ groupId, errorCode, topics }) => {
+      const offsets = topics.flatMap(({ name, partitions }) =>
         partitions.map((each) => ({
           topic: name,
           partition: each.partitionIndex,
           offset: each.committedOffset,
         })),
       )
-      .filter(({ offset }) => offset >= 0)
-    const group = fromClassicGroup(entry)
-    return { ...group, progress: groupPartitions(group.members, offsets) }
-  })
+      return [groupId, errorCode === 0 ? offsets.filter(({ offset }) => offset >= 0) : null]
+    }),
+  )
 }
 
 /**

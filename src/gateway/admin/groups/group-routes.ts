@@ -2,11 +2,10 @@ import { defineRoute } from '../../../extensions/api/define-route.ts'
 import { jsonResponse } from '../../../extensions/api/http-route.ts'
 import type { Validated } from '../../../extensions/api/json-schemas.ts'
 import type { Cluster } from '../../../sdk/kafka/cluster.ts'
-import { deleteOffsets } from '../../../sdk/kafka/committed-offsets.ts'
-import { deleteGroup } from '../../../sdk/kafka/group-admin.ts'
+import { deleteGroup, deleteGroupOffsets } from '../../../sdk/kafka/group-admin.ts'
+import { describeMembership } from '../../../sdk/kafka/group-membership.ts'
 import {
   applyOffsetReset,
-  countMembers,
   expandSelections,
   planOffsetReset,
   type ResetTarget,
@@ -36,6 +35,7 @@ const LAG = { lag: 2, lag_ms: 1_500 }
 const BILLING = {
   id: 'billing',
   key: 'billing',
+  type: 'classic',
   state: 'Empty',
   member_count: 0,
   partition_count: 1,
@@ -71,7 +71,7 @@ const DOCS = {
   resetOffsets: {
     summary: 'Reset the offsets of a group',
     description:
-      'Commits new offsets, clamped to the range of each partition. Fails with status 409 if the group has members. Creates a missing group if the request selects partitions. Requires `read` on the group and its topics, or `describe` for a dry run.',
+      'Commits new offsets, clamped to the range of each partition. For a share group, sets the start offsets and discards acknowledgements and delivery counts. Fails with status 409 if the group has members. Creates a missing group if the request selects partitions. Requires `read` on the group and its topics, or `describe` for a dry run.',
     example: {
       parameters,
       request: { to: 'latest', dry_run: true },
@@ -81,7 +81,7 @@ const DOCS = {
   deleteOffsets: {
     summary: 'Delete committed offsets',
     description:
-      'Fails with status 409 if a member subscribes to one of the topics. Requires `delete` on the group and `read` on the topics.',
+      'Fails with status 409 if a member subscribes to one of the topics. A share group must be empty, and you must select whole topics. Requires `delete` on the group and `read` on the topics.',
     example: { parameters, request: { topics: [{ topic: 'orders' }] }, response: { partition_count: 1 } },
   },
   deleteGroup: {
@@ -136,7 +136,7 @@ export const groupRoutes = adminRouteGroup('Groups', DOCS, {
     async handle({ parameters, body }, { cluster }: AdminContext) {
       const groupId = await resolveGroupKey(cluster, parameters.group)
       const partitions = await expandSelections(cluster, body.topics.map(toSelection))
-      await deleteOffsets(cluster, groupId, partitions)
+      await deleteGroupOffsets(cluster, await describeMembership(cluster, groupId), partitions)
       return jsonResponse(200, { partition_count: partitions.length })
     },
   }),
@@ -152,23 +152,24 @@ export const groupRoutes = adminRouteGroup('Groups', DOCS, {
 
 async function resetOffsets(cluster: Cluster, groupId: string, body: ResetBody, beforeCommit: () => void) {
   const reset = { groupId, target: targetOf(body), selections: body.topics?.map(toSelection) ?? null }
-  const memberCount = await countMembers(cluster, reset)
-  const plan = await planOffsetReset(cluster, reset)
+  const plan = await planOffsetReset(cluster, { ...reset, share: body.share })
+  const { memberCount, resets } = plan
   if (!body.dry_run) {
     if (memberCount > 0)
       throw httpProblemError(
         'conflict',
         'cannot reset offsets while the group has active members: stop its consumers first',
       )
-    if (plan.length === 0)
+    if (resets.length === 0)
       throw httpProblemError(
         'conflict',
         'found no committed offsets to reset or copy: select other topics or another position',
       )
-    beforeCommit()
-    await applyOffsetReset(cluster, groupId, plan)
+    // Unlike an offset commit, AlterShareGroupOffsets is audited itself.
+    if (plan.type !== 'share') beforeCommit()
+    await applyOffsetReset(cluster, plan)
   }
-  const partitions = plan.map(({ topic, partition, before, after, end }) => ({
+  const partitions = resets.map(({ topic, partition, before, after, end }) => ({
     topic,
     partition,
     committed_offset: before ?? undefined,

@@ -9,6 +9,7 @@ import {
   string,
   withOptional,
 } from '../../../extensions/api/json-schemas.ts'
+import { GROUP_TYPES } from '../../../sdk/kafka/group-membership.ts'
 import { PARTITION_PARAMETERS } from '../../http/record-schemas.ts'
 import { PAGE_FIELDS, searchQuery } from '../name-page.ts'
 import { POSITION_FIELDS } from '../topics/log-position.ts'
@@ -20,7 +21,9 @@ export const TOPICS_MAX = 20
 
 const { topic, partition } = PARTITION_PARAMETERS
 const LIST_SIZE = { minItems: 1, maxItems: PARTITIONS_MAX }
-const committed_offset = integer('The committed offset. Omitted if there is none.')
+const committed_offset = integer(
+  'The committed offset, or the start offset of a share group. Omitted if there is none.',
+)
 
 export const GROUP_PARAMETERS = {
   group: string('The percent-encoded group ID, or its `key` from the list of groups.', {
@@ -32,6 +35,7 @@ export const GROUP_PARAMETERS = {
 export const GROUP_LIST_QUERY = {
   ...searchQuery('groups'),
   topic: { ...topic, description: 'Return only the groups that consume this topic, and their lag in it.' },
+  type: enumOf(GROUP_TYPES, 'Return only the groups of this type.'),
   sort: enumOf(['name', 'lag'], 'With `lag`, return a single page of the groups that lag most.', {
     default: 'name',
   }),
@@ -43,7 +47,10 @@ const IDENTITY = {
   key: string(
     'The name of the group in URLs. It equals `id`, unless the ID is very long or is not a valid path segment.',
   ),
-  state: string('The Kafka group state: `Stable`, `Empty`, `PreparingRebalance` or `CompletingRebalance`.'),
+  type: enumOf(GROUP_TYPES, 'The group protocol. A `share` group is a work queue.'),
+  state: string(
+    'The Kafka group state: `Stable`, `Empty`, `PreparingRebalance`, `CompletingRebalance`, `Assigning`, `Reconciling` or `NotReady`.',
+  ),
 }
 const MEMBERSHIP = {
   member_count: integer('The number of members.'),
@@ -52,7 +59,7 @@ const MEMBERSHIP = {
 }
 const LAG = {
   lag: integer(
-    'The number of records after the committed offsets, in available partitions. Omitted if unknown.',
+    'The number of unprocessed records after the committed offsets, in available partitions. Omitted if unknown.',
   ),
   lag_ms: integer(
     'The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown.',
@@ -84,16 +91,61 @@ const ASSIGNMENT = object('AssignedTopic', {
   },
 })
 
+const names = (description: string) => arrayOf({ type: 'string' }, description)
+
+const TASKS = object('StreamsTasks', {
+  description: 'The current or target tasks of a member of a streams group, named `SUBTOPOLOGY_PARTITION`.',
+  properties: {
+    active: names('The tasks that process records.'),
+    standby: names('The tasks that only replicate state.'),
+  },
+})
+
+const SUBTOPOLOGY = object('Subtopology', {
+  description: 'One part of a Kafka Streams topology.',
+  properties: {
+    id: string('The subtopology ID.'),
+    sources: names('The topics that it reads, including repartition topics.'),
+    repartition_sinks: names('The repartition topics that it writes.'),
+    changelogs: names('The changelog topics of its state stores.'),
+  },
+})
+
+const MEMBER_FIELDS_BY_TYPE = {
+  epoch: integer(
+    'The member epoch, or -2 for a static member that has left temporarily. Omitted in a classic group.',
+  ),
+  target_assignment: arrayOf(
+    ASSIGNMENT,
+    'In a group of type `consumer`, the partitions after the current rebalance.',
+  ),
+  subscribed_regex: string(
+    'The pattern of topic names that the member subscribes to, if the broker resolves it.',
+  ),
+  classic: boolean('In a group of type `consumer`, whether the member still uses the classic protocol.'),
+  process_id: string('In a streams group, the ID of the application instance.'),
+  tasks: TASKS,
+  target_tasks: TASKS,
+}
+
+const GROUP_FIELDS_BY_TYPE = {
+  epoch: integer(
+    'The group epoch, which increases when members or topics change. Omitted for a classic group.',
+  ),
+  assignment_epoch: integer('The group epoch for which the target assignment was computed.'),
+  topology: arrayOf(SUBTOPOLOGY, 'The topology of a streams group.'),
+}
+
 const MEMBER = object('GroupMember', {
   description: 'A consumer in a group.',
-  properties: {
+  ...withOptional(MEMBER_FIELDS_BY_TYPE, {
     id: string('The member ID.'),
     instance_id: nullableString('The `group.instance.id` of a static member.'),
     client_id: string('The client ID.'),
     host: string('The IP address of the client.'),
     assignment: arrayOf(ASSIGNMENT, 'The assigned partitions, by topic.'),
     lag: integer('The total lag of the assigned partitions.'),
-  },
+  }),
 })
 
 const PARTITION = object('GroupPartition', {
@@ -102,7 +154,9 @@ const PARTITION = object('GroupPartition', {
     {
       committed_offset,
       end_offset: integer('The high watermark. Omitted if the partition is unavailable.'),
-      member_id: string('The member that consumes the partition. Omitted if there is none.'),
+      member_id: string(
+        'The member that consumes the partition, or one of them in a share group. Omitted if there is none.',
+      ),
       ...LAG,
     },
     PARTITION_PARAMETERS,
@@ -111,16 +165,21 @@ const PARTITION = object('GroupPartition', {
 
 export const GROUP = object('Group', {
   description: 'A consumer group with its members and lag.',
-  ...withOptional(LAG, {
-    ...IDENTITY,
-    ...MEMBERSHIP,
-    assignor: string('The assignment strategy. Empty unless the group is stable.'),
-    members: arrayOf(MEMBER, 'The members.'),
-    partitions: arrayOf(
-      PARTITION,
-      `The partitions. If there are more than ${PARTITIONS_MAX}, those that lag most.`,
-    ),
-  }),
+  ...withOptional(
+    { ...LAG, ...GROUP_FIELDS_BY_TYPE },
+    {
+      ...IDENTITY,
+      ...MEMBERSHIP,
+      assignor: string(
+        'The assignment strategy. Empty for a streams group, and for a classic group that is not stable.',
+      ),
+      members: arrayOf(MEMBER, 'The members.'),
+      partitions: arrayOf(
+        PARTITION,
+        `The partitions. If there are more than ${PARTITIONS_MAX}, those that lag most.`,
+      ),
+    },
+  ),
 })
 
 const SELECTION = exactObject('TopicSelection', {
@@ -150,6 +209,7 @@ export const OFFSET_RESET = exactObject('OffsetReset', {
       'The partitions to reset. Default: those in `group` or `offsets`, or else all topics with committed offsets.',
       LIST_SIZE,
     ),
+    share: boolean('If the group does not exist, create it as a share group. Fail if it has another type.'),
     dry_run: boolean('Return the new offsets without committing them. The group may be active.', {
       default: false,
     }),

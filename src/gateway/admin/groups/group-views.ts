@@ -1,16 +1,16 @@
-import { groupBy, partitionPoint } from '../../../base/collections.ts'
+import { partitionPoint, sumBy } from '../../../base/collections.ts'
 import type { NoParameters, RequestOf } from '../../../extensions/api/define-route.ts'
 import type { Cluster } from '../../../sdk/kafka/cluster.ts'
-import { fetchCommittedOffsets } from '../../../sdk/kafka/committed-offsets.ts'
 import {
-  describeMembership,
+  fetchGroupOffsets,
   type GroupDescription,
   groupPartitions,
   type PartitionLag,
   totalLag,
   withLag,
 } from '../../../sdk/kafka/group-admin.ts'
-import { indexesByTopic } from '../../../sdk/kafka/topic-partition.ts'
+import { describeMembership, type MemberDescription } from '../../../sdk/kafka/group-membership.ts'
+import { indexesByTopic, partitionKey } from '../../../sdk/kafka/topic-partition.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import type { PermissionCheck } from '../../../security/model/permissions.ts'
 import type { AdminBackend, ListedGroup } from '../admin-backend.ts'
@@ -61,7 +61,8 @@ async function selectListed(
     backend.environment,
     groups,
     query,
-    ({ groupId }) => seesAll || isVisible('describe', 'group', groupId),
+    ({ groupId, type }) =>
+      type === (query.type ?? type) && (seesAll || isVisible('describe', 'group', groupId)),
   )
   return { ...page, complete: isComplete }
 }
@@ -70,6 +71,7 @@ async function selectSurveyed({ query, isVisible }: ListRequest, backend: AdminB
   const { groups, isComplete } = await surveyLags(backend)
   const largest: (ListedGroup & { readonly lag: number })[] = []
   const page = await selectPage(backend.environment, groups, query, (group) => {
+    if (group.type !== (query.type ?? group.type)) return false
     const lags = group.lags.filter(
       ({ topic }) => topic === (query.topic ?? topic) && isVisible('describe', 'topic', topic),
     )
@@ -88,26 +90,23 @@ async function selectSurveyed({ query, isVisible }: ListRequest, backend: AdminB
 export async function groupView(cluster: Cluster, groupId: string, isVisible: PermissionCheck) {
   const reader = new PartitionReader(cluster)
   const group = await describeMembership(cluster, groupId)
-  const offsets = await fetchCommittedOffsets(cluster, groupId, null, false)
-  const visible = groupPartitions(group.members, offsets).filter(({ topic }) =>
-    isVisible('describe', 'topic', topic),
-  )
+  const offsets = await fetchGroupOffsets(cluster, group, false)
+  const visible = groupPartitions(group, offsets).filter(({ topic }) => isVisible('describe', 'topic', topic))
   const progress = withLag(visible, await reader.offsets(visible, 'latest'))
   const ages = await measureLagAges(reader, [progress], (topic) => isVisible('read', 'topic', topic))
-  const byMember = groupBy(progress, ({ memberId }) => memberId)
+  const lags = new Map(progress.map(({ topic, partition, lag }) => [partitionKey(topic, partition), lag]))
   const shown =
     progress.length > PARTITIONS_MAX ? progress.toSorted((a, b) => (b.lag ?? 0) - (a.lag ?? 0)) : progress
   return {
     ...summaryOf({ ...group, progress }, ages),
     assignor: group.assignor,
-    members: group.members.map((member) => ({
-      id: member.memberId,
-      instance_id: member.instanceId,
-      client_id: member.clientId,
-      host: member.clientHost.replace(/^\//, ''),
-      assignment: indexesByTopic(member.assignment),
-      lag: totalLag(byMember.get(member.memberId) ?? []),
+    epoch: group.epoch,
+    assignment_epoch: group.assignmentEpoch,
+    topology: group.topology?.map(({ repartitionSinks, ...part }) => ({
+      ...part,
+      repartition_sinks: repartitionSinks,
     })),
+    members: group.members.map((member) => memberView(member, lags)),
     partitions: shown.slice(0, PARTITIONS_MAX).map((entry) => ({
       topic: entry.topic,
       partition: entry.partition,
@@ -119,8 +118,26 @@ export async function groupView(cluster: Cluster, groupId: string, isVisible: Pe
   }
 }
 
-function identityOf({ groupId, state }: Omit<ListedGroup, 'nodeId'>) {
-  return { id: groupId, key: groupKey(groupId), state }
+function memberView(member: MemberDescription, lags: ReadonlyMap<string, number | null>) {
+  return {
+    id: member.memberId,
+    instance_id: member.instanceId,
+    client_id: member.clientId,
+    host: member.clientHost.replace(/^\//, ''),
+    assignment: indexesByTopic(member.assignment),
+    lag: sumBy(member.assignment, ({ topic, partition }) => lags.get(partitionKey(topic, partition)) ?? 0),
+    epoch: member.epoch,
+    target_assignment: member.targetAssignment && indexesByTopic(member.targetAssignment),
+    subscribed_regex: member.subscribedRegex,
+    classic: member.isClassic,
+    process_id: member.processId,
+    tasks: member.tasks,
+    target_tasks: member.targetTasks,
+  }
+}
+
+function identityOf({ groupId, type, state }: Omit<ListedGroup, 'nodeId'>) {
+  return { id: groupId, key: groupKey(groupId), type, state }
 }
 
 function summaryOf(group: GroupDescription, ages: Ages) {

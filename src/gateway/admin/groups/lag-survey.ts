@@ -68,13 +68,13 @@ async function runSurvey(backend: AdminBackend, aborted: AbortSignal) {
   let entryCount = listed.groups.size
   let measuredCount = 0
   const add = (
-    { groupId, state, nodeId }: ListedGroup,
+    { groupId, type, state, nodeId }: ListedGroup,
     progress: readonly Pick<PartitionLag, 'topic' | 'lag'>[],
   ) => {
     const lags: TopicLag[] = []
     for (const [topic, partitions] of groupBy(progress, (entry) => entry.topic))
       lags.push({ groupId, topic, lag: totalLag(partitions) })
-    groups.set(groupKey(groupId), { groupId, state, nodeId, lags })
+    groups.set(groupKey(groupId), { groupId, type, state, nodeId, lags })
     for (const entry of lags) getOrCreate(byTopic, entry.topic, () => []).push(entry)
     entryCount += progress.length
   }

@@ -579,7 +579,9 @@ export type GroupSummary = {
   "id": string
   /** The name of the group in URLs. It equals `id`, unless the ID is very long or is not a valid path segment. */
   "key": string
-  /** The Kafka group state: `Stable`, `Empty`, `PreparingRebalance` or `CompletingRebalance`. */
+  /** The group protocol. A `share` group is a work queue. */
+  "type": "classic" | "consumer" | "share" | "streams"
+  /** The Kafka group state: `Stable`, `Empty`, `PreparingRebalance`, `CompletingRebalance`, `Assigning`, `Reconciling` or `NotReady`. */
   "state": string
   /** The number of members. */
   "member_count"?: number
@@ -587,7 +589,7 @@ export type GroupSummary = {
   "partition_count"?: number
   /** The first 20 topics of those partitions. */
   "topics"?: (string)[]
-  /** The number of records after the committed offsets, in available partitions. Omitted if unknown. */
+  /** The number of unprocessed records after the committed offsets, in available partitions. Omitted if unknown. */
   "lag"?: number
   /** The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown. */
   "lag_ms"?: number
@@ -613,6 +615,14 @@ export type AssignedTopic = {
   "partitions": (number)[]
 }
 
+/** The current or target tasks of a member of a streams group, named `SUBTOPOLOGY_PARTITION`. */
+export type StreamsTasks = {
+  /** The tasks that process records. */
+  "active": (string)[]
+  /** The tasks that only replicate state. */
+  "standby": (string)[]
+}
+
 /** A consumer in a group. */
 export type GroupMember = {
   /** The member ID. */
@@ -627,6 +637,18 @@ export type GroupMember = {
   "assignment": (AssignedTopic)[]
   /** The total lag of the assigned partitions. */
   "lag": number
+  /** The member epoch, or -2 for a static member that has left temporarily. Omitted in a classic group. */
+  "epoch"?: number
+  /** In a group of type `consumer`, the partitions after the current rebalance. */
+  "target_assignment"?: (AssignedTopic)[]
+  /** The pattern of topic names that the member subscribes to, if the broker resolves it. */
+  "subscribed_regex"?: string
+  /** In a group of type `consumer`, whether the member still uses the classic protocol. */
+  "classic"?: boolean
+  /** In a streams group, the ID of the application instance. */
+  "process_id"?: string
+  "tasks"?: StreamsTasks
+  "target_tasks"?: StreamsTasks
 }
 
 /** The progress of a group in one partition. */
@@ -635,16 +657,28 @@ export type GroupPartition = {
   "topic": string
   /** The partition number, starting at 0. */
   "partition": number
-  /** The committed offset. Omitted if there is none. */
+  /** The committed offset, or the start offset of a share group. Omitted if there is none. */
   "committed_offset"?: number
   /** The high watermark. Omitted if the partition is unavailable. */
   "end_offset"?: number
-  /** The member that consumes the partition. Omitted if there is none. */
+  /** The member that consumes the partition, or one of them in a share group. Omitted if there is none. */
   "member_id"?: string
-  /** The number of records after the committed offsets, in available partitions. Omitted if unknown. */
+  /** The number of unprocessed records after the committed offsets, in available partitions. Omitted if unknown. */
   "lag"?: number
   /** The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown. */
   "lag_ms"?: number
+}
+
+/** One part of a Kafka Streams topology. */
+export type Subtopology = {
+  /** The subtopology ID. */
+  "id": string
+  /** The topics that it reads, including repartition topics. */
+  "sources": (string)[]
+  /** The repartition topics that it writes. */
+  "repartition_sinks": (string)[]
+  /** The changelog topics of its state stores. */
+  "changelogs": (string)[]
 }
 
 /** A consumer group with its members and lag. */
@@ -653,7 +687,9 @@ export type Group = {
   "id": string
   /** The name of the group in URLs. It equals `id`, unless the ID is very long or is not a valid path segment. */
   "key": string
-  /** The Kafka group state: `Stable`, `Empty`, `PreparingRebalance` or `CompletingRebalance`. */
+  /** The group protocol. A `share` group is a work queue. */
+  "type": "classic" | "consumer" | "share" | "streams"
+  /** The Kafka group state: `Stable`, `Empty`, `PreparingRebalance`, `CompletingRebalance`, `Assigning`, `Reconciling` or `NotReady`. */
   "state": string
   /** The number of members. */
   "member_count": number
@@ -661,16 +697,22 @@ export type Group = {
   "partition_count": number
   /** The first 20 topics of those partitions. */
   "topics": (string)[]
-  /** The assignment strategy. Empty unless the group is stable. */
+  /** The assignment strategy. Empty for a streams group, and for a classic group that is not stable. */
   "assignor": string
   /** The members. */
   "members": (GroupMember)[]
   /** The partitions. If there are more than 1000, those that lag most. */
   "partitions": (GroupPartition)[]
-  /** The number of records after the committed offsets, in available partitions. Omitted if unknown. */
+  /** The number of unprocessed records after the committed offsets, in available partitions. Omitted if unknown. */
   "lag"?: number
   /** The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown. */
   "lag_ms"?: number
+  /** The group epoch, which increases when members or topics change. Omitted for a classic group. */
+  "epoch"?: number
+  /** The group epoch for which the target assignment was computed. */
+  "assignment_epoch"?: number
+  /** The topology of a streams group. */
+  "topology"?: (Subtopology)[]
 }
 
 /** The group was deleted. */
@@ -713,6 +755,8 @@ export type OffsetReset = {
   "offsets"?: (PartitionOffset)[]
   /** The partitions to reset. Default: those in `group` or `offsets`, or else all topics with committed offsets. */
   "topics"?: (TopicSelection)[]
+  /** If the group does not exist, create it as a share group. Fail if it has another type. */
+  "share"?: boolean
   /** Return the new offsets without committing them. The group may be active. */
   "dry_run"?: boolean
 }
@@ -727,7 +771,7 @@ export type PlannedOffset = {
   "new_offset": number
   /** The lag at the new offset. */
   "lag": number
-  /** The committed offset. Omitted if there is none. */
+  /** The committed offset, or the start offset of a share group. Omitted if there is none. */
   "committed_offset"?: number
 }
 
@@ -3658,6 +3702,8 @@ export interface Paths {
         "limit"?: number
         /** Return only the groups that consume this topic, and their lag in it. */
         "topic"?: string
+        /** Return only the groups of this type. */
+        "type"?: "classic" | "consumer" | "share" | "streams"
         /** With `lag`, return a single page of the groups that lag most. */
         "sort"?: "name" | "lag"
         /** Include the optional fields of each group, which takes longer. */
