@@ -74,7 +74,7 @@ export function partitionPoint<Item>(items: readonly Item[], isBefore: (item: It
 }
 
 /** Adds `change` to the count of `key`, and removes a count that reaches zero. */
-export function addTo(counts: Map<string, number>, key: string, change: number): void {
+export function addTo<Key>(counts: Map<Key, number>, key: Key, change: number): void {
   const count = (counts.get(key) ?? 0) + change
   if (count === 0) counts.delete(key)
   else counts.set(key, count)

@@ -1,6 +1,7 @@
 import { AssertionError } from '../base/assert.ts'
 import { type Environment, expiryMs } from '../base/environment.ts'
 import { errorFields, type Logger } from '../base/logger.ts'
+import type { RoundRobin } from '../base/round-robin.ts'
 import { uuidFromRandom, uuidToString } from '../base/uuid.ts'
 import { encodeEndTransactionMarker } from '../protocol/control-record.ts'
 import { batchBaseOffset, batchNextOffset } from '../protocol/record-batch.ts'
@@ -15,7 +16,14 @@ import { LeadershipLostError, type MachineLog, TruncatedLogError } from './machi
 import { MachineTimers } from './machine-timers.ts'
 import { type OverloadCounts, PendingRequests, type Rejected } from './pending-requests.ts'
 import { type CheckpointSizes, RollingCheckpoint } from './rolling-checkpoint.ts'
-import type { Decision, DecisionContext, EventCodec, Rejection, StateMachine } from './state-machine.ts'
+import {
+  CodecNotLoadedError,
+  type Decision,
+  type DecisionContext,
+  type EventCodec,
+  type Rejection,
+  type StateMachine,
+} from './state-machine.ts'
 
 /**
  * A state machine decision that can also request side effects, write in a transaction, or continue in further
@@ -126,6 +134,8 @@ export interface RuntimeSettings<Event> {
    * is unknown.
    */
   readonly commitTimeoutMs?: number | undefined
+  /** Runs the timers that have a `queue`. Set it to let several state machines share one time slice. */
+  readonly steps?: RoundRobin
 }
 
 interface MachineRuntimeOptions<Command, Event, Reply, Effect, Query> extends RuntimeSettings<Event> {
@@ -211,7 +221,11 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
       overloads: options.overloads ?? { queue: 0, share: 0 },
     })
     this.#effects = new CommitQueue(onEffect)
-    this.#timers = new MachineTimers(environment, (key, command) => this.#onTimer(key, command))
+    this.#timers = new MachineTimers(
+      environment,
+      (key, command) => this.#onTimer(key, command),
+      options.steps,
+    )
     const onError = (error: unknown) =>
       options.logger.error('failed to checkpoint coordinator or service state', errorFields(error))
     const checkpoint = machine.checkpoint?.bind(machine)
@@ -267,7 +281,8 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
       if (!this.#isClosed && this.#machine.isComplete?.(startOffset) === false)
         throw new TruncatedLogError(startOffset)
     } catch (error) {
-      this.#unload(error instanceof TruncatedLogError ? 'truncated' : 'unavailable')
+      if (error instanceof CodecNotLoadedError) this.#stop('loading')
+      else this.#unload(error instanceof TruncatedLogError ? 'truncated' : 'unavailable')
       throw error
     }
     if (this.#isClosed) return
@@ -286,7 +301,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     try {
       visitEventBatch(batch, this.#options.codec, this.#visitor)
     } catch (error) {
-      if (error instanceof AssertionError) throw error
+      if (error instanceof AssertionError || error instanceof CodecNotLoadedError) throw error
       throw new ReplayError(batchBaseOffset(batch, 0), error)
     }
     const endOffset = batchNextOffset(batch, 0)

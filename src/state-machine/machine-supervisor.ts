@@ -11,7 +11,7 @@ import {
   type RuntimeSettings,
 } from './machine-runtime.ts'
 import type { Rejected } from './pending-requests.ts'
-import type { Rejection } from './state-machine.ts'
+import { CodecNotLoadedError, type Rejection } from './state-machine.ts'
 
 /** A state machine with its lifecycle hooks. Each load from the log creates a new instance. */
 export interface MachineInstance<MachineType, Effect = never> {
@@ -147,6 +147,11 @@ export class MachineSupervisor<
         instance.onLoaded?.()
       } else if (runtime.rejection === 'unavailable') this.#scheduleReload()
     } catch (error) {
+      if (error instanceof CodecNotLoadedError) {
+        closeInstance()
+        await error.load()
+        return this.#isClosed ? instance.machine : this.load()
+      }
       if (error instanceof TransientLogError || this.#isNewReplayError(error)) this.#scheduleReload()
       throw error
     }

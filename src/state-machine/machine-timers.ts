@@ -2,7 +2,7 @@ import type { Environment, Timer } from '../base/environment.ts'
 import { RoundRobin } from '../base/round-robin.ts'
 import { END_OF_ITERATION, type TimerChange } from './state-machine.ts'
 
-const STEPS_TIME_SLICE_MS = 2
+export const STEPS_TIME_SLICE_MS = 2
 
 /** The in-memory timeouts of one state machine, by key. Each timer submits a command when it fires. */
 export class MachineTimers<Command> {
@@ -11,10 +11,14 @@ export class MachineTimers<Command> {
   readonly #timers = new Map<string, Timer>()
   readonly #steps: RoundRobin
 
-  constructor(environment: Environment, fire: (key: string, command: Command) => void) {
+  constructor(
+    environment: Environment,
+    fire: (key: string, command: Command) => void,
+    steps = new RoundRobin(environment, STEPS_TIME_SLICE_MS),
+  ) {
     this.#environment = environment
     this.#fire = fire
-    this.#steps = new RoundRobin(environment, STEPS_TIME_SLICE_MS)
+    this.#steps = steps
   }
 
   set(change: TimerChange<Command>): void {
@@ -38,6 +42,5 @@ export class MachineTimers<Command> {
   close(): void {
     for (const timer of this.#timers.values()) timer.cancel()
     this.#timers.clear()
-    this.#steps.clear()
   }
 }

@@ -105,6 +105,20 @@ export interface EventCodec<Event> {
 }
 
 /**
+ * Thrown by an event codec for a record whose code is loaded on first use (ADR 55). The replay starts again
+ * after `load` has resolved.
+ */
+export class CodecNotLoadedError extends Error {
+  override readonly name = 'CodecNotLoadedError'
+  readonly load: () => Promise<unknown>
+
+  constructor(load: () => Promise<unknown>) {
+    super('the codec of a record type is not loaded')
+    this.load = load
+  }
+}
+
+/**
  * Why a state machine request got no reply. A command that was already in flight may still have taken effect.
  * See TruncatedLogError for 'truncated'.
  */

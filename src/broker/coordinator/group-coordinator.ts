@@ -2,12 +2,14 @@ import { assert } from '../../base/assert.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { RoundRobin } from '../../base/round-robin.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
 import { type Uuid, ZERO_UUID } from '../../base/uuid.ts'
 import type { InternalTopic } from '../../state-machine/internal-topic.ts'
 import { MachineHost } from '../../state-machine/machine-host.ts'
 import type { Caller } from '../../state-machine/machine-runtime.ts'
+import { STEPS_TIME_SLICE_MS } from '../../state-machine/machine-timers.ts'
 import type { Rejected } from '../../state-machine/pending-requests.ts'
 import { findUnknownTopics } from './groups/deleted-topic-offsets.ts'
 import type { Group } from './groups/group.ts'
@@ -26,16 +28,19 @@ import type {
   FetchOffsetsReply,
   GroupCommand,
   GroupEvent,
+  GroupOperation,
   GroupReply,
   GroupReplyTo,
   ListGroupsReply,
   TransactionalCommitCommand,
 } from './groups/group-types.ts'
-import type { KnownTopics } from './known-topics.ts'
+import type { KnownTopics, TopicCatalog } from './known-topics.ts'
 
 interface GroupCoordinatorOptions {
   readonly topic: InternalTopic
   readonly topics: KnownTopics
+  /** The topics that consumer, share and streams groups can be assigned. Default: none. */
+  readonly catalog?: TopicCatalog
   readonly config: GroupConfig
   readonly environment: Environment
   readonly logger: Logger
@@ -71,7 +76,7 @@ export class GroupCoordinator {
   #failFastUntilMs = 0
 
   constructor(options: GroupCoordinatorOptions) {
-    const { config, topics, ...common } = options
+    const { config, topics, catalog, ...common } = options
     this.#topics = topics
     this.#environment = options.environment
     this.memory = GroupMemory.create(config.memoryBytesMax)
@@ -79,8 +84,9 @@ export class GroupCoordinator {
       ...common,
       name: 'group coordinator',
       codec: groupCodec,
+      steps: new RoundRobin(options.environment, STEPS_TIME_SLICE_MS),
       createMachine: (_epoch, _runtime, partition) => {
-        const machine = new GroupMachine(config, this.memory)
+        const machine = new GroupMachine(config, this.memory, catalog)
         machine.mayHoldNewerTopics = true
         let isClosed = false
         const close = (): void => {
@@ -114,6 +120,12 @@ export class GroupCoordinator {
     return this.host.submit(command.groupId, command, caller) as Promise<GroupReplyTo<Kind> | Rejected>
   }
 
+  /** Runs an operation on a group. Resolves to its result once the state that it read or wrote is committed. */
+  async run<Result>(groupId: string, operation: GroupOperation<Result>): Promise<Result | Rejected> {
+    const reply = await this.host.submit(groupId, { kind: 'operation', groupId, operation })
+    return 'rejected' in reply ? reply : ((reply as GroupReplyTo<'operation'>).result as Result)
+  }
+
   /**
    * Commits offsets whose topic IDs come from this broker's metadata image. If the image is stale, an offset
    * is stored for a topic's predecessor and deleted with it. So the commit is acknowledged only after a read
@@ -121,7 +133,7 @@ export class GroupCoordinator {
    */
   async commitByName(command: CommitCommand | TransactionalCommitCommand): Promise<CommitReply | Rejected> {
     const committed = this.submit(command)
-    const isCurrent = this.host.isLeaderFor(command.groupId) && this.#passBarrier()
+    const isCurrent = this.host.isLeaderFor(command.groupId) && this.passBarrier()
     const reply = await committed
     if ('rejected' in reply || reply.error !== 'NONE') return reply
     const isConfirmed =
@@ -134,7 +146,7 @@ export class GroupCoordinator {
    * while confirmations keep failing: waiting requests would delay the heartbeats behind them, and group
    * members' sessions would expire.
    */
-  #passBarrier(): Promise<boolean> | false {
+  passBarrier(): Promise<boolean> | false {
     const environment = this.#environment
     const isFailing = environment.monotonicMs() < this.#failFastUntilMs
     const passed = this.#topics.passBarrier().then((isCurrent) => {
@@ -156,7 +168,7 @@ export class GroupCoordinator {
     // The state machine decides synchronously, so `usedIds` is complete after this call.
     const fetched = this.submit({ ...command, topicIdOf })
     if (usedIds.size === 0) return fetched
-    if (!(await this.#passBarrier())) return { rejected: 'loading' }
+    if (!(await this.passBarrier())) return { rejected: 'loading' }
     if ([...usedIds].every(([topic, id]) => idOf(topic) === id)) return fetched
     return this.submit({ ...command, topicIdOf: idOf })
   }
@@ -206,12 +218,14 @@ export class GroupCoordinator {
     const { idOf, passBarrier } = this.#topics
     const unknownTopics = new Map<string, Set<Uuid>>()
     const timeSlice = new TimeSlice(this.#environment)
+    let hasAssignments = false
     for (const group of machine.groups.values()) {
+      hasAssignments ||= group.heartbeatGroup !== null
       findUnknownTopics(group, idOf, unknownTopics)
       if (timeSlice.isExpired) await timeSlice.next()
       if (isClosed()) return
     }
-    while (unknownTopics.size > 0 && !(await passBarrier()) && !isClosed())
+    while ((hasAssignments || unknownTopics.size > 0) && !(await passBarrier()) && !isClosed())
       await sleep(this.#environment, DELETION_RETRY_MS)
     machine.mayHoldNewerTopics = false
     if (isClosed() || unknownTopics.size === 0) return

@@ -10,3 +10,20 @@ export interface KnownTopics {
    */
   passBarrier(): Promise<boolean>
 }
+
+/** The part of a topic's metadata that determines assignments. Immutable. */
+export interface AssignableTopic {
+  readonly id: Uuid
+  readonly name: string
+  readonly partitions: { readonly length: number }
+}
+
+/** A live view of the topics in this broker's metadata image, for broker-side assignment. */
+export interface TopicCatalog {
+  readonly byName: ReadonlyMap<string, AssignableTopic>
+  readonly byId: ReadonlyMap<string, AssignableTopic>
+  /** Increases when a topic is created, is deleted or gets partitions. */
+  readonly version: number
+}
+
+export const EMPTY_CATALOG: TopicCatalog = { byName: new Map(), byId: new Map(), version: 0 }

@@ -33,6 +33,7 @@ export async function openCoordinators(
   const coordinator = new GroupCoordinator({
     topic: offsetsTopic,
     topics,
+    catalog: topicCatalogOf(metadata),
     config: groupConfigOf(options, metadata),
     environment,
     logger,
@@ -62,6 +63,14 @@ export async function openCoordinators(
   })
   await transactionTopic.attachHost(transactions.host)
   return { coordinator, transactions, markerWriter, producerIds }
+}
+
+function topicCatalogOf(metadata: MetadataNode) {
+  const catalog = { byName: metadata.image.topics, byId: metadata.image.topicsById, version: 0 }
+  metadata.subscribe(({ kind }) => {
+    if (kind === 'topic-created' || kind === 'topic-deleted' || kind === 'partitions-added') catalog.version++
+  })
+  return catalog
 }
 
 function knownTopicsOf({ image, barrier }: MetadataNode) {

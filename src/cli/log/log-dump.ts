@@ -1,4 +1,5 @@
 import { uuidToString } from '../../base/uuid.ts'
+import { loadAllGroupTypes } from '../../broker/coordinator/groups/group-type-registry.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { batchIsControl, batchNextOffset } from '../../protocol/record-batch.ts'
 import { DecompressionError, decodeRecords, MalformedRecordsError } from '../../protocol/records.ts'
@@ -187,6 +188,7 @@ function snapshotEntries(bytes: Buffer): Record<string, unknown>[] {
 }
 
 async function dumpSegment(context: DumpContext, path: string): Promise<void> {
+  if (context.options.decode === true) await loadAllGroupTypes()
   const { io, options, fileSystem } = context
   const file = await fileSystem.open(path, 'read')
   let remaining = options.batches ?? Number.POSITIVE_INFINITY

@@ -2,6 +2,7 @@ import * as acls from './acls.ts'
 import * as cluster from './cluster.ts'
 import * as configs from './configs.ts'
 import * as connection from './connection.ts'
+import * as consumerGroupRecords from './consumer-group-records.ts'
 import * as consumerGroups from './consumer-groups.ts'
 import * as consumerProtocol from './consumer-protocol.ts'
 import * as credentials from './credentials.ts'
@@ -29,6 +30,7 @@ export const FAMILIES = {
   cluster,
   configs,
   connection,
+  'consumer-group-records': consumerGroupRecords,
   'consumer-groups': consumerGroups,
   'consumer-protocol': consumerProtocol,
   credentials,

@@ -14,7 +14,6 @@ import type { GroupApiPorts } from './handler-dependencies.ts'
 
 const DESCRIBE_NOT_FOUND_SINCE = 6
 const ECHOED_ID_LENGTH_MAX = 255
-const GROUP_TYPE = 'classic'
 
 /**
  * Handles DescribeGroups. Returns one result per distinct group, in request order.
@@ -75,12 +74,11 @@ export function listGroupsHandler({ coordinator, environment }: GroupApiPorts): 
     if ('rejected' in reply) return { ...response, errorCode: coordinatorErrorCode(reply.rejected) }
     const states = filterOf(request.statesFilter)
     const types = filterOf(request.typesFilter)
-    if (types !== null && !types.has(GROUP_TYPE)) return response
     const timeSlice = new TimeSlice(environment)
     const { groups } = response
-    for (const { groupId, protocolType, state } of reply.groups) {
-      if (states === null || states.has(state.toLowerCase()))
-        groups.push({ groupId, protocolType, groupState: state, groupType: GROUP_TYPE })
+    for (const { groupId, protocolType, state, type = 'classic' } of reply.groups) {
+      if ((states === null || states.has(state.toLowerCase())) && (types === null || types.has(type)))
+        groups.push({ groupId, protocolType, groupState: state, groupType: type })
       if (timeSlice.isExpired) await timeSlice.next()
     }
     return response

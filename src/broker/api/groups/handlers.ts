@@ -2,6 +2,7 @@ import type { Handlers } from '../../net/handler.ts'
 import { findCoordinatorHandler } from './find-coordinator.ts'
 import { deleteGroupsHandler, describeGroupsHandler, listGroupsHandler } from './group-admin.ts'
 import type { GroupApiPorts } from './handler-dependencies.ts'
+import { lazyGroupHandlers } from './lazy-group-handlers.ts'
 import { heartbeatHandler, joinGroupHandler, leaveGroupHandler, syncGroupHandler } from './membership.ts'
 import { offsetCommitHandler } from './offset-commit.ts'
 import { offsetDeleteHandler } from './offset-delete.ts'
@@ -25,6 +26,9 @@ export function groupHandlers(ports: GroupApiPorts) {
     ListGroups: listGroupsHandler(ports),
     DescribeGroups: describeGroupsHandler(ports),
     DeleteGroups: deleteGroupsHandler(ports),
+    ...lazyGroupHandlers('consumer', ['ConsumerGroupHeartbeat', 'ConsumerGroupDescribe'], async () =>
+      (await import('./consumer-groups.ts')).consumerGroupHandlers(ports),
+    ),
     ...unsupportedGroupHandlers,
   } satisfies Handlers
 }

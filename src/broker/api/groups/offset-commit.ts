@@ -8,6 +8,7 @@ import { coordinatorErrorCode } from './coordinator-error-code.ts'
 import type { GroupApiPorts, TopicResolver } from './handler-dependencies.ts'
 
 const GROUP_NOT_FOUND_SINCE = 9
+const MEMBER_EPOCHS_SINCE = 9
 const TOPIC_IDS_SINCE = 10
 
 /**
@@ -38,6 +39,7 @@ export function offsetCommitHandler({ coordinator, topics }: GroupApiPorts): Han
         memberId: request.memberId,
         instanceId: request.groupInstanceId,
         retentionMs: request.retentionTimeMs,
+        predatesMemberEpochs: apiVersion < MEMBER_EPOCHS_SINCE,
         offsets,
       }
       const reply = await (usesTopicIds ? coordinator.submit(command) : coordinator.commitByName(command))

@@ -63,13 +63,16 @@ async function fetchGroup(
 ): Promise<OffsetFetchResponseGroup> {
   const group = { groupId: requested.groupId, topics: [], errorCode: ERROR_CODES.NONE }
   const { known, unknown } = resolveTopics(requested.topics, usesTopicIds, topics)
+  const { memberId, memberEpoch } = requested
   const reply = await coordinator.fetchOffsets({
     kind: 'fetch-offsets',
     groupId: requested.groupId,
     topics: known,
     requireStable,
+    member: memberId === null && memberEpoch < 0 ? undefined : { id: memberId ?? '', epoch: memberEpoch },
   })
   if ('rejected' in reply) return { ...group, errorCode: coordinatorErrorCode(reply.rejected) }
+  if (reply.error !== undefined) return { ...group, errorCode: ERROR_CODES[reply.error] }
   const fetched: OffsetFetchResponseGroupTopic[] = []
   for (const { topic, partitions } of reply.topics) {
     const topicId = usesTopicIds ? topics.idOf(topic) : ZERO_UUID

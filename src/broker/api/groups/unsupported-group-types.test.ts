@@ -3,7 +3,6 @@ import { throughCodecs, versionsOf } from '../../../../test/support/clients/call
 import { ZERO_UUID } from '../../../base/uuid.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
-  defaultConsumerGroupHeartbeatRequest,
   defaultShareAcknowledgeRequest,
   defaultShareFetchRequest,
   defaultShareGroupHeartbeatRequest,
@@ -13,9 +12,9 @@ import { unsupportedGroupHandlers } from './unsupported-group-types.ts'
 
 const { NONE, GROUP_ID_NOT_FOUND, INVALID_GROUP_ID, UNSUPPORTED_VERSION } = ERROR_CODES
 
-it('returns an error for each described KIP-848, share or streams group', async () => {
+it('returns an error for each described share or streams group', async () => {
   const request = { groupIds: ['a', '', 'a'], includeAuthorizedOperations: true }
-  for (const name of ['ConsumerGroupDescribe', 'ShareGroupDescribe', 'StreamsGroupDescribe'] as const)
+  for (const name of ['ShareGroupDescribe', 'StreamsGroupDescribe'] as const)
     for (const version of versionsOf(name)) {
       const response = await throughCodecs(unsupportedGroupHandlers[name], name, version, request)
       const groups: readonly { readonly groupId: string; readonly errorCode: number }[] = response.groups
@@ -70,13 +69,6 @@ it('rejects altering or deleting the offsets of an unknown share group', async (
 it('returns UNSUPPORTED_VERSION to members of non-classic groups', async () => {
   const handlers = unsupportedGroupHandlers
   const ids = { groupId: 'g', memberId: 'm' }
-  for (const version of versionsOf('ConsumerGroupHeartbeat')) {
-    const request = { ...defaultConsumerGroupHeartbeatRequest(), ...ids }
-    const name = 'ConsumerGroupHeartbeat'
-    const { errorCode, errorMessage, memberId } = await throughCodecs(handlers[name], name, version, request)
-    expect([errorCode, memberId]).toEqual([UNSUPPORTED_VERSION, null])
-    expect(errorMessage).toContain('group.protocol=classic')
-  }
   const share = { ...defaultShareGroupHeartbeatRequest(), ...ids }
   const streams = { ...defaultStreamsGroupHeartbeatRequest(), ...ids }
   const fetch = { ...defaultShareFetchRequest(), ...ids }

@@ -3,8 +3,6 @@ import { type ApiError, apiError, ERROR_CODES } from '../../../protocol/error-co
 import {
   type DescribeShareGroupOffsetsRequestGroup,
   type DescribeShareGroupOffsetsResponseGroup,
-  defaultConsumerGroupDescribeResponseGroup,
-  defaultConsumerGroupHeartbeatResponse,
   defaultShareAcknowledgeResponse,
   defaultShareFetchResponse,
   defaultShareGroupDescribeResponseGroup,
@@ -15,7 +13,7 @@ import {
 import type { Handlers } from '../../net/handler.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
 
-type GroupType = 'consumer' | 'share' | 'streams'
+type GroupType = 'share' | 'streams'
 
 /**
  * The errors for requests that would create or use a group of an unsupported type. Kafka 4.3 responds the
@@ -25,27 +23,21 @@ type GroupType = 'consumer' | 'share' | 'streams'
  * would wait forever.
  */
 const UNSUPPORTED: Record<GroupType, ApiError> = {
-  consumer: apiError(
-    'UNSUPPORTED_VERSION',
-    'The KIP-848 consumer group protocol is not supported: use group.protocol=classic',
-  ),
   share: apiError('UNSUPPORTED_VERSION', 'Share groups are not supported'),
   streams: apiError('UNSUPPORTED_VERSION', 'Streams groups are not supported: use group.protocol=classic'),
 }
 
 /**
- * Stub handlers for KIP-848 consumer groups, share groups and streams groups. Only classic groups exist, so
+ * Stub handlers for share groups and streams groups. Only classic groups exist, so
  * lookups fail as Kafka 4.3's do for a group of another type. After ConsumerGroupDescribe fails, clients fall
  * back to DescribeGroups.
  */
 export const unsupportedGroupHandlers = {
-  ConsumerGroupDescribe: describeNotFound('consumer', defaultConsumerGroupDescribeResponseGroup),
   ShareGroupDescribe: describeNotFound('share', defaultShareGroupDescribeResponseGroup),
   StreamsGroupDescribe: describeNotFound('streams', defaultStreamsGroupDescribeResponseGroup),
   DescribeShareGroupOffsets: ({ groups }) => ({ throttleTimeMs: 0, groups: groups.map(emptyShareOffsets) }),
   AlterShareGroupOffsets: shareGroupNotFound,
   DeleteShareGroupOffsets: shareGroupNotFound,
-  ConsumerGroupHeartbeat: () => ({ ...defaultConsumerGroupHeartbeatResponse(), ...UNSUPPORTED.consumer }),
   ShareGroupHeartbeat: () => ({ ...defaultShareGroupHeartbeatResponse(), ...UNSUPPORTED.share }),
   ShareFetch: () => ({ ...defaultShareFetchResponse(), ...UNSUPPORTED.share }),
   ShareAcknowledge: () => ({ ...defaultShareAcknowledgeResponse(), ...UNSUPPORTED.share }),

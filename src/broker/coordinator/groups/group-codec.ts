@@ -22,6 +22,7 @@ import {
   readVersionPrefix,
 } from '../../../protocol/version-prefix.ts'
 import type { EventCodec } from '../../../state-machine/state-machine.ts'
+import { groupTypeOfRecord } from './group-type-registry.ts'
 import type { CommittedOffset, GroupEvent, GroupRecord } from './group-types.ts'
 
 /** The record versions that Kafka 4.3 writes. Only offset version 1 can store a per-commit expiry time. */
@@ -37,10 +38,12 @@ const TOPIC_ID_HEADER = 'topic-id'
 
 /**
  * Encodes and decodes Kafka's `__consumer_offsets` records: OffsetCommit (key type 1, or 0 in old logs) and
- * GroupMetadata (key type 2). Other key types belong to unsupported group types and are skipped.
+ * GroupMetadata (key type 2). Consumer, share and streams groups have their own codecs, which load on first
+ * use. Unknown key types are skipped.
  */
 export const groupCodec: EventCodec<GroupEvent> = {
   encode(event) {
+    if (event.kind === 'record') return groupTypeOfRecord(event.type)!.encode(event)
     if (event.kind === 'group') {
       return {
         key: encodeRecordKey(writeGroupMetadataKey, GROUP_METADATA_KEY_TYPE, { group: event.groupId }),
@@ -73,7 +76,7 @@ export const groupCodec: EventCodec<GroupEvent> = {
         return { kind: 'group', groupId, record: value === null ? null : decodeGroup(value) }
       }
       default:
-        return null
+        return groupTypeOfRecord(readVersionPrefix(key))?.decode(key, value) ?? null
     }
   },
 }

@@ -1,8 +1,9 @@
 import type { ProducerIdentity } from '../../../state-machine/event-batcher.ts'
 import type { HostedDecision } from '../../../state-machine/machine-runtime.ts'
 import type { DecisionContext, RequestReply, TimerChange } from '../../../state-machine/state-machine.ts'
+import type { TopicCatalog } from '../known-topics.ts'
 import type { GroupConfig } from './group-config.ts'
-import type { GroupCommand, GroupEvent, GroupReply } from './group-types.ts'
+import type { GroupCommand, GroupEvent, GroupOperation, GroupReply } from './group-types.ts'
 
 /**
  * One command of the group state machine in progress: the config and clock readings that it is decided with,
@@ -11,13 +12,23 @@ import type { GroupCommand, GroupEvent, GroupReply } from './group-types.ts'
 export class GroupDecisionBuilder {
   readonly config: GroupConfig
   readonly context: DecisionContext
+  readonly catalog: TopicCatalog
+  /** True while the catalog may be older than the one that the previous coordinator used (ADR 36). */
+  readonly mayHaveStaleCatalog: boolean
   readonly events: GroupEvent[] = []
   /** If set, the events are written as part of this producer's transaction. */
   producer: ProducerIdentity | null = null
   readonly #replies: RequestReply<GroupReply>[] = []
   readonly #timers: TimerChange<GroupCommand>[] = []
 
-  constructor(config: GroupConfig, context: DecisionContext) {
+  constructor(
+    config: GroupConfig,
+    context: DecisionContext,
+    catalog: TopicCatalog,
+    mayHaveStaleCatalog: boolean,
+  ) {
+    this.catalog = catalog
+    this.mayHaveStaleCatalog = mayHaveStaleCatalog
     this.config = config
     this.context = context
   }
@@ -32,6 +43,15 @@ export class GroupDecisionBuilder {
 
   setTimer(key: string, delayMs: number, command: GroupCommand): void {
     this.#timers.push({ key, delayMs: Math.max(0, delayMs), command })
+  }
+
+  /**
+   * Runs an operation on a group in a later decision, under the timer key `name/groupId`. Operations that are
+   * due together share a time slice.
+   */
+  schedule(name: string, groupId: string, delayMs: number, operation: GroupOperation): void {
+    const command = { kind: 'operation', groupId, operation } as const
+    this.#timers.push({ key: `${name}/${groupId}`, delayMs: Math.max(0, delayMs), command, queue: groupId })
   }
 
   clearTimer(key: string): void {

@@ -2,12 +2,32 @@ import { unreachable } from '../../../base/assert.ts'
 import { getOrCreate } from '../../../base/collections.ts'
 import type { HostedDecision, HostedMachine } from '../../../state-machine/machine-runtime.ts'
 import type { Decision, DecisionContext } from '../../../state-machine/state-machine.ts'
+import { EMPTY_CATALOG, type TopicCatalog } from '../known-topics.ts'
+import { joinGroup, validateJoin } from './classic/join-group.ts'
+import { NO_BYTES, protocolMetadata } from './classic/member.ts'
+import {
+  expireSessions,
+  expireSyncs,
+  handleMemberDisconnect,
+  handleMemberHeartbeat,
+  leaveGroup,
+  syncGroup,
+} from './classic/membership.ts'
+import {
+  joinFailure,
+  rebalance,
+  scheduleSessionCheck,
+  syncFailure,
+  tryCompleteJoin,
+} from './classic/rebalance.ts'
 import { replacesOtherTopic } from './deleted-topic-offsets.ts'
 import { Group } from './group.ts'
 import type { GroupConfig } from './group-config.ts'
 import { GroupDecisionBuilder } from './group-decision-builder.ts'
 import { GroupMemory } from './group-memory.ts'
+import { groupTypeOfRecord } from './group-type-registry.ts'
 import type {
+  ClassicCommand,
   CommitCommand,
   DeleteGroupsCommand,
   DeleteGroupsReply,
@@ -24,27 +44,17 @@ import type {
   SyncCommand,
   TransactionalCommitCommand,
 } from './group-types.ts'
-import { joinGroup, validateJoin } from './join-group.ts'
-import { NO_BYTES, protocolMetadata } from './member.ts'
-import {
-  expireSessions,
-  expireSyncs,
-  handleMemberDisconnect,
-  handleMemberHeartbeat,
-  leaveGroup,
-  syncGroup,
-} from './membership.ts'
 import {
   commitFailure,
   commitGroupOffsets,
   commitTransactionalOffsets,
   deleteAllOffsets,
+  deleteGroup,
   deleteOffsets,
   deleteOffsetsOfTopics,
   expireOffsets,
   fetchOffsets,
 } from './offset-commands.ts'
-import { joinFailure, rebalance, scheduleSessionCheck, syncFailure, tryCompleteJoin } from './rebalance.ts'
 
 const RETENTION_TIMER = 'retention'
 /**
@@ -69,10 +79,11 @@ const EXPIRY_CHECKS_PER_COMMAND_MAX = 20_000
  */
 export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, GroupReply> {
   /**
-   * True while the log may hold offsets of topics that are newer than this broker's metadata image. Commits
-   * must not replace those.
+   * True while the log may refer to topics that are newer than this broker's metadata image. Commits must not
+   * replace their offsets, and their partitions must not be revoked.
    */
   mayHoldNewerTopics = false
+  readonly #catalog: TopicCatalog
   readonly #config: GroupConfig
   readonly #memory: GroupMemory
   readonly #groups = new Map<string, Group>()
@@ -84,12 +95,18 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
   #retentionQueue: string[] = []
   /** A counter that numbers offset commits in log order. */
   #sequence = 0
+  #isReplaying = true
 
   /**
    * Creates the state machine for the consumer groups of one `__consumer_offsets` partition.
    * @param memory The memory account that all group state machines of a broker share.
    */
-  constructor(config: GroupConfig, memory: GroupMemory = GroupMemory.create(config.memoryBytesMax)) {
+  constructor(
+    config: GroupConfig,
+    memory: GroupMemory = GroupMemory.create(config.memoryBytesMax),
+    catalog = EMPTY_CATALOG,
+  ) {
+    this.#catalog = catalog
     this.#config = config
     this.#memory = memory.createChild()
   }
@@ -104,21 +121,26 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     requestId: number,
     context: DecisionContext,
   ): HostedDecision<GroupCommand, GroupEvent, GroupReply> {
-    const decision = new GroupDecisionBuilder(this.#config, context)
+    const decision = new GroupDecisionBuilder(this.#config, context, this.#catalog, this.mayHoldNewerTopics)
     const reply = this.#decide(command, requestId, decision)
-    if (reply !== null) decision.reply(requestId, reply)
+    if (reply !== null && requestId >= 0) decision.reply(requestId, reply)
     return decision.build()
   }
 
   apply(event: GroupEvent): void {
+    const group = this.#getOrCreateGroup(event.groupId)
+    if (event.kind === 'record') {
+      // After the replay, `HeartbeatGroup.write` applies these events, so that a decision reads its own writes.
+      if (this.#isReplaying) groupTypeOfRecord(event.type)!.replay(group, event)
+      this.#removeIfDead(group)
+      return
+    }
     if (event.kind === 'group') {
-      const group = this.#getOrCreateGroup(event.groupId)
       group.record = event.record
       if (event.record === null) group.pendingMembers.clear()
       this.#removeIfDead(group)
       return
     }
-    const group = this.#getOrCreateGroup(event.groupId)
     if (event.committed === null) group.offsets.delete(event.topic, event.partition)
     else group.offsets.put(event.topic, event.partition, { ...event.committed, sequence: this.#sequence++ })
   }
@@ -146,13 +168,15 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
   }
 
   resume(context: DecisionContext): Decision<GroupCommand, GroupEvent, GroupReply> {
-    const decision = new GroupDecisionBuilder(this.#config, context)
+    const decision = new GroupDecisionBuilder(this.#config, context, this.#catalog, this.mayHoldNewerTopics)
     for (const group of this.#groups.values()) {
       this.#removeIfDead(group)
+      group.heartbeatGroup?.resume(decision)
       group.load(context.monotonicMs)
       for (const member of group.members.values()) scheduleSessionCheck(group, member.deadlineMs, decision)
       if (group.members.size > this.#config.membersMax) rebalance(group, false, decision)
     }
+    this.#isReplaying = false
     this.#setRetentionTimer(decision)
     return decision.build()
   }
@@ -163,11 +187,12 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
    */
   durableState(): unknown {
     const groups = [...this.#groups.values()]
-      .filter((group) => group.record !== null || !group.offsets.isEmpty)
+      .filter((group) => group.record !== null || group.heartbeatGroup !== null || !group.offsets.isEmpty)
       .sort((a, b) => (a.id < b.id ? -1 : 1))
     return groups.map((group) => ({
       id: group.id,
       record: group.record,
+      heartbeatGroup: group.heartbeatGroup?.durableState(),
       offsets: [...group.offsets.partitions()]
         .map(({ topic, partition }) => {
           const stored = group.offsets.get(topic, partition)
@@ -190,13 +215,16 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
   #decide(command: GroupCommand, requestId: number, decision: GroupDecisionBuilder): GroupReply | null {
     switch (command.kind) {
       case 'join':
-        return this.#join(command, requestId, decision)
       case 'sync':
-        return this.#sync(command, requestId, decision)
       case 'heartbeat':
-        return this.#heartbeat(command, decision)
       case 'leave':
-        return this.#leave(command, decision)
+        return this.#decideClassic(command, requestId, decision)
+      case 'operation': {
+        const group = this.#getOrCreateGroup(command.groupId)
+        const result = command.operation(group, decision)
+        this.#removeIfDeadAndUnchanged(group, decision)
+        return { kind: 'operation', result }
+      }
       case 'commit':
       case 'transactional-commit':
         return this.#commit(command, decision)
@@ -230,9 +258,21 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     }
   }
 
-  #join(command: JoinCommand, requestId: number, decision: GroupDecisionBuilder): GroupReply | null {
-    const errorReply = validateJoin(command, this.#config)
+  #decideClassic(
+    command: ClassicCommand,
+    requestId: number,
+    decision: GroupDecisionBuilder,
+  ): GroupReply | null {
+    const errorReply = command.kind === 'join' ? validateJoin(command, this.#config) : null
     if (errorReply !== null) return errorReply
+    if (this.#groups.get(command.groupId)?.heartbeatGroup?.handleClassic(command, requestId, decision))
+      return null
+    if (command.kind === 'join') return this.#join(command, requestId, decision)
+    if (command.kind === 'sync') return this.#sync(command, requestId, decision)
+    return command.kind === 'leave' ? this.#leave(command, decision) : this.#heartbeat(command, decision)
+  }
+
+  #join(command: JoinCommand, requestId: number, decision: GroupDecisionBuilder): GroupReply | null {
     const isNew = command.memberId === ''
     const group = isNew ? this.#getOrCreateGroup(command.groupId) : this.#groups.get(command.groupId)
     if (group === undefined) return joinFailure('UNKNOWN_MEMBER_ID', command.memberId)
@@ -288,9 +328,9 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     const groups = [...new Set(command.groupIds)].map((groupId) => {
       const group = this.#groups.get(groupId)
       if (group === undefined) return { groupId, error: 'GROUP_ID_NOT_FOUND' as const }
-      if (group.state !== 'Empty') return { groupId, error: 'NON_EMPTY_GROUP' as const }
+      if (group.reportedState !== 'Empty') return { groupId, error: 'NON_EMPTY_GROUP' as const }
       deleteAllOffsets(group, decision)
-      decision.write({ kind: 'group', groupId, record: null })
+      deleteGroup(group, decision)
       return { groupId, error: 'NONE' as const }
     })
     return { kind: 'delete-groups', groups }
@@ -361,7 +401,8 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
  * is stable.
  */
 function describeGroup(groupId: string, group: Group | undefined): DescribedGroup {
-  if (group === undefined) return { groupId, state: 'Dead', protocolType: '', protocol: '', members: [] }
+  if (group?.type !== 'classic')
+    return { groupId, state: 'Dead', protocolType: '', protocol: '', members: [] }
   const isStable = group.state === 'Stable'
   return {
     groupId,
@@ -381,5 +422,7 @@ function describeGroup(groupId: string, group: Group | undefined): DescribedGrou
 
 /** Returns the ListGroups entry of a group. */
 function toGroupListing(group: Group): ListGroupsReply['groups'][number] {
+  const { type } = group
+  if (type !== 'classic') return { groupId: group.id, protocolType: type, state: group.reportedState, type }
   return { groupId: group.id, protocolType: group.protocolType ?? '', state: group.state }
 }

@@ -1,7 +1,7 @@
 import { ByteAccount } from '../../../base/byte-account.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
+import type { Member } from './classic/member.ts'
 import type { CommittedOffset, GroupRecord } from './group-types.ts'
-import type { Member } from './member.ts'
 
 /**
  * The share of group memory that committed offsets may use. Offsets outlive their clients by days, so the

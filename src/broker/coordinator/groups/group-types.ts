@@ -1,10 +1,15 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
+import type { Group } from './group.ts'
+import type { GroupDecisionBuilder } from './group-decision-builder.ts'
 
 /**
  * The commands, events and replies of the group state machine, independent of Kafka API versions. The state
  * machine owns every buffer passed to it, so callers must copy bytes out of the request frame.
  */
+
+/** The group types whose members only send heartbeats, and whose assignment the broker computes. */
+export type HeartbeatGroupTypeName = 'consumer' | 'share' | 'streams'
 
 /** The states of a classic consumer group, as reported by DescribeGroups. An unknown group is 'Dead'. */
 export type GroupState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable' | 'Dead'
@@ -79,6 +84,7 @@ export interface CommittedOffset {
  * tombstone.
  */
 export type GroupEvent =
+  | HeartbeatGroupEvent
   | { readonly kind: 'group'; readonly groupId: string; readonly record: GroupRecord | null }
   | {
       readonly kind: 'offset'
@@ -87,6 +93,34 @@ export type GroupEvent =
       readonly partition: number
       readonly committed: CommittedOffset | null
     }
+
+/** A record of a consumer, share or streams group in `__consumer_offsets`. */
+export interface HeartbeatGroupEvent {
+  readonly kind: 'record'
+  readonly groupId: string
+  /** Kafka's record type, which is the first field of the key. */
+  readonly type: number
+  /** The key field after the group ID, such as a member ID, or null if the record type has none. */
+  readonly subkey: string | null
+  /** The fields of Kafka's record value, or null for a tombstone. */
+  readonly value: unknown
+}
+
+/**
+ * Reads or changes one group within a decision of the group state machine. A group that does not exist is
+ * passed as an empty one whose `isDead` is true.
+ */
+export type GroupOperation<Result = unknown> = (group: Group, decision: GroupDecisionBuilder) => Result
+
+/** A command that carries its own code, so that the state machine need not load it in advance (ADR 60). */
+interface OperationCommand {
+  readonly kind: 'operation'
+  readonly groupId: string
+  readonly operation: GroupOperation
+}
+
+/** A membership request of the classic protocol. */
+export type ClassicCommand = JoinCommand | SyncCommand | HeartbeatCommand | LeaveCommand
 
 /** A JoinGroup request. The reply is delayed until the next generation starts. */
 export interface JoinCommand {
@@ -156,6 +190,8 @@ export interface CommitCommand extends MemberCommand {
   readonly kind: 'commit'
   /** How long to keep the offsets, or -1 to use the broker's retention. */
   readonly retentionMs: number
+  /** True if the request version is too old for members of consumer and streams groups. */
+  readonly predatesMemberEpochs?: boolean
   readonly offsets: readonly OffsetToCommit[]
 }
 
@@ -184,6 +220,8 @@ export interface FetchOffsetsCommand {
   readonly topics: readonly TopicPartitions[] | null
   /** If true, partitions with a pending transactional commit return UNSTABLE_OFFSET_COMMIT (KIP-447). */
   readonly requireStable: boolean
+  /** The member that sends the request, if it identifies itself (KIP-848). */
+  readonly member?: { readonly id: string; readonly epoch: number } | undefined
   /**
    * Looks up current topic IDs, so that OffsetFetch hides the offsets of deleted topics. The caller must
    * confirm the IDs with a metadata read barrier.
@@ -255,10 +293,8 @@ export interface GroupTimerCommand {
 
 /** Any command of the group state machine. */
 export type GroupCommand =
-  | JoinCommand
-  | SyncCommand
-  | HeartbeatCommand
-  | LeaveCommand
+  | ClassicCommand
+  | OperationCommand
   | CommitCommand
   | TransactionalCommitCommand
   | FetchOffsetsCommand
@@ -334,6 +370,8 @@ export interface FetchedOffset {
 /** The reply to OffsetFetch, in request order. */
 export interface FetchOffsetsReply {
   readonly kind: 'fetch-offsets'
+  /** Set if the member failed validation. `topics` is then empty. */
+  readonly error?: ErrorName
   readonly topics: readonly {
     readonly topic: string
     readonly partitions: readonly FetchedOffset[]
@@ -380,7 +418,13 @@ export interface DescribeGroupsReply {
 /** The reply to ListGroups: all groups of one `__consumer_offsets` partition, in no particular order. */
 export interface ListGroupsReply {
   readonly kind: 'list-groups'
-  readonly groups: readonly Pick<DescribedGroup, 'groupId' | 'protocolType' | 'state'>[]
+  readonly groups: readonly {
+    readonly groupId: string
+    readonly protocolType: string
+    readonly state: string
+    /** Absent for a classic group. */
+    readonly type?: HeartbeatGroupTypeName
+  }[]
 }
 
 interface TopicsDeletedReply {
@@ -402,6 +446,7 @@ export type GroupReply =
   | DescribeGroupsReply
   | ListGroupsReply
   | TopicsDeletedReply
+  | { readonly kind: 'operation'; readonly result: unknown }
 
 /** The reply to a group command of this kind. */
 export type GroupReplyTo<Kind> = Extract<

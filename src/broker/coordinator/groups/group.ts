@@ -1,6 +1,10 @@
 import { assert } from '../../../base/assert.ts'
 import { ByteAccount } from '../../../base/byte-account.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
+import { type GroupChurn, type JoinPhase, NO_CHURN } from './classic/join-phase.ts'
+import { type Member, memberFromRecord, protocolMetadata, toMemberRecord } from './classic/member.ts'
+import { PendingMembers } from './classic/pending-members.ts'
+import { CONSUMER_PROTOCOL_TYPE, parseSubscribedTopics } from './classic/subscription.ts'
 import {
   type GroupMemory,
   groupBytes,
@@ -9,11 +13,8 @@ import {
   subscriptionBytes,
 } from './group-memory.ts'
 import { GroupOffsetStore } from './group-offset-store.ts'
-import type { GroupProtocol, GroupRecord, GroupState } from './group-types.ts'
-import { type GroupChurn, type JoinPhase, NO_CHURN } from './join-phase.ts'
-import { type Member, memberFromRecord, protocolMetadata, toMemberRecord } from './member.ts'
-import { PendingMembers } from './pending-members.ts'
-import { CONSUMER_PROTOCOL_TYPE, parseSubscribedTopics } from './subscription.ts'
+import type { GroupProtocol, GroupRecord, GroupState, HeartbeatGroupTypeName } from './group-types.ts'
+import type { HeartbeatGroup } from './heartbeat/heartbeat-group.ts'
 
 /**
  * The maximum number of subscribed topics that are parsed for all members of a group: a few milliseconds of
@@ -22,7 +23,9 @@ import { CONSUMER_PROTOCOL_TYPE, parseSubscribedTopics } from './subscription.ts
 const SUBSCRIPTION_ELEMENTS_MAX = 100_000
 
 /**
- * A consumer group that uses the classic protocol. `record` and `offsets` are persisted, and change only when
+ * The state of one group ID: its committed offsets, and either classic members or a `heartbeatGroup`.
+ *
+ * In a classic group, `record` and `offsets` are persisted, and change only when
  * an event is applied. All other fields are the current coordinator's in-memory state, which a new
  * coordinator rebuilds from `record`. A generation exists in memory from the end of its join phase, and is
  * persisted when the group leader sends the assignments. The group's memory is charged to `GroupMemory` until
@@ -35,6 +38,9 @@ export class Group {
    * The memory account for members and pending member IDs, subject to a per-group and a broker-wide limit.
    */
   readonly memberMemory: ByteAccount
+
+  /** The membership of a consumer, share or streams group. While it is set, the classic fields are unused. */
+  heartbeatGroup: HeartbeatGroup | null = null
 
   state: Exclude<GroupState, 'Dead'> = 'Empty'
   generation = 0
@@ -71,6 +77,34 @@ export class Group {
     this.offsets = new GroupOffsetStore(memory.createOffsetsAccount())
     this.#overheadMemory = new ByteAccount(Number.POSITIVE_INFINITY, memory.total)
     this.#overheadMemory.add(groupBytes(id))
+  }
+
+  get type(): 'classic' | HeartbeatGroupTypeName {
+    return this.heartbeatGroup?.type.name ?? 'classic'
+  }
+
+  /** The state that ListGroups reports, for a group of any type. */
+  get reportedState(): string {
+    return (this.heartbeatGroup ?? this).state
+  }
+
+  /** The number of members, for a group of any type. */
+  get memberCount(): number {
+    return (this.heartbeatGroup ?? this).members.size
+  }
+
+  /** Resets the in-memory state of the classic protocol. No member may have a pending request. */
+  resetClassicState(): void {
+    for (const member of this.members.values()) this.remove(member)
+    this.pendingMembers.clear()
+    this.state = 'Empty'
+    this.generation = 0
+    this.protocolType = null
+    this.protocol = null
+    this.joinPhase = null
+    this.churn = NO_CHURN
+    this.stateTimestampMs = -1
+    this.refreshSubscription()
   }
 
   get record(): GroupRecord | null {
@@ -111,6 +145,7 @@ export class Group {
   get isDead(): boolean {
     return (
       this.record === null &&
+      this.heartbeatGroup === null &&
       this.offsets.isEmpty &&
       this.members.size === 0 &&
       this.pendingMembers.size === 0
@@ -144,6 +179,7 @@ export class Group {
    * subscribed to every topic.
    */
   isSubscribedTo(topic: string): boolean {
+    if (this.heartbeatGroup !== null) return this.heartbeatGroup.isSubscribedTo(topic)
     return this.#subscribedTopics === null ? this.isConsumerGroup : this.#subscribedTopics.has(topic)
   }
 

@@ -1,5 +1,6 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
+import { extendSession } from './classic/rebalance.ts'
 import { belongsToCurrentTopic, belongsToDeletedTopic } from './deleted-topic-offsets.ts'
 import type { Group } from './group.ts'
 import type { GroupConfig } from './group-config.ts'
@@ -19,7 +20,6 @@ import type {
   TopicsDeletedCommand,
   TransactionalCommitCommand,
 } from './group-types.ts'
-import { extendSession } from './rebalance.ts'
 
 /** Handles OffsetCommit. If the command has no generation, the caller creates a missing group first. */
 export function commitGroupOffsets(
@@ -27,7 +27,7 @@ export function commitGroupOffsets(
   command: CommitCommand,
   decision: GroupDecisionBuilder,
 ): CommitReply {
-  const error = validateCommit(group, command)
+  const error = group.heartbeatGroup?.validateCommit(command) ?? validateCommit(group, command)
   if (error !== 'NONE') return commitFailure(command, error)
   const member = group.members.get(command.memberId)
   if (member !== undefined) extendSession(group, member, decision)
@@ -61,7 +61,8 @@ export function commitTransactionalOffsets(
   const { generation, memberId, instanceId } = command
   const isMember = generation >= 0 || memberId !== '' || instanceId !== null
   let error: ErrorName = 'NONE'
-  if (isMember && !(generation < 0 && group.state === 'Empty')) {
+  if (group.heartbeatGroup !== null) error = group.heartbeatGroup.validateCommit(command)
+  else if (isMember && !(generation < 0 && group.state === 'Empty')) {
     error = group.validateMember(memberId, instanceId)
     if (error === 'NONE' && generation !== group.generation) error = 'ILLEGAL_GENERATION'
   }
@@ -109,6 +110,8 @@ function writeOffsets(
 
 /** Handles OffsetFetch. An unknown group is not an error: it has no committed offsets. */
 export function fetchOffsets(group: Group | undefined, command: FetchOffsetsCommand): FetchOffsetsReply {
+  const error = (command.member && group?.heartbeatGroup?.validateFetch(command.member)) ?? 'NONE'
+  if (error !== 'NONE') return { kind: 'fetch-offsets', error, topics: [] }
   const topics = command.topics ?? committedPartitions(group, command)
   return {
     kind: 'fetch-offsets',
@@ -161,7 +164,8 @@ export function deleteOffsets(
   decision: GroupDecisionBuilder,
 ): DeleteOffsetsReply {
   if (command.groupId === '') return { kind: 'delete-offsets', error: 'INVALID_GROUP_ID', topics: [] }
-  if (group === undefined) return { kind: 'delete-offsets', error: 'GROUP_ID_NOT_FOUND', topics: [] }
+  if (group === undefined || group.type === 'share')
+    return { kind: 'delete-offsets', error: 'GROUP_ID_NOT_FOUND', topics: [] }
   if (group.state !== 'Empty' && !group.isConsumerGroup)
     return { kind: 'delete-offsets', error: 'NON_EMPTY_GROUP', topics: [] }
   const topics = command.topics.map(({ topic, partitions }) => {
@@ -180,6 +184,12 @@ export function deleteOffsets(
 function deleteOffset(group: Group, topic: string, partition: number, decision: GroupDecisionBuilder): void {
   if (group.offsets.get(topic, partition) === undefined && !group.offsets.isPending(topic, partition)) return
   decision.write({ kind: 'offset', groupId: group.id, topic, partition, committed: null })
+}
+
+/** Writes the tombstones of an empty group of any type, but not those of its offsets. */
+export function deleteGroup(group: Group, decision: GroupDecisionBuilder): void {
+  if (group.heartbeatGroup !== null) group.heartbeatGroup.delete(decision)
+  else decision.write({ kind: 'group', groupId: group.id, record: null })
 }
 
 /** Writes a tombstone for every offset of the group. */
@@ -216,9 +226,9 @@ export function deleteOffsetsOfTopics(
 /**
  * Deletes a group's expired offsets (KIP-211), and the group itself if nothing is left. Retention starts:
  *
- * - for an empty group, when the group became empty;
+ * - for an empty classic group, when the group became empty;
  * - for a topic that no member of an active group subscribes to, at the last commit;
- * - for standalone consumers, at the last commit.
+ * - for standalone consumers and other empty groups, at the last commit.
  *
  * An explicit expiry time in the commit takes precedence. Stops when the decision has `eventsMax` events.
  * Returns the number of offsets checked.
@@ -236,8 +246,11 @@ export function expireOffsets(group: Group, decision: GroupDecisionBuilder, even
         decision.write({ kind: 'offset', groupId: group.id, topic, partition, committed: null })
       else isFullyExpired = false
     }
-  if (isFullyExpired && group.record !== null && group.state === 'Empty' && group.pendingMembers.size === 0)
-    decision.write({ kind: 'group', groupId: group.id, record: null })
+  const canExpire =
+    group.type === 'classic'
+      ? group.record !== null && group.pendingMembers.size === 0
+      : group.type !== 'share'
+  if (isFullyExpired && canExpire && group.reportedState === 'Empty') deleteGroup(group, decision)
   return checkedCount
 }
 
@@ -248,6 +261,7 @@ function isExpired(
   config: GroupConfig,
   nowMs: number,
 ): boolean {
+  if (group.heartbeatGroup?.isSubscribedTo(topic)) return false
   let sinceMs = committed.commitTimestampMs
   if (group.protocolType !== null) {
     if (group.state === 'Empty') {

@@ -1,9 +1,9 @@
-import { assert } from '../../../base/assert.ts'
-import type { ErrorName } from '../../../protocol/error-codes.ts'
-import type { DecisionContext } from '../../../state-machine/state-machine.ts'
-import type { Group } from './group.ts'
-import type { GroupDecisionBuilder } from './group-decision-builder.ts'
-import type { JoinReply, JoinReplyMember, SyncReply } from './group-types.ts'
+import { assert } from '../../../../base/assert.ts'
+import type { ErrorName } from '../../../../protocol/error-codes.ts'
+import type { DecisionContext } from '../../../../state-machine/state-machine.ts'
+import type { Group } from '../group.ts'
+import type { GroupDecisionBuilder } from '../group-decision-builder.ts'
+import type { JoinReply, JoinReplyMember, SyncReply } from '../group-types.ts'
 import {
   churnAtRebalanceStart,
   createJoinPhase,

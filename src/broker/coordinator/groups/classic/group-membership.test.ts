@@ -9,9 +9,9 @@ import {
   stateOf,
   subscription,
   sync,
-} from '../../../../test/support/fixtures/group-machine-fixture.ts'
-import type { ErrorName } from '../../../protocol/error-codes.ts'
-import type { JoinCommand } from './group-types.ts'
+} from '../../../../../test/support/fixtures/group-machine-fixture.ts'
+import type { ErrorName } from '../../../../protocol/error-codes.ts'
+import type { JoinCommand } from '../group-types.ts'
 
 describe('F1: member ids', () => {
   test('F1: assigns an ID to a new dynamic member and requires it to rejoin', () => {

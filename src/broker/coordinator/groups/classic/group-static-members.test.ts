@@ -9,7 +9,7 @@ import {
   stateOf,
   subscription,
   sync,
-} from '../../../../test/support/fixtures/group-machine-fixture.ts'
+} from '../../../../../test/support/fixtures/group-machine-fixture.ts'
 
 describe('F11: static members', () => {
   test('F11: persists a new member ID and keeps the assignment when a member of a stable group restarts', () => {

@@ -2,8 +2,8 @@ import { expect, test } from 'vitest'
 import {
   defaultConsumerProtocolSubscription,
   writeConsumerProtocolSubscription,
-} from '../../../protocol/generated/consumer-protocol.ts'
-import { encodeVersioned } from '../../../protocol/version-prefix.ts'
+} from '../../../../protocol/generated/consumer-protocol.ts'
+import { encodeVersioned } from '../../../../protocol/version-prefix.ts'
 import { parseSubscribedTopics } from './subscription.ts'
 
 /** Encodes a consumer's topic subscription (its JoinGroup metadata) at version 0. */

@@ -1,4 +1,4 @@
-import type { GroupProtocol, MemberRecord } from './group-types.ts'
+import type { GroupProtocol, MemberRecord } from '../group-types.ts'
 
 /**
  * The coordinator's in-memory state of a group member: its persisted fields, pending requests and session

@@ -1,6 +1,6 @@
-import type { ErrorName } from '../../../protocol/error-codes.ts'
-import type { Group } from './group.ts'
-import type { GroupDecisionBuilder } from './group-decision-builder.ts'
+import type { ErrorName } from '../../../../protocol/error-codes.ts'
+import type { Group } from '../group.ts'
+import type { GroupDecisionBuilder } from '../group-decision-builder.ts'
 import type {
   HeartbeatCommand,
   LeaveCommand,
@@ -8,7 +8,7 @@ import type {
   MemberDisconnectedCommand,
   MemberIdentity,
   SyncCommand,
-} from './group-types.ts'
+} from '../group-types.ts'
 import { effectiveDeadlineMs, type Member, NO_BYTES } from './member.ts'
 import {
   evictMember,

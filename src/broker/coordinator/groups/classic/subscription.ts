@@ -1,6 +1,6 @@
-import { readConsumerProtocolSubscription } from '../../../protocol/generated/consumer-protocol.ts'
-import { MalformedError, Reader } from '../../../protocol/reader.ts'
-import { readVersionPrefix } from '../../../protocol/version-prefix.ts'
+import { readConsumerProtocolSubscription } from '../../../../protocol/generated/consumer-protocol.ts'
+import { MalformedError, Reader } from '../../../../protocol/reader.ts'
+import { readVersionPrefix } from '../../../../protocol/version-prefix.ts'
 
 /** The protocol type of consumer groups, the only type whose member metadata the coordinator parses. */
 export const CONSUMER_PROTOCOL_TYPE = 'consumer'

@@ -1,5 +1,5 @@
-import type { ByteAccount } from '../../../base/byte-account.ts'
-import { pendingMemberBytes } from './group-memory.ts'
+import type { ByteAccount } from '../../../../base/byte-account.ts'
+import { pendingMemberBytes } from '../group-memory.ts'
 
 /**
  * The member IDs that were issued with MEMBER_ID_REQUIRED but not yet used to join, each with its monotonic

@@ -1,10 +1,10 @@
-import type { ErrorName } from '../../../protocol/error-codes.ts'
-import type { DecisionContext } from '../../../state-machine/state-machine.ts'
-import { distinctProtocols, type Group } from './group.ts'
-import type { GroupConfig } from './group-config.ts'
-import type { GroupDecisionBuilder } from './group-decision-builder.ts'
-import { checkGroupMemory, memberBytes, pendingMemberBytes } from './group-memory.ts'
-import type { GroupProtocol, JoinCommand, JoinReply } from './group-types.ts'
+import type { ErrorName } from '../../../../protocol/error-codes.ts'
+import type { DecisionContext } from '../../../../state-machine/state-machine.ts'
+import { distinctProtocols, type Group } from '../group.ts'
+import type { GroupConfig } from '../group-config.ts'
+import type { GroupDecisionBuilder } from '../group-decision-builder.ts'
+import { checkGroupMemory, memberBytes, pendingMemberBytes } from '../group-memory.ts'
+import type { GroupProtocol, JoinCommand, JoinReply } from '../group-types.ts'
 import { areProtocolsEqual, type Member, NO_BYTES } from './member.ts'
 import {
   extendSession,

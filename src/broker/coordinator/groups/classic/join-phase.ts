@@ -1,4 +1,4 @@
-import { backoffMs } from '../../../base/backoff.ts'
+import { backoffMs } from '../../../../base/backoff.ts'
 /**
  * The timing of a rebalance's join phase. By the protocol, the phase ends when all members have joined or the
  * deadline passes. An additional delay lets joins in quick succession share one rebalance.

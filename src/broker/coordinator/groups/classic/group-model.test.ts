@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest'
-import fc from '../../../../test/support/data/seeded-fast-check.ts'
+import fc from '../../../../../test/support/data/seeded-fast-check.ts'
 import {
   commitOf,
   GroupMachineFixture,
   joinOf,
   offsetOf,
   subscription,
-} from '../../../../test/support/fixtures/group-machine-fixture.ts'
-import type { Group } from './group.ts'
-import { groupCodec } from './group-codec.ts'
+} from '../../../../../test/support/fixtures/group-machine-fixture.ts'
+import type { Group } from '../group.ts'
+import { groupCodec } from '../group-codec.ts'
 import {
   groupBytes,
   groupRecordBytes,
@@ -16,8 +16,8 @@ import {
   offsetBytes,
   subscriptionBytes,
   topicBytes,
-} from './group-memory.ts'
-import type { GroupCommand, JoinReply } from './group-types.ts'
+} from '../group-memory.ts'
+import type { GroupCommand, JoinReply } from '../group-types.ts'
 
 /** One random action. A client uses the member ID and generation that it last received. */
 type Step =

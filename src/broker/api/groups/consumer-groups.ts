@@ -1,0 +1,71 @@
+import type { RequestOf } from '../../../protocol/api.ts'
+import { type ApiError, invalidRequest } from '../../../protocol/error-codes.ts'
+import {
+  defaultConsumerGroupDescribeResponseGroup,
+  defaultConsumerGroupHeartbeatResponse,
+} from '../../../protocol/generated/consumer-groups.ts'
+import { CONSUMER_GROUP } from '../../coordinator/groups/consumer/consumer-group.ts'
+import { consumerHeartbeat, isFullRequest } from '../../coordinator/groups/consumer/consumer-heartbeat.ts'
+import { JOIN_EPOCH, STATIC_LEAVE_EPOCH } from '../../coordinator/groups/heartbeat/member.ts'
+import { NO_PARTITIONS } from '../../coordinator/groups/heartbeat/partitions.ts'
+import { checkTopicNames } from '../../coordinator/groups/heartbeat/subscribing-group.ts'
+import type { HandlersFor } from '../../net/handler.ts'
+import type { GroupApiPorts } from './handler-dependencies.ts'
+import { clientOf, describeAssignment, describeHeartbeatGroups, runHeartbeat } from './heartbeat-groups.ts'
+
+const CLIENT_MEMBER_ID_SINCE = 1
+const MEMBER_TYPES = { classic: 0, consumer: 1 }
+
+/** Creates the handlers of the consumer rebalance protocol (KIP-848). */
+export function consumerGroupHandlers(
+  ports: GroupApiPorts,
+): HandlersFor<'ConsumerGroupHeartbeat' | 'ConsumerGroupDescribe'> {
+  return {
+    async ConsumerGroupHeartbeat(request, context) {
+      const result =
+        validateHeartbeat(request, context.apiVersion) ??
+        (await runHeartbeat(ports, request, (group, decision) =>
+          consumerHeartbeat(group, request, clientOf(context), decision),
+        ))
+      return Object.assign(defaultConsumerGroupHeartbeatResponse(), result)
+    },
+    ConsumerGroupDescribe: (request) =>
+      describeHeartbeatGroups(ports, request, {
+        type: CONSUMER_GROUP,
+        defaultResult: defaultConsumerGroupDescribeResponseGroup,
+        describeGroup: (group, decision) => ({ assignorName: group.assignorName(decision) }),
+        describeMember: ({ id, metadata, current, target }) => ({
+          memberId: id,
+          instanceId: metadata.instanceId,
+          rackId: metadata.rackId,
+          memberEpoch: current.epoch,
+          clientId: metadata.clientId,
+          clientHost: metadata.clientHost,
+          subscribedTopicNames: metadata.subscribedTopicNames,
+          subscribedTopicRegex: metadata.subscribedTopicRegex,
+          assignment: describeAssignment(ports.topics, current.assigned, current.revoking),
+          targetAssignment: describeAssignment(ports.topics, target ?? NO_PARTITIONS),
+          memberType: metadata.classicMemberMetadata === null ? MEMBER_TYPES.consumer : MEMBER_TYPES.classic,
+        }),
+      }),
+  }
+}
+
+function validateHeartbeat(
+  request: RequestOf<'ConsumerGroupHeartbeat'>,
+  apiVersion: number,
+): ApiError | null {
+  const { memberEpoch } = request
+  const isJoin = memberEpoch === JOIN_EPOCH
+  for (const field of ['groupId', 'memberId', 'instanceId', 'rackId'] as const) {
+    const isOptional = field === 'memberId' && isJoin && apiVersion < CLIENT_MEMBER_ID_SINCE
+    if (!isOptional && request[field]?.trim() === '')
+      return invalidRequest(`The field ${field} must not be blank.`)
+  }
+  if (memberEpoch < STATIC_LEAVE_EPOCH) return invalidRequest(`The member epoch ${memberEpoch} is invalid.`)
+  if (memberEpoch === STATIC_LEAVE_EPOCH && request.instanceId === null)
+    return invalidRequest('A member needs an instance ID to leave temporarily.')
+  if (isJoin && (!isFullRequest(request) || request.topicPartitions?.length !== 0))
+    return invalidRequest('A join needs a rebalance timeout, a subscription and an empty list of partitions.')
+  return checkTopicNames(request.subscribedTopicNames)
+}

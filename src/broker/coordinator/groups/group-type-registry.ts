@@ -1,0 +1,41 @@
+import { CodecNotLoadedError } from '../../../state-machine/state-machine.ts'
+import type { HeartbeatGroupTypeName } from './group-types.ts'
+import type { GroupType } from './heartbeat/group-type.ts'
+
+interface Registration {
+  readonly name: HeartbeatGroupTypeName
+  /** The group type's record types in `__consumer_offsets`. */
+  readonly recordTypes: readonly number[]
+  readonly load: () => Promise<GroupType>
+  loaded?: GroupType
+}
+
+const REGISTRY: readonly Registration[] = [
+  {
+    name: 'consumer',
+    recordTypes: [3, 4, 5, 6, 7, 8, 16],
+    load: async () => (await import('./consumer/consumer-group.ts')).CONSUMER_GROUP,
+  },
+]
+
+/** Loads the code of a group type. This must complete before one of its records is written or read. */
+export async function loadGroupType(name: HeartbeatGroupTypeName): Promise<void> {
+  const registration = REGISTRY.find((candidate) => candidate.name === name)!
+  registration.loaded ??= await registration.load()
+}
+
+/** Loads the code of consumer, share and streams groups, for programs that decode records synchronously. */
+export async function loadAllGroupTypes(): Promise<void> {
+  for (const { name } of REGISTRY) await loadGroupType(name)
+}
+
+/**
+ * Returns the group type that a record type of `__consumer_offsets` belongs to, or null if there is none.
+ * @throws CodecNotLoadedError if the group type is not loaded
+ */
+export function groupTypeOfRecord(recordType: number): GroupType | null {
+  const registration = REGISTRY.find(({ recordTypes }) => recordTypes.includes(recordType))
+  if (registration === undefined) return null
+  if (registration.loaded === undefined) throw new CodecNotLoadedError(() => loadGroupType(registration.name))
+  return registration.loaded
+}

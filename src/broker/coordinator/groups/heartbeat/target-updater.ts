@@ -1,0 +1,94 @@
+import type { Steps } from '../../../../base/time-slice.ts'
+import type { ErrorName } from '../../../../protocol/error-codes.ts'
+import { WorkMeter } from '../assignors/assignor.ts'
+import type { GroupDecisionBuilder } from '../group-decision-builder.ts'
+import { checkGroupMemory } from '../group-memory.ts'
+import type { HeartbeatGroup } from './heartbeat-group.ts'
+import { assignmentBytes, recordWork } from './member.ts'
+import { isSamePartitions, NO_PARTITIONS } from './partitions.ts'
+
+const TIMER = 'target'
+/** The number of steps that run inside the heartbeat that starts a computation. */
+const INLINE_STEPS_MAX = 4
+const RETRY_MS = 1_000
+
+/**
+ * Computes and writes the target assignment of one group. A small target is complete within the heartbeat that
+ * starts it, and a large one continues in timer steps. The assignment epoch is written last, so a new
+ * coordinator repeats an interrupted computation. A partly written target is safe, because reconciliation checks
+ * the ownership of each partition.
+ */
+export class TargetUpdater {
+  /** The memory limit that the last target exceeded, or NONE. */
+  error: ErrorName = 'NONE'
+  readonly #group: HeartbeatGroup
+  #steps: Steps<void> | null = null
+  /** The decision of the step that is running. */
+  #decision: GroupDecisionBuilder | null = null
+  #retryMs = Number.NEGATIVE_INFINITY
+
+  constructor(group: HeartbeatGroup) {
+    this.#group = group
+  }
+
+  get isRunning(): boolean {
+    return this.#steps !== null
+  }
+
+  /** Starts a computation if the target is outdated and the assignment interval has passed. */
+  update(decision: GroupDecisionBuilder): void {
+    const group = this.#group
+    if (
+      group.epoch <= group.assignmentEpoch ||
+      this.isRunning ||
+      decision.context.monotonicMs < this.#retryMs
+    )
+      return
+    if (!group.isAssignmentDue(decision) || !group.confirmCatalog(decision)) return
+    this.#steps = this.#computeAndWrite()
+    this.#run(INLINE_STEPS_MAX, decision)
+  }
+
+  cancel(decision: GroupDecisionBuilder): void {
+    decision.clearTimer(`${TIMER}/${this.#group.id}`)
+  }
+
+  #run(stepCount: number, decision: GroupDecisionBuilder): void {
+    this.#decision = decision
+    for (let step = 0; step < stepCount; step++) if (this.#steps?.next().done) this.#steps = null
+    this.#decision = null
+    if (this.isRunning) decision.schedule(TIMER, this.#group.id, 0, (_, next) => this.#run(2, next))
+  }
+
+  *#computeAndWrite(): Steps<void> {
+    const group = this.#group
+    const { records } = group.type
+    const assignmentEpoch = group.epoch
+    const members = group.snapshotMembers()
+    const work = new WorkMeter()
+    if (work.spend(members.length)) yield
+    const targets = yield* group.assign(members, this.#decision!)
+    for (const { id, metadata } of members) {
+      // A static member can be replaced between steps, which does not raise the group epoch.
+      const member = group.staticMembers.get(metadata.instanceId ?? '') ?? group.members.get(id)
+      const target = targets.get(id) ?? NO_PARTITIONS
+      if (member === undefined || member.target === target) continue
+      if (member.target === null || !isSamePartitions(member.target, target)) {
+        const growthBytes =
+          assignmentBytes(member.current, target) - assignmentBytes(member.current, member.target)
+        if (!this.#checkMemory(growthBytes)) return
+        group.write(records.target, member.id, target, this.#decision!)
+      }
+      if (work.spend(recordWork(group.id, member.id, target))) yield
+    }
+    this.error = 'NONE'
+    const assignmentTimestamp = this.#decision!.context.wallMs
+    group.write(records.targetEpoch, null, { assignmentEpoch, assignmentTimestamp }, this.#decision!)
+  }
+
+  #checkMemory(growthBytes: number): boolean {
+    this.error = checkGroupMemory(this.#group.memory, growthBytes, 'GROUP_MAX_SIZE_REACHED')
+    if (this.error !== 'NONE') this.#retryMs = this.#decision!.context.monotonicMs + RETRY_MS
+    return this.error === 'NONE'
+  }
+}
