@@ -17,7 +17,7 @@ const REPETITIONS_MAX = 2000
 const COPIED_LENGTH_MAX = 20_000
 /** Syntax that is costly to parse, and how often a pattern may contain it. */
 const SYNTAX_LIMITS = [
-  { name: 'groups', syntax: /\(/g, countMax: 64 },
+  { name: 'groups and counted repetitions', syntax: /[({]/g, countMax: 64 },
   { name: 'dots and character classes', syntax: /[.[]|\\[dsw]/gi, countMax: 200 },
   { name: 'Unicode classes', syntax: /\\p/gi, countMax: 4 },
 ]
