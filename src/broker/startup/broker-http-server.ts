@@ -1,24 +1,13 @@
-import type { HttpRoute } from '../../extensions/api/http-route.ts'
+import type { Server } from 'node:net'
 import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
-import { apiReferenceRoutes } from '../../gateway/http/api-reference.ts'
-import { backupRoutes } from '../../gateway/http/backup-routes.ts'
-import { consoleRoutes } from '../../gateway/http/console-routes.ts'
 import type { LocalBrokerAddress } from '../../gateway/http/gateway-kafka-client.ts'
-import { HealthProbes, healthRoutes } from '../../gateway/http/health.ts'
-import type { HttpListener, HttpListenerOptions } from '../../gateway/http/http-listener.ts'
-import { HttpRoutes } from '../../gateway/http/http-routes.ts'
+import { HealthProbes } from '../../gateway/http/health.ts'
+import type { HttpListener } from '../../gateway/http/http-listener.ts'
 import { LazyHttpListener } from '../../gateway/http/lazy-http-listener.ts'
 import { LazyRecordHandlers } from '../../gateway/http/lazy-record-handlers.ts'
-import { openApiRoute } from '../../gateway/http/openapi.ts'
-import { profileRoutes } from '../../gateway/http/profile-routes.ts'
 import { Profiler } from '../../gateway/http/profiler.ts'
-import { recordRoutes } from '../../gateway/http/record-routes.ts'
 import { RoleStore } from '../../security/acl/role-store.ts'
-import { type AclRouteContext, aclAndRoleRoutes } from '../../security/acl/routes.ts'
-import { apiKeyRoutes } from '../../security/api-keys/routes.ts'
-import { clusterKeyRoute } from '../../security/cluster-key-routes.ts'
-import { sessionRoutes } from '../../security/sessions/routes.ts'
-import { loadEndpoints } from '../../state-machine/service/define-service.ts'
+import type { AclRouteContext } from '../../security/acl/routes.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { type MeteredFileSystem, meteredFileSystem } from '../../storage/files/metered-file-system.ts'
 import type { BrokerSecurity } from '../auth/broker-security.ts'
@@ -93,38 +82,9 @@ export class BrokerHttpServer {
     )
     metrics.add(processMetrics(server.#loopDelay), [ready], diskMetrics(server.fileSystem))
     metrics.add(endpointMetrics(settings.admission.endpoints))
-    const routes = new HttpRoutes()
-    routes.add(...healthRoutes(health), metricsRoute(metrics, server.#loopDelay))
     const isExplicitlyConfigured = settings.isHttpListenerOptional !== true
-    routes.add(...profileRoutes(isExplicitlyConfigured ? server.#profiler : null))
-    routes.add(...recordRoutes(server.#records))
-    routes.add(
-      ...aclAndRoleRoutes(() => server.#aclContext),
-      ...apiKeyRoutes(() => server.#auth.apiKeyContext),
-      ...sessionRoutes(() => server.#auth.sessionContext),
-    )
-    routes.addLazily(async () => {
-      const { accessCheckRoutes } = await import('../../security/acl/check-routes.ts')
-      return accessCheckRoutes({
-        environment,
-        getAuthorizer: () => server.#auth.sessionContext.aclAuthorizer,
-      })
-    })
-    routes.add(clusterKeyRoute(() => server.#components?.security ?? null))
-    routes.add(
-      ...backupRoutes(() => server.#components?.clusterSnapshots ?? null),
-      ...(settings.httpRoutes ?? []),
-    )
-    routes.addLazily(async () => {
-      const { adminRoutes } = await import('../../gateway/admin/routes.ts')
-      return adminRoutes(async () => server.#loadAdminBackend?.() ?? null)
-    })
-    routes.addLazily(() => loadEndpoints(settings.services, 'routes'))
-    routes.add(openApiRoute(routes), ...apiReferenceRoutes())
-    if (options.get('console.enable')) routes.add(...consoleRoutes())
     const listenerOptions = {
       ...options.httpListener!,
-      routes,
       isRouterPreloaded: isExplicitlyConfigured,
       environment,
       logger,
@@ -139,15 +99,35 @@ export class BrokerHttpServer {
       isConsoleReadOnly: options.get('console.read.only'),
       encryption: await openListenerTls(settings, { name: 'HTTP' }),
     }
+    const openListener = async (socketServer?: Server) => {
+      const routes = await server.#loadRoutes()
+      const { HttpListener } = await import('../../gateway/http/http-listener.ts')
+      return HttpListener.open({ ...listenerOptions, routes }, socketServer)
+    }
     server.#listener =
       isExplicitlyConfigured || listenerOptions.encryption !== null
-        ? await openListener(listenerOptions)
-        : await LazyHttpListener.open(listenerOptions)
+        ? await openListener()
+        : await LazyHttpListener.open(listenerOptions, openListener)
     // On the default listener, event loop sampling starts only with the first scrape.
     if (isExplicitlyConfigured) server.#loopDelay.task.start()
     server.#recoveryStartedMs = environment.monotonicMs()
     logger.info('serving HTTP', { ...server.address })
     return server
+  }
+
+  async #loadRoutes() {
+    const { brokerHttpRoutes } = await import('./broker-http-routes.ts')
+    return brokerHttpRoutes(this.#settings, {
+      health: this.health,
+      metrics: this.metrics,
+      loopDelay: this.#loopDelay,
+      profiler: this.#profiler,
+      records: this.#records,
+      auth: this.#auth,
+      aclContext: () => this.#aclContext,
+      components: () => this.#components,
+      adminBackend: async () => this.#loadAdminBackend?.() ?? null,
+    })
   }
 
   /** The bound address of the HTTP listener. */
@@ -248,36 +228,5 @@ export class BrokerHttpServer {
       port,
       access: security.internalClientAuthFor(listener),
     }
-  }
-}
-
-/** Opens the HTTP listener eagerly, so that all HTTP code is loaded before the first client connects. */
-async function openListener(options: HttpListenerOptions): Promise<HttpListener> {
-  const { HttpListener } = await import('../../gateway/http/http-listener.ts')
-  return HttpListener.open(options)
-}
-
-function metricsRoute(metrics: BrokerMetrics, loopDelay: EventLoopDelayMonitor): HttpRoute {
-  return {
-    method: 'GET',
-    path: '/metrics',
-    requires: { operation: 'describe', type: 'cluster' },
-    isPlain: true,
-    operation: 'getMetrics',
-    summary: 'Get Prometheus metrics',
-    description: 'Returns the current metrics of this broker. In a cluster, scrape every broker.',
-    example: { response: '# TYPE millrace_ready gauge\nmillrace_ready 1\n' },
-    responseSchemas: {
-      200: {
-        type: 'string',
-        contentMediaType: 'text/plain',
-        description: 'The metrics in the Prometheus text format.',
-      },
-    },
-    async handle() {
-      loopDelay.task.start()
-      const { contentType, text } = await metrics.scrape()
-      return { status: 200, contentType, body: text }
-    },
   }
 }

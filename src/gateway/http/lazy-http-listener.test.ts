@@ -3,6 +3,7 @@ import { systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import { jsonResponse } from '../../extensions/api/http-route.ts'
 import { NO_LISTENER_AUTH } from '../../security/model/permissions.ts'
+import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
 import { LazyHttpListener } from './lazy-http-listener.ts'
 
@@ -16,7 +17,7 @@ async function open(port = 0): Promise<LazyHttpListener> {
   const handle = () => jsonResponse(200, { ok: true })
   routes.add({ method: 'GET', path: '/plain', requires: 'authentication', isPlain: true, handle })
   routes.add({ method: 'GET', path: '/other', requires: 'authentication', handle })
-  const listener = await LazyHttpListener.open({
+  const options = {
     host: '127.0.0.1',
     port,
     routes,
@@ -27,7 +28,8 @@ async function open(port = 0): Promise<LazyHttpListener> {
     bodyBytesMax: 1000,
     headerTimeoutMs: 10_000,
     security: NO_LISTENER_AUTH,
-  })
+  }
+  const listener = await LazyHttpListener.open(options, (server) => HttpListener.open(options, server))
   opened.push(listener)
   return listener
 }

@@ -3,24 +3,29 @@ import { errorFields } from '../../base/logger.ts'
 import { LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import type { HttpListener, HttpListenerOptions } from './http-listener.ts'
 
+type BindOptions = Pick<HttpListenerOptions, 'host' | 'port' | 'logger'>
+type LoadListener = (server: Server) => Promise<HttpListener>
+
 /**
  * Binds the HTTP port, but loads `HttpListener` only when the first client connects. An unused port therefore
  * costs only a socket.
  */
 export class LazyHttpListener {
-  readonly #options: HttpListenerOptions
+  readonly #options: BindOptions
+  readonly #load: LoadListener
   readonly #server: Server
   #opening: Promise<HttpListener> | null = null
 
-  private constructor(options: HttpListenerOptions) {
+  private constructor(options: BindOptions, load: LoadListener) {
     this.#options = options
+    this.#load = load
     // Sockets stay paused until they are handed to the `HttpListener`.
     this.#server = createServer({ pauseOnConnect: true }, (socket) => void this.#handOver(socket))
   }
 
   /** Starts listening. Rejects with the operating system's error, such as EADDRINUSE. */
-  static async open(options: HttpListenerOptions): Promise<LazyHttpListener> {
-    const listener = new LazyHttpListener(options)
+  static async open(options: BindOptions, load: LoadListener): Promise<LazyHttpListener> {
+    const listener = new LazyHttpListener(options, load)
     const server = listener.#server
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject)
@@ -52,9 +57,7 @@ export class LazyHttpListener {
   }
 
   async #handOver(socket: Socket): Promise<void> {
-    this.#opening ??= import('./http-listener.ts').then(({ HttpListener }) =>
-      HttpListener.open(this.#options, this.#server),
-    )
+    this.#opening ??= this.#load(this.#server)
     try {
       const listener = await this.#opening
       listener.adoptSocket(socket)

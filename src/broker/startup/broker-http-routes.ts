@@ -1,0 +1,92 @@
+import type { HttpRoute } from '../../extensions/api/http-route.ts'
+import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
+import { apiReferenceRoutes } from '../../gateway/http/api-reference.ts'
+import { backupRoutes } from '../../gateway/http/backup-routes.ts'
+import { consoleRoutes } from '../../gateway/http/console-routes.ts'
+import { type HealthProbes, healthRoutes } from '../../gateway/http/health.ts'
+import { HttpRoutes } from '../../gateway/http/http-routes.ts'
+import type { LazyRecordHandlers } from '../../gateway/http/lazy-record-handlers.ts'
+import { openApiRoute } from '../../gateway/http/openapi.ts'
+import { profileRoutes } from '../../gateway/http/profile-routes.ts'
+import type { Profiler } from '../../gateway/http/profiler.ts'
+import { recordRoutes } from '../../gateway/http/record-routes.ts'
+import { type AclRouteContext, aclAndRoleRoutes } from '../../security/acl/routes.ts'
+import { apiKeyRoutes } from '../../security/api-keys/routes.ts'
+import { clusterKeyRoute } from '../../security/cluster-key-routes.ts'
+import { sessionRoutes } from '../../security/sessions/routes.ts'
+import { loadEndpoints } from '../../state-machine/service/define-service.ts'
+import type { HttpEndpointAuth } from '../auth/http-endpoint-auth.ts'
+import type { BrokerMetrics } from '../metrics/broker-metrics.ts'
+import type { EventLoopDelayMonitor } from '../metrics/process-metrics.ts'
+import type { ResolvedSettings, ServingComponents } from './broker-components.ts'
+
+/** The parts of the broker that HTTP routes use. The functions return nothing until the broker is ready. */
+interface RouteDependencies {
+  readonly health: HealthProbes
+  readonly metrics: BrokerMetrics
+  readonly loopDelay: EventLoopDelayMonitor
+  readonly profiler: Profiler
+  readonly records: LazyRecordHandlers
+  readonly auth: HttpEndpointAuth
+  aclContext(): AclRouteContext | null | undefined
+  components(): ServingComponents | null
+  adminBackend(): Promise<AdminBackend | null>
+}
+
+/** Returns all HTTP routes of a broker. The default listener loads them with its first connection (ADR 55). */
+export function brokerHttpRoutes(settings: ResolvedSettings, dependencies: RouteDependencies): HttpRoutes {
+  const { options, environment } = settings
+  const { health, metrics, loopDelay, profiler, records, auth, aclContext, components, adminBackend } =
+    dependencies
+  const routes = new HttpRoutes()
+  routes.add(...healthRoutes(health), metricsRoute(metrics, loopDelay))
+  routes.add(...profileRoutes(settings.isHttpListenerOptional ? null : profiler))
+  routes.add(...recordRoutes(records))
+  routes.add(
+    ...aclAndRoleRoutes(aclContext),
+    ...apiKeyRoutes(() => auth.apiKeyContext),
+    ...sessionRoutes(() => auth.sessionContext),
+  )
+  routes.addLazily(async () => {
+    const { accessCheckRoutes } = await import('../../security/acl/check-routes.ts')
+    return accessCheckRoutes({
+      environment,
+      getAuthorizer: () => auth.sessionContext.aclAuthorizer,
+    })
+  })
+  routes.add(clusterKeyRoute(() => components()?.security ?? null))
+  routes.add(...backupRoutes(() => components()?.clusterSnapshots ?? null), ...(settings.httpRoutes ?? []))
+  routes.addLazily(async () => {
+    const { adminRoutes } = await import('../../gateway/admin/routes.ts')
+    return adminRoutes(adminBackend)
+  })
+  routes.addLazily(() => loadEndpoints(settings.services, 'routes'))
+  routes.add(openApiRoute(routes), ...apiReferenceRoutes())
+  if (options.get('console.enable')) routes.add(...consoleRoutes())
+  return routes
+}
+
+function metricsRoute(metrics: BrokerMetrics, loopDelay: EventLoopDelayMonitor): HttpRoute {
+  return {
+    method: 'GET',
+    path: '/metrics',
+    requires: { operation: 'describe', type: 'cluster' },
+    isPlain: true,
+    operation: 'getMetrics',
+    summary: 'Get Prometheus metrics',
+    description: 'Returns the current metrics of this broker. In a cluster, scrape every broker.',
+    example: { response: '# TYPE millrace_ready gauge\nmillrace_ready 1\n' },
+    responseSchemas: {
+      200: {
+        type: 'string',
+        contentMediaType: 'text/plain',
+        description: 'The metrics in the Prometheus text format.',
+      },
+    },
+    async handle() {
+      loopDelay.task.start()
+      const { contentType, text } = await metrics.scrape()
+      return { status: 200, contentType, body: text }
+    },
+  }
+}
