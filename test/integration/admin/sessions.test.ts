@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { counterService } from '../../../src/extensions/counters/service.ts'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 
@@ -10,7 +11,7 @@ const basic = (user: string) => ({ authorization: `Basic ${btoa(`${user}:${passw
 let api: AdminApi
 beforeAll(async () => {
   const settings = { 'http.public.origins': 'https://ops.example,http://plain.example' }
-  api = await AdminApi.start({ isSecured: true, settings })
+  api = await AdminApi.start({ isSecured: true, settings, services: [counterService] })
 })
 afterAll(() => api.stop())
 
@@ -184,4 +185,15 @@ test('console.read.only rejects changes from browsers, but not dry runs or other
     ['DELETE /v1/sessions/current', undefined, 'ok'],
   ] as const)
     expect((await send(line, session, body, other)).outcome, line).toBe(outcome)
+})
+
+test('a reader of a counter cannot start its time windows, but can read them', async () => {
+  await api.call('POST', '/v1/counters/web', { name: 'home' })
+  const scope = [{ operation: 'read', type: 'counter', name: 'web' }]
+  const { key } = (await api.call('POST', '/v1/api-keys', { scope })).body
+  const read = async (path: string) =>
+    (await send(`GET /v1/counters/web/${path}?window=5m`, { authorization: `Bearer ${key}` })).outcome
+  expect([await read('home'), await read('home/uniques')]).toEqual(['permission-denied', 'permission-denied'])
+  await api.call('GET', '/v1/counters/web/home?window=5m')
+  expect([await read('home'), await read('home/uniques')]).toEqual(['ok', 'ok'])
 })

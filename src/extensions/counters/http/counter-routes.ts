@@ -137,10 +137,14 @@ const getCounter = defineRoute('GET', '/v1/counters/:namespace/:name', {
   ...counterAccess('read'),
   query: GET_COUNTER_QUERY,
   responseSchemas: { 200: COUNTER_DETAILS_SCHEMA },
-  async handle({ parameters, query }, counters: CounterRouter) {
+  async handle({ parameters, query, isAllowed }, counters: CounterRouter) {
     const { namespace, name } = validNames(parameters)
     const windowS = parseWindowSeconds(query.window)
-    const { value, offsets, window } = await readCounter(counters, parameters, { mode: query.mode, windowS })
+    const { value, offsets, window } = await readCounter(counters, parameters, {
+      mode: query.mode,
+      windowS,
+      isAllowed,
+    })
     if (value === null) return counterNotFound(namespace, name)
     return jsonResponse(200, {
       name,
@@ -163,6 +167,8 @@ export function parseWindowSeconds(duration: string | undefined): number | null 
 /** How to read a counter. `exact` first waits until all records in its source topic have been counted. */
 interface ReadOptions extends Partial<Pick<CounterQuery, 'sketch' | 'sinceS' | 'windowS'>> {
   readonly mode: 'latest' | 'exact'
+  /** The caller's permissions. Starting to track windows changes the counter, so it needs `write`. */
+  readonly isAllowed?: HttpRequest['isAllowed']
 }
 
 /**
@@ -172,7 +178,7 @@ interface ReadOptions extends Partial<Pick<CounterQuery, 'sketch' | 'sinceS' | '
 export async function readCounter(
   counters: CounterRouter,
   names: { readonly namespace: string; readonly name: string },
-  { mode, windowS = null, ...options }: ReadOptions,
+  { mode, isAllowed, windowS = null, ...options }: ReadOptions,
 ): Promise<CounterValue> {
   const { namespace, name } = validNames(names)
   if (mode === 'exact' && !unwrap(await counters.catchUp(namespace, name))) {
@@ -181,6 +187,10 @@ export async function readCounter(
   }
   const found = unwrap(await counters.value(namespace, name, windowS, options))
   if (windowS === null || found.value === null || found.window !== null) return found
+  if (!isAllowed?.('write', 'counter', namespace)) {
+    const detail = `counter ${name} does not track time windows yet, and starting that needs write permission on namespace ${namespace}`
+    failWith(counterProblem('permission-denied', detail))
+  }
   const { limit } = unwrap(await counters.trackWindows(namespace, name))
   if (limit === undefined) return unwrap(await counters.value(namespace, name, windowS, options))
   const detail = `cannot track time windows for this counter: ${limit}: delete unused counters`

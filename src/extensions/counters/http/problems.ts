@@ -1,13 +1,14 @@
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import { replyUnwrapper } from '../../../state-machine/service/crud-routes.ts'
 import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
-import { defineProblems, failWith, type ProblemResponse } from '../../api/http-problem.ts'
+import { defineProblems, failWith, PERMISSION_DENIED, type ProblemResponse } from '../../api/http-problem.ts'
 import { validateCounterName } from '../counter-name.ts'
 
 const REJECTIONS = rejectionMessages('counters', 'the counter service is overloaded')
 
 /** Creates an RFC 9457 error response for the counter API. */
 export const counterProblem = defineProblems({
+  'permission-denied': PERMISSION_DENIED,
   'not-found': { status: 404, title: 'Counter or namespace settings not found' },
   'not-counted': { status: 409, title: 'Counter could not be updated' },
   'too-many-namespaces': { status: 409, title: 'Too many counter namespaces with settings' },

@@ -157,7 +157,7 @@ function countUniques(merger: SketchMerger) {
     ...counterAccess('read'),
     query: UNIQUES_QUERY,
     responseSchemas: { 200: UNIQUES_SCHEMA },
-    async handle({ parameters: { namespace, name }, query }, counters: CounterRouter) {
+    async handle({ parameters: { namespace, name }, query, isAllowed }, counters: CounterRouter) {
       const others = parseNames(query.names)
       if (others === null)
         return counterProblem(
@@ -166,7 +166,7 @@ function countUniques(merger: SketchMerger) {
         )
       const windowS = parseWindowSeconds(query.window)
       const readAll = async (sinceS: number) => {
-        const options = { mode: query.mode, sketch: 'uniques', windowS, sinceS } as const
+        const options = { mode: query.mode, sketch: 'uniques', windowS, sinceS, isAllowed } as const
         const values: CounterValue[] = []
         for (const counter of [name, ...others])
           values.push(await readCounter(counters, { namespace, name: counter }, options))
