@@ -112,7 +112,10 @@ export class Relays {
     return true
   }
 
-  /** Creates the local end of a tunnel whose messages are addressed like `outgoing`. It ends with `pair`. */
+  /**
+   * Creates the local end of an inter-broker connection that a third broker relays. `outgoing` is the header
+   * of its frames. The tunnel is aborted when `pair`, the link to the relay, closes.
+   */
   #createTunnel(pair: ConnectionPair, outgoing: Envelope, onEnd: () => void): OpenTunnel {
     const { target: node, id, channel } = outgoing
     const key = keyOf(pair.node, node, id)

@@ -10,8 +10,8 @@ import type {
 /** The maximum number of unacknowledged heartbeats. A peer at this limit gets no more until it responds. */
 const IN_FLIGHT_MAX = 20
 /**
- * The maximum number of groups announced per heartbeat: about 130 KB, which does not block the receiver's
- * event loop for long.
+ * The maximum number of Raft groups that one heartbeat describes in full: about 130 KB, which does not block
+ * the receiver's event loop for long.
  */
 const ANNOUNCEMENTS_MAX = 1_000
 /**

@@ -182,7 +182,7 @@ export interface SourceRecord extends DecodedRecord {
 export interface RecordReference {
   readonly source: PartitionId
   readonly offset: number
-  /** The topic whose current config is returned with the record. */
+  /** The topic to which the referenced record was written. Reading the record also returns its config. */
   readonly topicId: Uuid
 }
 
