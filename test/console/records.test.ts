@@ -223,7 +223,9 @@ test('shows why records failed, and redrives one, a selection and all', async ()
   await ui.see('card declined', ui.row('billing.dlq'))
   await ui.audit('dead-letter-topics')
   await ui.click('billing.dlq')
-  expect(await ui.act('Redrive', {}, ui.row(MARKUP))).toBe('millrace dlq redrive billing.dlq --record 0/4')
+  expect(await ui.act('Redrive', {}, ui.row(MARKUP))).toBe(
+    'millrace dlq redrive billing.dlq --only-to billing.retry --record 0/4',
+  )
   await ui.click('Done')
   await ui.see('Redriven', ui.row(MARKUP))
   await ui.click('Details of 0/0')

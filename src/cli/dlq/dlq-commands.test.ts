@@ -157,6 +157,18 @@ describe('dlq redrive', () => {
     ])
   })
 
+  it('writes to a topic that only a header names after --only-to confirms it', async () => {
+    await cli('produce billing.dlq --from-json', {
+      value: 'x',
+      headers: { '__connect.errors.topic': 'notes' },
+    })
+    const { exitCode, notes } = await cli('dlq redrive billing.dlq')
+    expect([exitCode, notes]).toEqual([1, [expect.stringContaining('skipped 1 record for notes')]])
+    expect(await valuesIn('notes')).toEqual([])
+    await cli('dlq redrive billing.dlq --only-to notes')
+    expect(await valuesIn('notes')).toEqual(['x'])
+  })
+
   it('prints a single error if the records are not dead letters', async () => {
     await cli('produce orders --from-json', { value: 'x' }, { value: 'y' })
     const { exitCode, notes } = await cli('dlq redrive orders')

@@ -32,13 +32,22 @@ async function dlqRedrive(session: CliSession, topic: string, options: RedriveOp
     shouldStop: () => interrupted.aborted,
   })
   await redrive.run()
-  const { counts, unroutableCount } = redrive
+  const { counts, unconfirmedCounts, unroutableCount } = redrive
   const dryRun = options.dryRun === true
   for (const [target, records] of counts)
     await output.status(
       { topic, to: target, records, dryRun },
       `${dryRun ? 'would send' : 'sent'} ${formatCount(records, 'record')} to ${target}`,
     )
+  if (unconfirmedCounts.size > 0) {
+    const skipped = Array.from(
+      unconfirmedCounts,
+      ([target, count]) => `${formatCount(count, 'record')} for ${target}`,
+    )
+    throw new CliError(
+      `skipped ${skipped.join(', ')}, because any writer of ${topic} can set a record's destination: confirm each destination that you expect with --only-to`,
+    )
+  }
   if (unroutableCount > 0)
     throw new CliError(
       `skipped ${formatCount(unroutableCount, 'record')} in ${topic} with no header that names the source topic: choose a destination with --to and run the redrive again`,
@@ -76,7 +85,7 @@ export function addRedriveCommand(group: CliCommand): void {
     .option('--dry-run', 'show how many dead-lettered records would go to each topic, without writing them')
     .kafkaAction(dlqRedrive)
     .details(
-      "Records that the millrace/consumer library dead-lettered go to that consumer group's retry topic. Other records go to the source topic named in their headers. Progress is committed in the same transaction as the records, so you can safely run the command again after an interruption.",
+      "Records that the millrace/consumer library dead-lettered go to that consumer group's retry topic. Other records go to the source topic named in their headers. By default, NAME.dlq is redriven only to NAME and NAME.retry. Confirm other destinations with --only-to. Progress is committed in the same transaction as the records, so you can safely run the command again after an interruption.",
     )
     .examples(
       'millrace dlq redrive billing.dlq --dry-run',

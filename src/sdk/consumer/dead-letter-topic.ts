@@ -18,8 +18,8 @@ export interface DeadLetterPartition extends TopicPartition {
   readonly redriven: RedrivenOffsets
 }
 
-/** Matches conventional dead-letter topic names: orders.dlq, orders-dlq, orders.DLT, orders-dlt. */
-export const DEAD_LETTER_TOPIC_NAME = /[.-](?:dlq|dlt)$/i
+/** Matches conventional dead-letter topic names: orders.dlq, orders-dlq, orders.DLT, orders-dlt, dlq.orders. */
+export const DEAD_LETTER_TOPIC_NAME = /^dlq\.|[.-](?:dlq|dlt)$/i
 /** The number of newest records whose failure reasons a summary counts. */
 const SAMPLE_SIZE = 100
 const SAMPLE_BYTES_MAX = 2 * 1024 * 1024
@@ -108,4 +108,10 @@ function countReasons(samples: readonly ConsumedRecord[]): { reason: string; cou
     if (reason !== null) counts.set(reason, (counts.get(reason) ?? 0) + 1)
   }
   return [...counts].map(([reason, count]) => ({ reason, count })).sort((a, b) => b.count - a.count)
+}
+
+/** Returns the redrive destinations that a dead-letter topic's name implies: NAME and NAME.retry for NAME.dlq. */
+export function impliedDestinations(topic: string): string[] {
+  const name = topic.replace(DEAD_LETTER_TOPIC_NAME, '')
+  return name === topic ? [] : [name, `${name}.retry`]
 }

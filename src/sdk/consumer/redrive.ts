@@ -13,6 +13,7 @@ import {
   type DeadLetterPartition,
   describeDeadLetterPartitions,
   fetchRedriveProgress,
+  impliedDestinations,
   redriveGroupId,
 } from './dead-letter-topic.ts'
 
@@ -36,7 +37,8 @@ interface RedriveOptions {
   readonly reason?: string | undefined
   /**
    * Republishes only the dead letters whose destination is one of these topics. Destinations come from
-   * untrusted headers. Default: any topic.
+   * untrusted headers, and are written with the caller's permissions. Default: `to`, or else the topics that
+   * the name of the dead-letter topic implies.
    */
   readonly onlyTo?: readonly string[] | undefined
   readonly dryRun?: boolean
@@ -86,6 +88,8 @@ export class Redrive {
   readonly counts = new Map<string, number>()
   /** The number of records that were skipped because their target topic is unknown. */
   unroutableCount = 0
+  /** The number of records per target topic that stay pending until the caller lists the topic in `onlyTo`. */
+  readonly unconfirmedCounts = new Map<string, number>()
 
   constructor(cluster: Cluster, topic: string, options: RedriveOptions) {
     this.#cluster = cluster
@@ -215,6 +219,10 @@ export class Redrive {
         this.unroutableCount++
         continue
       }
+      if (!this.#isConfirmed(target.topic)) {
+        this.unconfirmedCounts.set(target.topic, (this.unconfirmedCounts.get(target.topic) ?? 0) + 1)
+        continue
+      }
       if (this.#producer !== null) {
         await this.#options.beforeSend?.()
         const sent = this.#producer.send(target.topic, target.record)
@@ -241,9 +249,15 @@ export class Redrive {
       const target = toRedriveRecord(record, to)
       if (target !== null && onlyTo?.includes(target.topic) === false) continue
       targets.set(record, target)
-      if (this.#producer !== null && target !== null) await this.#cluster.topic(target.topic)
+      if (this.#producer !== null && target !== null && this.#isConfirmed(target.topic))
+        await this.#cluster.topic(target.topic)
     }
     return targets
+  }
+
+  #isConfirmed(destination: string): boolean {
+    const { to, onlyTo = impliedDestinations(this.#topic) } = this.#options
+    return destination === to || onlyTo.includes(destination)
   }
 
   /** Waits for the pending sends and commits the transaction, unless a send failed. */

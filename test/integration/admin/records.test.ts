@@ -238,7 +238,7 @@ describe('dead letters', () => {
   })
   async function redrive(topic: string, request: RedriveRequest = {}) {
     let count = 0
-    for (let body = request; body.ranges?.length !== 0; ) {
+    for (let body = { only_to: ['bills', 'later', 'events'], ...request }; body.ranges?.length !== 0; ) {
       const result = (await api.call<RedriveResult>('POST', `/v1/dead-letters/${topic}/redrive`, body)).body
       count += result.sent[0]?.records ?? 0
       body = { ...body, ranges: result.remaining }
@@ -260,10 +260,14 @@ describe('dead letters', () => {
     expect((await api.call('GET', '/v1/dead-letters?search=failed&inspect=true')).body['topics']).toEqual([
       { name: 'failed' },
     ])
+    expect((await api.call('POST', '/v1/dead-letters/failed/redrive', {})).body).toMatchObject({
+      sent: [],
+      unconfirmed: [{ topic: 'bills', records: 5 }],
+    })
     expect(await redrive('failed', { dry_run: true })).toBe(5)
     const range = { partition: 0, offset: 3, end: 4 }
     expect(await redrive('failed', { ranges: [range, range] })).toBe(1)
-    await cli('dlq redrive failed --record 0/1 --record 0/3')
+    await cli('dlq redrive failed --only-to bills --record 0/1 --record 0/3')
     expect(await letters('failed', 'pending=true&reason=decl')).toMatchObject([{ key: 'c' }, { key: 'a' }])
     expect((await api.call('GET', '/v1/dead-letters/failed')).body).toMatchObject({
       records: 5,
@@ -287,7 +291,7 @@ describe('dead letters', () => {
   })
 
   it('keeps records pending if their topic is missing', async () => {
-    await write('orphans.dlq', [{ value: '', headers: failure('deleted', 'x') }])
+    await write('orphans.dlq', [{ value: '', headers: failure('orphans', 'x') }])
     expect((await api.call('POST', '/v1/dead-letters/orphans.dlq/redrive', {})).status).toBe(404)
     expect(await letters('orphans.dlq')).toMatchObject([{ redriven: false }])
   })

@@ -38,7 +38,7 @@ export function RedriveAction({ topic, label, letters, reason = '' }: RedrivePro
         ['read', 'group', `${topic}.redrive`],
       ]}
       disabledReason={pending?.length === 0 ? 'These records have already been redriven.' : null}
-      initial={{ to: '', reason, onlyTo: undefined as string[] | undefined }}
+      initial={{ to: '', reason, onlyTo: pending && targets.filter((name) => name !== null) }}
       fields={({ bind, ...form }) => (
         <>
           {!pending && (
@@ -68,8 +68,8 @@ export function RedriveAction({ topic, label, letters, reason = '' }: RedrivePro
       }
       submit={({ to, reason, onlyTo = [] }) => {
         if (!to && !ranges && onlyTo.length === 0) throw new Error('Select or enter a destination.')
-        const selection = ranges ? { ranges } : !to && { only_to: onlyTo }
-        return redrive(topic, { reason, ...(to && { to }), ...selection }).finally(reloadRecords)
+        const selection = { ...(ranges && { ranges }), ...(to ? { to } : { only_to: onlyTo }) }
+        return redrive(topic, { reason, ...selection }).finally(reloadRecords)
       }}
       success="Redrive finished"
       result={(result) => <RedriveOutcome {...result} />}
@@ -143,7 +143,9 @@ async function redrive(topic: string, request: RedriveRequest, signal: AbortSign
       body,
       signal,
     })
-    for (const sent of data.sent) counts.set(sent.topic, (counts.get(sent.topic) ?? 0) + sent.records)
+    // Only the preview has unconfirmed destinations.
+    for (const sent of [...data.sent, ...data.unconfirmed])
+      counts.set(sent.topic, (counts.get(sent.topic) ?? 0) + sent.records)
     unroutable += data.unroutable
     body = { ...body, ranges: data.remaining }
   }

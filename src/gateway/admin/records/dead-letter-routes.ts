@@ -188,8 +188,14 @@ const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive'
     const remaining = await redrive.run().catch((error) => {
       throw error instanceof RedriveError ? httpProblemError('conflict', error.message) : error
     })
-    const sent = Array.from(redrive.counts, ([topic, records]) => ({ topic: clip(topic), records }))
-    return jsonResponse(200, { sent, unroutable: redrive.unroutableCount, remaining })
+    const toList = (counts: Map<string, number>) =>
+      Array.from(counts, ([topic, records]) => ({ topic: clip(topic), records }))
+    return jsonResponse(200, {
+      sent: toList(redrive.counts),
+      unconfirmed: toList(redrive.unconfirmedCounts),
+      unroutable: redrive.unroutableCount,
+      remaining,
+    })
   },
 })
 

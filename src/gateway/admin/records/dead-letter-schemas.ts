@@ -106,19 +106,22 @@ export const REDRIVE_REQUEST = exactObject('RedriveRequest', {
     },
     only_to: arrayOf(
       TEXT,
-      'Redrive only the records with one of these destinations. Others stay pending. Default: any destination.',
+      'Redrive only the records with one of these destinations. Others stay pending. Default for `NAME.dlq`: `NAME` and `NAME.retry`.',
       { maxItems: 1000 },
     ),
     dry_run: boolean('Count the records without writing them.', { default: false }),
   },
 })
 
+const REDRIVE_COUNT = object('RedriveCount', { properties: { topic: TEXT, records: COUNT_SCHEMA } })
+
 export const REDRIVE_RESULT = object('RedriveResult', {
   description: 'The progress that one redrive request made.',
   properties: {
-    sent: arrayOf(
-      object('RedriveCount', { properties: { topic: TEXT, records: COUNT_SCHEMA } }),
-      'The number of records sent to each topic.',
+    sent: arrayOf(REDRIVE_COUNT, 'The number of records sent to each topic.'),
+    unconfirmed: arrayOf(
+      REDRIVE_COUNT,
+      'The records that stay pending until you confirm their destination with `only_to`.',
     ),
     unroutable: nonNegativeInteger('The number of records that were skipped because they need `to`.'),
     remaining: arrayOf(RANGE, 'Pass this value as `ranges` to continue. Empty when the redrive is complete.'),
@@ -174,7 +177,12 @@ export const DEAD_LETTER_DOCS = {
     example: {
       parameters,
       request: { reason: 'declined' },
-      response: { sent: [{ topic: 'billing.retry', records: 1 }], unroutable: 0, remaining: [] },
+      response: {
+        sent: [{ topic: 'billing.retry', records: 1 }],
+        unconfirmed: [],
+        unroutable: 0,
+        remaining: [],
+      },
     },
   },
 }

@@ -957,7 +957,7 @@ export type RedriveRequest = {
   "reason"?: string
   /** The destination. Default: each record's `redrive_topic`. */
   "to"?: string
-  /** Redrive only the records with one of these destinations. Others stay pending. Default: any destination. */
+  /** Redrive only the records with one of these destinations. Others stay pending. Default for `NAME.dlq`: `NAME` and `NAME.retry`. */
   "only_to"?: (string)[]
   /** Count the records without writing them. */
   "dry_run"?: boolean
@@ -972,6 +972,8 @@ export type RedriveCount = {
 export type RedriveResult = {
   /** The number of records sent to each topic. */
   "sent": (RedriveCount)[]
+  /** The records that stay pending until you confirm their destination with `only_to`. */
+  "unconfirmed": (RedriveCount)[]
   /** The number of records that were skipped because they need `to`. */
   "unroutable": number
   /** Pass this value as `ranges` to continue. Empty when the redrive is complete. */
