@@ -177,6 +177,7 @@ export const LAYERS: readonly Layer[] = [
       'src/gateway/admission/',
       'src/broker/cluster/',
       'src/broker/metadata/internal-topics.ts',
+      'src/broker/share/share-counters.ts',
       'src/protocol/',
       'src/state-machine/',
       'src/storage/',

@@ -93,6 +93,11 @@ export const coordinatorOptions = {
     'Memory limit for all consumer groups (members, pending member IDs and committed offsets), in bytes. All offsets may use 3/4 of it. One group may use 1/16 for members and 1/8 for offsets.',
     { min: 1048576, isMillraceOnly: true },
   ),
+  'group.share.memory.max.bytes': long(
+    '134217728',
+    'Memory limit for share sessions and for the in-flight records of the partitions that this broker leads, in bytes. New sessions and share-partitions are rejected at half of it.',
+    { min: 1048576, isMillraceOnly: true },
+  ),
   'group.share.state.memory.max.bytes': long(
     '134217728',
     'Memory limit for the durable state and the unsent dead letters of all share groups in the cluster, in bytes. Use the same value on every broker. service.memory.per.user.percent limits the part of one user.',

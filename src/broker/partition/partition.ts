@@ -303,12 +303,14 @@ export class Partition {
    * An offset between the high watermark and the log end gives an empty result, because acks=1 producers know
    * uncommitted offsets. Beyond the log end, a leader returns OFFSET_OUT_OF_RANGE, and a follower
    * OFFSET_NOT_AVAILABLE.
+   * @param limitOffset A batch boundary above `offset` at which the read ends at the latest.
    */
   read(
     offset: number,
     maxBytes: number,
     isolation: Isolation,
     atLeastOne: boolean,
+    limitOffset = Number.POSITIVE_INFINITY,
   ): PartitionRead | Promise<PartitionRead> {
     // A new leader serves no records until it has learned the log start offset from a majority.
     const end = this.replica.consensus.role === 'elected' ? offset : this.replica.readEnd(isolation)
@@ -328,7 +330,7 @@ export class Partition {
       return failedRead(ERROR_CODES.CORRUPT_MESSAGE)
     if (offset >= end || (maxBytes <= 0 && !atLeastOne))
       return this.#createRead(EMPTY_SOURCE, offset, isReadCommitted ? NO_TRANSACTIONS : null)
-    const limit = Math.min(end, this.log.corruptRanges.readableEndOffset(offset))
+    const limit = Math.min(end, limitOffset, this.log.corruptRanges.readableEndOffset(offset))
     if (limit <= offset) return failedRead(ERROR_CODES.CORRUPT_MESSAGE)
     const read = this.log.read(offset, maxBytes, limit, atLeastOne)
     return read instanceof Promise

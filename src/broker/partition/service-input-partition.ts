@@ -24,6 +24,7 @@ import type { SourceLog } from '../../state-machine/service/source-log.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import type { BatchWorkerPool } from './batch-worker-pool.ts'
 import type { Partition } from './partition.ts'
+import type { Isolation } from './replica.ts'
 
 const READ_BYTES = 256 * 1024
 /** The maximum decompressed size of a batch that is decompressed on the main thread. */
@@ -61,9 +62,16 @@ export class SourcePartition implements SourceLog {
   readonly #partition: Partition
   readonly #workerPool: BatchWorkerPool
   readonly #environment: Environment
+  readonly #isolation: Isolation
   #readAhead: ReadAhead | null = null
 
-  constructor(partition: Partition, workerPool: BatchWorkerPool, environment: Environment) {
+  constructor(
+    partition: Partition,
+    workerPool: BatchWorkerPool,
+    environment: Environment,
+    isolation: Isolation = 'committed',
+  ) {
+    this.#isolation = isolation
     this.id = { topicId: partition.topicId, partition: partition.index }
     this.#partition = partition
     this.#workerPool = workerPool
@@ -128,7 +136,7 @@ export class SourcePartition implements SourceLog {
   }
 
   async #fetch(offset: number, bytesMax: number): Promise<ReadAhead> {
-    const read = await this.#partition.read(offset, Math.min(bytesMax, READ_BYTES), 'committed', true)
+    const read = await this.#partition.read(offset, Math.min(bytesMax, READ_BYTES), this.#isolation, true)
     if (read.errorCode !== 0) throw new Error(errorName(read.errorCode))
     const bytes = await readByteSource(read.source)
     this.#verify(bytes, offset, read.endOffset)

@@ -155,12 +155,13 @@ export class RecordLookup {
   }
 }
 
-function bytesPerRecord({ log }: Partition): number {
+/** Returns the average size of a partition's records in the log, to estimate the size of a read. */
+export function bytesPerRecord({ log }: Partition): number {
   return log.sizeBytes / Math.max(1, log.endOffset - log.startOffset)
 }
 
 /** Collects the records at an ascending list of offsets from one partition. */
-class OffsetSearch {
+export class OffsetSearch {
   readonly records: SourceRecord[] = []
   endOffset = 0
   hasMissingRecords = false
@@ -184,7 +185,9 @@ class OffsetSearch {
     while (this.#nextIndex < this.#offsets.length && this.#byteLength < RESULT_BYTES_MAX) {
       const from = Math.max(position, this.#offsets[this.#nextIndex]!)
       const bytesMax = Math.ceil(this.#runLength() * bytesPerRecord)
+      const index = this.#nextIndex
       position = await this.#source.visit(from, (record) => this.#visitRecord(record), bytesMax)
+      if (position === from && index === this.#nextIndex) throw new Error(`no records follow offset ${from}`)
       // Any remaining offsets before this position do not exist or belong to aborted transactions.
       this.#skipMissingBefore(position)
     }

@@ -31,6 +31,7 @@ import type { LogMaintenance } from '../partition/log-maintenance.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { Scrubber } from '../partition/scrubber.ts'
 import type { HostedServices } from '../service-host/hosted-services.ts'
+import type { LazyShareDelivery } from '../share/lazy-share-delivery.ts'
 import type { LazyShareState } from '../share/state/lazy-share-state.ts'
 import type { TransactionMarkerWriter } from './transaction-marker-writer.ts'
 
@@ -73,6 +74,7 @@ export interface BrokerComponents {
   readonly quorum: MetadataQuorumMonitor
   readonly services: HostedServices
   readonly shareState: LazyShareState
+  readonly shareDelivery: LazyShareDelivery
   readonly health: BrokerHealth
 }
 

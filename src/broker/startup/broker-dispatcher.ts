@@ -9,6 +9,7 @@ import { StorageError } from '../../storage/files/storage-error.ts'
 import type { AdminPorts, LogDirectory } from '../api/admin/handler-dependencies.ts'
 import { createAdminHandlers } from '../api/admin/handlers.ts'
 import { partitionLeaderOf, reachableBrokers } from '../api/admin/reachable-brokers.ts'
+import type { FetchOptions } from '../api/data/fetch.ts'
 import { FetchSessions } from '../api/data/fetch-sessions.ts'
 import { dataHandlers } from '../api/data/handlers.ts'
 import { createReplicaSelector } from '../api/data/replica-selector.ts'
@@ -44,7 +45,7 @@ export function createBrokerDispatcher(
   authorizer = components.security.kafkaApiAuthorizer,
 ): RequestDispatcher {
   const { options, environment, logger } = settings
-  const { metadata, registry, coordinator, transactions, markerWriter, producerIds } = components
+  const { metadata, registry, coordinator, transactions, markerWriter } = components
   const { accounts, acls, delegationTokens: tokens, audit } = components.security
   const { image } = metadata
   const topics = createTopicLookup(metadata)
@@ -75,19 +76,7 @@ export function createBrokerDispatcher(
     quotas: components.quotas,
     guards: audit === null ? guards : withChangeAuditing(guards, audit),
     handlers: {
-      ...dataHandlers({
-        registry,
-        environment,
-        sessions: new FetchSessions(environment, options.get('max.incremental.fetch.session.cache.slots')),
-        brokersFor: (connection) => reachableBrokers({ metadata, options }, connection),
-        replicaSelector: createReplicaSelector(options, metadata),
-        responseBytesMax: options.get('fetch.max.bytes'),
-        producerIds,
-        transactions,
-        batchThreads: components.batchThreads,
-        quotas: components.quotas,
-        authorizer,
-      }),
+      ...createDataHandlers(settings, components, authorizer),
       ...securityHandlers({
         accounts,
         acls,
@@ -110,6 +99,29 @@ export function createBrokerDispatcher(
     },
   })
   return dispatcher
+}
+
+/** Creates the handlers that write and read the records of local partitions. */
+function createDataHandlers(
+  { options, environment }: ResolvedSettings,
+  components: BrokerComponents,
+  authorizer: FetchOptions['authorizer'],
+) {
+  const { metadata, registry, quotas, producerIds, transactions, batchThreads } = components
+  const fetchOptions: FetchOptions = {
+    registry,
+    environment,
+    sessions: new FetchSessions(environment, options.get('max.incremental.fetch.session.cache.slots')),
+    brokersFor: (connection) => reachableBrokers({ metadata, options }, connection),
+    replicaSelector: createReplicaSelector(options, metadata),
+    responseBytesMax: options.get('fetch.max.bytes'),
+    quotas,
+    authorizer,
+  }
+  return {
+    ...dataHandlers({ ...fetchOptions, producerIds, transactions, batchThreads }),
+    ...components.shareDelivery.handlers(fetchOptions),
+  }
 }
 
 function createTopicLookup({ image }: MetadataNode) {

@@ -22,6 +22,7 @@ import { gauge } from '../metrics/metric-family.ts'
 import { endpointMetrics, networkMetrics, peerMetrics, quotaMetrics } from '../metrics/network-metrics.ts'
 import { EventLoopDelayMonitor, processMetrics } from '../metrics/process-metrics.ts'
 import { pausedDefinitionMetric, serviceMemoryMetrics, serviceMetrics } from '../metrics/service-metrics.ts'
+import { shareMetrics } from '../metrics/share-metrics.ts'
 import { directoryMetrics, diskMetrics, logMaintenanceMetrics } from '../metrics/storage-metrics.ts'
 import { topicMetrics } from '../metrics/topic-metrics.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
@@ -171,6 +172,7 @@ export class BrokerHttpServer {
       replicationMetrics(registry, assignedCount),
       coordinatorMetrics(coordinator, transactions, registry, limits, services),
       logMaintenanceMetrics(components.compactor.counters, components.logMaintenance, components.scrubber),
+      shareMetrics(components.shareDelivery.counters, components.shareDelivery.memory),
       clockMetrics(clock),
       serviceMetrics(services.values()),
       [pausedDefinitionMetric(() => components.services.pauseMonitor.pausedCounts())],

@@ -33,6 +33,7 @@ import { PartitionRegistry } from '../partition/partition-registry.ts'
 import { logConfigOf } from '../partition/topic-to-log-config.ts'
 import { BUILT_IN_SERVICES, HostedServices } from '../service-host/hosted-services.ts'
 import { EffectWriter } from '../service-host/outbox-record-writer.ts'
+import { LazyShareDelivery } from '../share/lazy-share-delivery.ts'
 import { LazyShareState } from '../share/state/lazy-share-state.ts'
 import type { BrokerComponents, ResolvedSettings, ServingComponents } from './broker-components.ts'
 import { createBrokerDispatcher } from './broker-dispatcher.ts'
@@ -273,6 +274,7 @@ async function openComponents(
   const hosting = { ...settings, ...opened, effects, keyring: secretsKey.keyring }
   add(opened, { services: new HostedServices(settings.services, hosting) })
   add(opened, { shareState: new LazyShareState({ ...settings, ...opened }) })
+  add(opened, { shareDelivery: new LazyShareDelivery({ ...settings, ...opened }) })
   add(opened, { health: new BrokerHealth({ ...settings, ...opened, secretsKey }) })
   await opened.services.start()
   await opened.shareState.start()
@@ -318,6 +320,7 @@ async function closeComponents(opened: Partial<OpenComponents>): Promise<void> {
   opened.logMaintenance?.close()
   opened.localTopics?.close()
   registry?.drain()
+  opened.shareDelivery?.close()
   opened.coordinator?.host.close()
   opened.transactions?.host.close()
   await opened.services?.close()

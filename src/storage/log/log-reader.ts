@@ -134,6 +134,23 @@ export class LogReader {
     )
   }
 
+  /** Returns the batch that contains `offset`, or null if finding its exact bounds would need I/O. */
+  locateInMemory(offset: number): BatchLocation | null {
+    const cached = this.#tailCache.find(offset)
+    if (cached >= 0) return this.#tailCache.at(cached)
+    const { offsetIndex: index, baseOffset } = this.#segmentOf(offset)
+    if (index === null || this.#log.cleanedEnd !== null) return null
+    const entry = index.floorByOffset(offset - baseOffset - 1) + 1
+    if (entry + 1 >= index.count) return null
+    const base = index.baseOffsetAt(entry)
+    const end = index.lastOffsetAt(entry) + 1
+    // The size is known only if the next batch is indexed too.
+    if (base < 0 || base > offset - baseOffset || index.baseOffsetAt(entry + 1) !== end) return null
+    const position = index.positionAt(entry)
+    const byteLength = index.positionAt(entry + 1) - position
+    return { position, byteLength, baseOffset: baseOffset + base, endOffset: baseOffset + end }
+  }
+
   #readCached(
     fromOffset: number,
     maxBytes: number,

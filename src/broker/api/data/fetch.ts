@@ -1,5 +1,4 @@
 import { type ByteSource, EMPTY_SOURCE, releaseSource } from '../../../base/byte-source.ts'
-import type { Environment } from '../../../base/environment.ts'
 import type { Mutable } from '../../../base/mutable.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
@@ -8,11 +7,10 @@ import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { type Authorizer, CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import { METADATA_TOPIC, METADATA_TOPIC_ID } from '../../metadata/internal-topics.ts'
 import { CLOSE_CONNECTION, type Handler, type RequestContext } from '../../net/handler.ts'
-import type { ClientQuotas } from '../../net/quotas/client-quotas.ts'
 import type { Partition, PartitionRead } from '../../partition/partition.ts'
-import { type CurrentLeader, NO_LEADER, type PartitionRegistry } from '../../partition/partition-registry.ts'
-import { DelayedFetch } from '../../partition/purgatory.ts'
+import { type CurrentLeader, NO_LEADER } from '../../partition/partition-registry.ts'
 import { type Isolation, NO_EPOCH } from '../../partition/replica.ts'
+import { FetchFlow, type FetchFlowOptions } from './fetch-flow.ts'
 import {
   collectFetchTargets,
   type FetchPlan,
@@ -32,31 +30,16 @@ type PartitionResponse = Mutable<TopicResponse['partitions'][number]>
 type Plan = Extract<FetchPlan, { errorCode: 0 }>
 
 /** The dependencies and limits of the Fetch handler. */
-export interface FetchOptions {
-  readonly registry: PartitionRegistry
+export interface FetchOptions extends FetchFlowOptions {
   readonly sessions: FetchSessions
-  readonly environment: Environment
-  /** The broker's `fetch.max.bytes`. A response exceeds this limit only if its first batch is larger. */
-  readonly responseBytesMax: number
   readonly brokersFor: BrokerEndpointLookup
   /** Selects a consumer's preferred read replica (KIP-392). If null, consumers read from leaders. */
   readonly replicaSelector: ReplicaSelector | null
-  /** The client quotas, or null if none are enforced. */
-  readonly quotas: ClientQuotas | null
   /** Checks ACLs. If null, every client may read every topic. */
   readonly authorizer: Authorizer | null
 }
 
 const READ_COMMITTED = 1
-/** The estimated memory use of a fetch that waits for records, without its partitions. */
-const PARKED_BYTES = 1024
-/** The estimated memory use of each partition of a fetch that waits for records. */
-const PARKED_TARGET_BYTES = 512
-/**
- * The maximum throttle time for a client whose fetch returned early because there was no memory to keep it
- * waiting.
- */
-const THROTTLE_MS_MAX = 500
 /** A fetch with more partitions than this may be spread over several event loop iterations. */
 const LARGE_PARTITIONS_MIN = 500
 const ITEMS_PER_CLOCK_CHECK = 64
@@ -169,12 +152,7 @@ interface ReadResult {
  */
 class PendingFetch {
   readonly #options: FetchOptions
-  /**
-   * The request's `minBytes`, capped by the quota. It is copied so that a waiting fetch does not retain the
-   * request.
-   */
-  readonly #minBytes: number
-  readonly #maxBytes: number
+  readonly #flow: FetchFlow
   readonly #context: RequestContext
   readonly #plan: Plan
   readonly #isolation: Isolation
@@ -182,7 +160,6 @@ class PendingFetch {
   /** The consumer's rack for follower fetching, or an empty string if the consumer sent none. */
   readonly #rack: string
   readonly #canReadFromFollower: boolean
-  readonly #deadlineMs: number
   /**
    * The topic of the most recent ACL check. The result is cached, because a topic's partitions are usually
    * adjacent.
@@ -204,10 +181,7 @@ class PendingFetch {
     this.#options = options
     this.#timeSlice =
       timeSlice ?? (plan.targets.size > LARGE_PARTITIONS_MIN ? new TimeSlice(options.environment) : null)
-    const { quotas, responseBytesMax } = options
-    const quotaBytes = quotas?.isActive === true ? quotas.fetchBytesMax(context) : Number.POSITIVE_INFINITY
-    this.#maxBytes = Math.min(request.maxBytes, responseBytesMax, quotaBytes)
-    this.#minBytes = Math.min(request.minBytes, quotaBytes)
+    this.#flow = new FetchFlow(options, request, context)
     this.#context = context
     this.#plan = plan
     this.#isolation = request.isolationLevel === READ_COMMITTED ? 'committed' : 'uncommitted'
@@ -217,8 +191,6 @@ class PendingFetch {
       request.rackId !== '' ||
       request.replicaId === DEBUGGING_REPLICA_ID ||
       request.replicaState.replicaId === DEBUGGING_REPLICA_ID
-    const sessionEndsMs = context.connection.session?.expiresAtMs ?? Number.POSITIVE_INFINITY
-    this.#deadlineMs = Math.min(options.environment.monotonicMs() + request.maxWaitMs, sessionEndsMs)
   }
 
   /**
@@ -239,28 +211,29 @@ class PendingFetch {
   }
 
   async run(): Promise<FetchResponse | typeof CLOSE_CONNECTION> {
+    const flow = this.#flow
     for (;;) {
       const leadershipCheck = this.#options.registry.whenLeadershipFresh()
       if (leadershipCheck !== null) await leadershipCheck
       const results: ReadResult[] = []
       const bytes = await this.#read(results)
-      const { closed, session } = this.#context.connection
-      if (closed || session?.isRevoked?.() === true) {
+      if (flow.isClientGone) {
         releaseRecords(results)
         return CLOSE_CONNECTION
       }
-      const waitMs = this.#deadlineMs - this.#options.environment.monotonicMs()
-      const isEnough = bytes >= this.#minBytes || results.length === 0 || needsImmediateResponse(results)
-      const isComplete = isEnough || waitMs <= 0 || this.#options.registry.isDraining
-      if (isComplete || !this.#reserveWaitMemory()) {
+      const isEnough = bytes >= flow.minBytes || results.length === 0 || needsImmediateResponse(results)
+      const isComplete = isEnough || flow.waitMs <= 0
+      if (isComplete || !flow.reserveWaitMemory(this.#plan.targets.size)) {
         if (this.#timeSlice?.isExpired === true) await this.#timeSlice.next()
         return this.#buildResponse(
           results,
-          Math.max(isComplete ? 0 : this.#throttle(waitMs), this.#chargeQuota(bytes)),
+          Math.max(isComplete ? 0 : flow.throttle(), flow.chargeQuota(bytes)),
         )
       }
       releaseRecords(results)
-      if (!this.#hasChangedSinceRead(results)) await this.#park(results, this.#minBytes - bytes, waitMs)
+      if (this.#hasChangedSinceRead(results)) continue
+      const purgatories = results.map(({ partition }) => partition!.replica.fetchPurgatory(this.#isolation))
+      await flow.park(purgatories, flow.minBytes - bytes)
     }
   }
 
@@ -269,7 +242,7 @@ class PendingFetch {
    * read.
    */
   async #read(results: ReadResult[]): Promise<number> {
-    let remainingBytes = this.#maxBytes
+    let remainingBytes = this.#flow.maxBytes
     this.#lastCheckedTopic = null
     let bytes = 0
     let count = 0
@@ -429,29 +402,6 @@ class PendingFetch {
     return true
   }
 
-  #reserveWaitMemory(): boolean {
-    return this.#context.tryPark(PARKED_BYTES + this.#plan.targets.size * PARKED_TARGET_BYTES)
-  }
-
-  /**
-   * Throttles a client whose fetch could not wait, so that it does not retry immediately (KIP-219). Returns
-   * the throttle time in milliseconds.
-   */
-  #throttle(waitMs: number): number {
-    const throttleMs = Math.ceil(Math.min(waitMs, THROTTLE_MS_MAX))
-    this.#context.muteAfterResponse(throttleMs)
-    return throttleMs
-  }
-
-  /** Charges `bytes` to the consumer's fetch quota. Returns the throttle time in milliseconds. */
-  #chargeQuota(bytes: number): number {
-    const { quotas } = this.#options
-    if (quotas?.isActive !== true || bytes === 0) return 0
-    const throttleMs = quotas.recordFetch(this.#context, bytes)
-    this.#context.muteAfterResponse(throttleMs)
-    return throttleMs
-  }
-
   /**
    * Returns whether a high watermark or a leader changed during the read pass. A fetch that started waiting
    * now would miss that change.
@@ -466,19 +416,6 @@ class PendingFetch {
         return true
     }
     return false
-  }
-
-  async #park(results: readonly ReadResult[], neededBytes: number, waitMs: number): Promise<void> {
-    const { environment } = this.#options
-    let unsubscribe = (): void => {}
-    await new Promise<void>((resolve) => {
-      const watch = new DelayedFetch(neededBytes, resolve)
-      for (const { partition } of results)
-        if (partition !== undefined) watch.watch(partition.replica.fetchPurgatory(this.#isolation))
-      watch.start(environment, waitMs)
-      unsubscribe = this.#context.connection.onClose(() => watch.wake())
-    })
-    unsubscribe()
   }
 
   #buildResponse(results: readonly ReadResult[], throttleTimeMs: number): FetchResponse {

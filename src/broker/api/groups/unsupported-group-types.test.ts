@@ -3,8 +3,6 @@ import { throughCodecs, versionsOf } from '../../../../test/support/clients/call
 import { ZERO_UUID } from '../../../base/uuid.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
-  defaultShareAcknowledgeRequest,
-  defaultShareFetchRequest,
   defaultShareGroupHeartbeatRequest,
   defaultStreamsGroupHeartbeatRequest,
 } from '../../../protocol/generated/index.ts'
@@ -71,15 +69,9 @@ it('returns UNSUPPORTED_VERSION to members of non-classic groups', async () => {
   const ids = { groupId: 'g', memberId: 'm' }
   const share = { ...defaultShareGroupHeartbeatRequest(), ...ids }
   const streams = { ...defaultStreamsGroupHeartbeatRequest(), ...ids }
-  const fetch = { ...defaultShareFetchRequest(), ...ids }
-  const acknowledge = { ...defaultShareAcknowledgeRequest(), ...ids }
   const responses = [
     await throughCodecs(handlers.ShareGroupHeartbeat, 'ShareGroupHeartbeat', 1, share),
     await throughCodecs(handlers.StreamsGroupHeartbeat, 'StreamsGroupHeartbeat', 0, streams),
-    await throughCodecs(handlers.ShareFetch, 'ShareFetch', 1, fetch),
-    await throughCodecs(handlers.ShareFetch, 'ShareFetch', 2, fetch),
-    await throughCodecs(handlers.ShareAcknowledge, 'ShareAcknowledge', 1, acknowledge),
-    await throughCodecs(handlers.ShareAcknowledge, 'ShareAcknowledge', 2, acknowledge),
   ]
   for (const { errorCode } of responses) expect(errorCode).toBe(UNSUPPORTED_VERSION)
 })

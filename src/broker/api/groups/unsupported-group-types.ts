@@ -3,8 +3,6 @@ import { type ApiError, apiError, ERROR_CODES } from '../../../protocol/error-co
 import {
   type DescribeShareGroupOffsetsRequestGroup,
   type DescribeShareGroupOffsetsResponseGroup,
-  defaultShareAcknowledgeResponse,
-  defaultShareFetchResponse,
   defaultShareGroupDescribeResponseGroup,
   defaultShareGroupHeartbeatResponse,
   defaultStreamsGroupDescribeResponseGroup,
@@ -39,8 +37,6 @@ export const unsupportedGroupHandlers = {
   AlterShareGroupOffsets: shareGroupNotFound,
   DeleteShareGroupOffsets: shareGroupNotFound,
   ShareGroupHeartbeat: () => ({ ...defaultShareGroupHeartbeatResponse(), ...UNSUPPORTED.share }),
-  ShareFetch: () => ({ ...defaultShareFetchResponse(), ...UNSUPPORTED.share }),
-  ShareAcknowledge: () => ({ ...defaultShareAcknowledgeResponse(), ...UNSUPPORTED.share }),
   StreamsGroupHeartbeat: () => ({ ...defaultStreamsGroupHeartbeatResponse(), ...UNSUPPORTED.streams }),
 } satisfies Handlers
 

@@ -1,0 +1,64 @@
+import { ByteAccount } from '../../base/byte-account.ts'
+import type { Environment } from '../../base/environment.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import type { HandlersFor } from '../net/handler.ts'
+import type { BrokerOptions } from '../options/broker-options.ts'
+import { groupSettingsLookup } from '../options/group-settings.ts'
+import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
+import { ShareCounters } from './share-counters.ts'
+import type { ShareDelivery } from './share-delivery.ts'
+import type { ShareHandlerOptions } from './share-request.ts'
+import type { LazyShareState } from './state/lazy-share-state.ts'
+
+interface Dependencies {
+  readonly options: BrokerOptions
+  readonly environment: Environment
+  readonly metadata: MetadataNode
+  readonly batchThreads: BatchWorkerPool
+  readonly shareState: LazyShareState
+}
+
+/** The entry point to record delivery for share groups. Loads its code with the first request (ADR 55). */
+export class LazyShareDelivery {
+  readonly counters = new ShareCounters()
+  readonly memory: ByteAccount
+  readonly #dependencies: Dependencies
+  #delivery: ShareDelivery | null = null
+  #isClosed = false
+
+  constructor(dependencies: Dependencies) {
+    this.#dependencies = dependencies
+    this.memory = new ByteAccount(dependencies.options.get('group.share.memory.max.bytes'))
+  }
+
+  handlers(options: ShareHandlerOptions): HandlersFor<'ShareFetch' | 'ShareAcknowledge'> {
+    return {
+      ShareFetch: async (body, context) =>
+        (this.#delivery ?? (await this.#load())).fetch(options, body, context),
+      ShareAcknowledge: async (body, context) =>
+        (this.#delivery ?? (await this.#load())).acknowledge(options, body, context),
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#delivery?.close()
+  }
+
+  async #load(): Promise<ShareDelivery> {
+    const { options, environment, metadata, batchThreads, shareState } = this.#dependencies
+    const { ShareDelivery } = await import('./share-delivery.ts')
+    const store = await shareState.open()
+    this.#delivery ??= new ShareDelivery({
+      store,
+      environment,
+      batchThreads,
+      counters: this.counters,
+      memory: this.memory,
+      settingsOf: groupSettingsLookup(options, metadata.image),
+      sessionsMax: options.get('group.share.max.share.sessions'),
+    })
+    if (this.#isClosed) this.#delivery.close()
+    return this.#delivery
+  }
+}

@@ -1,0 +1,211 @@
+import { type ByteSource, readByteSource, releaseSource } from '../../base/byte-source.ts'
+import { groupBy, partitionPoint } from '../../base/collections.ts'
+import type { Environment } from '../../base/environment.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import {
+  BATCH_HEADER_BYTES,
+  batchBaseOffset,
+  batchBytes,
+  batchIsControl,
+  batchIsTransactional,
+  batchNextOffset,
+  batchProducerId,
+} from '../../protocol/record-batch.ts'
+import type { ShareGroupSettings } from '../options/group-settings.ts'
+import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
+import type { Partition, PartitionRead } from '../partition/partition.ts'
+import { type Isolation, NO_EPOCH } from '../partition/replica.ts'
+import { SourcePartition } from '../partition/service-input-partition.ts'
+import { bytesPerRecord, OffsetSearch } from '../service-host/record-lookup.ts'
+import type { ShareLog } from './share-partition.ts'
+import type { LogBatch, OffsetRange } from './share-window.ts'
+import { DEAD_LETTER_BYTES_MAX, type ShareDeadLetter } from './state/share-state-store.ts'
+
+const SCAN_BYTES_MIN = 16 * 1024
+const SCAN_BYTES_MAX = 1024 * 1024
+/** The maximum number of batches that one acquisition considers. */
+const BATCHES_MAX = 5000
+/** The size of every transaction marker: a batch header and one control record. */
+const MARKER_BYTES = BATCH_HEADER_BYTES + 17
+
+/** The resources that all share-partitions of a broker use in turn, so that log reads need bounded memory. */
+export class ShareReadContext {
+  readonly environment: Environment
+  readonly batchThreads: BatchWorkerPool
+  readonly recordCopies = new SerialQueue()
+  readonly #scans = new SerialQueue()
+  readonly #buffer = Buffer.allocUnsafeSlow(SCAN_BYTES_MAX)
+
+  constructor(environment: Environment, batchThreads: BatchWorkerPool) {
+    this.environment = environment
+    this.batchThreads = batchThreads
+  }
+
+  /** Passes the bytes of a log read to `parse`, and releases it. A single very large batch is truncated. */
+  async scan<Result>(source: ByteSource, parse: (bytes: Buffer) => Result): Promise<Result> {
+    const [region] = source.parts
+    if (region === undefined || Buffer.isBuffer(region)) return parse(await readByteSource(source))
+    try {
+      return await this.#scans.run(async () =>
+        parse(this.#buffer.subarray(0, await region.read(this.#buffer, 0))),
+      )
+    } finally {
+      releaseSource(source)
+    }
+  }
+}
+
+/** Reads a local partition for one share group, until the current leader epoch ends. */
+export class PartitionShareLog implements ShareLog {
+  readonly #partition: Partition
+  readonly #settings: () => ShareGroupSettings
+  readonly #context: ShareReadContext
+  readonly #leaderEpoch: number
+
+  constructor(partition: Partition, settings: () => ShareGroupSettings, context: ShareReadContext) {
+    this.#partition = partition
+    this.#settings = settings
+    this.#context = context
+    this.#leaderEpoch = partition.replica.leaderEpoch
+  }
+
+  get isLeader(): boolean {
+    const { replica } = this.#partition
+    return replica.leaderEpoch === this.#leaderEpoch && replica.checkLeader(NO_EPOCH) === 0
+  }
+
+  get startOffset(): number {
+    return this.#partition.log.startOffset
+  }
+
+  get readEndOffset(): number {
+    return this.#partition.replica.readEnd(isolationOf(this.#settings()))
+  }
+
+  /** Resolves to the offset that `share.auto.offset.reset` selects, or to null if the log cannot be read. */
+  async chooseStartOffset(): Promise<number | null> {
+    const { offsetReset } = this.#settings()
+    const { highWatermark } = this.#partition.replica
+    if (offsetReset === 'earliest') return this.startOffset
+    if (offsetReset === 'latest') return highWatermark
+    const timestampMs = Math.max(0, this.#context.environment.wallMs() - offsetReset.durationMs)
+    return this.#partition.log.offsetForTimestamp(timestampMs, highWatermark).then(
+      (found) => found?.offset ?? highWatermark,
+      (error: unknown) => this.#reportError(error),
+    )
+  }
+
+  async listBatches({ baseOffset, endOffset }: OffsetRange, maxBytes: number): Promise<LogBatch[] | null> {
+    const { log } = this.#partition
+    const needsProducerIds =
+      this.#settings().isReadCommitted && log.abortedTransactionsBetween(baseOffset, endOffset).length > 0
+    const batches: LogBatch[] = []
+    let bytes = 0
+    for (let offset = baseOffset; ; ) {
+      const known = needsProducerIds ? null : this.#knownBatch(offset)
+      const next = known === null ? await this.#scan(offset, endOffset, maxBytes - bytes) : [known]
+      if (next === null || next.length === 0) return batches.length > 0 ? batches : null
+      for (const batch of next) {
+        if (bytes > 0 && bytes + batch.byteLength > maxBytes) return batches
+        bytes += batch.byteLength
+        offset = batch.endOffset
+        if (batches.push(batch) === BATCHES_MAX || offset >= endOffset) return batches
+      }
+    }
+  }
+
+  async read({ baseOffset, endOffset }: OffsetRange): Promise<PartitionRead | null> {
+    const isolation = isolationOf(this.#settings())
+    const read = await this.#partition.read(baseOffset, Number.MAX_SAFE_INTEGER, isolation, true, endOffset)
+    return read.errorCode === 0 ? read : null
+  }
+
+  async copyRecords(letters: readonly ShareDeadLetter[]): Promise<ShareDeadLetter[]> {
+    const { batchThreads, environment, recordCopies } = this.#context
+    const source = new SourcePartition(this.#partition, batchThreads, environment, 'uncommitted')
+    const search = new OffsetSearch(
+      source,
+      letters.map(({ offset }) => offset),
+      DEAD_LETTER_BYTES_MAX,
+    )
+    try {
+      await recordCopies.run(async () => this.isLeader && search.run(bytesPerRecord(this.#partition)))
+    } catch {
+      return []
+    }
+    const records = new Map(search.records.map((record) => [record.offset, record]))
+    const copies: ShareDeadLetter[] = []
+    let bytes = 0
+    for (const letter of letters) {
+      const { key, value } = records.get(letter.offset) ?? letter
+      bytes += (key?.length ?? 0) + (value?.length ?? 0)
+      if (letter.offset >= search.endOffset || bytes > DEAD_LETTER_BYTES_MAX) break
+      copies.push({ ...letter, key, value })
+    }
+    return copies
+  }
+
+  /** Returns the batch that contains `offset` if memory alone shows that it holds records. */
+  #knownBatch(offset: number): LogBatch | null {
+    const batch = this.#partition.log.batches.reader.locateInMemory(offset)
+    if (batch === null) return null
+    const { baseOffset, endOffset, byteLength } = batch
+    if (byteLength === MARKER_BYTES || byteLength === BATCH_HEADER_BYTES) return null
+    return { baseOffset, endOffset, byteLength, kind: 'records' }
+  }
+
+  /** Reads batch headers from `offset` on. `endOffset` and `maxBytes` only determine the size of the read. */
+  async #scan(offset: number, endOffset: number, maxBytes: number): Promise<LogBatch[] | null> {
+    const partition = this.#partition
+    const limitOffset = Math.min(this.readEndOffset, partition.log.corruptRanges.readableEndOffset(offset))
+    const expectedBytes = Math.min(maxBytes, Math.ceil((endOffset - offset) * bytesPerRecord(partition)))
+    const readBytes = Math.min(SCAN_BYTES_MIN + Math.max(0, expectedBytes), SCAN_BYTES_MAX)
+    const read = await partition.read(offset, readBytes, isolationOf(this.#settings()), true)
+    if (read.errorCode !== 0) return null
+    // A read skips empty batches, so an empty result means that there are no records up to its limit.
+    if (read.source.byteLength === 0) return offset < limitOffset ? [gapOf(offset, limitOffset)] : null
+    return this.#context
+      .scan(read.source, (bytes) => parseBatches(bytes, offset, read))
+      .catch((error: unknown) => this.#reportError(error))
+  }
+
+  #reportError(error: unknown): null {
+    this.#partition.reportReadError(error)
+    return null
+  }
+}
+
+/** Returns the isolation level at which a share group reads. */
+export function isolationOf({ isReadCommitted }: ShareGroupSettings): Isolation {
+  return isReadCommitted ? 'committed' : 'uncommitted'
+}
+
+/** Lists the batches of a read from `fromOffset`, and the gaps before them. Stops at a corrupt header. */
+function parseBatches(bytes: Buffer, fromOffset: number, read: PartitionRead): LogBatch[] {
+  const abortedByProducer = groupBy(read.abortedTransactions ?? [], ({ producerId }) => producerId)
+  const kindAt = (position: number, baseOffset: number): LogBatch['kind'] => {
+    if (batchBytes(bytes, position) === BATCH_HEADER_BYTES) return 'gap'
+    if (batchIsControl(bytes, position)) return 'marker'
+    if (!batchIsTransactional(bytes, position)) return 'records'
+    const aborted = abortedByProducer.get(batchProducerId(bytes, position)) ?? []
+    const next = aborted[partitionPoint(aborted, ({ lastOffset }) => lastOffset < baseOffset)]
+    return next !== undefined && next.firstOffset <= baseOffset ? 'aborted' : 'records'
+  }
+  const batches: LogBatch[] = []
+  for (let position = 0, offset = fromOffset; position + BATCH_HEADER_BYTES <= bytes.length; ) {
+    const baseOffset = batchBaseOffset(bytes, position)
+    const endOffset = batchNextOffset(bytes, position)
+    const byteLength = batchBytes(bytes, position)
+    const isInOrder = (position === 0 || baseOffset >= offset) && endOffset > Math.max(offset, baseOffset)
+    if (!isInOrder || endOffset > read.endOffset || byteLength < BATCH_HEADER_BYTES) break
+    if (baseOffset > offset) batches.push(gapOf(offset, baseOffset))
+    batches.push({ baseOffset, endOffset, byteLength, kind: kindAt(position, baseOffset) })
+    offset = endOffset
+    position += byteLength
+  }
+  return batches
+}
+
+function gapOf(baseOffset: number, endOffset: number): LogBatch {
+  return { baseOffset, endOffset, byteLength: 0, kind: 'gap' }
+}

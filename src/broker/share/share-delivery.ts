@@ -1,0 +1,181 @@
+import { sumBy } from '../../base/collections.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
+import type { RequestOf } from '../../protocol/api.ts'
+import { type ApiError, apiError, ERROR_CODES } from '../../protocol/error-codes.ts'
+import { FetchFlow } from '../api/data/fetch-flow.ts'
+import type { HandlerResult, RequestContext } from '../net/handler.ts'
+import { ACKNOWLEDGE_TYPE } from './acknowledgements.ts'
+import { ACQUIRE_MODE, PendingShareFetch } from './share-fetch.ts'
+import { SharePartitionCache, type SharePartitionCacheOptions } from './share-partition-cache.ts'
+import {
+  failedResponse,
+  type NamedPartition,
+  namedPartitionsOf,
+  type ShareHandlerOptions,
+  ShareRequest,
+  type ShareRequestState,
+} from './share-request.ts'
+import {
+  CLOSING_EPOCH,
+  OPENING_EPOCH,
+  partitionKey,
+  SESSION_PARTITIONS_MAX,
+  type ShareSession,
+  ShareSessions,
+  WRONG_SESSION_EPOCH,
+} from './share-sessions.ts'
+
+type FetchBody = RequestOf<'ShareFetch'>
+type AcknowledgeBody = RequestOf<'ShareAcknowledge'>
+
+const MEMBER_ID_LENGTH_MAX = 36
+/** The longest delay of SHARE_SESSION_LIMIT_REACHED. */
+const LIMIT_DELAY_MS_MAX = 5000
+
+const TOO_MANY_PARTITIONS = apiError(
+  'INVALID_REQUEST',
+  `A request can name at most ${SESSION_PARTITIONS_MAX} partitions`,
+)
+
+/**
+ * Handles ShareFetch and ShareAcknowledge for the partitions that this broker leads (KIP-932). As in Kafka,
+ * the leader checks ACLs, but neither group membership nor the assignment.
+ */
+export class ShareDelivery {
+  readonly #state: ShareRequestState
+  readonly #sessions: ShareSessions
+
+  constructor(options: SharePartitionCacheOptions & { readonly sessionsMax: number }) {
+    this.#state = { ...options, partitions: new SharePartitionCache(options) }
+    // One connection can end thousands of sessions at once, so their releases share a time slice.
+    const releases = new SerialQueue()
+    const timeSlice = new TimeSlice(options.environment)
+    this.#sessions = new ShareSessions(options, (session) => {
+      void releases.run(() => this.#releaseLocks(session, timeSlice))
+    })
+  }
+
+  async fetch(
+    options: ShareHandlerOptions,
+    body: FetchBody,
+    context: RequestContext,
+  ): Promise<HandlerResult<'ShareFetch'>> {
+    const session = validateMember(body) ?? validateFetch(body) ?? this.#useSession(body, context)
+    if ('errorCode' in session) return rejectFetch(session, options, body.maxWaitMs, context)
+    const named = namedPartitionsOf(body)
+    const added = named.map(({ target }) => target)
+    const error = session.isClosed ? null : this.#sessions.update(session, added, forgottenKeysOf(body))
+    if (error !== null) return rejectFetch(error, options, body.maxWaitMs, context)
+    const request = new ShareRequest(options, this.#state, session, context)
+    const fetch = new PendingShareFetch(request, body)
+    const { stored } = await this.#acknowledge(
+      request,
+      body,
+      named.filter(({ batches }) => batches.length > 0),
+    )
+    // Released records have the lowest offsets, but are deliverable only once the release is durable.
+    if (named.some(hasRelease)) await stored
+    return fetch.run(stored)
+  }
+
+  async acknowledge(
+    options: ShareHandlerOptions,
+    body: AcknowledgeBody,
+    context: RequestContext,
+  ): Promise<HandlerResult<'ShareAcknowledge'>> {
+    const isOpening = body.shareSessionEpoch === OPENING_EPOCH
+    const session =
+      validateMember(body) ?? (isOpening ? WRONG_SESSION_EPOCH : this.#useSession(body, context))
+    if ('errorCode' in session) return failedResponse(session)
+    const request = new ShareRequest(options, this.#state, session, context)
+    const { stored } = await this.#acknowledge(request, body, namedPartitionsOf(body))
+    return request.respond(await stored, ({ target, errorCode, errorMessage }) => ({
+      partitionIndex: target.index,
+      errorCode,
+      errorMessage,
+      currentLeader: request.currentLeader(target, errorCode),
+    }))
+  }
+
+  close(): void {
+    this.#state.partitions.close()
+  }
+
+  #useSession(body: AcknowledgeBody, { connection }: RequestContext): ShareSession | ApiError {
+    if (hasTooManyPartitions(body.topics)) return TOO_MANY_PARTITIONS
+    return this.#sessions.use(body.groupId!, body.memberId!, body.shareSessionEpoch, connection)
+  }
+
+  /** Applies acknowledgements. If the request closes its session, releases the remaining locks afterwards. */
+  async #acknowledge(request: ShareRequest, body: AcknowledgeBody, named: readonly NamedPartition[]) {
+    const applied = await request.acknowledge(named, body.isRenewAck)
+    if (body.shareSessionEpoch === CLOSING_EPOCH)
+      await Promise.all([applied.stored, ...(await this.#releaseLocks(request.session, request.timeSlice))])
+    return applied
+  }
+
+  /** Releases a member's locks in the partitions of its session. Resolves to the writes in flight. */
+  async #releaseLocks({ groupId, owner, targets }: ShareSession, timeSlice: TimeSlice) {
+    const writes = []
+    for (const key of targets.keys()) {
+      writes.push(this.#state.partitions.get(groupId, key)?.releaseAll(owner))
+      if (timeSlice.isExpired) await timeSlice.next()
+    }
+    return writes
+  }
+}
+
+function validateMember({ groupId, memberId }: AcknowledgeBody): ApiError | null {
+  if (groupId === null) return apiError('INVALID_REQUEST', 'The group ID must not be null')
+  if (memberId !== null && memberId !== '' && memberId.length <= MEMBER_ID_LENGTH_MAX) return null
+  return apiError('INVALID_REQUEST', `The member ID must have 1 to ${MEMBER_ID_LENGTH_MAX} characters`)
+}
+
+function validateFetch(body: FetchBody): ApiError | null {
+  const { shareAcquireMode: mode, maxWaitMs, minBytes, maxBytes, maxRecords } = body
+  if (mode !== ACQUIRE_MODE.batchOptimized && mode !== ACQUIRE_MODE.recordLimit)
+    return apiError('INVALID_REQUEST', `The acquire mode ${mode} is unknown`)
+  if (body.isRenewAck && [maxWaitMs, minBytes, maxBytes, maxRecords].some((limit) => limit !== 0))
+    return apiError(
+      'INVALID_REQUEST',
+      'With IsRenewAck, MaxWaitMs, MinBytes, MaxBytes and MaxRecords must be 0',
+    )
+  if (body.shareSessionEpoch === OPENING_EPOCH && hasAcknowledgements(body))
+    return apiError('INVALID_REQUEST', 'A request that opens a share session cannot acknowledge records')
+  return hasTooManyPartitions(body.forgottenTopicsData) ? TOO_MANY_PARTITIONS : null
+}
+
+/** Returns a top-level error. Delays SHARE_SESSION_LIMIT_REACHED, because clients retry it immediately. */
+async function rejectFetch(
+  error: ApiError,
+  options: ShareHandlerOptions,
+  waitMs: number,
+  context: RequestContext,
+) {
+  if (error.errorCode === ERROR_CODES.SHARE_SESSION_LIMIT_REACHED) {
+    const maxWaitMs = Math.min(waitMs, LIMIT_DELAY_MS_MAX)
+    const flow = new FetchFlow(options, { maxWaitMs, minBytes: 0, maxBytes: 0 }, context)
+    if (flow.reserveWaitMemory(0)) await flow.park([], 1)
+    else flow.throttle()
+  }
+  return failedResponse(error)
+}
+
+function forgottenKeysOf({ forgottenTopicsData }: FetchBody): string[] {
+  return forgottenTopicsData.flatMap(({ topicId, partitions }) =>
+    partitions.map((index) => partitionKey(topicId, index)),
+  )
+}
+
+function hasTooManyPartitions(topics: readonly { readonly partitions: readonly unknown[] }[]): boolean {
+  return sumBy(topics, ({ partitions }) => partitions.length) > SESSION_PARTITIONS_MAX
+}
+
+function hasAcknowledgements({ topics }: FetchBody): boolean {
+  return topics.some(({ partitions }) => partitions.some((named) => named.acknowledgementBatches.length > 0))
+}
+
+function hasRelease({ batches }: NamedPartition): boolean {
+  return batches.some(({ acknowledgeTypes }) => acknowledgeTypes.includes(ACKNOWLEDGE_TYPE.release))
+}

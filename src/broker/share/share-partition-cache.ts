@@ -1,0 +1,136 @@
+import { type ByteAccount, textBytes } from '../../base/byte-account.ts'
+import { getOrCreate } from '../../base/collections.ts'
+import type { Environment } from '../../base/environment.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
+import { PeriodicTask, sleep } from '../../base/timing.ts'
+import { type ApiError, apiError } from '../../protocol/error-codes.ts'
+import type { GroupSettingsLookup } from '../options/group-settings.ts'
+import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
+import type { Partition } from '../partition/partition.ts'
+import { PartitionShareLog, ShareReadContext } from './partition-share-log.ts'
+import type { ShareCounters } from './share-counters.ts'
+import { SharePartition } from './share-partition.ts'
+import { canAdmit, partitionKey } from './share-sessions.ts'
+import type { ShareStateStore, ShareStateWrite } from './state/share-state-store.ts'
+
+/** The dependencies of all share-partitions of a broker. */
+export interface SharePartitionCacheOptions {
+  readonly store: ShareStateStore
+  readonly settingsOf: GroupSettingsLookup
+  readonly environment: Environment
+  readonly batchThreads: BatchWorkerPool
+  readonly counters: ShareCounters
+  readonly memory: ByteAccount
+}
+
+interface Entry {
+  /** Null while the state is loading. */
+  share: SharePartition | null
+  loaded: Promise<ApiError | null> | null
+  /** Whether a request has used the share-partition since the last sweep. */
+  isUsed: boolean
+  isInvalidated: boolean
+}
+
+/** The estimated memory use of a share-partition without its window. */
+const ENTRY_BYTES = 2048
+const SWEEP_INTERVAL_MS = 60_000
+/** The delay before a failed load is reported. Clients retry immediately. */
+const LOAD_FAILURE_DELAY_MS = 100
+
+const UNINITIALIZED = apiError(
+  'UNKNOWN_TOPIC_OR_PARTITION',
+  'The share group does not consume this partition',
+)
+const UNAVAILABLE = apiError('NOT_LEADER_OR_FOLLOWER', 'The share state is unavailable; retry the request')
+const NO_MEMORY = apiError('KAFKA_STORAGE_ERROR', 'The broker has reached group.share.memory.max.bytes')
+
+/** The share-partitions that this broker serves. They load on their first fetch, and unload when idle. */
+export class SharePartitionCache {
+  readonly #options: SharePartitionCacheOptions
+  readonly #readContext: ShareReadContext
+  /** The entries by group ID and `partitionKey`. */
+  readonly #groups = new Map<string, Map<string, Entry>>()
+  readonly #sweeper: PeriodicTask
+
+  constructor(options: SharePartitionCacheOptions) {
+    this.#options = options
+    this.#readContext = new ShareReadContext(options.environment, options.batchThreads)
+    this.#sweeper = new PeriodicTask(options.environment, SWEEP_INTERVAL_MS, () => this.#sweep()).start()
+    options.store.onInvalidated(({ groupId, topicId, partition }) => {
+      const entry = this.#groups.get(groupId)?.get(partitionKey(topicId, partition))
+      if (entry === undefined) return
+      entry.isInvalidated = true
+      entry.share?.close()
+    })
+  }
+
+  /** Returns the share-partition with this `partitionKey` if it was loaded in the current leader epoch. */
+  get(groupId: string, key: string): SharePartition | null {
+    const entry = this.#groups.get(groupId)?.get(key)
+    if (entry === undefined || entry.share === null) return null
+    entry.isUsed = true
+    if (entry.share.isOpen) return entry.share
+    entry.share.close()
+    return null
+  }
+
+  /** Loads a share-partition that `get` did not return. Resolves to null, or to an error that clients retry. */
+  async load(groupId: string, partition: Partition): Promise<ApiError | null> {
+    const loading = this.#groups.get(groupId)?.get(partitionKey(partition.topicId, partition.index))?.loaded
+    const error = await (loading ?? this.#add(groupId, partition))
+    if (error !== null) await sleep(this.#options.environment, LOAD_FAILURE_DELAY_MS)
+    return error
+  }
+
+  close(): void {
+    this.#sweeper.close()
+    for (const entries of this.#groups.values()) for (const { share } of entries.values()) share?.close()
+  }
+
+  #add(groupId: string, partition: Partition): Promise<ApiError | null> | ApiError {
+    const { memory, counters } = this.#options
+    const bytes = ENTRY_BYTES + textBytes(groupId)
+    if (!canAdmit(memory, bytes)) return NO_MEMORY
+    const key = partitionKey(partition.topicId, partition.index)
+    const entries = getOrCreate(this.#groups, groupId, () => new Map())
+    const entry: Entry = { share: null, loaded: null, isUsed: true, isInvalidated: false }
+    entries.set(key, entry)
+    memory.add(bytes)
+    counters.partitions++
+    const remove = (): void => {
+      entries.delete(key)
+      if (entries.size === 0) this.#groups.delete(groupId)
+      memory.add(-bytes)
+      counters.partitions--
+    }
+    entry.loaded = this.#open(groupId, partition, entry, remove).finally(() => {
+      if (entry.share === null) remove()
+    })
+    return entry.loaded
+  }
+
+  async #open(groupId: string, partition: Partition, entry: Entry, onClosed: () => void) {
+    const { store, settingsOf } = this.#options
+    const settings = () => settingsOf(groupId).share
+    const log = new PartitionShareLog(partition, settings, this.#readContext)
+    const state = await store.load(groupId, partition, () => log.chooseStartOffset())
+    if (state === 'uninitialized') return UNINITIALIZED
+    if (typeof state === 'string' || entry.isInvalidated || this.#sweeper.isClosed) return UNAVAILABLE
+    const id = { groupId, topicId: partition.topicId, partition: partition.index }
+    const write = (change: ShareStateWrite) => store.write(id, change)
+    entry.share = new SharePartition({ ...this.#options, log, settings, write, onClosed }, state)
+    return entry.share.isOpen ? null : UNAVAILABLE
+  }
+
+  async #sweep(): Promise<void> {
+    const timeSlice = new TimeSlice(this.#options.environment)
+    for (const entries of this.#groups.values())
+      for (const entry of entries.values()) {
+        const { share, isUsed } = entry
+        entry.isUsed = false
+        if (share !== null && (!share.isOpen || (share.isIdle && !isUsed))) share.close()
+        if (timeSlice.isExpired) await timeSlice.next()
+      }
+  }
+}
