@@ -106,6 +106,7 @@ function rejectingHandlers(rejected: Rejection) {
       environment,
       coordinator: groups,
       topics,
+      shareState: { open: () => Promise.reject(new Error('share groups need a complete broker')) },
       groupLocator: locator,
       transactionLocator: locator,
     }),

@@ -40,6 +40,8 @@ const EXPENSIVE_APIS: readonly ApiName[] = [
   'OffsetDelete',
   'AlterReplicaLogDirs',
   'DescribeShareGroupOffsets',
+  'AlterShareGroupOffsets',
+  'DeleteShareGroupOffsets',
   'DescribeProducers',
   'WriteTxnMarkers',
   'DescribeTransactions',

@@ -66,6 +66,7 @@ export function createBrokerDispatcher(
     environment,
     coordinator,
     topics,
+    shareState: components.shareState,
     groupLocator: createCoordinatorLocator(coordinator.host, OFFSETS_TOPIC, options, components),
     transactionLocator: createCoordinatorLocator(transactions.host, TRANSACTION_TOPIC, options, components),
   })

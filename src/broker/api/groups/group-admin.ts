@@ -90,7 +90,8 @@ function filterOf(names: readonly string[]): ReadonlySet<string> | null {
 }
 
 /** Handles DeleteGroups. Returns one result per distinct group, in request order. */
-export function deleteGroupsHandler({ coordinator, environment }: GroupApiPorts): Handler<'DeleteGroups'> {
+export function deleteGroupsHandler(ports: GroupApiPorts): Handler<'DeleteGroups'> {
+  const { coordinator, environment } = ports
   return async (request) => {
     const deleted = await coordinator.deleteGroups(request.groupsNames)
     const timeSlice = new TimeSlice(environment)
@@ -98,6 +99,12 @@ export function deleteGroupsHandler({ coordinator, environment }: GroupApiPorts)
       groupId,
       errorCode: 'rejected' in result ? coordinatorErrorCode(result.rejected) : ERROR_CODES[result.error],
     }))
+    for (const result of results) {
+      if (!('hasShareState' in deleted.get(result.groupId)!)) continue
+      const { deleteShareGroup } = await import('./share-offsets.ts')
+      result.errorCode = (await deleteShareGroup(ports, result.groupId)).errorCode
+      if (result.errorCode === ERROR_CODES.COORDINATOR_NOT_AVAILABLE) break
+    }
     return { ...defaultDeleteGroupsResponse(), results }
   }
 }

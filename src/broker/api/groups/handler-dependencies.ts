@@ -2,6 +2,7 @@ import type { Environment } from '../../../base/environment.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { GroupCoordinator } from '../../coordinator/group-coordinator.ts'
 import type { ConnectionInfo } from '../../net/handler.ts'
+import type { LazyShareState } from '../../share/state/lazy-share-state.ts'
 
 /** Looks up topics by name or ID for the offset handlers. */
 export interface TopicResolver {
@@ -42,6 +43,7 @@ export interface CoordinatorLocator {
 export interface GroupApiPorts {
   readonly environment: Environment
   readonly coordinator: GroupCoordinator
+  readonly shareState: Pick<LazyShareState, 'open'>
   readonly topics: TopicResolver
   readonly groupLocator: CoordinatorLocator
   /** Finds transaction coordinators. Null if this broker does not coordinate transactions. */

@@ -15,6 +15,7 @@ export type GroupApiName = keyof ReturnType<typeof groupHandlers>
 /** Creates the handlers of the consumer group and offset APIs. */
 export function groupHandlers(ports: GroupApiPorts) {
   return {
+    ...unsupportedGroupHandlers,
     FindCoordinator: findCoordinatorHandler(ports),
     JoinGroup: joinGroupHandler(ports),
     SyncGroup: syncGroupHandler(ports),
@@ -26,9 +27,19 @@ export function groupHandlers(ports: GroupApiPorts) {
     ListGroups: listGroupsHandler(ports),
     DescribeGroups: describeGroupsHandler(ports),
     DeleteGroups: deleteGroupsHandler(ports),
+    ...lazyGroupHandlers(
+      'share',
+      [
+        'ShareGroupHeartbeat',
+        'ShareGroupDescribe',
+        'DescribeShareGroupOffsets',
+        'AlterShareGroupOffsets',
+        'DeleteShareGroupOffsets',
+      ],
+      async () => (await import('./share-groups.ts')).shareGroupHandlers(ports),
+    ),
     ...lazyGroupHandlers('consumer', ['ConsumerGroupHeartbeat', 'ConsumerGroupDescribe'], async () =>
       (await import('./consumer-groups.ts')).consumerGroupHandlers(ports),
     ),
-    ...unsupportedGroupHandlers,
   } satisfies Handlers
 }

@@ -329,6 +329,8 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
       const group = this.#groups.get(groupId)
       if (group === undefined) return { groupId, error: 'GROUP_ID_NOT_FOUND' as const }
       if (group.reportedState !== 'Empty') return { groupId, error: 'NON_EMPTY_GROUP' as const }
+      if (group.type === 'share')
+        return { groupId, error: 'COORDINATOR_NOT_AVAILABLE', hasShareState: true } as const
       deleteAllOffsets(group, decision)
       deleteGroup(group, decision)
       return { groupId, error: 'NONE' as const }

@@ -12,6 +12,11 @@ interface Registration {
 
 const REGISTRY: readonly Registration[] = [
   {
+    name: 'share',
+    recordTypes: [10, 11, 12, 13, 14],
+    load: async () => (await import('./share/share-group.ts')).SHARE_GROUP,
+  },
+  {
     name: 'consumer',
     recordTypes: [3, 4, 5, 6, 7, 8, 16],
     load: async () => (await import('./consumer/consumer-group.ts')).CONSUMER_GROUP,

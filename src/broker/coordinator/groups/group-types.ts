@@ -394,7 +394,12 @@ export interface DeleteOffsetsReply {
 /** The reply to DeleteGroups, with one result per distinct group in request order. */
 export interface DeleteGroupsReply {
   readonly kind: 'delete-groups'
-  readonly groups: readonly { readonly groupId: string; readonly error: ErrorName }[]
+  readonly groups: readonly {
+    readonly groupId: string
+    readonly error: ErrorName
+    /** Set for an empty share group, which the caller must delete with `deleteShareGroup`. */
+    readonly hasShareState?: true
+  }[]
 }
 
 /** A member in a DescribeGroups response. */
