@@ -178,6 +178,7 @@ export const LAYERS: readonly Layer[] = [
       'src/broker/cluster/',
       'src/broker/metadata/internal-topics.ts',
       'src/broker/share/share-counters.ts',
+      'src/broker/share/state/lazy-share-state.ts',
       'src/protocol/',
       'src/state-machine/',
       'src/storage/',

@@ -6,6 +6,11 @@ import { MARKUP, useBrowser } from '../support/browser/console-page.ts'
 import { runCli } from '../support/clients/run-cli.ts'
 import { AdminApi } from '../support/fixtures/admin-api.ts'
 import { createConsumedTopic, offsetsOf } from '../support/fixtures/consumed-topic.ts'
+import {
+  acquireRecords,
+  createReconcilingGroup,
+  createStreamsGroup,
+} from '../support/fixtures/group-types.ts'
 
 const open = useBrowser()
 let api: AdminApi
@@ -117,4 +122,50 @@ test('opens and deletes groups with hostile IDs', async () => {
   await ui.fill({ 'Select all': true }, ui.page)
   await ui.act('Delete groups', { 'Type 2 groups to confirm': '2 groups' })
   await ui.see('No group consumes this topic')
+})
+
+test('filters by group type, and shows target assignments, tasks and the topology', async () => {
+  await createConsumedTopic(kafka, 'clicks', { sessions: 4, ranking: 6 })
+  await createReconcilingGroup(kafka, 'sessions', 'clicks')
+  await createStreamsGroup(kafka, 'ranking', 'clicks')
+  const ui = await open(api.httpUrl, 'groups/sessions?tab=members')
+  await ui.see('Partitions are moving between members')
+  await ui.see('clicks [1]', ui.row('idle'))
+  await ui.audit('group-consumer')
+  await ui.goto('groups')
+  await ui.see('Reconciling', ui.row('sessions'))
+  await ui.audit('group-types')
+  await ui.click('Streams')
+  await ui.row('sessions').waitFor({ state: 'detached' })
+  await ui.click('ranking')
+  await ui.click('Members')
+  await ui.see('0_0, 0_1', ui.row('reached'))
+  await ui.click('Topology')
+  await ui.see('ranking-changelog')
+  await ui.audit('group-streams')
+})
+
+test('sets up dead letters for a share group, redrives a rejected record and purges the queue', async () => {
+  await createConsumedTopic(kafka, 'jobs', {}, { partitions: 1 })
+  const { consumer, records } = await acquireRecords(kafka, 'workers', 'jobs', 3)
+  const ui = await open(api.httpUrl, 'groups/workers')
+  await ui.see('Start offset')
+  await ui.click('Set up dead letters')
+  await ui.audit('group-share-setup')
+  await ui.submit()
+  await consumer.acknowledge(records.slice(2), 'reject')
+  await consumer.close()
+  await run('consume dlq.jobs --count 1')
+  await ui.click('View dead letters')
+  await ui.see('record 2', ui.row('Offset rejected by client.'))
+  await ui.audit('group-share-letters')
+  await ui.click('Redrive')
+  await ui.page.getByRole('dialog').getByRole('button', { name: 'Redrive' }).click()
+  await ui.see('Sent 1 record')
+  await ui.page.keyboard.press('Escape')
+  await ui.goto('groups/workers?tab=configuration')
+  await ui.see('share.delivery.count.limit')
+  await ui.audit('group-share')
+  await ui.act('Reset offsets', {})
+  await ui.see('The group is idle')
 })

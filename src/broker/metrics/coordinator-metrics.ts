@@ -1,8 +1,11 @@
+import { groupBy } from '../../base/collections.ts'
 import type { OverloadCounts } from '../../state-machine/pending-requests.ts'
 import type { Rejection } from '../../state-machine/state-machine.ts'
 import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
+import type { Group } from '../coordinator/groups/group.ts'
 import type { TransactionCoordinator } from '../coordinator/transaction-coordinator.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { LazyShareState } from '../share/state/lazy-share-state.ts'
 import type { Series } from './metric-family.ts'
 import { countBy, counterBy, gauge, gaugeBy, type MetricFamily, prefixed } from './metric-family.ts'
 import { OVERFLOW_LABEL, type SeriesLimits } from './topic-metrics.ts'
@@ -19,6 +22,7 @@ interface HostStats {
  */
 export function coordinatorMetrics(
   groups: GroupCoordinator,
+  shareState: LazyShareState,
   transactions: TransactionCoordinator,
   registry: PartitionRegistry,
   limits: SeriesLimits,
@@ -26,7 +30,7 @@ export function coordinatorMetrics(
 ): MetricFamily[] {
   const hosts = new Map([['group', groups.host], ['transaction', transactions.host], ...services])
   return [
-    ...groupFamilies(groups, registry, limits),
+    ...groupFamilies(groups, shareState, registry, limits),
     ...transactionFamilies(transactions),
     ...hostFamilies(hosts),
   ]
@@ -34,15 +38,19 @@ export function coordinatorMetrics(
 
 function groupFamilies(
   coordinator: GroupCoordinator,
+  shareState: LazyShareState,
   registry: PartitionRegistry,
   limits: SeriesLimits,
 ): readonly MetricFamily[] {
   return [
     gaugeBy(
-      ['state'],
+      ['type', 'state'],
       'millrace_groups',
-      'Number of consumer groups that this broker coordinates, by state.',
-      () => countBy(Array.from(coordinator.groups(), ({ state }) => state)),
+      'Number of groups that this broker coordinates, by type (classic, consumer, share or streams) and state.',
+      () =>
+        [...groupBy(coordinator.groups(), ({ type }) => type)].flatMap(([type, groups]) =>
+          prefixed(type, countBy(groups.map(({ reportedState }) => reportedState))),
+        ),
     ),
     gauge(
       'millrace_group_memory_bytes',
@@ -54,42 +62,53 @@ function groupFamilies(
       'Memory limit for consumer groups (group.coordinator.memory.max.bytes).',
       () => coordinator.memory.total.capacityBytes,
     ),
-    gaugeBy(['group'], 'millrace_group_members', 'Number of members in the consumer group.', () =>
-      [...coordinator.groups()].slice(0, limits.groupsMax).map(({ id, members }) => [id, members.size]),
+    gaugeBy(['group'], 'millrace_group_members', 'Number of members in the group.', () =>
+      [...coordinator.groups()].slice(0, limits.groupsMax).map(({ id, memberCount }) => [id, memberCount]),
     ),
     gaugeBy(
       ['group', 'topic', 'partition'],
       'millrace_group_lag_records',
-      'Consumer lag: the high watermark minus the committed offset of the group.',
-      () => lagSeries(coordinator, registry, limits),
+      'Consumer lag: the high watermark minus the committed offset of the group. For a share group, the number of offsets that are not finished (the queue depth).',
+      () => lagSeries(groupLags(coordinator, shareState, registry), limits),
     ),
   ]
 }
 
-/**
- * Yields the consumer lag per group and partition, oldest group first. Lag beyond the series limits is summed
- * into one `__other` series.
- */
-function* lagSeries(
+type PartitionLags = Iterable<[topic: string, partition: number, lag: number]>
+type GroupLags = Iterable<[groupId: string, lags: PartitionLags]>
+
+/** Yields the groups whose committed offsets or share state this broker leads, oldest first. */
+function* groupLags(
   coordinator: GroupCoordinator,
+  shareState: LazyShareState,
   registry: PartitionRegistry,
-  { groupsMax, partitionsMax }: SeriesLimits,
-): Iterable<Series> {
+): GroupLags {
+  for (const group of coordinator.groups())
+    if (group.type !== 'share') yield [group.id, committedLags(group, registry)]
+  for (const table of shareState.localTables())
+    for (const [groupId] of table.groups.entries()) yield [groupId, table.lags(groupId, registry)]
+}
+
+function* committedLags(group: Group, registry: PartitionRegistry): PartitionLags {
+  for (const [topic, offsets] of group.offsets.committed)
+    for (const [partition, { offset }] of offsets) {
+      const highWatermark = registry.get(topic, partition)?.replica.highWatermark
+      if (highWatermark !== undefined) yield [topic, partition, Math.max(0, highWatermark - offset)]
+    }
+}
+
+/** Yields the lag per group and partition. Lag beyond the series limits is summed into one `__other` series. */
+function* lagSeries(groups: GroupLags, { groupsMax, partitionsMax }: SeriesLimits): Iterable<Series> {
   let groupCount = 0
   let seriesCount = 0
   let overflowSum: number | null = null
-  for (const group of coordinator.groups()) {
+  for (const [groupId, lags] of groups) {
     const hasOwnSeries = groupCount++ < groupsMax
-    for (const [topic, offsets] of group.offsets.committed) {
-      for (const [partition, { offset }] of offsets) {
-        const highWatermark = registry.get(topic, partition)?.replica.highWatermark
-        if (highWatermark === undefined) continue
-        const value = Math.max(0, highWatermark - offset)
-        if (hasOwnSeries && seriesCount < partitionsMax) {
-          seriesCount++
-          yield [group.id, topic, partition, value]
-        } else overflowSum = (overflowSum ?? 0) + value
-      }
+    for (const [topic, partition, value] of lags) {
+      if (hasOwnSeries && seriesCount < partitionsMax) {
+        seriesCount++
+        yield [groupId, topic, partition, value]
+      } else overflowSum = (overflowSum ?? 0) + value
     }
   }
   if (overflowSum !== null) yield [OVERFLOW_LABEL, OVERFLOW_LABEL, OVERFLOW_LABEL, overflowSum]

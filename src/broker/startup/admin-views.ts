@@ -39,8 +39,8 @@ export function readLocalGroups(components: BrokerComponents): LocalGroups {
       for (const group of coordinator.groups())
         yield {
           groupId: group.id,
-          type: 'classic',
-          state: group.state,
+          type: group.type,
+          state: group.reportedState,
           nodeId: registry.nodeId,
           readLags: () => readLags(components, group),
         }
@@ -49,6 +49,8 @@ export function readLocalGroups(components: BrokerComponents): LocalGroups {
 }
 
 function readLags({ registry, metadata }: BrokerComponents, group: Group) {
+  // Share state and broker-side assignments are read with Kafka requests.
+  if (group.type === 'share' || group.heartbeatGroup?.members.size) return null
   const topicIdOf = (topic: string) => metadata.image.topics.get(topic)?.id ?? null
   const lags: { topic: string; lag: number }[] = []
   for (const [topic, offsets] of group.offsets.committed)

@@ -170,7 +170,7 @@ export class BrokerHttpServer {
       authMetrics(components.security.counters),
       topicMetrics(registry, limits),
       replicationMetrics(registry, assignedCount),
-      coordinatorMetrics(coordinator, transactions, registry, limits, services),
+      coordinatorMetrics(coordinator, components.shareState, transactions, registry, limits, services),
       logMaintenanceMetrics(components.compactor.counters, components.logMaintenance, components.scrubber),
       shareMetrics(components.shareDelivery.counters, components.shareDelivery.memory),
       clockMetrics(clock),

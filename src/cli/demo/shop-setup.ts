@@ -6,7 +6,8 @@ export function shopSetupCommands(receiverUrl: string): readonly (readonly strin
       'topic create page-views --partitions 4 --config counter.enable=true',
       'topic create inventory --config cleanup.policy=compact',
       'topic create cart-reminders --delay',
-      'topic create reports',
+      'topic create reports shipping-labels',
+      'topic create dlq.shipping-labels --config errors.deadletterqueue.group.enable=true',
       'limit set api --limit 6 --window 1s',
       'limit set login --limit 5 --window 1m --algorithm sliding_window',
       'limit set search --limit 100 --window 1m --shadow',
@@ -19,6 +20,7 @@ export function shopSetupCommands(receiverUrl: string): readonly (readonly strin
       'role create analyst',
     ],
     [
+      'config set group label-printers share.auto.offset.reset=earliest share.redelivery.backoff.ms=1000 errors.deadletterqueue.topic.name=dlq.shipping-labels',
       'counter configure page-views --windows on',
       `webhook add warehouse ${receiverUrl}/warehouse --topic orders --ordering key`,
       `webhook add crm-sync ${receiverUrl}/crm/v1 --topic orders --match region=eu --retry short`,

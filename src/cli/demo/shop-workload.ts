@@ -7,6 +7,7 @@ import { Cluster } from '../../sdk/kafka/cluster.ts'
 import { commitOffsets } from '../../sdk/kafka/committed-offsets.ts'
 import { Producer } from '../../sdk/kafka/producer.ts'
 import type { OutgoingRecord } from '../../sdk/kafka/record.ts'
+import { ShareConsumer } from '../../sdk/kafka/share-consumer.ts'
 import { TransactionalProducer } from '../../sdk/kafka/transactional-producer.ts'
 import type { Io } from '../common/io/io.ts'
 
@@ -56,6 +57,7 @@ export class ShopWorkload {
         if (JSON.parse(String(value)).currency === 'XTS') throw new RangeError('unsupported currency XTS')
       }),
     ])
+    await Promise.all(times(3, (index) => this.#printLabels(`printer-${index + 1}`)))
     this.#repeat('orders', 500, () => this.#placeOrder(producer, 0))
     this.#repeat('page views', 200, () => this.#viewPages(producer))
     this.#repeat('cart reminders', 4_000, () => this.#remind(producer))
@@ -97,12 +99,32 @@ export class ShopWorkload {
     this.#clients.push(await Consumer.start({ brokers, group, topics: [topic], handler, retries: ['100ms'] }))
   }
 
+  /** Starts one worker of the demo's work queue. Some jobs are invalid, and some succeed only on a retry. */
+  async #printLabels(clientId: string): Promise<void> {
+    const cluster = await Cluster.open({
+      bootstrap: [this.#broker],
+      environment: this.#io.environment,
+      clientId,
+    })
+    this.#clients.push(cluster)
+    const consumer = new ShareConsumer(cluster, { groupId: 'label-printers', topics: ['shipping-labels'] })
+    this.#repeat('label printers', 0, async () => {
+      for (const job of await consumer.poll(1_000, 1)) {
+        await this.#sleep(200 + skewed(600))
+        const isValid = String(job.value).includes('"address":"')
+        const isJammed = job.offset % 10 === 5 && job.deliveryCount === 1
+        await consumer.acknowledge([job], !isValid ? 'reject' : isJammed ? 'release' : 'accept')
+      }
+    })
+  }
+
   #placeOrder(producer: Producer, ageMs: number): Promise<unknown> {
     const id = `order-${++this.#orderNumber}`
     const items = times(1 + skewed(3), () => ({ sku: pick(PRODUCTS), quantity: 1 + skewed(4) }))
     const cents = 900 + skewed(15_000)
     const order = { id, customer: pick(CUSTOMERS), total: cents / 100, items }
     const payment = { order: id, amount: order.total, currency: this.#orderNumber % 25 === 0 ? 'XTS' : 'EUR' }
+    const address = this.#orderNumber % 40 === 2 ? null : `${1 + skewed(90)} Mill Lane`
     const timestampMs = Date.now() - ageMs
     return Promise.all([
       producer.send('orders', {
@@ -110,6 +132,7 @@ export class ShopWorkload {
         timestampMs,
       }),
       producer.send('payments', { ...record(id, payment), timestampMs }),
+      producer.send('shipping-labels', record(id, { order: id, address })),
       ageMs === 0 &&
         this.#http.POST('/v1/counters/{namespace}', {
           params: { path: { namespace: 'sales' } },

@@ -1,9 +1,10 @@
-import { parseDeadLetterInfo } from '../../sdk/consumer/dead-letter.ts'
+import { isReferenceOnly, parseDeadLetterInfo } from '../../sdk/consumer/dead-letter.ts'
 import {
   describeDeadLetterPartitions,
   isDeadLetterTopic,
   summarizeDeadLetters,
 } from '../../sdk/consumer/dead-letter-topic.ts'
+import { readOriginalRecord } from '../../sdk/consumer/original-record.ts'
 import { recordToJson } from '../../sdk/kafka/json-record.ts'
 import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
 import { listTopics } from '../../sdk/kafka/topic-admin.ts'
@@ -54,7 +55,8 @@ async function dlqList({ output, cluster }: CliSession): Promise<void> {
  */
 async function dlqShow(session: CliSession, topic: string, { count }: ShowOptions): Promise<void> {
   const { output, cluster } = session
-  const { records, unavailable, skipped } = await unlimitedScanner(cluster)({
+  const scan = unlimitedScanner(cluster)
+  const { records, unavailable, skipped } = await scan({
     topic,
     direction: 'backward',
     recordsMax: count,
@@ -62,16 +64,27 @@ async function dlqShow(session: CliSession, topic: string, { count }: ShowOption
   for (const partition of unavailable) session.io.log(`skipped ${topic} [${partition}]: it has no leader`)
   for (const { partition, offset, reason } of skipped)
     session.io.log(`skipped ${topic} [${partition}] at offset ${offset}: ${reason}`)
-  await output.list(records.toReversed(), {
+  const letters: (ConsumedRecord & { original?: ConsumedRecord })[] = records.toReversed()
+  for (const letter of letters.filter(isReferenceOnly)) {
+    const original = await readOriginalRecord(cluster, scan, letter)
+    if (typeof original !== 'string') letter.original = original
+    else
+      session.io.log(`cannot show the original record of ${letter.partition}/${letter.offset}: ${original}`)
+  }
+  await output.list(letters, {
     empty: `no records in ${topic}`,
-    toJson: (record) => ({ ...recordToJson(record, false), origin: parseDeadLetterInfo(record.headers) }),
+    toJson: (record) => ({
+      ...recordToJson(record, false),
+      origin: parseDeadLetterInfo(record.headers),
+      original: record.original && recordToJson(record.original, false),
+    }),
     columns: [
       { title: 'OFFSET', name: true, value: (record) => `${record.partition}/${record.offset}` },
       { title: 'TIME', name: true, value: (record) => formatTimestamp(record.timestampMs) },
       { title: 'SOURCE', name: true, value: formatSource },
       { title: 'REASON', value: (record) => parseDeadLetterInfo(record.headers)?.reason },
-      { title: 'KEY', value: (record) => record.key?.toString() },
-      { title: 'VALUE', value: (record) => record.value?.toString() },
+      { title: 'KEY', value: (record) => (record.original ?? record).key?.toString() },
+      { title: 'VALUE', value: (record) => (record.original ?? record).value?.toString() },
     ],
   })
 }
@@ -90,7 +103,7 @@ export function addDlqCommands(program: CliCommand): void {
     .description('list dead-letter topics and how many records await a redrive')
     .kafkaAction(dlqList)
     .details(
-      'Lists topics whose name ends in .dlq, -dlq, .dlt or -dlt, and topics whose newest record has dead-letter headers. PENDING counts the records that have not been redriven. REASON is the most common failure reason among the newest records.',
+      'Lists topics whose name starts with dlq. or ends in .dlq, -dlq, .dlt or -dlt, and topics whose newest record has dead-letter headers. PENDING counts the records that have not been redriven. REASON is the most common failure reason among the newest records.',
     )
     .examples('millrace dlq list')
   group

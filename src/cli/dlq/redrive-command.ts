@@ -12,6 +12,7 @@ import { unlimitedScanner } from './unlimited-scanner.ts'
 interface RedriveOptions {
   readonly to?: string
   readonly onlyTo?: readonly string[]
+  readonly copyFrom?: readonly string[]
   readonly reason?: string
   readonly record?: readonly RedriveRange[]
   readonly rate?: number
@@ -32,7 +33,7 @@ async function dlqRedrive(session: CliSession, topic: string, options: RedriveOp
     shouldStop: () => interrupted.aborted,
   })
   await redrive.run()
-  const { counts, unconfirmedCounts, unroutableCount } = redrive
+  const { counts, unconfirmedCounts, unreadCounts, unroutableCount } = redrive
   const dryRun = options.dryRun === true
   for (const [target, records] of counts)
     await output.status(
@@ -47,6 +48,17 @@ async function dlqRedrive(session: CliSession, topic: string, options: RedriveOp
     throw new CliError(
       `skipped ${skipped.join(', ')}, because any writer of ${topic} can set a record's destination: confirm each destination that you expect with --only-to`,
     )
+  }
+  if (unreadCounts.size > 0) {
+    const skipped = Array.from(
+      unreadCounts,
+      ([reason, count]) => `${formatCount(count, 'record')} because ${reason}`,
+    )
+    const hint =
+      options.to === undefined
+        ? ''
+        : ': with --to, confirm each source topic that you expect with --copy-from'
+    throw new CliError(`skipped ${skipped.join('; ')}${hint}`)
   }
   if (unroutableCount > 0)
     throw new CliError(
@@ -73,6 +85,11 @@ export function addRedriveCommand(group: CliCommand): void {
     .option(
       '--only-to <topic>',
       'redrive only records whose destination is this topic; repeatable',
+      collectStrings,
+    )
+    .option(
+      '--copy-from <topic>',
+      "with --to, allow copying the records that a share group's dead letters refer to from this topic; repeatable",
       collectStrings,
     )
     .option('--reason <text>', 'redrive only records whose failure reason contains this text')

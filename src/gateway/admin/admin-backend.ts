@@ -11,7 +11,7 @@ export interface ListedGroup {
   readonly type: GroupType
   readonly state: string
   readonly nodeId: number
-  /** Only for a local group: returns the lag of each partition, or null unless this broker leads them all. */
+  /** Only for a local group: returns the lag of each partition, or null if that needs Kafka requests. */
   readLags?(): readonly { readonly topic: string; readonly lag: number }[] | null
 }
 

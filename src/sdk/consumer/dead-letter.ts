@@ -19,6 +19,8 @@ import {
 
 /** The prefix of Kafka Connect's dead-letter headers. Their numeric values are decimal strings. */
 const CONNECT_PREFIX = '__connect.errors.'
+/** The prefix of the headers that a broker sets on the dead letters of a share group (KIP-1191). */
+const SHARE_PREFIX = '__dlq.errors.'
 /**
  * The header that names the group's retry topic, so that a redriven record reaches only the group that failed
  * to process it.
@@ -39,6 +41,7 @@ const FAILURE_HEADER_PREFIXES = [
   'springDeserializerException',
   'retry.',
 ]
+const TOPIC_NAME = /^[\w.-]{1,249}$/
 const STACK_LENGTH_MAX = 4_000
 
 /** A record whose last handler attempt failed, with the error and the consumer group. */
@@ -103,12 +106,35 @@ interface DeadLetterInfo {
  * header names and do not match.
  */
 export function isDeadLetter(headers: readonly RecordHeader[]): boolean {
+  return hasClientFailure(headers) || parseShareOrigin(headers) !== null
+}
+
+function hasClientFailure(headers: readonly RecordHeader[]): boolean {
   return headers.some(({ key }) => key.startsWith(CONNECT_PREFIX) || key.startsWith('kafka_dlt-'))
 }
 
 /**
- * Parses the dead-letter headers written by Millrace, Kafka Connect or Spring Kafka. Returns null if there
- * are none.
+ * Returns the position of the record that a share group dead-lettered, or null for any other record. Only
+ * Millrace sets `topicId`. Any writer of the dead-letter topic can forge these headers.
+ */
+export function parseShareOrigin(headers: readonly RecordHeader[]) {
+  const topic = headerText(headers, `${SHARE_PREFIX}topic`) ?? ''
+  const partition = headerNumber(headers, `${SHARE_PREFIX}partition`)
+  const offset = headerNumber(headers, `${SHARE_PREFIX}offset`)
+  // A client that fails on a share group's dead letter keeps its headers and adds its own.
+  if (!TOPIC_NAME.test(topic) || partition === null || offset === null || hasClientFailure(headers))
+    return null
+  return { topic, partition, offset, topicId: headerText(headers, `${SHARE_PREFIX}topic.id`) }
+}
+
+/** Returns whether a record is a share group's dead letter without a copy of the key and value. */
+export function isReferenceOnly({ key, value, headers }: ConsumedRecord): boolean {
+  return key === null && value === null && parseShareOrigin(headers) !== null
+}
+
+/**
+ * Parses the dead-letter headers written by Millrace, a share group, Kafka Connect or Spring Kafka. Returns
+ * null if there are none.
  */
 export function parseDeadLetterInfo(headers: readonly RecordHeader[]): DeadLetterInfo | null {
   if (!isDeadLetter(headers) && headerText(headers, 'kafka_original-topic') === null) return null
@@ -118,6 +144,12 @@ export function parseDeadLetterInfo(headers: readonly RecordHeader[]): DeadLette
       if (found !== null) return found
     }
     return null
+  }
+  const origin = parseShareOrigin(headers)
+  if (origin !== null) {
+    const { topic, partition, offset } = origin
+    const [reason, group] = [text(`${SHARE_PREFIX}message`), text(`${SHARE_PREFIX}group`)]
+    return { topic, partition, offset, reason, error: null, group, redrives: 0 }
   }
   const readInteger = (connect: string, spring: string): number | null => {
     const digits = text(`${CONNECT_PREFIX}${connect}`)
@@ -175,7 +207,7 @@ export function deadLetterSource({ topic, headers }: ConsumedRecord) {
 }
 
 /** A record to produce, with its destination topic. */
-interface AddressedRecord {
+export interface AddressedRecord {
   readonly topic: string
   readonly record: OutgoingRecord
 }
@@ -189,6 +221,9 @@ export function toRedriveRecord(
   deadLetter: ConsumedRecord,
   targetTopic: string | null,
 ): AddressedRecord | null {
+  const origin = parseShareOrigin(deadLetter.headers)
+  if (origin !== null)
+    return { topic: targetTopic ?? origin.topic, record: toRequeuedRecord({ ...deadLetter, headers: [] }) }
   const info = parseDeadLetterInfo(deadLetter.headers)
   const isDelayed = deadLetterSource(deadLetter)?.kind === 'delayed'
   // A delayed record is already due, and its schedule ID could replace a newer pending record.
@@ -215,4 +250,10 @@ export function toRedriveRecord(
     topic: retryTopic,
     record: toRetryRecord(original, { attempts: 0, firstFailedMs: null }, null, null),
   }
+}
+
+/** Builds the record that returns a share group's failed record to the queue, with its redrive count raised. */
+export function toRequeuedRecord({ key, value, headers }: ConsumedRecord): OutgoingRecord {
+  const count = textHeader(REDRIVE_COUNT_HEADER, (headerNumber(headers, REDRIVE_COUNT_HEADER) ?? 0) + 1)
+  return { key, value, headers: [...headers.filter((header) => header.key !== REDRIVE_COUNT_HEADER), count] }
 }

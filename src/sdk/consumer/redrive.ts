@@ -1,14 +1,22 @@
+import { addTo } from '../../base/collections.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
 import { ClientError, ignoreClientError, isKafkaError } from '../kafka/client-error.ts'
 import type { Cluster } from '../kafka/cluster.ts'
 import { type CommittedOffset, commitOffsets } from '../kafka/committed-offsets.ts'
 import { resolveOffsetRanges } from '../kafka/offset-lookup.ts'
-import type { ConsumedRecord } from '../kafka/record.ts'
+import type { ConsumedRecord, OutgoingRecord } from '../kafka/record.ts'
 import { cursorOffset, type Scanner } from '../kafka/record-scan.ts'
 import { findTopic } from '../kafka/topic-admin.ts'
 import { TransactionalProducer } from '../kafka/transactional-producer.ts'
-import { reasonFilter, toRedriveRecord } from './dead-letter.ts'
+import {
+  type AddressedRecord,
+  isReferenceOnly,
+  parseShareOrigin,
+  reasonFilter,
+  toRedriveRecord,
+  toRequeuedRecord,
+} from './dead-letter.ts'
 import {
   type DeadLetterPartition,
   describeDeadLetterPartitions,
@@ -16,6 +24,7 @@ import {
   impliedDestinations,
   redriveGroupId,
 } from './dead-letter-topic.ts'
+import { readOriginalRecord } from './original-record.ts'
 
 /** The offsets [`offset`, `end`) of one partition of a dead-letter topic. */
 export interface RedriveRange {
@@ -41,6 +50,11 @@ interface RedriveOptions {
    * the name of the dead-letter topic implies.
    */
   readonly onlyTo?: readonly string[] | undefined
+  /**
+   * The topics whose records may be copied to `to` for the dead letters of share groups. A forged dead letter
+   * can refer to any record that the caller may read. Default: none.
+   */
+  readonly copyFrom?: readonly string[] | undefined
   readonly dryRun?: boolean
   /**
    * Reduces the maximum number of dead letters republished per transaction, so that a throttled transaction
@@ -68,6 +82,7 @@ const TRANSACTION_RECORDS_MAX = 100
 const TRANSACTION_TIMEOUT_MS = 30_000
 const PAGE_RECORDS_MAX = 1000
 const PAGE_BYTES_MAX = 4 * 1024 * 1024
+const ORIGINALS_IN_FLIGHT_MAX = 8
 const STALL_BACKOFF_MS = 100
 /** Retention of the committed offsets that track redrive progress: ten years. */
 const PROGRESS_RETENTION_MS = 10 * 365 * 86_400_000
@@ -90,6 +105,9 @@ export class Redrive {
   unroutableCount = 0
   /** The number of records per target topic that stay pending until the caller lists the topic in `onlyTo`. */
   readonly unconfirmedCounts = new Map<string, number>()
+
+  /** The number of dead letters that stay pending because their original record was not read, by reason. */
+  readonly unreadCounts = new Map<string, number>()
 
   constructor(cluster: Cluster, topic: string, options: RedriveOptions) {
     this.#cluster = cluster
@@ -223,19 +241,40 @@ export class Redrive {
         this.unconfirmedCounts.set(target.topic, (this.unconfirmedCounts.get(target.topic) ?? 0) + 1)
         continue
       }
-      if (this.#producer !== null) {
+      const outgoing = await this.#withOriginal(record, target)
+      if (typeof outgoing === 'string') addTo(this.unreadCounts, outgoing, 1)
+      else if (this.#producer !== null) {
         await this.#options.beforeSend?.()
-        const sent = this.#producer.send(target.topic, target.record)
+        const sent = this.#producer.send(target.topic, outgoing)
         // The send can fail while the next record is throttled, before the commit awaits it.
         sent.catch(() => {})
         sends.push(sent)
+        // The size of original records is not limited by the page of dead letters.
+        if (outgoing !== target.record && sends.length % ORIGINALS_IN_FLIGHT_MAX === 0)
+          await Promise.allSettled(sends)
         redriven.add(record.offset, record.offset + 1)
       }
-      this.counts.set(target.topic, (this.counts.get(target.topic) ?? 0) + 1)
+      if (typeof outgoing !== 'string') addTo(this.counts, target.topic, 1)
       this.#isStopped = this.#options.shouldStop()
       if (this.#isStopped) break
     }
     if (this.#producer !== null && sends.length > 0) await this.#commit(this.#producer, source, sends)
+  }
+
+  /**
+   * Returns the record to send for a dead letter, or the reason why there is none. For a share group, prefers
+   * the original record, because a copy has none of its headers.
+   */
+  async #withOriginal(letter: ConsumedRecord, target: AddressedRecord): Promise<OutgoingRecord | string> {
+    const source = parseShareOrigin(letter.headers)?.topic
+    if (source === undefined) return target.record
+    const { scan, copyFrom = [] } = this.#options
+    const original =
+      source === target.topic || copyFrom.includes(source)
+        ? await readOriginalRecord(this.#cluster, scan, letter)
+        : `copying from topic ${source} is not confirmed`
+    if (typeof original !== 'string') return toRequeuedRecord(original)
+    return isReferenceOnly(letter) ? original : target.record
   }
 
   /** Returns the destination of each selected record. Fails before a transaction starts if a topic is missing. */
@@ -249,6 +288,8 @@ export class Redrive {
       const target = toRedriveRecord(record, to)
       if (target !== null && onlyTo?.includes(target.topic) === false) continue
       targets.set(record, target)
+      // A missing source topic is reported with the unread records.
+      if (isReferenceOnly(record)) continue
       if (this.#producer !== null && target !== null && this.#isConfirmed(target.topic))
         await this.#cluster.topic(target.topic)
     }

@@ -14,10 +14,7 @@ export const GROUP_TYPES = ['classic', 'consumer', 'share', 'streams'] as const
 export type GroupType = (typeof GROUP_TYPES)[number]
 
 /** The tasks of a Kafka Streams thread, named `SUBTOPOLOGY_PARTITION` as in its logs. */
-export interface StreamsTasks {
-  readonly active: readonly string[]
-  readonly standby: readonly string[]
-}
+type StreamsTasks = Readonly<Record<'active' | 'standby', readonly string[]>>
 
 /** A group member and its assigned partitions. Optional fields exist only in some group types. */
 export interface MemberDescription {

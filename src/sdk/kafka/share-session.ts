@@ -8,7 +8,7 @@ import type { ConsumedRecord } from './record.ts'
 import { partitionKey, type TopicPartition } from './topic-partition.ts'
 
 const ACKNOWLEDGE_TYPES = { gap: 0, accept: 1, release: 2, reject: 3 } as const
-const ACQUIRE_MODE_RECORD_LIMIT = 1
+const ACQUIRE_MODE_EXACT_COUNT = 1
 const FETCH_BYTES_MAX = 8 * 1024 * 1024
 const EPOCH_MAX = 2 ** 31 - 1
 const EPOCH_CLOSE = -1
@@ -58,7 +58,7 @@ export class ShareSession {
       maxBytes: FETCH_BYTES_MAX,
       maxRecords,
       batchSize: maxRecords,
-      shareAcquireMode: ACQUIRE_MODE_RECORD_LIMIT,
+      shareAcquireMode: ACQUIRE_MODE_EXACT_COUNT,
       topics: toRequestTopics(partitions),
       forgottenTopicsData: forgotten.map(({ topicId, partitions }) => ({
         topicId,

@@ -18,6 +18,7 @@ const PAGES = [
   'guides/locks.md',
   'guides/dead-letters.md',
   'guides/webhooks.md',
+  'guides/work-queues.md',
 ]
 it.each(PAGES)('the commands in docs/%s produce the output shown on a three-broker cluster', async (page) => {
   expect(cluster.brokers).toHaveLength(3)

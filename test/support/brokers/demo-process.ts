@@ -9,6 +9,8 @@ export const DEMO_PAGES = [
   ['groups', 'groups', 'fulfilment'],
   ['group', 'groups/analytics', 'orders'],
   ['dead-letters', 'dead-letters/billing.dlq', 'unsupported currency'],
+  ['work-queue', 'groups/label-printers', 'printer-3'],
+  ['failed-jobs', 'dead-letters/dlq.shipping-labels', '"address":null'],
   ['delayed', 'delayed/cart-reminders.delay', 'cart-1'],
   ['webhooks', 'webhooks', 'warehouse'],
   ['webhook', 'webhooks/crm-sync', 'API v1 was retired'],

@@ -2,9 +2,10 @@ import { getOrCreate } from '../../../base/collections.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { type MemoryPool, NO_USER } from '../../../state-machine/service/memory-account.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
+import type { PartitionRegistry } from '../../partition/partition-registry.ts'
 import type { SharePartitionHeader } from './share-state-command.ts'
 import type { SharePartitionId } from './share-state-store.ts'
-import { patchProgress, type ShareProgress } from './state-runs.ts'
+import { lagOf, patchProgress, type ShareProgress } from './state-runs.ts'
 
 /** The durable state of one share-partition. Immutable. */
 export type StoredSharePartition = SharePartitionHeader & ShareProgress
@@ -61,6 +62,19 @@ export class ShareStateTable {
 
   get({ groupId, topicId, partition }: SharePartitionId): StoredSharePartition | undefined {
     return this.topicOf(groupId, topicId)?.partitions.get(partition)
+  }
+
+  /** Yields a share group's lag in the partitions that have a start offset and a replica on this broker. */
+  *lags(
+    groupId: string,
+    registry: PartitionRegistry,
+  ): Iterable<[topic: string, partition: number, lag: number]> {
+    for (const [topicId, { partitions }] of this.groups.get(groupId)?.topics ?? [])
+      for (const [index, state] of partitions) {
+        const local = registry.getById(topicId, index)
+        if (local !== undefined && state.startOffset >= 0)
+          yield [local.topic, index, lagOf(state, local.log.startOffset, local.replica.highWatermark)]
+      }
   }
 
   apply(event: ShareStateEvent): void {

@@ -35,6 +35,10 @@ export function ConfigEditor(resource: Resource) {
   )
 }
 
+function rank(config: Config): number {
+  return config.overridden ? 0 : config.source !== 'default' ? 1 : config.read_only ? 3 : 2
+}
+
 function ConfigTable(resource: Resource) {
   const path = { type: resource.type, name: resource.pathName ?? resource.name }
   const query = useQuery(
@@ -45,8 +49,6 @@ function ConfigTable(resource: Resource) {
   const filter = parameter('filter').toLowerCase()
   const isListed = ({ name, overridden }: Config) =>
     name.includes(filter) && (overridden || resource.relevant?.test(name) !== false)
-  const rank = (config: Config) =>
-    config.overridden ? 0 : config.source !== 'default' ? 1 : config.read_only ? 3 : 2
   return (
     <>
       <Filter label="Filter configs by name" />

@@ -38,7 +38,7 @@ export function RedriveAction({ topic, label, letters, reason = '' }: RedrivePro
         ['read', 'group', `${topic}.redrive`],
       ]}
       disabledReason={pending?.length === 0 ? 'These records have already been redriven.' : null}
-      initial={{ to: '', reason, onlyTo: pending && targets.filter((name) => name !== null) }}
+      initial={{ to: '', copyFrom: '', reason, onlyTo: pending && targets.filter((name) => name !== null) }}
       fields={({ bind, ...form }) => (
         <>
           {!pending && (
@@ -55,20 +55,31 @@ export function RedriveAction({ topic, label, letters, reason = '' }: RedrivePro
             }
             {...bind('to')}
           />
+          {form.values.to && (
+            <TopicField
+              label="Allow copying from"
+              hint="A share group's dead letters refer to records in its source topic. Name that topic to copy them."
+              {...bind('copyFrom')}
+            />
+          )}
           {!pending && !form.values.to && <Destinations topic={topic} {...form} />}
         </>
       )}
-      command={({ to, reason, onlyTo }) =>
+      command={({ to, copyFrom, reason, onlyTo }) =>
         cliCommand('dlq redrive', [topic], {
           to,
           reason,
+          'copy-from': to && copyFrom,
           'only-to': !to && onlyTo,
           record: pending?.map(recordId),
         })
       }
-      submit={({ to, reason, onlyTo = [] }) => {
+      submit={({ to, copyFrom, reason, onlyTo = [] }) => {
         if (!to && !ranges && onlyTo.length === 0) throw new Error('Select or enter a destination.')
-        const selection = { ...(ranges && { ranges }), ...(to ? { to } : { only_to: onlyTo }) }
+        const selection = {
+          ...(ranges && { ranges }),
+          ...(to ? { to, copy_from: copyFrom ? [copyFrom] : [] } : { only_to: onlyTo }),
+        }
         return redrive(topic, { reason, ...selection }).finally(reloadRecords)
       }}
       success="Redrive finished"
@@ -97,7 +108,7 @@ function Destinations({
     <Loaded query={query}>
       {(counts) =>
         counts.size === 0 ? (
-          <Notice>No pending record matches and has a source topic.</Notice>
+          <Notice>No pending record matches and can return to its source topic.</Notice>
         ) : (
           [...counts].map(([name, count]) => (
             <CheckField
@@ -115,12 +126,17 @@ function Destinations({
   )
 }
 
-function RedriveOutcome({ counts, unroutable }: Awaited<ReturnType<typeof redrive>>) {
+function RedriveOutcome({ counts, unread, unroutable }: Awaited<ReturnType<typeof redrive>>) {
   return (
     <>
       {[...counts].map(([name, count]) => (
         <Notice key={name} tone="good">
           Sent {formatCount(count, 'record')} to <a href={href(['topics', name])}>{name}</a>.
+        </Notice>
+      ))}
+      {[...unread].map(([reason, count]) => (
+        <Notice key={reason} tone="warning">
+          Skipped {formatCount(count, 'record')} because {reason}.
         </Notice>
       ))}
       {unroutable > 0 && (
@@ -129,13 +145,14 @@ function RedriveOutcome({ counts, unroutable }: Awaited<ReturnType<typeof redriv
           topic.
         </Notice>
       )}
-      {counts.size + unroutable === 0 && <Notice>No pending records matched.</Notice>}
+      {counts.size + unread.size + unroutable === 0 && <Notice>No pending records matched.</Notice>}
     </>
   )
 }
 
 async function redrive(topic: string, request: RedriveRequest, signal: AbortSignal | null = null) {
   const counts = new Map<string, number>()
+  const unread = new Map<string, number>()
   let unroutable = 0
   for (let body = request; body.ranges?.length !== 0; ) {
     const { data } = await api.POST('/v1/dead-letters/{topic}/redrive', {
@@ -146,8 +163,9 @@ async function redrive(topic: string, request: RedriveRequest, signal: AbortSign
     // Only the preview has unconfirmed destinations.
     for (const sent of [...data.sent, ...data.unconfirmed])
       counts.set(sent.topic, (counts.get(sent.topic) ?? 0) + sent.records)
+    for (const { reason, count } of data.unread) unread.set(reason, (unread.get(reason) ?? 0) + count)
     unroutable += data.unroutable
     body = { ...body, ranges: data.remaining }
   }
-  return { counts, unroutable }
+  return { counts, unread, unroutable }
 }

@@ -77,8 +77,8 @@ function DeadLetterTopics() {
             empty={
               <EmptyList title={next ? 'None so far: select Next to check more topics' : 'No dead letters'}>
                 <p>
-                  A record that fails after all retries goes to a dead-letter topic. Topics whose names end in
-                  .dlq or .dlt appear here.
+                  A record that fails after all retries goes to a dead-letter topic. Topics whose names start
+                  with "dlq." or end in .dlq or .dlt appear here.
                 </p>
               </EmptyList>
             }
@@ -184,7 +184,16 @@ function DeadLetterTable({
         { header: 'Failed', cell: ({ timestamp }) => <Time value={timestamp} isRelative /> },
         { header: 'Source', cell: sourceLink },
         { header: 'Reason', cell: ({ reason }) => reason && <span title={reason}>{reason}</span> },
-        { header: 'Value', kind: 'fill', cell: ({ value }) => <Preview content={value} /> },
+        {
+          header: 'Value',
+          kind: 'fill',
+          cell: (letter) =>
+            letter.original_error ? (
+              <span class="muted">Unavailable: {letter.original_error}</span>
+            ) : (
+              <Preview content={(letter.original ?? letter).value} />
+            ),
+        },
         {
           header: 'Actions',
           kind: 'actions',
@@ -212,6 +221,7 @@ function sourceLink({ source }: DeadLetter) {
 
 function DeadLetterDetails({ letter }: { readonly letter: DeadLetter }) {
   const { origin } = letter
+  const deliveries = letter.headers.find(({ key }) => key === '__dlq.errors.delivery.count')?.value
   return (
     <>
       <Properties
@@ -224,11 +234,15 @@ function DeadLetterDetails({ letter }: { readonly letter: DeadLetter }) {
               <RecordLink {...origin} />
             </div>
           ),
+          Content: letter.original
+            ? `Read from the original record in ${letter.original.topic}`
+            : letter.original_error,
+          Deliveries: typeof deliveries === 'string' && deliveries,
           'Redrives to': letter.redrive_topic,
           'Earlier redrives': letter.redrives || null,
         }}
       />
-      <RecordDetails record={letter} />
+      <RecordDetails record={letter.original ?? letter} />
     </>
   )
 }

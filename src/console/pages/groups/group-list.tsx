@@ -56,7 +56,7 @@ export function GroupList({ topic = '' }) {
         />
         <Segmented
           label="Group type"
-          options={{ '': 'Any type', ...GROUP_TYPES }}
+          options={{ '': 'Any', ...GROUP_TYPES }}
           value={type}
           onChange={(type) => setParameters({ type, cursor: '' })}
         />

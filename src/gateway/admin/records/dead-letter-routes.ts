@@ -3,6 +3,7 @@ import { type HttpRequest, jsonResponse } from '../../../extensions/api/http-rou
 import { boolean } from '../../../extensions/api/json-schemas.ts'
 import {
   deadLetterSource,
+  isReferenceOnly,
   parseDeadLetterInfo,
   reasonFilter,
   toRedriveRecord,
@@ -14,10 +15,12 @@ import {
   redriveGroupId,
   summarizeDeadLetters,
 } from '../../../sdk/consumer/dead-letter-topic.ts'
+import { readOriginalRecord } from '../../../sdk/consumer/original-record.ts'
 import { Redrive, RedriveError } from '../../../sdk/consumer/redrive.ts'
 import { ignoreClientError } from '../../../sdk/kafka/client-error.ts'
 import type { Cluster } from '../../../sdk/kafka/cluster.ts'
 import type { ConsumedRecord } from '../../../sdk/kafka/record.ts'
+import type { Scanner } from '../../../sdk/kafka/record-scan.ts'
 import { httpProblemError } from '../../http/problem.ts'
 import { TOPIC_PARAMETERS } from '../../http/record-schemas.ts'
 import { type AdminContext, adminRouteGroup } from '../admin-route.ts'
@@ -31,7 +34,7 @@ import {
   REDRIVE_REQUEST,
   REDRIVE_RESULT,
 } from './dead-letter-schemas.ts'
-import { SEARCH_QUERY, scannerOf, search } from './record-search.ts'
+import { SEARCH_QUERY, scannerOf, search, toFoundRecord } from './record-search.ts'
 
 /**
  * The time limit for inspecting or redriving dead-letter topics in one request. The request then returns its
@@ -39,6 +42,7 @@ import { SEARCH_QUERY, scannerOf, search } from './record-search.ts'
  */
 const WORK_MS_MAX = 2000
 const INSPECTED_TOPICS_MAX = 1000
+const ORIGINALS_MAX = 100
 const TEXT_LENGTH_MAX = 1024
 const READS_TOPIC = {
   requires: { operation: 'read', type: 'topic', nameParameter: 'topic' },
@@ -129,12 +133,41 @@ const searchDeadLetters = defineRoute('GET', '/v1/dead-letters/:topic/records', 
     const page = await search(
       cluster,
       request,
-      (record) => ({ ...failureOf(record), redriven: isRedriven(record) }),
+      (record) => ({
+        ...failureOf(record),
+        redriven: isRedriven(record),
+        reference: isReferenceOnly(record) ? record : null,
+      }),
       (record) => !(pending && isRedriven(record)) && hasReason(record),
     )
-    return jsonResponse(200, page)
+    const records = await withOriginals(cluster, scannerOf(cluster, request), page.records)
+    return jsonResponse(200, { ...page, records })
   },
 })
+
+/** Adds a preview of the original record to each dead letter that only refers to one, within a budget. */
+async function withOriginals<Letter extends { reference: ConsumedRecord | null }>(
+  cluster: Cluster,
+  scan: Scanner,
+  letters: readonly Letter[],
+) {
+  const deadlineMs = cluster.environment.monotonicMs() + WORK_MS_MAX
+  const completed = []
+  let readCount = 0
+  for (const { reference, ...letter } of letters) {
+    const original =
+      reference &&
+      (readCount++ < ORIGINALS_MAX && cluster.environment.monotonicMs() < deadlineMs
+        ? await readOriginalRecord(cluster, scan, reference)
+        : 'the record was not loaded with this page')
+    completed.push(
+      typeof original === 'string'
+        ? { ...letter, original_error: clip(original) }
+        : { ...letter, original: original ? toFoundRecord(original) : undefined },
+    )
+  }
+  return completed
+}
 
 function failureOf(record: ConsumedRecord) {
   const {
@@ -181,6 +214,7 @@ const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive'
     const redrive = new Redrive(cluster, request.parameters.topic, {
       ...request.body,
       onlyTo: request.body.only_to,
+      copyFrom: request.body.copy_from,
       dryRun: request.body.dry_run,
       scan: scannerOf(cluster, request),
       shouldStop: () => request.aborted.aborted || environment.monotonicMs() > deadlineMs,
@@ -193,6 +227,7 @@ const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive'
     return jsonResponse(200, {
       sent: toList(redrive.counts),
       unconfirmed: toList(redrive.unconfirmedCounts),
+      unread: Array.from(redrive.unreadCounts, ([reason, count]) => ({ reason: clip(reason), count })),
       unroutable: redrive.unroutableCount,
       remaining,
     })

@@ -17,6 +17,7 @@ import { PARTITION_PARAMETERS, TOPIC_PARAMETERS } from '../../http/record-schema
 import { EXAMPLE_PAGE, FOUND_RECORD_FIELDS, OFFSET_RANGE, SEARCH_PAGE_FIELDS } from './record-search.ts'
 
 const TEXT = { type: 'string' } as const
+const REASON_COUNT = object('FailureReason', { properties: { reason: TEXT, count: COUNT_SCHEMA } })
 
 export const REASON_FILTER = string('Select only dead letters whose failure reason contains this text.', {
   default: '',
@@ -42,10 +43,7 @@ export const DEAD_LETTER_SUMMARY = object('DeadLetterSummary', {
     {
       records: nonNegativeInteger('The number of offsets in the topic.'),
       pending: nonNegativeInteger('The number of offsets that have not been redriven.'),
-      reasons: arrayOf(
-        object('FailureReason', { properties: { reason: TEXT, count: COUNT_SCHEMA } }),
-        'The failure reasons of the newest 100 records, most frequent first.',
-      ),
+      reasons: arrayOf(REASON_COUNT, 'The failure reasons of the newest 100 records, most frequent first.'),
     },
   ),
 })
@@ -61,6 +59,12 @@ const DEAD_LETTER = object('DeadLetter', {
           name: string('The name of the group, connector, webhook, schedule or delay topic.'),
         },
       }),
+      original: object('OriginalRecord', {
+        description:
+          "A preview of the record at `origin`, for a share group's dead letter without a key and value. Requires `read` on its topic.",
+        properties: FOUND_RECORD_FIELDS,
+      }),
+      original_error: string('The reason why `original` is missing from such a dead letter.'),
       origin: object('DeadLetterOrigin', {
         description: 'The original record. Omitted if unknown.',
         properties: { topic: TEXT, partition: { type: 'integer' }, offset: { type: 'integer' } },
@@ -109,6 +113,11 @@ export const REDRIVE_REQUEST = exactObject('RedriveRequest', {
       'Redrive only the records with one of these destinations. Others stay pending. Default for `NAME.dlq`: `NAME` and `NAME.retry`.',
       { maxItems: 1000 },
     ),
+    copy_from: arrayOf(
+      TEXT,
+      "With `to`, the topics from which to copy the records that a share group's dead letters refer to. Default: none.",
+      { maxItems: 1000 },
+    ),
     dry_run: boolean('Count the records without writing them.', { default: false }),
   },
 })
@@ -122,6 +131,10 @@ export const REDRIVE_RESULT = object('RedriveResult', {
     unconfirmed: arrayOf(
       REDRIVE_COUNT,
       'The records that stay pending until you confirm their destination with `only_to`.',
+    ),
+    unread: arrayOf(
+      REASON_COUNT,
+      "A share group's dead letters that stay pending because their original record was not read.",
     ),
     unroutable: nonNegativeInteger('The number of records that were skipped because they need `to`.'),
     remaining: arrayOf(RANGE, 'Pass this value as `ranges` to continue. Empty when the redrive is complete.'),
@@ -147,7 +160,7 @@ export const DEAD_LETTER_DOCS = {
   listDeadLetterTopics: {
     summary: 'List dead-letter topics',
     description:
-      'Returns the topics that you may read and whose names end in `.dlq`, `-dlq`, `.dlt` or `-dlt`.',
+      'Returns the topics that you may read and whose names start with `dlq.` or end in `.dlq`, `-dlq`, `.dlt` or `-dlt`.',
     example: { response: { topics: [{ name: 'billing.dlq' }], next: null } },
   },
   getDeadLetterSummary: {
@@ -167,7 +180,7 @@ export const DEAD_LETTER_DOCS = {
   searchDeadLetters: {
     summary: 'List the dead letters of a topic',
     description:
-      'Works like `searchRecords`, and adds the reason, origin and redrive state of each record. Supports the headers of Millrace, Kafka Connect and Spring Kafka. If you may not describe the group `TOPIC.redrive`, `redriven` is always false.',
+      'Works like `searchRecords`, and adds the reason, origin and redrive state of each record. Supports the headers of Millrace, share groups, Kafka Connect and Spring Kafka. If you may not describe the group `TOPIC.redrive`, `redriven` is always false.',
     example: { parameters, response: { records: [EXAMPLE_LETTER], ...EXAMPLE_PAGE } },
   },
   redriveDeadLetters: {
@@ -180,6 +193,7 @@ export const DEAD_LETTER_DOCS = {
       response: {
         sent: [{ topic: 'billing.retry', records: 1 }],
         unconfirmed: [],
+        unread: [],
         unroutable: 0,
         remaining: [],
       },

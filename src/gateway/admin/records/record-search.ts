@@ -169,8 +169,7 @@ export async function search<Fields extends object>(
     header: name === undefined ? [] : [[name, text]],
   })
   if (typeof filter === 'string') throw httpProblemError('bad-request', filter)
-  const records: (ReturnType<typeof recordToJson> & { value_bytes: number; shortened: boolean } & Fields)[] =
-    []
+  const records: (ReturnType<typeof toFoundRecord> & Fields)[] = []
   let pageBytes = 0
   const page = await scannerOf(
     cluster,
@@ -187,13 +186,7 @@ export async function search<Fields extends object>(
     // Converting here keeps the work within the time slices of the scan.
     isFullAfter(record) {
       const shown = query.shorten ? shorten(record) : record
-      const shortened = sizeOf(shown) < sizeOf(record)
-      records.push({
-        ...recordToJson(shown, false),
-        value_bytes: record.value?.length ?? 0,
-        shortened,
-        ...describe(record),
-      })
+      records.push({ ...toFoundRecord(record, shown), ...describe(record) })
       pageBytes += sizeOf(shown)
       return pageBytes >= PAGE_BYTES_MAX
     },
@@ -209,6 +202,15 @@ export async function search<Fields extends object>(
     scanned_records: page.scannedRecordCount,
     skipped: page.skipped,
     unavailable_partitions: page.unavailable,
+  }
+}
+
+/** Converts a record to a search result. `shown` is the part to include. Default: a preview. */
+export function toFoundRecord(record: ConsumedRecord, shown = shorten(record)) {
+  return {
+    ...recordToJson(shown, false),
+    value_bytes: record.value?.length ?? 0,
+    shortened: sizeOf(shown) < sizeOf(record),
   }
 }
 

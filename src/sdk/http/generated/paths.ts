@@ -880,6 +880,22 @@ export type DeadLetterSource = {
   "name": string
 }
 
+/** A preview of the record at `origin`, for a share group's dead letter without a key and value. Requires `read` on its topic. */
+export type OriginalRecord = {
+  "topic": string
+  "partition": number
+  "offset": number
+  /** The record timestamp, in milliseconds since the Unix epoch, or -1 if the producer set none. */
+  "timestamp": number
+  "key": StoredContent
+  "value": StoredContent
+  "headers": (StoredHeader)[]
+  /** The size of the whole value. */
+  "value_bytes": number
+  /** Whether any part of the record is omitted. `getRecord` returns all of it. */
+  "shortened": boolean
+}
+
 /** The original record. Omitted if unknown. */
 export type DeadLetterOrigin = {
   "topic": string
@@ -912,6 +928,9 @@ export type DeadLetter = {
   /** The default destination of a redrive. If null, the redrive needs `to`. */
   "redrive_topic": string | null
   "source"?: DeadLetterSource
+  "original"?: OriginalRecord
+  /** The reason why `original` is missing from such a dead letter. */
+  "original_error"?: string
   "origin"?: DeadLetterOrigin
 }
 
@@ -959,6 +978,8 @@ export type RedriveRequest = {
   "to"?: string
   /** Redrive only the records with one of these destinations. Others stay pending. Default for `NAME.dlq`: `NAME` and `NAME.retry`. */
   "only_to"?: (string)[]
+  /** With `to`, the topics from which to copy the records that a share group's dead letters refer to. Default: none. */
+  "copy_from"?: (string)[]
   /** Count the records without writing them. */
   "dry_run"?: boolean
 }
@@ -974,6 +995,8 @@ export type RedriveResult = {
   "sent": (RedriveCount)[]
   /** The records that stay pending until you confirm their destination with `only_to`. */
   "unconfirmed": (RedriveCount)[]
+  /** A share group's dead letters that stay pending because their original record was not read. */
+  "unread": (FailureReason)[]
   /** The number of records that were skipped because they need `to`. */
   "unroutable": number
   /** Pass this value as `ranges` to continue. Empty when the redrive is complete. */

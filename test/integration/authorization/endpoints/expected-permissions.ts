@@ -221,6 +221,21 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['POST /v1/configs/broker/all', 'alter-configs cluster', { body: { unset: ['log.retention.ms'] } }],
   ),
   ...on(
+    'shareGroup',
+    ['GET /v1/groups/$.queue', 'describe group $.queue'],
+    [
+      'POST /v1/groups/$.queue/reset-offsets',
+      'read group $.queue, read topic $',
+      { body: { to: 'latest', topics: [{ topic: '$' }] } },
+    ],
+    [
+      'POST /v1/groups/$.queue/delete-offsets',
+      'delete group $.queue, read topic $',
+      { body: { topics: [{ topic: '$' }] } },
+    ],
+    ['DELETE /v1/groups/$.queue', 'delete group $.queue'],
+  ),
+  ...on(
     'group',
     [
       'GET /v1/groups',

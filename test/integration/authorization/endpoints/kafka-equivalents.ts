@@ -17,6 +17,7 @@ export type KafkaRequest = {
 const [NAME] = NAMES
 const MANAGED = `${NAME}.managed`
 const [TOPIC, BROKER, GROUP] = [2, 4, 32]
+const QUEUE = `${NAME}.queue`
 const timeoutMs = 10_000
 const DRY_RUN = { validateOnly: true, timeoutMs }
 
@@ -114,6 +115,21 @@ export const KAFKA_EQUIVALENTS: Readonly<Record<string, readonly KafkaRequest[]>
     ['OffsetDelete', 0, { groupId: NAME, topics: [{ name: NAME, partitions: [{ partitionIndex: 0 }] }] }],
   ],
   'DELETE /v1/groups/$': [['DeleteGroups', 2, { groupsNames: [NAME] }]],
+  'GET /v1/groups/$.queue': [
+    ['ShareGroupDescribe', 1, { groupIds: [QUEUE] }],
+    ['DescribeShareGroupOffsets', 1, { groups: [{ groupId: QUEUE, topics: null }] }],
+  ],
+  'POST /v1/groups/$.queue/reset-offsets': [
+    [
+      'AlterShareGroupOffsets',
+      0,
+      { groupId: QUEUE, topics: [{ topicName: NAME, partitions: [{ partitionIndex: 0, startOffset: 0 }] }] },
+    ],
+  ],
+  'POST /v1/groups/$.queue/delete-offsets': [
+    ['DeleteShareGroupOffsets', 0, { groupId: QUEUE, topics: [{ topicName: NAME }] }],
+  ],
+  'DELETE /v1/groups/$.queue': [['DeleteGroups', 2, { groupsNames: [QUEUE] }]],
 
   'GET /v1/topics/$/records/search': [fetch(NAME)],
   'GET /v1/topics/$/partitions/0/records/0': [fetch(NAME)],

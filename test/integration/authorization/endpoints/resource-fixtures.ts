@@ -52,6 +52,17 @@ export const FIXTURES = {
       return {}
     },
   },
+  shareGroup: {
+    views: ['/v1/groups/$.queue'],
+    async restore(fixture, name) {
+      await fixture.admin(`POST /v1/groups/${name}.queue/reset-offsets`, {
+        to: 'earliest',
+        topics: [{ topic: name }],
+        share: true,
+      })
+      return {}
+    },
+  },
   limit: {
     views: ['/v1/limits?domain=$', '/v1/limits/api/top?domain=$'],
     async restore(fixture, name) {
