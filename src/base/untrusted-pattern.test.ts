@@ -2,11 +2,11 @@ import { RE2JS } from 're2js'
 import { describe, expect, it } from 'vitest'
 import fc from '../../test/support/data/seeded-fast-check.ts'
 import { runSteps } from './time-slice.ts'
-import { compilePattern, type PatternMatcher } from './untrusted-pattern.ts'
+import { compilePattern, type Pattern } from './untrusted-pattern.ts'
 
 function compile(pattern: string): ((text: string) => boolean) | null {
-  const matcher = runSteps(compilePattern(pattern))
-  return typeof matcher === 'string' ? null : (text) => runSteps(matcher(text))
+  const matcher = compilePattern(pattern)
+  return typeof matcher === 'string' ? null : (text) => runSteps(matcher.matches(text))
 }
 
 describe('compilePattern', () => {
@@ -59,8 +59,8 @@ describe('compilePattern', () => {
   })
 
   it('pauses within one long text', () => {
-    const matcher = runSteps(compilePattern('(?:.*a){500}')) as PatternMatcher
-    expect([...matcher('a'.repeat(1000))].length).toBeGreaterThan(100)
+    const matcher = compilePattern('(?:.*a){500}') as Pattern
+    expect([...matcher.matches('a'.repeat(1000))].length).toBeGreaterThan(100)
   })
 
   it('matches the whole id', () => {

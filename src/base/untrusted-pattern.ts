@@ -1,11 +1,11 @@
 /**
- * Regular expressions from clients, in the RE2 syntax that Kafka accepts. Load this module with `import()`.
+ * Regular expressions from clients, in the RE2 syntax that Kafka accepts. re2js loads on first use.
  *
  * re2js parses and compiles them. Its matchers cannot pause and cache megabytes per pattern, so the compiled
  * program runs here, as a Thompson NFA. That relies on the program format of the pinned re2js version.
  */
 
-import { RE2JSException, RE2Set } from 're2js'
+import { createRequire } from 'node:module'
 import { sumBy } from './collections.ts'
 import type { Steps } from './time-slice.ts'
 
@@ -23,14 +23,23 @@ const SYNTAX_LIMITS = [
 ]
 const FOLDED_CHARACTERS_MAX = 4000
 const INSTRUCTIONS_PER_STEP = 10_000
+const ELEMENT_BYTES = 1024
 
-/** Tests whether a whole text matches, in linear time. Finish one call before you start the next. */
-export type PatternMatcher = (text: string) => Steps<boolean>
+const require = createRequire(import.meta.url)
+
+/** A valid regular expression from a client. */
+export interface Pattern {
+  /** The estimated memory use, which does not grow with the texts that are matched. */
+  readonly bytes: number
+  /** Tests whether a whole text matches, in linear time. */
+  matches(text: string): Steps<boolean>
+}
 
 /** Compiles a client's regular expression. Returns the reason if it is invalid or too large. */
-export function* compilePattern(pattern: string): Steps<PatternMatcher | string> {
+export function compilePattern(pattern: string): Pattern | string {
   const violation = checkParsingCost(pattern)
   if (violation !== null) return violation
+  const { RE2JSException, RE2Set }: typeof import('re2js') = require('re2js')
   // Unlike RE2JS.compile, a set parses and compiles separately, and skips costly optimizations.
   const set = new RE2Set()
   try {
@@ -39,12 +48,21 @@ export function* compilePattern(pattern: string): Steps<PatternMatcher | string>
     if (error instanceof RE2JSException) return error.message
     throw error
   }
-  if (isTooLarge(set.regexps[0])) return `the pattern expands to more than ${EXPANDED_SIZE_MAX} elements`
-  yield
-  set.compile()
-  yield
-  const nfa = new Nfa(set.prog.inst, set.prog.start)
-  return (text) => nfa.matches(text)
+  const size = expandedSize(set.regexps[0])
+  if (size > EXPANDED_SIZE_MAX) return `the pattern expands to more than ${EXPANDED_SIZE_MAX} elements`
+  let nfa: Nfa | undefined
+  return {
+    bytes: (size + 1) * ELEMENT_BYTES,
+    *matches(text) {
+      if (nfa === undefined) {
+        yield
+        set.compile()
+        nfa = new Nfa(set.prog.inst, set.prog.start)
+        yield
+      }
+      return yield* nfa.matches(text)
+    },
+  }
 }
 
 /** Rejects text that could take more than a few milliseconds to parse. The estimates err on the high side. */
@@ -89,16 +107,17 @@ interface SyntaxNode {
 
 const LITERAL_NODE = 2
 
-function isTooLarge(root: SyntaxNode): boolean {
+/** Stops counting above the limit. */
+function expandedSize(root: SyntaxNode): number {
   const pending = [root]
   let size = 0
   for (const node of pending) {
     size +=
       (node.subs?.length ?? 0) + (node.op === LITERAL_NODE ? node.runes.length - 1 : node.runes.length >> 8)
-    if (size > EXPANDED_SIZE_MAX) return true
+    if (size > EXPANDED_SIZE_MAX) break
     pending.push(...(node.subs ?? []))
   }
-  return false
+  return size
 }
 
 interface Instruction {

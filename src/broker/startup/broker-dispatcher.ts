@@ -4,6 +4,7 @@ import type { Environment } from '../../base/environment.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
 import { ALLOW_ALL_AUTHORIZER } from '../../security/model/access-control.ts'
+import { createTopicVisibility } from '../../security/model/permissions.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import type { AdminPorts, LogDirectory } from '../api/admin/handler-dependencies.ts'
@@ -67,6 +68,8 @@ export function createBrokerDispatcher(
     coordinator,
     topics,
     shareState: components.shareState,
+    visibilityFor: (connection) =>
+      authorizer === null ? undefined : createTopicVisibility(authorizer, connection),
     groupLocator: createCoordinatorLocator(coordinator.host, OFFSETS_TOPIC, options, components),
     transactionLocator: createCoordinatorLocator(transactions.host, TRANSACTION_TOPIC, options, components),
   })

@@ -56,6 +56,15 @@ export function createVisibilityCheck(authorizer: Authorizer, caller: Caller): P
   return createPermissionCheck(authorizer.unaudited ?? authorizer, caller)
 }
 
+/** Returns an unaudited check of the DESCRIBE permission on topics. It does not retain the caller's connection. */
+export function createTopicVisibility(
+  authorizer: Authorizer,
+  { principal, clientHost }: Caller,
+): (topic: string) => boolean {
+  const isVisible = createVisibilityCheck(authorizer, { principal, clientHost })
+  return (topic) => isVisible('describe', 'topic', topic)
+}
+
 /** Returns the first permission that is denied, or null if all are allowed. */
 export function findMissingPermission(
   isAllowed: PermissionCheck,

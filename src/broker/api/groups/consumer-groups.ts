@@ -1,3 +1,6 @@
+import { SerialQueue } from '../../../base/serial-queue.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
+import { compilePattern } from '../../../base/untrusted-pattern.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
 import { type ApiError, invalidRequest } from '../../../protocol/error-codes.ts'
 import {
@@ -6,6 +9,7 @@ import {
 } from '../../../protocol/generated/consumer-groups.ts'
 import { CONSUMER_GROUP } from '../../coordinator/groups/consumer/consumer-group.ts'
 import { consumerHeartbeat, isFullRequest } from '../../coordinator/groups/consumer/consumer-heartbeat.ts'
+import { invalidPattern } from '../../coordinator/groups/consumer/pattern-subscriptions.ts'
 import { JOIN_EPOCH, STATIC_LEAVE_EPOCH } from '../../coordinator/groups/heartbeat/member.ts'
 import { NO_PARTITIONS } from '../../coordinator/groups/heartbeat/partitions.ts'
 import { checkTopicNames } from '../../coordinator/groups/heartbeat/subscribing-group.ts'
@@ -20,12 +24,19 @@ const MEMBER_TYPES = { classic: 0, consumer: 1 }
 export function consumerGroupHandlers(
   ports: GroupApiPorts,
 ): HandlersFor<'ConsumerGroupHeartbeat' | 'ConsumerGroupDescribe'> {
+  const checkPattern = createPatternCheck(ports)
   return {
     async ConsumerGroupHeartbeat(request, context) {
+      const pattern = request.subscribedTopicRegex
+      const client = {
+        ...clientOf(context),
+        canDescribe: ports.visibilityFor?.(context.connection),
+        patternError: pattern ? await checkPattern(pattern) : null,
+      }
       const result =
         validateHeartbeat(request, context.apiVersion) ??
         (await runHeartbeat(ports, request, (group, decision) =>
-          consumerHeartbeat(group, request, clientOf(context), decision),
+          consumerHeartbeat(group, request, client, decision),
         ))
       return Object.assign(defaultConsumerGroupHeartbeatResponse(), result)
     },
@@ -49,6 +60,18 @@ export function consumerGroupHandlers(
         }),
       }),
   }
+}
+
+/** Returns a function that validates patterns. All clients share one time slice, as parsing can take 5 ms. */
+function createPatternCheck({ environment }: GroupApiPorts): (pattern: string) => Promise<ApiError | null> {
+  const queue = new SerialQueue()
+  const timeSlice = new TimeSlice(environment)
+  return (pattern) =>
+    queue.run(async () => {
+      if (timeSlice.isExpired) await timeSlice.next()
+      const compiled = compilePattern(pattern)
+      return typeof compiled === 'string' ? invalidPattern(compiled) : null
+    })
 }
 
 function validateHeartbeat(

@@ -1,6 +1,7 @@
 import type { Environment } from '../../../base/environment.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { GroupCoordinator } from '../../coordinator/group-coordinator.ts'
+import type { TopicVisibility } from '../../coordinator/groups/group-types.ts'
 import type { ConnectionInfo } from '../../net/handler.ts'
 import type { LazyShareState } from '../../share/state/lazy-share-state.ts'
 
@@ -45,6 +46,8 @@ export interface GroupApiPorts {
   readonly coordinator: GroupCoordinator
   readonly shareState: Pick<LazyShareState, 'open'>
   readonly topics: TopicResolver
+  /** Returns a check of a client's DESCRIBE permission on topics. Default: every topic is visible. */
+  readonly visibilityFor?: (connection: ConnectionInfo) => TopicVisibility
   readonly groupLocator: CoordinatorLocator
   /** Finds transaction coordinators. Null if this broker does not coordinate transactions. */
   readonly transactionLocator: CoordinatorLocator | null

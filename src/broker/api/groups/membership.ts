@@ -53,14 +53,18 @@ function rejectIfSessionEnded<Reply>(
  * - 7: a missing protocol name is null instead of empty.
  * - 9: a rejoining group leader can be instructed to skip the assignment (F11).
  */
-export function joinGroupHandler({ coordinator, environment }: GroupApiPorts): Handler<'JoinGroup'> {
+export function joinGroupHandler({
+  visibilityFor,
+  coordinator,
+  environment,
+}: GroupApiPorts): Handler<'JoinGroup'> {
   return (request, context) => {
     const { apiVersion, connection } = context
     const { memberId } = request
     if (!context.tryPark(WAITING_REQUEST_BYTES))
       return joinResponse({ rejected: 'overloaded' }, memberId, apiVersion)
     return coordinator
-      .submit(joinCommand(request, context), connection)
+      .submit({ ...joinCommand(request, context), canDescribe: visibilityFor?.(connection) }, connection)
       .then((reply) =>
         joinResponse(rejectIfSessionEnded(reply, connection, environment), memberId, apiVersion),
       )
@@ -124,7 +128,11 @@ function joinResponse(
  * Versions:
  * - 5: the member must send its protocol type and name.
  */
-export function syncGroupHandler({ coordinator, environment }: GroupApiPorts): Handler<'SyncGroup'> {
+export function syncGroupHandler({
+  visibilityFor,
+  coordinator,
+  environment,
+}: GroupApiPorts): Handler<'SyncGroup'> {
   return (request, context) => {
     const { apiVersion, connection } = context
     if (
@@ -134,7 +142,7 @@ export function syncGroupHandler({ coordinator, environment }: GroupApiPorts): H
       return { ...defaultSyncGroupResponse(), errorCode: ERROR_CODES.INCONSISTENT_GROUP_PROTOCOL }
     if (!context.tryPark(WAITING_REQUEST_BYTES)) return syncResponse({ rejected: 'overloaded' })
     return coordinator
-      .submit(syncCommand(request), connection)
+      .submit({ ...syncCommand(request), canDescribe: visibilityFor?.(connection) }, connection)
       .then((reply) => syncResponse(rejectIfSessionEnded(reply, connection, environment)))
   }
 }

@@ -1,5 +1,4 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
-import type { PatternMatcher } from '../../../base/untrusted-pattern.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   defaultListTransactionsResponse,
@@ -29,8 +28,9 @@ export function listTransactionsHandler({
     const unknownStateFilters = stateFilters.filter((name) => !isState(name))
     if (states.length === 0 && unknownStateFilters.length > 0) return { ...response, unknownStateFilters }
     const pattern = request.transactionalIdPattern ?? ''
-    const matches = pattern === '' ? null : await compile(pattern, timeSlice)
-    if (typeof matches === 'string') return { ...response, errorCode: ERROR_CODES.INVALID_REGULAR_EXPRESSION }
+    const filter =
+      pattern === '' ? null : (await import('../../../base/untrusted-pattern.ts')).compilePattern(pattern)
+    if (typeof filter === 'string') return { ...response, errorCode: ERROR_CODES.INVALID_REGULAR_EXPRESSION }
     const listed = await transactions.list({
       states: new Set(states),
       producerIds: new Set(request.producerIdFilters),
@@ -39,17 +39,12 @@ export function listTransactionsHandler({
     if ('rejected' in listed) return { ...response, errorCode: coordinatorErrorCode(listed.rejected) }
     const transactionStates: ListTransactionsResponseTransactionState[] = []
     for (const { transactionalId, producerId, state } of listed) {
-      if (matches === null || (await timeSlice.run(matches(transactionalId))))
+      if (filter === null || (await timeSlice.run(filter.matches(transactionalId))))
         transactionStates.push({ transactionalId, producerId, transactionState: state })
       if (timeSlice.isExpired) await timeSlice.next()
     }
     return { ...response, unknownStateFilters, transactionStates }
   }
-}
-
-async function compile(pattern: string, timeSlice: TimeSlice): Promise<PatternMatcher | string> {
-  const { compilePattern } = await import('../../../base/untrusted-pattern.ts')
-  return timeSlice.run(compilePattern(pattern))
 }
 
 function isState(name: string): name is TransactionState {

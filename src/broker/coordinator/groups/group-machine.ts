@@ -174,7 +174,8 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
       group.heartbeatGroup?.resume(decision)
       group.load(context.monotonicMs)
       for (const member of group.members.values()) scheduleSessionCheck(group, member.deadlineMs, decision)
-      if (group.members.size > this.#config.membersMax) rebalance(group, false, decision)
+      const wasDowngraded = group.members.size > 0 && group.leader === null
+      if (wasDowngraded || group.members.size > this.#config.membersMax) rebalance(group, false, decision)
     }
     this.#isReplaying = false
     this.#setRetentionTimer(decision)

@@ -119,12 +119,16 @@ interface OperationCommand {
   readonly operation: GroupOperation
 }
 
+/** Returns whether a client may describe a topic under the current ACLs. Undefined without authorization. */
+export type TopicVisibility = ((topic: string) => boolean) | undefined
+
 /** A membership request of the classic protocol. */
 export type ClassicCommand = JoinCommand | SyncCommand | HeartbeatCommand | LeaveCommand
 
 /** A JoinGroup request. The reply is delayed until the next generation starts. */
 export interface JoinCommand {
   readonly kind: 'join'
+  readonly canDescribe?: TopicVisibility
   readonly groupId: string
   /** Empty to request a new member ID. */
   readonly memberId: string
@@ -154,6 +158,7 @@ export interface JoinCommand {
  */
 export interface SyncCommand extends MemberCommand {
   readonly kind: 'sync'
+  readonly canDescribe?: TopicVisibility
   /** The protocol type in the SyncGroup request, or null if the client sent none. */
   readonly protocolType: string | null
   readonly protocol: string | null

@@ -2,24 +2,28 @@ import type { RequestOf, ResponseOf } from '../../../../protocol/api.ts'
 import { type ApiError, apiError } from '../../../../protocol/error-codes.ts'
 import type { Group } from '../group.ts'
 import type { GroupDecisionBuilder } from '../group-decision-builder.ts'
+import type { TopicVisibility } from '../group-types.ts'
 import {
-  applyHeartbeat,
+  COMPUTING_INTERVAL_MS_MAX,
   checkGroupSize,
   checkMemberEpoch,
   mergeMetadata,
   UNKNOWN_MEMBER,
 } from '../heartbeat/heartbeat.ts'
-import {
-  type CurrentAssignment,
-  JOIN_EPOCH,
-  LEAVE_EPOCH,
-  type MemberMetadata,
-  STATIC_LEAVE_EPOCH,
-} from '../heartbeat/member.ts'
-import { fromTopicList, NO_PARTITIONS, toTopicList } from '../heartbeat/partitions.ts'
+import { JOIN_EPOCH, LEAVE_EPOCH, type MemberMetadata, STATIC_LEAVE_EPOCH } from '../heartbeat/member.ts'
+import { fromTopicList, toTopicList } from '../heartbeat/partitions.ts'
 import { normalizeTopicNames } from '../heartbeat/subscribing-group.ts'
 import { CONSUMER_GROUP, type ConsumerGroup, type ConsumerMember } from './consumer-group.ts'
 import { CONSUMER_RECORDS } from './consumer-records.ts'
+import { forSuccessor, updateMember } from './member-update.ts'
+import { upgrade } from './migration.ts'
+
+/** What the request handler has determined about a heartbeat and its sender. */
+interface HeartbeatContext extends Pick<MemberMetadata, 'clientId' | 'clientHost'> {
+  readonly canDescribe?: TopicVisibility
+  /** Why the request's pattern is invalid. As in Kafka, errors about the group and the member come first. */
+  readonly patternError?: ApiError | null
+}
 
 type Request = RequestOf<'ConsumerGroupHeartbeat'>
 type Result = ApiError | Omit<ResponseOf<'ConsumerGroupHeartbeat'>, keyof ApiError | 'throttleTimeMs'>
@@ -28,7 +32,7 @@ type Result = ApiError | Omit<ResponseOf<'ConsumerGroupHeartbeat'>, keyof ApiErr
 export function consumerHeartbeat(
   entry: Group,
   request: Request,
-  client: Pick<MemberMetadata, 'clientId' | 'clientHost'>,
+  client: HeartbeatContext,
   decision: GroupDecisionBuilder,
 ): Result {
   const { memberEpoch, instanceId, serverAssignor, subscribedTopicNames: names } = request
@@ -39,7 +43,8 @@ export function consumerHeartbeat(
       `ServerAssignor ${serverAssignor.slice(0, 255)} is not supported. Supported assignors: ${assignors.join(', ')}.`,
     )
   const isJoin = memberEpoch === JOIN_EPOCH
-  const group = CONSUMER_GROUP.open(entry, isJoin)
+  const isUpgrade = isJoin && entry.state !== 'Empty'
+  const group = isUpgrade ? CONSUMER_GROUP.create(entry) : CONSUMER_GROUP.open(entry, isJoin)
   if ('errorCode' in group) return group
   if (memberEpoch < 0) return leave(group, request, decision)
   const memberId = request.memberId || decision.context.uniqueId()
@@ -47,32 +52,42 @@ export function consumerHeartbeat(
   const member = replaced ?? group.members.get(memberId)
   const reported = request.topicPartitions && fromTopicList(request.topicPartitions)
   const previous = member?.metadata ?? group.defaultMetadata()
-  const metadata = mergeMetadata(previous, {
+  const { canDescribe } = client
+  // The ACL check of the request does not cover the topics that a joining member inherits.
+  const isTakeover = isJoin || previous.classicMemberMetadata !== null
+  const inheritedNames = isTakeover && canDescribe ? previous.subscribedTopicNames.filter(canDescribe) : null
+  const base =
+    previous.classicMemberMetadata === null ? previous : { ...previous, classicMemberMetadata: null }
+  const metadata = mergeMetadata(base, {
     clientId: client.clientId,
     clientHost: client.clientHost,
     instanceId,
     serverAssignor,
     rackId: request.rackId,
     rebalanceTimeoutMs: request.rebalanceTimeoutMs === -1 ? null : request.rebalanceTimeoutMs,
-    subscribedTopicNames: names && normalizeTopicNames(names),
+    subscribedTopicNames: names === null ? inheritedNames : normalizeTopicNames(names),
     subscribedTopicRegex: request.subscribedTopicRegex,
   })
   const error =
     checkGroupSize(group, member?.id ?? memberId, decision) ??
     (isJoin ? checkReleased(replaced) : checkIdentity(group, request)) ??
     checkMemberEpoch(member, memberEpoch, reported) ??
+    client.patternError ??
+    group.patterns.check(metadata.subscribedTopicRegex, isJoin, decision) ??
     group.checkCapacity(memberId, metadata)
   if (error !== null) return error
-  if (replaced !== undefined) replaceStaticMember(group, replaced, memberId, decision)
-  const isSubscriptionChanged = metadata.subscribedTopicNames !== previous.subscribedTopicNames
-  const result = applyHeartbeat(group, { memberId, metadata, reported, isSubscriptionChanged }, decision)
+  if (isUpgrade)
+    return upgrade(group, metadata, decision) ?? consumerHeartbeat(entry, request, client, decision)
+  const result = updateMember(group, { memberId, metadata, reported, replaced, canDescribe }, decision)
   if ('errorCode' in result) return result
   const { epoch, assigned } = result.member.current
   const hasAssignment = result.isAssignmentChanged || isFullRequest(request)
   return {
     memberId,
     memberEpoch: epoch,
-    heartbeatIntervalMs: result.heartbeatIntervalMs,
+    heartbeatIntervalMs: group.patterns.isUnresolved(metadata.subscribedTopicRegex)
+      ? Math.min(result.heartbeatIntervalMs, COMPUTING_INTERVAL_MS_MAX)
+      : result.heartbeatIntervalMs,
     assignment: hasAssignment ? { topicPartitions: toTopicList(assigned) } : null,
   }
 }
@@ -91,6 +106,8 @@ function checkIdentity(group: ConsumerGroup, request: Request): ApiError | null 
 
 function checkReleased(holder: ConsumerMember | undefined): ApiError | null {
   if (holder === undefined || holder.current.epoch === STATIC_LEAVE_EPOCH) return null
+  // A classic static member does not leave when it shuts down.
+  if (holder.metadata.classicMemberMetadata !== null) return null
   return apiError(
     'UNRELEASED_INSTANCE_ID',
     'The instance ID is in use. Its member must leave or time out first.',
@@ -113,28 +130,4 @@ function leave(group: ConsumerGroup, request: Request, decision: GroupDecisionBu
     group.deadlines.trackRevocation(member, decision)
   }
   return { memberId, memberEpoch, heartbeatIntervalMs: 0, assignment: null }
-}
-
-/** Moves a static member's metadata, target and partitions to the member ID of its next instance. */
-function replaceStaticMember(
-  group: ConsumerGroup,
-  holder: ConsumerMember,
-  memberId: string,
-  decision: GroupDecisionBuilder,
-): void {
-  const { id, metadata, target, current } = holder
-  const namesake = group.members.get(memberId)
-  if (namesake !== undefined && namesake !== holder) group.removeMembers([namesake], decision)
-  group.writeMemberTombstones(id, decision)
-  group.write(CONSUMER_RECORDS.member, memberId, metadata, decision)
-  group.write(CONSUMER_RECORDS.target, memberId, target ?? NO_PARTITIONS, decision)
-  group.write(CONSUMER_RECORDS.current, memberId, forSuccessor(current, JOIN_EPOCH), decision)
-}
-
-/** A static member's next instance has nothing to revoke, and owns its partitions from epoch 0 (KIP-1251). */
-function forSuccessor(current: CurrentAssignment, epoch: number): CurrentAssignment {
-  const assigned = new Map<string, Map<number, number>>()
-  for (const [topicId, epochs] of current.assigned)
-    assigned.set(topicId, new Map(Array.from(epochs.keys(), (partition) => [partition, JOIN_EPOCH])))
-  return { ...current, epoch, assigned, revoking: NO_PARTITIONS }
 }

@@ -68,6 +68,11 @@ export const CONSUMER_RECORDS = {
       revoking: fromOwnedList(value.partitionsPendingRevocation, value.memberEpoch),
     }),
   ),
+  pattern: recordType(
+    16,
+    codecs.readConsumerGroupRegularExpressionValue,
+    codecs.writeConsumerGroupRegularExpressionValue,
+  ),
 }
 
 function toOwnedList(owned: OwnedPartitions): OwnedList {

@@ -8,7 +8,7 @@ import { isSamePartitions, isSubset, NO_PARTITIONS, type Partitions } from './pa
 import { reconcile } from './reconciliation.ts'
 
 /** The longest heartbeat interval while a target is being computed, so that members receive it soon. */
-const COMPUTING_INTERVAL_MS_MAX = 500
+export const COMPUTING_INTERVAL_MS_MAX = 500
 
 export const UNKNOWN_MEMBER = apiError(
   'UNKNOWN_MEMBER_ID',

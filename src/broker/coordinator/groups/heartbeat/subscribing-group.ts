@@ -50,7 +50,7 @@ export abstract class SubscribingGroup<Metadata extends SubscriberMetadata> exte
   protected abstract assignor(decision: GroupDecisionBuilder): Assignor
 
   /** Returns the sorted lists of topic names that together form a member's subscription. */
-  protected topicListsOf(metadata: Metadata): readonly (readonly string[])[] {
+  protected topicListsOf({ metadata }: HeartbeatMember<Metadata>): readonly (readonly string[])[] {
     return [metadata.subscribedTopicNames]
   }
 
@@ -63,15 +63,13 @@ export abstract class SubscribingGroup<Metadata extends SubscriberMetadata> exte
   }
 
   override mayOwn(
-    { metadata }: HeartbeatMember<Metadata>,
+    member: HeartbeatMember<Metadata>,
     topicId: string,
     decision: GroupDecisionBuilder,
   ): boolean {
     const name = decision.catalog.byId.get(topicId)?.name
     if (name === undefined) return !this.confirmCatalog(decision)
-    return this.topicListsOf(metadata).some(
-      (names) => names[partitionPoint(names, (other) => other < name)] === name,
-    )
+    return this.topicListsOf(member).some((names) => hasTopicName(names, name))
   }
 
   /** Returns an error if storing a member's metadata would exceed the topic or memory limits, otherwise null. */
@@ -80,6 +78,11 @@ export abstract class SubscribingGroup<Metadata extends SubscriberMetadata> exte
     const names = metadata.subscribedTopicNames
     const growthBytes = this.growthBytes(memberId, metadata)
     if (this.#subscriptions.has(JSON.stringify(names))) return checkMemory(this, growthBytes)
+    return this.checkTopicCapacity(names, growthBytes)
+  }
+
+  /** Returns an error unless the group can store another list of topics and `growthBytes` more. */
+  checkTopicCapacity(names: readonly string[], growthBytes: number): ApiError | null {
     if (this.#topicCounts.size + names.filter((name) => !this.isSubscribedTo(name)).length > GROUP_TOPICS_MAX)
       return apiError(
         'GROUP_MAX_SIZE_REACHED',
@@ -125,8 +128,9 @@ export abstract class SubscribingGroup<Metadata extends SubscriberMetadata> exte
     const partitionCounts = new Map<string, number>()
     const idsByList = new Map<readonly string[], string[]>()
     const members: AssignorMember[] = []
-    for (const { id, metadata, target } of snapshot) {
-      const lists = this.topicListsOf(metadata)
+    for (const member of snapshot) {
+      const { id, metadata, target } = member
+      const lists = this.topicListsOf(member)
       for (const names of lists) {
         if (idsByList.has(names)) continue
         const ids: string[] = []
@@ -147,7 +151,13 @@ export abstract class SubscribingGroup<Metadata extends SubscriberMetadata> exte
   }
 }
 
-function topicListBytes(names: readonly string[]): number {
+/** Returns whether a sorted list of topic names includes `name`. */
+export function hasTopicName(names: readonly string[], name: string): boolean {
+  return names[partitionPoint(names, (other) => other < name)] === name
+}
+
+/** Estimates the heap size of one distinct subscription in a group. */
+export function topicListBytes(names: readonly string[]): number {
   return sumBy(names, (name) => TOPIC_BYTES + 4 * name.length)
 }
 
