@@ -16,15 +16,15 @@ export function validateAcknowledgements(
   isRenewAck: boolean,
 ): ApiError | null {
   const typeMax = isRenewAck ? ACKNOWLEDGE_TYPE.renew : ACKNOWLEDGE_TYPE.reject
-  let previousOffset = Number.NEGATIVE_INFINITY
+  let offsetMin = -1
   for (const { firstOffset, lastOffset, acknowledgeTypes: types } of batches) {
-    if (firstOffset > lastOffset || firstOffset <= previousOffset)
+    if (firstOffset > lastOffset || firstOffset < offsetMin)
       return apiError('INVALID_REQUEST', 'Acknowledged offsets must be ascending and must not overlap')
     if (types.length !== 1 && types.length !== lastOffset - firstOffset + 1)
       return apiError('INVALID_REQUEST', 'A range needs one acknowledge type, or one for each offset')
     if (types.some((type) => type < 0 || type > typeMax))
       return apiError('INVALID_REQUEST', 'An acknowledge type must be 0 to 3, or 4 with IsRenewAck')
-    previousOffset = lastOffset
+    offsetMin = lastOffset + 1
   }
   return null
 }

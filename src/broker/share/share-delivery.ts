@@ -69,11 +69,7 @@ export class ShareDelivery {
     if (error !== null) return rejectFetch(error, options, body.maxWaitMs, context)
     const request = new ShareRequest(options, this.#state, session, context)
     const fetch = new PendingShareFetch(request, body)
-    const { stored } = await this.#acknowledge(
-      request,
-      body,
-      named.filter(({ batches }) => batches.length > 0),
-    )
+    const { stored } = await this.#acknowledge(request, body, named)
     // Released records have the lowest offsets, but are deliverable only once the release is durable.
     if (named.some(hasRelease)) await stored
     return fetch.run(stored)
@@ -109,7 +105,7 @@ export class ShareDelivery {
 
   /** Applies acknowledgements. If the request closes its session, releases the remaining locks afterwards. */
   async #acknowledge(request: ShareRequest, body: AcknowledgeBody, named: readonly NamedPartition[]) {
-    const applied = await request.acknowledge(named, body.isRenewAck)
+    const applied = await request.acknowledge(hasAcknowledgements(body) ? named : [], body.isRenewAck)
     if (body.shareSessionEpoch === CLOSING_EPOCH)
       await Promise.all([applied.stored, ...(await this.#releaseLocks(request.session, request.timeSlice))])
     return applied
@@ -172,7 +168,7 @@ function hasTooManyPartitions(topics: readonly { readonly partitions: readonly u
   return sumBy(topics, ({ partitions }) => partitions.length) > SESSION_PARTITIONS_MAX
 }
 
-function hasAcknowledgements({ topics }: FetchBody): boolean {
+function hasAcknowledgements({ topics }: AcknowledgeBody): boolean {
   return topics.some(({ partitions }) => partitions.some((named) => named.acknowledgementBatches.length > 0))
 }
 

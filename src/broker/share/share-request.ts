@@ -168,6 +168,7 @@ export class ShareRequest {
     if (malformed !== null) return malformed
     const partition = this.resolve(target)
     if (typeof partition === 'number') return outcomeOf(partition)
+    if (batches.length === 0) return null
     const { groupId, owner } = this.session
     return this.state.partitions.get(groupId, target.key)?.acknowledge(owner, batches) ?? NOT_LOADED
   }

@@ -166,7 +166,7 @@ export class ShareWindow {
   ): 'applied' | 'beyond-window' | 'not-acquired' | 'renew-disabled' {
     const { isRenewEnabled, lockDurationMs, deadLetter } = this.#settings()
     for (const { firstOffset, lastOffset, acknowledgeTypes } of batches) {
-      if (lastOffset >= this.endOffset) return 'beyond-window'
+      if (lastOffset >= this.endOffset) return this.#runs.length > 0 ? 'beyond-window' : 'not-acquired'
       if (!this.isHeldBy(owner, firstOffset, lastOffset)) return 'not-acquired'
       if (!isRenewEnabled && acknowledgeTypes.includes(ACKNOWLEDGE_TYPE.renew)) return 'renew-disabled'
     }

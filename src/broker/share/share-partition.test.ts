@@ -1,0 +1,103 @@
+import { setImmediate as settle } from 'node:timers/promises'
+import { expect, it } from 'vitest'
+import { ByteAccount } from '../../base/byte-account.ts'
+import { EMPTY_SOURCE } from '../../base/byte-source.ts'
+import { ManualEnvironment } from '../../base/environment.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { staticGroupSettings } from '../options/group-settings.ts'
+import { DelayedFetch } from '../partition/purgatory.ts'
+import { ACKNOWLEDGE_TYPE } from './acknowledgements.ts'
+import { ShareCounters } from './share-counters.ts'
+import { type ShareLog, SharePartition } from './share-partition.ts'
+import type { ShareStateWrite, ShareWriteResult } from './state/share-state-store.ts'
+
+const { accept, release, reject } = ACKNOWLEDGE_TYPE
+
+function setUp(configs = {}) {
+  const environment = new ManualEnvironment()
+  const memory = new ByteAccount(1000)
+  const writes: (ShareStateWrite & { resolve(result: ShareWriteResult): void })[] = []
+  const log: ShareLog = {
+    isLeader: true,
+    startOffset: 0,
+    readEndOffset: 10,
+    listBatches: async (range) => [{ ...range, kind: 'records', byteLength: 100 }],
+    read: async ({ endOffset }) => ({ source: EMPTY_SOURCE, endOffset }),
+    copyRecords: async () => [],
+  }
+  const settings = staticGroupSettings({}, configs)('group').share
+  const share = new SharePartition(
+    {
+      log,
+      environment,
+      memory,
+      counters: new ShareCounters(),
+      settings: () => settings,
+      write: (write) => new Promise((resolve) => writes.push({ ...write, resolve })),
+      onClosed: () => {},
+    },
+    { stateEpoch: 1, startOffset: 0, runs: [] },
+  )
+  const acquire = () =>
+    share.acquire({ owner: 'a', maxRecords: 10, batchSize: 10, isRecordLimit: false }, 1000)
+  const acknowledge = (...acknowledgeTypes: number[]) =>
+    share.acknowledge('a', [{ firstOffset: 0, lastOffset: acknowledgeTypes.length - 1, acknowledgeTypes }])
+  const complete = (result: ShareWriteResult) => {
+    writes.shift()!.resolve(result)
+    return settle()
+  }
+  return { share, log, environment, memory, writes, acquire, acknowledge, complete }
+}
+
+it.each(['fenced', 'unavailable'] as const)(
+  'closes and frees its resources if a write is %s',
+  async (result) => {
+    const { share, environment, memory, acquire, acknowledge, complete } = setUp()
+    await acquire()
+    const acknowledged = acknowledge(accept)
+    await complete(result)
+    expect(await acknowledged).toMatchObject({ errorCode: ERROR_CODES.NOT_LEADER_OR_FOLLOWER })
+    expect([share.isOpen, memory.usedBytes, environment.pendingTimers]).toEqual([false, 0, 0])
+  },
+)
+
+it('wakes a waiting fetch once an expiry is stored', async () => {
+  const { share, environment, acquire, complete } = setUp()
+  await acquire()
+  new DelayedFetch(1, () => {}).watch(share.waiters)
+  environment.advance(30_000)
+  expect(share.waiters.count).toBe(1)
+  await complete('stored')
+  expect(share.waiters.count).toBe(0)
+})
+
+it('counts no delivery for records that could not be read', async () => {
+  const { log, acquire } = setUp()
+  log.read = async () => null
+  expect((await acquire()).errorCode).toBe(ERROR_CODES.KAFKA_STORAGE_ERROR)
+  log.read = async ({ baseOffset }) => ({ source: EMPTY_SOURCE, endOffset: baseOffset + 5 })
+  for (const firstOffset of [0, 5])
+    expect((await acquire()).ranges).toEqual([{ firstOffset, lastOffset: firstOffset + 4, deliveryCount: 1 }])
+})
+
+it('retries a blocked dead letter until it is stored', async () => {
+  const { environment, writes, acquire, acknowledge, complete } = setUp({
+    'errors.deadletterqueue.topic.name': 'dlq.a',
+  })
+  await acquire()
+  void acknowledge(accept, reject)
+  await complete('stored')
+  await complete('blocked')
+  environment.advance(1000)
+  await settle()
+  expect(writes).toMatchObject([{ startOffset: 1, deadLetters: [{ offset: 1, cause: 'rejected' }] }])
+  await complete('stored')
+  expect(writes).toEqual([])
+})
+
+it('closes if its window outgrows the memory limit', async () => {
+  const { share, memory, acquire, acknowledge } = setUp()
+  await acquire()
+  void acknowledge(release, accept, release, accept, release, accept, release)
+  expect([share.isOpen, memory.usedBytes]).toEqual([false, 0])
+})
