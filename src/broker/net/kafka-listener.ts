@@ -27,7 +27,7 @@ import { UnreadResponseLimiter } from './unread-response-limiter.ts'
 
 const SWEEP_INTERVAL_MS = 5000
 const IDLE_MS_MAX = 10 * 60 * 1000
-const FIRST_BYTE_TIMEOUT_MS = 5000
+const FIRST_BYTE_TIMEOUT_MS = 30_000
 const AUTHENTICATION_TIMEOUT_MS = 10_000
 /** The request memory budget shared by all unauthenticated clients of a listener. */
 const UNAUTHENTICATED_BYTES_MAX = 16 * 1024 * 1024

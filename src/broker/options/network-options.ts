@@ -23,7 +23,7 @@ export const networkOptions = {
     'Time without a request after which a connection is closed, in milliseconds.',
   ),
   'connections.first.byte.timeout.ms': long(
-    '5000',
+    '30000',
     'A new connection that sends no data within this many milliseconds is closed. 0 disables the timeout.',
     { min: 0, isMillraceOnly: true },
   ),
