@@ -81,7 +81,7 @@ export interface KafkaListenerOptions {
   readonly idleMsMax?: number | undefined
   /**
    * How long a new connection may take to send its first byte (connections.first.byte.timeout.ms), or 0 for
-   * no limit. Default: 5 s.
+   * no limit. Default: 30 s.
    */
   readonly firstByteTimeoutMs?: number | undefined
   /** The length of the TCP accept queue (socket.listen.backlog.size). Default: 511. */
