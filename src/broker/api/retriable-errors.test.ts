@@ -107,6 +107,7 @@ function rejectingHandlers(rejected: Rejection) {
       coordinator: groups,
       topics,
       shareState: { open: () => Promise.reject(new Error('share groups need a complete broker')) },
+      createTopics: () => ({ throttleTimeMs: 0, topics: [] }),
       groupLocator: locator,
       transactionLocator: locator,
     }),

@@ -22,6 +22,7 @@ import { type EncodedFrame, UnwritableError } from '../../protocol/writer.ts'
 import {
   CLOSE_CONNECTION,
   type GuardsFor,
+  type Handler,
   type HandlersFor,
   NO_RESPONSE,
   type RequestContext,
@@ -114,6 +115,11 @@ export class RequestDispatcher {
     this.#environment = environment
     this.#log = new LogThrottle(logger, environment)
     this.#quotas = quotas
+  }
+
+  /** Returns a served API's handler behind its guard, for work that one request does on behalf of its client. */
+  guardedHandler<A extends ApiName>(name: A): Handler<A> {
+    return this.#entries[API_TABLE[name].key]!.handler as Handler<A>
   }
 
   /** Returns whether this request may be handled while earlier requests of the same API are in flight. */

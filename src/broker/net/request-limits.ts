@@ -51,6 +51,7 @@ const EXPENSIVE_APIS: readonly ApiName[] = [
   'ConsumerGroupDescribe',
   'ShareGroupDescribe',
   'StreamsGroupDescribe',
+  'StreamsGroupHeartbeat',
   'CreateTopics',
   'CreatePartitions',
   'DeleteTopics',

@@ -70,6 +70,7 @@ export function createBrokerDispatcher(
     shareState: components.shareState,
     visibilityFor: (connection) =>
       authorizer === null ? undefined : createTopicVisibility(authorizer, connection),
+    createTopics: (request, context) => dispatcher.guardedHandler('CreateTopics')(request, context),
     groupLocator: createCoordinatorLocator(coordinator.host, OFFSETS_TOPIC, options, components),
     transactionLocator: createCoordinatorLocator(transactions.host, TRANSACTION_TOPIC, options, components),
   })

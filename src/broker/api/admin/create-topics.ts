@@ -19,7 +19,7 @@ import {
 } from './topic-mutations.ts'
 
 /** The maximum total of topics, partitions and configs in one request, as in Kafka's controller. */
-const METADATA_RECORDS_PER_REQUEST_MAX = 10_000
+export const METADATA_RECORDS_PER_REQUEST_MAX = 10_000
 /**
  * The maximum number of topics whose configs a response includes. Further topics get a `topicConfigErrorCode`
  * instead.

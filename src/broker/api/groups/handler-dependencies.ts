@@ -2,7 +2,7 @@ import type { Environment } from '../../../base/environment.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { GroupCoordinator } from '../../coordinator/group-coordinator.ts'
 import type { TopicVisibility } from '../../coordinator/groups/group-types.ts'
-import type { ConnectionInfo } from '../../net/handler.ts'
+import type { ConnectionInfo, Handler } from '../../net/handler.ts'
 import type { LazyShareState } from '../../share/state/lazy-share-state.ts'
 
 /** Looks up topics by name or ID for the offset handlers. */
@@ -48,6 +48,8 @@ export interface GroupApiPorts {
   readonly topics: TopicResolver
   /** Returns a check of a client's DESCRIBE permission on topics. Default: every topic is visible. */
   readonly visibilityFor?: (connection: ConnectionInfo) => TopicVisibility
+  /** Handles CreateTopics as if the client had sent it, with its ACL checks and auditing. */
+  readonly createTopics: Handler<'CreateTopics'>
   readonly groupLocator: CoordinatorLocator
   /** Finds transaction coordinators. Null if this broker does not coordinate transactions. */
   readonly transactionLocator: CoordinatorLocator | null

@@ -7,7 +7,6 @@ import { heartbeatHandler, joinGroupHandler, leaveGroupHandler, syncGroupHandler
 import { offsetCommitHandler } from './offset-commit.ts'
 import { offsetDeleteHandler } from './offset-delete.ts'
 import { offsetFetchHandler } from './offset-fetch.ts'
-import { unsupportedGroupHandlers } from './unsupported-group-types.ts'
 
 /** The Kafka APIs for consumer groups and committed offsets. */
 export type GroupApiName = keyof ReturnType<typeof groupHandlers>
@@ -15,7 +14,6 @@ export type GroupApiName = keyof ReturnType<typeof groupHandlers>
 /** Creates the handlers of the consumer group and offset APIs. */
 export function groupHandlers(ports: GroupApiPorts) {
   return {
-    ...unsupportedGroupHandlers,
     FindCoordinator: findCoordinatorHandler(ports),
     JoinGroup: joinGroupHandler(ports),
     SyncGroup: syncGroupHandler(ports),
@@ -37,6 +35,9 @@ export function groupHandlers(ports: GroupApiPorts) {
         'DeleteShareGroupOffsets',
       ],
       async () => (await import('./share-groups.ts')).shareGroupHandlers(ports),
+    ),
+    ...lazyGroupHandlers('streams', ['StreamsGroupHeartbeat', 'StreamsGroupDescribe'], async () =>
+      (await import('./streams-groups.ts')).streamsGroupHandlers(ports),
     ),
     ...lazyGroupHandlers('consumer', ['ConsumerGroupHeartbeat', 'ConsumerGroupDescribe'], async () =>
       (await import('./consumer-groups.ts')).consumerGroupHandlers(ports),

@@ -2,6 +2,8 @@ import { TimeSlice } from '../../../base/time-slice.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
+import { isReservedTopic } from '../../metadata/internal-topics.ts'
+import { validateTopicName } from '../../metadata/topic-name.ts'
 import type { RequestContext } from '../../net/handler.ts'
 import { filterGroupOperations, groupOf } from './group-checks.ts'
 import {
@@ -99,6 +101,11 @@ function* assignedTopics({
   }
 }
 
+/** A topology with any other name is rejected with STREAMS_INVALID_TOPOLOGY, whatever the ACLs are. */
+function isUsableTopic(name: string): boolean {
+  return validateTopicName(name) === null && !isReservedTopic(name)
+}
+
 function* topologyTopics({
   topology,
 }: Pick<DescribedGroup<'StreamsGroupDescribe'>, 'topology'>): Iterable<string> {
@@ -158,7 +165,7 @@ export const GROUP_PROTOCOL_CHECKS = {
   ),
   StreamsGroupHeartbeat: chainChecks(
     requirePermission(GROUP.read, groupOf),
-    requireVisibleTopics((request) => request.topology && topologyTopics(request)),
+    requireVisibleTopics((request) => request.topology && [...topologyTopics(request)].filter(isUsableTopic)),
   ),
   ShareFetch: requirePermission(GROUP.read, groupOf),
   ShareAcknowledge: requirePermission(GROUP.read, groupOf),

@@ -21,6 +21,11 @@ const REGISTRY: readonly Registration[] = [
     recordTypes: [3, 4, 5, 6, 7, 8, 16],
     load: async () => (await import('./consumer/consumer-group.ts')).CONSUMER_GROUP,
   },
+  {
+    name: 'streams',
+    recordTypes: [17, 19, 20, 21, 22, 23],
+    load: async () => (await import('./streams/streams-group.ts')).STREAMS_GROUP,
+  },
 ]
 
 /** Loads the code of a group type. This must complete before one of its records is written or read. */
