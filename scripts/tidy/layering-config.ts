@@ -163,6 +163,7 @@ export const LAYERS: readonly Layer[] = [
       'src/broker/coordinator/',
       'src/broker/metadata/',
       'src/broker/partition/',
+      'src/broker/share/state/',
       'src/security/',
     ],
   },

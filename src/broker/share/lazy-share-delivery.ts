@@ -29,6 +29,8 @@ export class LazyShareDelivery {
   constructor(dependencies: Dependencies) {
     this.#dependencies = dependencies
     this.memory = new ByteAccount(dependencies.options.get('group.share.memory.max.bytes'))
+    dependencies.shareState.onDeadLettersWaiting = async (groupId, partition) =>
+      (this.#delivery ?? (await this.#load())).ensureLoaded(groupId, partition)
   }
 
   handlers(options: ShareHandlerOptions): HandlersFor<'ShareFetch' | 'ShareAcknowledge'> {

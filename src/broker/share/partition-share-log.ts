@@ -137,10 +137,12 @@ export class PartitionShareLog implements ShareLog {
     const copies: ShareDeadLetter[] = []
     let bytes = 0
     for (const letter of letters) {
-      const { key, value } = records.get(letter.offset) ?? letter
+      const record = records.get(letter.offset)
+      const { key, value } = record ?? letter
+      const omission = record === undefined ? 'deleted' : record.isTooLarge ? 'too-large' : undefined
       bytes += (key?.length ?? 0) + (value?.length ?? 0)
       if (letter.offset >= search.endOffset || bytes > DEAD_LETTER_BYTES_MAX) break
-      copies.push({ ...letter, key, value })
+      copies.push({ ...letter, key, value, omission })
     }
     return copies
   }

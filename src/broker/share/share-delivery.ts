@@ -5,6 +5,7 @@ import type { RequestOf } from '../../protocol/api.ts'
 import { type ApiError, apiError, ERROR_CODES } from '../../protocol/error-codes.ts'
 import { FetchFlow } from '../api/data/fetch-flow.ts'
 import type { HandlerResult, RequestContext } from '../net/handler.ts'
+import type { Partition } from '../partition/partition.ts'
 import { ACKNOWLEDGE_TYPE } from './acknowledgements.ts'
 import { ACQUIRE_MODE, PendingShareFetch } from './share-fetch.ts'
 import { SharePartitionCache, type SharePartitionCacheOptions } from './share-partition-cache.ts'
@@ -92,6 +93,13 @@ export class ShareDelivery {
       errorMessage,
       currentLeader: request.currentLeader(target, errorCode),
     }))
+  }
+
+  /** Loads a share-partition without a fetch, so that it writes its waiting dead letters. */
+  async ensureLoaded(groupId: string, partition: Partition): Promise<void> {
+    const { partitions } = this.#state
+    if (partitions.get(groupId, partitionKey(partition.topicId, partition.index)) === null)
+      await partitions.load(groupId, partition)
   }
 
   close(): void {

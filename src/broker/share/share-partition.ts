@@ -206,6 +206,8 @@ export class SharePartition {
     if (!this.isOpen) return null
     const { log } = this.#options
     if (log.startOffset > this.#window.startOffset) {
+      // A record that retention has deleted still gets its dead letter.
+      if (this.#window.pendingDeadLetters(1).some(({ offset }) => offset < log.startOffset)) return null
       this.#window.advanceStartTo(log.startOffset)
       void this.#write([])
     }

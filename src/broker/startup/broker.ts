@@ -321,6 +321,7 @@ async function closeComponents(opened: Partial<OpenComponents>): Promise<void> {
   opened.localTopics?.close()
   registry?.drain()
   opened.shareDelivery?.close()
+  opened.shareState?.close()
   opened.coordinator?.host.close()
   opened.transactions?.host.close()
   await opened.services?.close()

@@ -27,6 +27,7 @@ export function checkShareGroupId(groupId: string): ApiError | null {
   )
 }
 
+/** Returns the operations on a share group's durable state, and loads their code if necessary. */
 export async function openShareOffsets(
   { shareState, environment }: GroupApiPorts,
   groupId: string,

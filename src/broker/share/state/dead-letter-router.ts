@@ -5,8 +5,8 @@ import { BROKER_DEFAULT } from '../../metadata/metadata-command.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import { acceptsDeadLetters, DEAD_LETTER_TOPIC_CONFIG } from '../../options/dead-letter-options.ts'
 import { type GroupSettingsLookup, groupSettingsLookup } from '../../options/group-settings.ts'
-import type { ShareStateDependencies } from './lazy-share-state.ts'
 import type { RoutedDeadLetters } from './share-state-command.ts'
+import type { ShareStateDependencies } from './share-state-dependencies.ts'
 import type { ShareDeadLetter, SharePartitionId } from './share-state-store.ts'
 
 /** The values of the `__dlq.errors.message` header. Applications compare them (KIP-1191). */
@@ -92,6 +92,7 @@ function recordOf(
     'delivery.count': letter.deliveryCount,
     message: MESSAGES[letter.cause],
     'topic.id': uuidToString(id.topicId),
+    ...(letter.omission && { 'record.omitted': letter.omission }),
   }
   return {
     key: copiesRecord ? letter.key : null,

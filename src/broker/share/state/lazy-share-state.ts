@@ -1,5 +1,6 @@
-import type { Environment } from '../../../base/environment.ts'
-import type { Logger } from '../../../base/logger.ts'
+import { chunksOf } from '../../../base/collections.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
+import { PeriodicTask } from '../../../base/timing.ts'
 import {
   defineService,
   type HostingManifest,
@@ -7,24 +8,22 @@ import {
   type TypedService,
 } from '../../../state-machine/service/define-service.ts'
 import { dynamicOption } from '../../metadata/dynamic-option.ts'
-import type { BrokerOptions } from '../../options/broker-options.ts'
+import type { Partition } from '../../partition/partition.ts'
 import { anyValue, boundedString } from '../../peers/schemas.ts'
-import type { HostedServices } from '../../service-host/hosted-services.ts'
-import {
-  type LeaderRouting,
-  type PartitionLeaderQuery,
-  registerLeaderQuery,
-} from '../../service-host/partition-leader-query.ts'
+import { registerLeaderQuery } from '../../service-host/partition-leader-query.ts'
 import { createServiceMemoryConfig } from '../../service-host/service-memory-config.ts'
 import type { ShareStateClient } from './share-state-client.ts'
-import type { LogRange, ShareStateCommand, ShareStateQuery, ShareStateReply } from './share-state-command.ts'
+import type { ShareStateCommand, ShareStateQuery, ShareStateReply } from './share-state-command.ts'
+import type { ShareStateDependencies, ShareStateLinks } from './share-state-dependencies.ts'
 import type { ShareStateMachine } from './share-state-machine.ts'
-import type { SharePartitionId } from './share-state-store.ts'
 import type { ShareStateEvent, ShareStateTable } from './share-state-table.ts'
 
 /** The maximum length of a share group's ID, which every record of share state and dead letter repeats. */
 export const SHARE_GROUP_ID_LENGTH_MAX = 1000
 
+const GROUP_ID = boundedString(SHARE_GROUP_ID_LENGTH_MAX)
+const RESUME_INTERVAL_MS = 5_000
+const RESUME_CONCURRENCY = 100
 const MEMORY_CONFIG = 'group.share.state.memory.max.bytes'
 
 const MANIFEST = {
@@ -44,32 +43,32 @@ async function loadService(): Promise<Service> {
   })
 }
 
-/** The broker components that the durable share state depends on. */
-export interface ShareStateDependencies extends LeaderRouting {
-  readonly options: BrokerOptions
-  readonly services: HostedServices
-  readonly environment: Environment
-  readonly logger: Logger
-}
-
-/** The channels from one broker to the share state machines and to the leaders of consumed partitions. */
-export interface ShareStateLinks {
-  readonly port: Service['port']
-  readonly logRangeOf: PartitionLeaderQuery<unknown, LogRange>
-  /** Runs `invalidationCallbacks` on a partition's leader. The body is the group ID. */
-  readonly invalidate: PartitionLeaderQuery<string, true>
-  readonly invalidationCallbacks: ((id: SharePartitionId) => void)[]
-}
-
 /** The entry point to the durable state of share groups. Loads its code on first use (ADR 55). */
 export class LazyShareState {
+  /** Called periodically on a partition's leader while records of a group wait for their dead letters. */
+  onDeadLettersWaiting: (groupId: string, partition: Partition) => Promise<unknown> = async () => {}
   #client: ShareStateClient | null = null
   readonly #dependencies: ShareStateDependencies
-  readonly #service = lazyService(MANIFEST, loadService) as Service
+  readonly #service = lazyService(MANIFEST, () => {
+    this.#resumeTask.start()
+    return loadService()
+  }) as Service
+  readonly #resumeTask: PeriodicTask
   readonly #links: ShareStateLinks
 
   constructor(dependencies: ShareStateDependencies) {
     this.#dependencies = dependencies
+    const resume = registerLeaderQuery(dependencies, 'share-resume', GROUP_ID, (partition, groupId) =>
+      this.onDeadLettersWaiting(groupId, partition).then(() => null),
+    )
+    this.#resumeTask = new PeriodicTask(dependencies.environment, RESUME_INTERVAL_MS, async () => {
+      const timeSlice = new TimeSlice(dependencies.environment)
+      const waiting = [...this.localTables()].flatMap((table) => [...table.awaitingDeadLetters.values()])
+      for (const chunk of chunksOf(waiting, RESUME_CONCURRENCY)) {
+        await Promise.all(chunk.map((id) => resume(id, id.groupId)))
+        if (timeSlice.isExpired) await timeSlice.next()
+      }
+    })
     this.#links = {
       port: this.#service.port,
       invalidationCallbacks: [],
@@ -85,7 +84,7 @@ export class LazyShareState {
       invalidate: registerLeaderQuery(
         dependencies,
         'share-invalidate',
-        boundedString(SHARE_GROUP_ID_LENGTH_MAX),
+        GROUP_ID,
         async ({ topicId, index: partition }, groupId) => {
           for (const callback of this.#links.invalidationCallbacks) callback({ groupId, topicId, partition })
           return true as const
@@ -103,7 +102,11 @@ export class LazyShareState {
     })
   }
 
-  /** Yields the share state tables of the partitions that this broker leads, for metrics. */
+  close(): void {
+    this.#resumeTask.close()
+  }
+
+  /** Yields the share state tables of the partitions that this broker leads. Only read them. */
   *localTables(): Iterable<ShareStateTable> {
     for (const machine of this.#dependencies.services.hosts.get(MANIFEST.name)?.serviceMachines() ?? [])
       yield (machine as ShareStateMachine).table

@@ -3,7 +3,6 @@ import { isRejected, type Rejected } from '../../../state-machine/pending-reques
 import type { CommandOrigin } from '../../../state-machine/service/define-service.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { DeadLetterRouter } from './dead-letter-router.ts'
-import type { ShareStateDependencies, ShareStateLinks } from './lazy-share-state.ts'
 import {
   NO_START_OFFSET,
   type ShareStateCommand,
@@ -12,6 +11,7 @@ import {
   type ShareStateReply,
   type ShareStateResults,
 } from './share-state-command.ts'
+import type { ShareStateDependencies, ShareStateLinks } from './share-state-dependencies.ts'
 import type {
   SharePartitionId,
   ShareStateStore,

@@ -44,6 +44,8 @@ export interface ShareDeadLetter {
   /** Null unless the group copies records. */
   readonly key: Buffer | null
   readonly value: Buffer | null
+  /** Why the record could not be copied. */
+  readonly omission?: 'deleted' | 'too-large' | undefined
 }
 
 /** The maximum number of dead letters in one write of share state. */

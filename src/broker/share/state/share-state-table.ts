@@ -4,7 +4,7 @@ import { type MemoryPool, NO_USER } from '../../../state-machine/service/memory-
 import { StateMap } from '../../../state-machine/state-map.ts'
 import type { PartitionRegistry } from '../../partition/partition-registry.ts'
 import type { SharePartitionHeader } from './share-state-command.ts'
-import type { SharePartitionId } from './share-state-store.ts'
+import { type SharePartitionId, STORED_STATE } from './share-state-store.ts'
 import { lagOf, patchProgress, type ShareProgress } from './state-runs.ts'
 
 /** The durable state of one share-partition. Immutable. */
@@ -50,6 +50,8 @@ export function entryBytes(groupId: string): number {
 /** The share state in one partition of the share state topic, built by applying events. */
 export class ShareStateTable {
   readonly groups = new StateMap<string, StoredGroup>()
+  /** The share-partitions with records that wait for their dead letters, by their current state. */
+  readonly awaitingDeadLetters = new Map<StoredSharePartition | undefined, SharePartitionId>()
   readonly #memory: MemoryPool
 
   constructor(memory: MemoryPool) {
@@ -120,6 +122,9 @@ export class ShareStateTable {
   #set({ groupId, topicId, partition }: SharePartitionId, state: StoredSharePartition): void {
     const { partitions } = this.#getOrCreateTopic(groupId, topicId)
     this.#charge(groupId, bytesOf(groupId, state) - bytesOf(groupId, partitions.get(partition)))
+    this.awaitingDeadLetters.delete(partitions.get(partition))
+    if (state.runs.some((run) => run[2] === STORED_STATE.rejected || run[2] === STORED_STATE.exhausted))
+      this.awaitingDeadLetters.set(state, { groupId, topicId, partition })
     partitions.set(partition, state)
   }
 
@@ -130,7 +135,10 @@ export class ShareStateTable {
       const partitions = topics.get(topicId)?.partitions
       if (partitions === undefined) continue
       let bytes = entryBytes(groupId)
-      for (const state of partitions.values()) bytes += bytesOf(groupId, state)
+      for (const state of partitions.values()) {
+        bytes += bytesOf(groupId, state)
+        this.awaitingDeadLetters.delete(state)
+      }
       this.#charge(groupId, -bytes)
       // A checkpoint in progress may still be iterating over this map.
       partitions.clear()

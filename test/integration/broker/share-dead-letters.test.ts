@@ -1,0 +1,119 @@
+import { expect, it, onTestFinished } from 'vitest'
+import { connectAs } from '../authorization/connect-as.ts'
+import { OwnerFixture } from '../authorization/owner-permissions-fixture.ts'
+import { ACCEPT, REJECT, RELEASE, ShareStateFixture, TOPIC_RESOURCE } from './share-state-fixture.ts'
+
+const NAMED = { 'errors.deadletterqueue.topic.name': 'dlq.jobs' }
+const COPYING = { ...NAMED, 'errors.deadletterqueue.copy.record.enable': 'true' }
+const ENABLED = { 'errors.deadletterqueue.group.enable': 'true' }
+
+async function rejectOne(queue: ShareStateFixture, value = 'bad'): Promise<void> {
+  await queue.reset(0)
+  await queue.produce([value])
+  await queue.fetch()
+  await queue.acknowledge(0, REJECT)
+}
+
+it("writes rejected and exhausted records with Kafka's headers, to a topic that it creates", async () => {
+  const queue = await ShareStateFixture.start(1, {
+    'errors.deadletterqueue.auto.create.topics.enable': 'true',
+  })
+  await queue.configure({ ...NAMED, 'share.delivery.count.limit': '2' })
+  await queue.reset(0)
+  await queue.produce(['a', 'b', 'c'])
+  await queue.fetch()
+  await queue.acknowledge(0, ACCEPT, REJECT, RELEASE)
+  await queue.fetch()
+  await queue.acknowledge(2, RELEASE)
+  const common = {
+    value: undefined,
+    topic: 'jobs',
+    'topic.id': expect.any(String),
+    partition: '0',
+    group: 'g',
+  }
+  expect(await queue.deadLetters(2)).toEqual([
+    { ...common, offset: '1', 'delivery.count': '1', message: 'Offset rejected by client.' },
+    {
+      ...common,
+      offset: '2',
+      'delivery.count': '2',
+      message: 'Offset delivery count exceeded the threshold.',
+    },
+  ])
+  expect(await queue.offsets()).toEqual([[3, 0]])
+})
+
+it('waits for a missing topic across power cuts, then writes the whole record once', async () => {
+  let queue = await ShareStateFixture.start()
+  const value = 'x'.repeat(2000)
+  await queue.configure(COPYING)
+  await rejectOne(queue, value)
+  await queue.untilLogged('does not exist')
+  queue = await queue.crash()
+  await queue.createTopic('dlq.jobs', { ...ENABLED, 'max.message.bytes': '100' })
+  await queue.deadLetters(1)
+  queue = await queue.crash()
+  expect(await queue.fetch()).toEqual([])
+  expect(await queue.deadLetters(1)).toMatchObject([{ value }])
+})
+
+it('writes a waiting dead letter after a failover, without a consumer', async () => {
+  const queue = await ShareStateFixture.start(3)
+  await queue.createTopic('dlq.jobs')
+  await queue.configure(COPYING)
+  await rejectOne(queue)
+  const leader = await queue.cluster.leaderOf('jobs')
+  await queue.cluster.done(leader.broker.stop())
+  queue.clients = queue.clients.filter((client) => client !== leader.client)
+  await queue.configure(ENABLED, TOPIC_RESOURCE, 'dlq.jobs')
+  expect(await queue.deadLetters(1)).toMatchObject([{ value: 'bad' }])
+})
+
+it('writes a marked dead letter for a record that was deleted while it waited', async () => {
+  const queue = await ShareStateFixture.start()
+  await queue.configure(COPYING)
+  await rejectOne(queue)
+  const topics = [{ name: 'jobs', partitions: [{ partitionIndex: 0, offset: 1 }] }]
+  await queue.call('DeleteRecords', 2, { topics, timeoutMs: 60_000 })
+  await queue.fetch()
+  await queue.createTopic('dlq.jobs', ENABLED)
+  expect(await queue.deadLetters(1)).toMatchObject([{ offset: '0', 'record.omitted': 'deleted' }])
+})
+
+it.each([
+  ['needs errors.deadletterqueue.group.enable', {}],
+  ['is compacted', { ...ENABLED, 'cleanup.policy': 'compact' }],
+  ['has delayed.target', { ...ENABLED, 'delayed.target': 'jobs' }],
+  ['has fence.required', { ...ENABLED, 'fence.required': 'true' }],
+])('holds a record while the dead-letter topic %s', async (reason, configs) => {
+  const queue = await ShareStateFixture.start()
+  await queue.configure(NAMED)
+  expect(await queue.createTopic('dlq.jobs', configs)).toBe(0)
+  await rejectOne(queue)
+  await queue.untilLogged(reason)
+  expect(await queue.offsets()).toEqual([[0, 1]])
+  await queue.configure({ 'errors.deadletterqueue.topic.name': '' })
+  expect([await queue.fetch(), await queue.offsets(), await queue.deadLetters(0)]).toEqual([[], [[1, 0]], []])
+})
+
+it('copies a record only if the user who configured the group may read it', async () => {
+  const secured = await OwnerFixture.start(1, { 'offsets.topic.num.partitions': '1' })
+  onTestFinished(() => secured.stop())
+  const { cluster } = secured
+  const queueOf = async (user: string) => {
+    const client = await cluster.done(connectAs(cluster.members[0]!.broker.port, user))
+    onTestFinished(() => client.close())
+    return new ShareStateFixture(cluster, [client])
+  }
+  const queue = await queueOf('admin')
+  await queue.prepare()
+  await queue.createTopic('dlq.jobs', ENABLED)
+  await secured.addUser('eve', 'alter-configs group g', 'write topic dlq.jobs')
+  await (await queueOf('eve')).configure(COPYING)
+  await rejectOne(queue)
+  await queue.untilLogged('the owner lacks a permission')
+  expect(await queue.deadLetters(0)).toEqual([])
+  await queue.configure(COPYING)
+  expect(await queue.deadLetters(1)).toMatchObject([{ value: 'bad' }])
+})
