@@ -21,7 +21,7 @@ import type { AcquiredRange, AcquireRequest } from './share-window.ts'
 export const ACQUIRE_MODE = { batchOptimized: 0, recordLimit: 1 } as const
 
 /** The cap on MaxRecords, so that the acknowledgements for one response fit in one request. */
-const RECORDS_MAX = 20_000
+const RECORDS_MAX = 10_000
 /** The maximum number of share-partitions that one fetch loads concurrently. */
 const LOADS_MAX = 100
 
@@ -53,7 +53,7 @@ export class PendingShareFetch {
     this.#flow = new FetchFlow(request.options, body, request.context)
     this.#limits = {
       owner: request.session.owner,
-      maxRecords: Math.min(body.maxRecords, RECORDS_MAX),
+      recordsMax: Math.min(body.maxRecords, RECORDS_MAX),
       isRecordLimit: body.shareAcquireMode === ACQUIRE_MODE.recordLimit,
       batchSize: body.batchSize,
     }
@@ -66,7 +66,7 @@ export class PendingShareFetch {
     const flow = this.#flow
     const debtMs = options.quotas?.isActive === true ? options.quotas.fetchThrottleMs(context) : 0
     context.muteAfterResponse(debtMs)
-    if (debtMs > 0 || this.#limits.maxRecords <= 0 || flow.maxBytes <= 0)
+    if (debtMs > 0 || this.#limits.recordsMax <= 0 || flow.maxBytes <= 0)
       return this.#respond([], await stored, debtMs)
     let throttleMs = 0
     while (!session.isClosed) {
@@ -142,16 +142,16 @@ export class PendingShareFetch {
       if (result.share?.hasDeliverableRecords()) ready.push(result)
       if (timeSlice.isExpired) await timeSlice.next()
     }
-    let { maxRecords } = this.#limits
+    let { recordsMax } = this.#limits
     let { maxBytes } = this.#flow
     const partitionBytesMax = Math.ceil(maxBytes / ready.length)
     for (const result of ready) {
-      result.acquisition = await result.share!.acquire({ ...this.#limits, maxRecords }, partitionBytesMax)
+      result.acquisition = await result.share!.acquire({ ...this.#limits, recordsMax }, partitionBytesMax)
       const { errorCode, ranges, source } = result.acquisition
       if (errorCode !== 0) result.outcome = outcomeOf(errorCode)
-      maxRecords -= sumBy(ranges, sizeOf)
+      recordsMax -= sumBy(ranges, sizeOf)
       maxBytes -= source.byteLength
-      if (maxRecords <= 0 || maxBytes <= 0) break
+      if (recordsMax <= 0 || maxBytes <= 0) break
       if (timeSlice.isExpired) await timeSlice.next()
     }
   }

@@ -1,6 +1,7 @@
 import { type ByteAccount, textBytes } from '../../base/byte-account.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { PeriodicTask, sleep } from '../../base/timing.ts'
 import { type ApiError, apiError } from '../../protocol/error-codes.ts'
@@ -9,7 +10,7 @@ import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
 import type { Partition } from '../partition/partition.ts'
 import { PartitionShareLog, ShareReadContext } from './partition-share-log.ts'
 import type { ShareCounters } from './share-counters.ts'
-import { SharePartition } from './share-partition.ts'
+import { SharePartition, type SharePartitionOptions } from './share-partition.ts'
 import { canAdmit, partitionKey } from './share-sessions.ts'
 import type { ShareStateStore, ShareStateWrite } from './state/share-state-store.ts'
 
@@ -51,11 +52,13 @@ export class SharePartitionCache {
   readonly #readContext: ShareReadContext
   /** The entries by group ID and `partitionKey`. */
   readonly #groups = new Map<string, Map<string, Entry>>()
+  readonly #timers: SharePartitionOptions['environment']
   readonly #sweeper: PeriodicTask
 
   constructor(options: SharePartitionCacheOptions) {
     this.#options = options
     this.#readContext = new ShareReadContext(options.environment, options.batchThreads)
+    this.#timers = timeSlicedTimers(options.environment)
     this.#sweeper = new PeriodicTask(options.environment, SWEEP_INTERVAL_MS, () => this.#sweep()).start()
     options.store.onInvalidated(({ groupId, topicId, partition }) => {
       const entry = this.#groups.get(groupId)?.get(partitionKey(topicId, partition))
@@ -119,7 +122,10 @@ export class SharePartitionCache {
     if (typeof state === 'string' || entry.isInvalidated || this.#sweeper.isClosed) return UNAVAILABLE
     const id = { groupId, topicId: partition.topicId, partition: partition.index }
     const write = (change: ShareStateWrite) => store.write(id, change)
-    entry.share = new SharePartition({ ...this.#options, log, settings, write, onClosed }, state)
+    entry.share = new SharePartition(
+      { ...this.#options, environment: this.#timers, log, settings, write, onClosed },
+      state,
+    )
     return entry.share.isOpen ? null : UNAVAILABLE
   }
 
@@ -132,5 +138,17 @@ export class SharePartitionCache {
         if (share !== null && (!share.isOpen || (share.isIdle && !isUsed))) share.close()
         if (timeSlice.isExpired) await timeSlice.next()
       }
+  }
+}
+
+/** Returns timers whose callbacks share a time slice, because locks on many partitions can expire at once. */
+function timeSlicedTimers(environment: Environment): SharePartitionOptions['environment'] {
+  const queue = new SerialQueue()
+  const timeSlice = new TimeSlice(environment)
+  const waitForTurn = async () => timeSlice.isExpired && timeSlice.next()
+  return {
+    monotonicMs: () => environment.monotonicMs(),
+    setTimer: (delayMs, callback) =>
+      environment.setTimer(delayMs, () => void queue.run(waitForTurn).then(callback)),
   }
 }

@@ -39,7 +39,7 @@ function setUp(configs = {}) {
     { stateEpoch: 1, startOffset: 0, runs: [] },
   )
   const acquire = () =>
-    share.acquire({ owner: 'a', maxRecords: 10, batchSize: 10, isRecordLimit: false }, 1000)
+    share.acquire({ owner: 'a', recordsMax: 10, batchSize: 10, isRecordLimit: false }, 1000)
   const acknowledge = (...acknowledgeTypes: number[]) =>
     share.acknowledge('a', [{ firstOffset: 0, lastOffset: acknowledgeTypes.length - 1, acknowledgeTypes }])
   const complete = (result: ShareWriteResult) => {

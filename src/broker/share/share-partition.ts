@@ -47,7 +47,7 @@ export interface ShareLog {
 /** The dependencies of a share-partition. */
 export interface SharePartitionOptions {
   readonly log: ShareLog
-  readonly environment: Environment
+  readonly environment: Pick<Environment, 'monotonicMs' | 'setTimer'>
   readonly counters: ShareCounters
   /** Charged for the window. The share-partition closes if its window grows beyond the capacity. */
   readonly memory: ByteAccount
@@ -202,7 +202,7 @@ export class SharePartition {
     this.waiters.wakeAll()
   }
 
-  #nextRange(maxRecords: number): OffsetRange | null {
+  #nextRange(recordsMax: number): OffsetRange | null {
     if (!this.isOpen) return null
     const { log } = this.#options
     if (log.startOffset > this.#window.startOffset) {
@@ -211,12 +211,12 @@ export class SharePartition {
       this.#window.advanceStartTo(log.startOffset)
       void this.#write([])
     }
-    return this.#window.nextRange(maxRecords, log.readEndOffset)
+    return this.#window.nextRange(recordsMax, log.readEndOffset)
   }
 
   async #lock(request: AcquireRequest, maxBytes: number) {
     const { log, environment } = this.#options
-    const wanted = this.#nextRange(request.maxRecords)
+    const wanted = this.#nextRange(request.recordsMax)
     if (wanted === null) return NOTHING_ACQUIRED
     const batches = await log.listBatches(wanted, maxBytes)
     if (!this.isOpen) return NOTHING_ACQUIRED

@@ -23,8 +23,8 @@ function setUp(sizes: (number | [number, LogBatch['kind']])[], configs = {}, sto
       window.acknowledge('a', [{ firstOffset, lastOffset, acknowledgeTypes }], 1000),
     /** Returns the acquired ranges as `first-last#count`. */
     acquire(overrides: Partial<AcquireRequest> = {}): string {
-      const request = { owner: 'a', maxRecords: 500, batchSize: 500, isRecordLimit: false, ...overrides }
-      const range = window.nextRange(request.maxRecords, endOffset)
+      const request = { owner: 'a', recordsMax: 500, batchSize: 500, isRecordLimit: false, ...overrides }
+      const range = window.nextRange(request.recordsMax, endOffset)
       if (range === null) return ''
       const batches = log.filter(
         (batch) => batch.endOffset > range.baseOffset && batch.baseOffset < range.endOffset,
@@ -39,15 +39,15 @@ function setUp(sizes: (number | [number, LogBatch['kind']])[], configs = {}, sto
 
 it('rounds MaxRecords and BatchSize up to a batch, except in record_limit mode', () => {
   const { acquire } = setUp([5, 5, 5, 5, 5])
-  expect(acquire({ maxRecords: 17, batchSize: 7 })).toBe('0-9#1 10-19#1')
-  expect(acquire({ maxRecords: 2, isRecordLimit: true })).toBe('20-21#1')
+  expect(acquire({ recordsMax: 17, batchSize: 7 })).toBe('0-9#1 10-19#1')
+  expect(acquire({ recordsMax: 2, isRecordLimit: true })).toBe('20-21#1')
   expect(acquire()).toBe('22-24#1')
 })
 
 it('applies all acknowledgements or none, and ignores those below the start offset', () => {
   const { window, acquire, acknowledge, store } = setUp([5, 5])
   expect(acknowledge(0, 0, accept)).toBe('not-acquired')
-  acquire({ maxRecords: 1 })
+  acquire({ recordsMax: 1 })
   acquire({ owner: 'b' })
   expect([acknowledge(0, 5, accept), acknowledge(0, 10, accept)]).toEqual(['not-acquired', 'beyond-window'])
   expect(acknowledge(0, 2, accept, release, reject)).toBe('applied')

@@ -9,7 +9,7 @@ import { STORED_STATE, type StateRun, type StoredState } from './state/share-sta
  * The maximum span of a share-partition's window, in offsets. Unlike `share.partition.max.record.locks`, it
  * is not rounded up to a batch. It bounds the memory of a window and the work of every operation on it.
  */
-export const WINDOW_OFFSETS_MAX = 20_000
+export const WINDOW_OFFSETS_MAX = 10_000
 
 const { available, acknowledged, archived, rejected, exhausted } = STORED_STATE
 
@@ -35,8 +35,8 @@ export interface AcquiredRange {
 /** The member that acquires records from a share-partition, and its limits. */
 export interface AcquireRequest {
   readonly owner: string
-  readonly maxRecords: number
-  /** If false, `maxRecords` is rounded up to the end of a batch (KIP-1206). */
+  readonly recordsMax: number
+  /** If false, `recordsMax` is rounded up to the end of a batch (KIP-1206). */
   readonly isRecordLimit: boolean
   /** The number of offsets after which the next batch starts a new acquired range. */
   readonly batchSize: number
@@ -106,13 +106,13 @@ export class ShareWindow {
   }
 
   /**
-   * Returns the range that contains the next `maxRecords` deliverable offsets below `readEndOffset`, or null
+   * Returns the range that contains the next `recordsMax` deliverable offsets below `readEndOffset`, or null
    * if there are none.
    */
-  nextRange(maxRecords: number, readEndOffset: number): OffsetRange | null {
+  nextRange(recordsMax: number, readEndOffset: number): OffsetRange | null {
     let baseOffset = NEVER
     let endOffset = 0
-    let remaining = maxRecords
+    let remaining = recordsMax
     for (const run of this.#deliverableRuns(this.#limitOffset())) {
       if (remaining <= 0 || run.baseOffset >= readEndOffset) break
       baseOffset = Math.min(baseOffset, run.baseOffset)
@@ -343,17 +343,17 @@ class Selection {
   /** Whether the selection ends at `remaining` even inside a batch. */
   isExact: boolean
   readonly #batchSize: number
-  readonly #deliveryCountLimit: number
+  readonly #deliveryCountMax: number
   readonly #acquired: AcquiredRange[] = []
   readonly #skipped: OffsetRange[] = []
   #hasRecords = false
   #lastRun: Run | null = null
 
-  constructor({ maxRecords, isRecordLimit, batchSize }: AcquireRequest, deliveryCountLimit: number) {
-    this.remaining = maxRecords
+  constructor({ recordsMax, isRecordLimit, batchSize }: AcquireRequest, deliveryCountLimit: number) {
+    this.remaining = recordsMax
     this.isExact = isRecordLimit
     this.#batchSize = isRecordLimit ? NEVER : batchSize
-    this.#deliveryCountLimit = deliveryCountLimit
+    this.#deliveryCountMax = deliveryCountLimit
   }
 
   get isEmpty(): boolean {
@@ -392,10 +392,10 @@ class Selection {
 
   /** Returns whether a run may join the selection, and lowers the record limit if the run keeps failing. */
   #admit({ deliveryCount, firstDeliverySize }: Run): boolean {
-    const halvings = deliveryCount + 1 - Math.max(2, Math.ceil(this.#deliveryCountLimit / 2))
+    const halvings = deliveryCount + 1 - Math.max(2, Math.ceil(this.#deliveryCountMax / 2))
     if (halvings <= 0) return true
     if (!this.isEmpty) return false
-    const isLastAttempt = deliveryCount + 1 >= this.#deliveryCountLimit
+    const isLastAttempt = deliveryCount + 1 >= this.#deliveryCountMax
     this.remaining = Math.min(this.remaining, isLastAttempt ? 1 : Math.max(1, firstDeliverySize >> halvings))
     this.isExact = true
     return true
@@ -418,9 +418,9 @@ function createRun(baseOffset: number, endOffset: number): Run {
 /** Removes and returns the part of `run` below `endOffset`. Returns `run` itself if that is all of it. */
 function splitOff(run: Run, endOffset: number): Run {
   if (endOffset >= run.endOffset) return run
-  const part = { ...run, endOffset }
+  const { baseOffset, state, deliveryCount, owner, deadlineMs, isStoring, firstDeliverySize } = run
   run.baseOffset = endOffset
-  return part
+  return { baseOffset, endOffset, state, deliveryCount, owner, deadlineMs, isStoring, firstDeliverySize }
 }
 
 function canMerge(a: Run, b: Run): boolean {

@@ -138,6 +138,17 @@ it.each([10, 1000, 100_000])(
   },
 )
 
+it('stores and reloads the largest window with a different state at every offset', async () => {
+  const queue = await createQueue()
+  await queue.write(11_000)
+  const fetch = await queue.consumer()
+  expect((await fetch()).ranges).toBe('0-9999#1')
+  const types = Array.from({ length: 10_000 }, (_, offset) => (offset % 2 === 0 ? RELEASE : ACCEPT))
+  expect((await fetch({ maxRecords: 0 }, [0, 9999, ...types])).acknowledgeErrorCode).toBe(0)
+  await restart()
+  expect((await (await queue.consumer())()).acquiredRecords).toHaveLength(5000)
+})
+
 it('follows a reset and DeleteRecords in an open session', async () => {
   const queue = await createQueue()
   const fetch = await queue.consumer()
