@@ -116,6 +116,7 @@ it('rejects invalid and oversized topologies', async () => {
   for (const topology of [
     withChangelog('__consumer_offsets'),
     withChangelog('a b'),
+    topologyOf(...Array(257).fill({ sourceTopics: ['shared'] })),
     withChangelog('bob-log', 3),
     withChangelog(
       'bob-log',

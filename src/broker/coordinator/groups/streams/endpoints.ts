@@ -1,32 +1,51 @@
+import { getOrCreate, groupBy } from '../../../../base/collections.ts'
 import type { Steps } from '../../../../base/time-slice.ts'
 import type { ResponseOf } from '../../../../protocol/api.ts'
 import type { StreamsMember } from './streams-group.ts'
 import type { TaskLayout } from './task-layout.ts'
 import { roleOf, subtopologyIdOf, type TaskRole } from './tasks.ts'
 
-/** The address of a Kafka Streams instance, with the input partitions of one of its threads. */
+/** The address of a Kafka Streams instance, with the input partitions of its tasks. */
 export type Endpoint = NonNullable<ResponseOf<'StreamsGroupHeartbeat'>['partitionsByUserEndpoint']>[number]
 
-/** Lists the partitions of each member that has an endpoint. Interactive queries are routed by this list. */
-export function* listEndpoints(
-  members: readonly StreamsMember[],
-  { subtopologies, partitionCounts }: TaskLayout,
-): Steps<Endpoint[]> {
+/**
+ * Lists the partitions of each endpoint, by which Kafka Streams routes interactive queries. Kafka sends one
+ * entry per member, but the 4.3 client keeps only an endpoint's last entry. So its members are merged.
+ */
+export function* listEndpoints(members: readonly StreamsMember[], layout: TaskLayout): Steps<Endpoint[]> {
   const endpoints: Endpoint[] = []
-  for (const { metadata, current } of members) {
-    const { userEndpoint } = metadata
+  const byAddress = groupBy(
+    members,
+    ({ metadata: { userEndpoint } }) => `${userEndpoint?.host}:${userEndpoint?.port}`,
+  )
+  for (const threads of byAddress.values()) {
+    const { userEndpoint } = threads[0]!.metadata
     if (userEndpoint === null) continue
-    const byRole: Record<TaskRole, { topic: string; partitions: number[] }[]> = { active: [], standby: [] }
-    for (const [key, tasks] of current.assigned) {
-      for (const topic of subtopologies.get(subtopologyIdOf(key))?.inputTopics ?? []) {
-        const partitionCount = partitionCounts.get(topic)!
-        const partitions = [...tasks.keys()].filter((partition) => partition < partitionCount)
-        if (partitions.length > 0)
-          byRole[roleOf(key)].push({ topic, partitions: partitions.sort((a, b) => a - b) })
-      }
-    }
-    endpoints.push({ userEndpoint, activePartitions: byRole.active, standbyPartitions: byRole.standby })
-    yield
+    const activePartitions = yield* listInputs(threads, 'active', layout)
+    const standbyPartitions = yield* listInputs(threads, 'standby', layout)
+    endpoints.push({ userEndpoint, activePartitions, standbyPartitions })
   }
   return endpoints
+}
+
+function* listInputs(
+  threads: readonly StreamsMember[],
+  role: TaskRole,
+  { subtopologies, partitionCounts }: TaskLayout,
+): Steps<Endpoint['activePartitions']> {
+  const byTopic = new Map<string, number[]>()
+  for (const { current } of threads) {
+    for (const [key, tasks] of current.assigned) {
+      if (roleOf(key) !== role) continue
+      for (const topic of subtopologies.get(subtopologyIdOf(key))?.inputTopics ?? []) {
+        for (const partition of tasks.keys())
+          if (partition < partitionCounts.get(topic)!) getOrCreate(byTopic, topic, () => []).push(partition)
+        yield
+      }
+    }
+  }
+  return Array.from(byTopic, ([topic, partitions]) => ({
+    topic,
+    partitions: partitions.sort((a, b) => a - b),
+  }))
 }

@@ -57,7 +57,7 @@ class Thread {
   endpoints: Endpoint[] = []
 
   constructor(id: string, processId = id) {
-    this.next = { ...streamsJoin('g', id, TOPOLOGY), processId, userEndpoint: { host: id, port: 1 } }
+    this.next = { ...streamsJoin('g', id, TOPOLOGY), processId, userEndpoint: { host: processId, port: 1 } }
   }
 
   /** The partitions of the active tasks, and those of the standby tasks. */
@@ -149,6 +149,14 @@ it('lists the existing partitions of each endpoint, and updates the list when pa
   setTopics({ t: 2, small: 2, log: 2 })
   settle(a, b)
   expect(routes()).toEqual(['t0,small0', 't1,small1'])
+})
+
+it('lists an endpoint once, with the partitions of all its threads', () => {
+  const first = new Thread('a1', 'a')
+  settle(first, new Thread('a2', 'a'))
+  expect(first.endpoints).toMatchObject([
+    { activePartitions: [{ topic: 't', partitions: [0, 1] }, { topic: 'small' }] },
+  ])
 })
 
 it('revokes all tasks while a source topic is missing, and continues with fewer partitions', () => {

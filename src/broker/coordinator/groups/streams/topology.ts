@@ -13,6 +13,8 @@ export type InternalTopicInfo = Subtopology['stateChangelogTopics'][number]
 export const TOPOLOGY_ELEMENTS_MAX = 5_000
 /** The maximum size of all strings in a topology, which must fit in one record batch. */
 const TOPOLOGY_TEXT_BYTES_MAX = 256 * 1024
+/** Keeps the validation and layout of a topology within a few milliseconds. */
+const SUBTOPOLOGIES_MAX = 256
 /** Every assignment repeats the subtopology IDs. Kafka Streams uses small numbers. */
 const SUBTOPOLOGY_ID_BYTES_MAX = 64
 
@@ -47,6 +49,8 @@ function measureTopology(topology: Topology): { elementCount: number; textBytes:
 /** Returns an error message if a topology is too large, or has a topic that no application can use. */
 export function validateTopologyFields(topology: Topology): string | null {
   const { subtopologies } = topology
+  if (subtopologies.length > SUBTOPOLOGIES_MAX)
+    return `A topology can have at most ${SUBTOPOLOGIES_MAX} subtopologies: split the application, or use group.protocol=classic`
   const { elementCount, textBytes } = measureTopology(topology)
   if (elementCount > TOPOLOGY_ELEMENTS_MAX || textBytes > TOPOLOGY_TEXT_BYTES_MAX)
     return `A topology can have at most ${TOPOLOGY_ELEMENTS_MAX} subtopologies, topics and configs, and ${TOPOLOGY_TEXT_BYTES_MAX} bytes of text: split the application, or use group.protocol=classic`
