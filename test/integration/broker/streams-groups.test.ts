@@ -1,9 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { TOPOLOGY_ELEMENTS_MAX } from '../../../src/broker/api/groups/streams-topology-checks.ts'
 import { STATUS_CODES } from '../../../src/broker/coordinator/groups/streams/task-layout.ts'
-import {
-  TOPOLOGY_ELEMENTS_MAX,
-  type Topology,
-} from '../../../src/broker/coordinator/groups/streams/topology.ts'
+import type { Topology } from '../../../src/broker/coordinator/groups/streams/topology.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { AUDIT_TOPIC } from '../../../src/security/model/audit-topic.ts'
 import type { MemoryBroker } from '../../support/brokers/memory-broker.ts'

@@ -11,15 +11,12 @@ import { STREAMS_GROUP } from '../../coordinator/groups/streams/streams-group.ts
 import { streamsHeartbeat } from '../../coordinator/groups/streams/streams-heartbeat.ts'
 import { STATUS_CODES, type TaskLayout } from '../../coordinator/groups/streams/task-layout.ts'
 import { toTaskLists } from '../../coordinator/groups/streams/tasks.ts'
-import {
-  type InternalTopicInfo,
-  type Topology,
-  validateTopologyFields,
-} from '../../coordinator/groups/streams/topology.ts'
+import type { InternalTopicInfo, Topology } from '../../coordinator/groups/streams/topology.ts'
 import type { HandlersFor } from '../../net/handler.ts'
 import type { GroupApiPorts } from './handler-dependencies.ts'
 import { clientOf, describeHeartbeatGroups, runHeartbeat } from './heartbeat-groups.ts'
 import { StreamsTopicCreator } from './streams-topic-creator.ts'
+import { validateTopologyFields } from './streams-topology-checks.ts'
 
 const CLIENT_TAGS_MAX = 100
 /** The maximum size of a process ID, an endpoint's host, and a client tag's key or value. */

@@ -6,7 +6,7 @@ import type { TaskLayout } from './task-layout.ts'
 import { roleOf, subtopologyIdOf, type TaskRole, taskKey } from './tasks.ts'
 
 /** A stream thread, with its previous target by task key. */
-export interface StickyMember {
+interface StickyMember {
   readonly id: string
   readonly processId: string
   readonly target: Assignment

@@ -34,7 +34,7 @@ export const TASK_INPUTS_MAX = 10_000
 const TOPICS_PER_STATUS_MAX = 5
 
 /** The tasks of one subtopology. Task N reads partition N of each input topic that has such a partition. */
-export interface SubtopologyTasks {
+interface SubtopologyTasks {
   readonly taskCount: number
   /** True if the subtopology has changelog topics. Only such tasks get standbys. */
   readonly isStateful: boolean

@@ -1,22 +1,11 @@
-import { findDuplicates, getOrCreate } from '../../../../base/collections.ts'
+import { getOrCreate } from '../../../../base/collections.ts'
 import type { StreamsGroupTopologyValue } from '../../../../protocol/generated/streams-group-records.ts'
-import { isReservedTopic } from '../../../metadata/internal-topics.ts'
-import { validateTopicName } from '../../../metadata/topic-name.ts'
 
 /** The topics that a Kafka Streams application reads and needs, as its members send them (KIP-1071). */
 export type Topology = StreamsGroupTopologyValue
 export type Subtopology = Topology['subtopologies'][number]
 /** A repartition or changelog topic. A partition count or replication factor of 0 means "not specified". */
 export type InternalTopicInfo = Subtopology['stateChangelogTopics'][number]
-
-/** The maximum total of subtopologies, topics, topic configs and copartition entries in a topology. */
-export const TOPOLOGY_ELEMENTS_MAX = 5_000
-/** The maximum size of all strings in a topology, which must fit in one record batch. */
-const TOPOLOGY_TEXT_BYTES_MAX = 256 * 1024
-/** Keeps the validation and layout of a topology within a few milliseconds. */
-const SUBTOPOLOGIES_MAX = 256
-/** Every assignment repeats the subtopology IDs. Kafka Streams uses small numbers. */
-const SUBTOPOLOGY_ID_BYTES_MAX = 64
 
 /** Returns the source and repartition topics that a subtopology reads. */
 export function inputTopicsOf({ sourceTopics, repartitionSourceTopics }: Subtopology): string[] {
@@ -31,44 +20,6 @@ export function internalTopicsOf(subtopology: Subtopology): InternalTopicInfo[] 
 /** Returns the topics that must exist before a subtopology can run. */
 export function requiredTopicsOf(subtopology: Subtopology): string[] {
   return [...subtopology.sourceTopics, ...internalTopicsOf(subtopology).map(({ name }) => name)]
-}
-
-/** Returns the number of list elements in a topology, and the size of its strings in UTF-8. */
-function measureTopology(topology: Topology): { elementCount: number; textBytes: number } {
-  const size = { elementCount: 0, textBytes: 0 }
-  const visit = (value: unknown): void => {
-    if (Array.isArray(value)) size.elementCount += value.length
-    if (size.elementCount > TOPOLOGY_ELEMENTS_MAX) return
-    if (typeof value === 'string') size.textBytes += Buffer.byteLength(value)
-    else if (typeof value === 'object' && value !== null) Object.values(value).forEach(visit)
-  }
-  visit(topology)
-  return size
-}
-
-/** Returns an error message if a topology is too large, or has a topic that no application can use. */
-export function validateTopologyFields(topology: Topology): string | null {
-  const { subtopologies } = topology
-  if (subtopologies.length > SUBTOPOLOGIES_MAX)
-    return `A topology can have at most ${SUBTOPOLOGIES_MAX} subtopologies: split the application, or use group.protocol=classic`
-  const { elementCount, textBytes } = measureTopology(topology)
-  if (elementCount > TOPOLOGY_ELEMENTS_MAX || textBytes > TOPOLOGY_TEXT_BYTES_MAX)
-    return `A topology can have at most ${TOPOLOGY_ELEMENTS_MAX} subtopologies, topics and configs, and ${TOPOLOGY_TEXT_BYTES_MAX} bytes of text: split the application, or use group.protocol=classic`
-  const ids = subtopologies.map(({ subtopologyId }) => subtopologyId)
-  if (ids.some((id) => Buffer.byteLength(id) > SUBTOPOLOGY_ID_BYTES_MAX))
-    return `A subtopology ID can have at most ${SUBTOPOLOGY_ID_BYTES_MAX} bytes`
-  const [duplicate] = findDuplicates(ids)
-  if (duplicate !== undefined) return `Subtopology ${duplicate} is defined twice`
-  for (const subtopology of subtopologies) {
-    for (const name of [...requiredTopicsOf(subtopology), ...subtopology.repartitionSinkTopics]) {
-      const error = validateTopicName(name)
-      if (error !== null) return error
-      if (isReservedTopic(name)) return `A topology cannot use the broker's internal topic ${name}`
-    }
-    for (const { name, partitions } of subtopology.stateChangelogTopics)
-      if (partitions !== 0) return `Changelog topic ${name} must not specify a partition count`
-  }
-  return null
 }
 
 /** Returns an error message if a topology's tasks could never be derived, whichever topics exist. */
