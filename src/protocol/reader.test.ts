@@ -89,3 +89,10 @@ describe('Reader', () => {
     expect(() => reader(1, 0, 2, 0xaa).skipTags()).toThrow(MalformedError)
   })
 })
+
+test('rejects invalid UTF-8 that would be too long to encode again', () => {
+  const stringOf = (fill: string | number) =>
+    new Reader(Buffer.concat([Buffer.from('7ffe', 'hex'), Buffer.alloc(0x7ffe, fill)])).string(false)
+  expect(stringOf('ü')).toHaveLength(0x3fff)
+  expect(() => stringOf(0xff)).toThrow(MalformedError)
+})

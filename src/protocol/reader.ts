@@ -100,7 +100,11 @@ export class Reader {
     if (length > STRING_BYTES_MAX) throw new MalformedError(`invalid string length ${length}`)
     if (length === 0) return ''
     const position = this.#advance(length)
-    return this.buffer.utf8Slice(position, position + length)
+    const text = this.buffer.utf8Slice(position, position + length)
+    // An invalid byte decodes to U+FFFD, which takes three. A coordinator could not store such a string.
+    if (3 * length > STRING_BYTES_MAX && Buffer.byteLength(text) > STRING_BYTES_MAX)
+      throw new MalformedError(`a string of ${length} bytes is not valid UTF-8`)
+    return text
   }
 
   /** Reads a bytes field as a slice of the frame, without copying. */

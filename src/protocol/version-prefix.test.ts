@@ -6,7 +6,7 @@ import {
   readOffsetCommitValue,
   writeOffsetCommitKey,
   writeOffsetCommitValue,
-} from './generated/index.ts'
+} from './generated/group-records.ts'
 import { MalformedError } from './reader.ts'
 import {
   decodeRecordKey,

@@ -25,12 +25,13 @@ const HEADER_OVERHEAD_BYTES = 10
  * Encodes a state machine's events into record batches, in order, with one record per event.
  *
  * The events of one decision share a batch, so a crash preserves all of them or none. Several decisions share
- * a batch up to `batchBytesMax`. A larger decision is split across batches unless `isAtomic` is set, and an
- * oversized event gets its own batch.
+ * a batch up to `sharedBytesMax`. A decision above `batchBytesMax` is split across batches unless `isAtomic`
+ * is set, and an oversized event gets its own batch.
  */
 export class EventBatcher<Event> {
   readonly #codec: EventCodec<Event>
   readonly #batchBytesMax: number
+  readonly #sharedBytesMax: number
   readonly #producer: ProducerIdentity | null
   readonly #isAtomic: boolean
   /** The records written since the last `endDecision`. */
@@ -46,7 +47,9 @@ export class EventBatcher<Event> {
     batchBytesMax: number,
     producer: ProducerIdentity | null = null,
     isAtomic = false,
+    sharedBytesMax = batchBytesMax,
   ) {
+    this.#sharedBytesMax = Math.min(sharedBytesMax, batchBytesMax)
     this.#codec = codec
     this.#isAtomic = isAtomic
     this.#batchBytesMax = batchBytesMax
@@ -93,7 +96,7 @@ export class EventBatcher<Event> {
         `a coordinator or built-in service produced a state update of ${byteLength} bytes, which exceeds the batch limit of ${this.#batchBytesMax} bytes`,
       )
     this.#addedBytes += byteLength
-    if (this.#byteLength + byteLength > this.#batchBytesMax) this.#seal()
+    if (this.#byteLength + byteLength > this.#sharedBytesMax) this.#seal()
     for (const record of records) {
       const bytes = recordBytes(record)
       if (this.#byteLength + bytes > this.#batchBytesMax) this.#seal()

@@ -62,6 +62,7 @@ export interface MachineLog {
   /**
    * Passes every batch in the log to `onBatch` in order, including uncommitted batches. A buffer is valid
    * only during the callback. Rejects with a TransientLogError if a retry may succeed.
+   * `sliceBytes` limits how much is replayed per event loop iteration.
    */
-  replay(onBatch: (batch: Buffer) => void): Promise<void>
+  replay(onBatch: (batch: Buffer) => void, sliceBytes?: number): Promise<void>
 }

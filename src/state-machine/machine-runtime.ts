@@ -123,6 +123,11 @@ export interface RuntimeSettings<Event> {
    */
   readonly batchBytesMax: number
   /**
+   * For events that are expensive to apply: the bytes to replay per event loop iteration. Decisions share a
+   * batch only up to this size.
+   */
+  readonly sliceBytes?: number
+  /**
    * The maximum number of requests that wait for a reply or a commit. One client may use an eighth. Further
    * requests are rejected as 'overloaded'.
    */
@@ -212,7 +217,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     this.#options = options
     this.#log = options.log
     this.#environment = environment
-    this.#batcher = new EventBatcher(codec, options.batchBytesMax, null, machine.isAtomic)
+    this.#batcher = new EventBatcher(codec, options.batchBytesMax, null, machine.isAtomic, options.sliceBytes)
     this.#requests = new PendingRequests({
       environment,
       log: this.#log,
@@ -276,7 +281,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
         if (this.#isClosed) return
         byteLength += batch.length
         this.#replay(batch)
-      })
+      }, this.#options.sliceBytes)
       const { startOffset } = this.#log
       if (!this.#isClosed && this.#machine.isComplete?.(startOffset) === false)
         throw new TruncatedLogError(startOffset)

@@ -56,6 +56,8 @@ interface GroupCoordinatorOptions {
  */
 const DESCRIBE_BATCH_SIZE = 50
 const DELETE_BATCH_SIZE = 1
+/** The amount of member records that a new coordinator replays in a few milliseconds. */
+const REPLAY_SLICE_BYTES = 16 * 1024
 const DELETION_RETRY_MS = 1_000
 /**
  * How long requests fail immediately after a metadata read barrier has failed. Longer than one barrier
@@ -69,6 +71,7 @@ const FAIL_FAST_MS = 2_500
  */
 export class GroupCoordinator {
   readonly #environment: Environment
+  readonly #steps: RoundRobin
   readonly #topics: KnownTopics
   readonly host: MachineHost<GroupCommand, GroupEvent, GroupReply, never, GroupMachine>
   /** Tracks the memory used by all consumer groups on this broker. */
@@ -79,12 +82,14 @@ export class GroupCoordinator {
     const { config, topics, catalog, ...common } = options
     this.#topics = topics
     this.#environment = options.environment
+    this.#steps = new RoundRobin(options.environment, STEPS_TIME_SLICE_MS)
     this.memory = GroupMemory.create(config.memoryBytesMax)
     this.host = new MachineHost({
       ...common,
       name: 'group coordinator',
       codec: groupCodec,
-      steps: new RoundRobin(options.environment, STEPS_TIME_SLICE_MS),
+      steps: this.#steps,
+      sliceBytes: REPLAY_SLICE_BYTES,
       createMachine: (_epoch, _runtime, partition) => {
         const machine = new GroupMachine(config, this.memory, catalog)
         machine.mayHoldNewerTopics = true
@@ -124,6 +129,18 @@ export class GroupCoordinator {
   async run<Result>(groupId: string, operation: GroupOperation<Result>): Promise<Result | Rejected> {
     const reply = await this.host.submit(groupId, { kind: 'operation', groupId, operation })
     return 'rejected' in reply ? reply : ((reply as GroupReplyTo<'operation'>).result as Result)
+  }
+
+  /**
+   * Like `run`, but first tries to catch up with the controller. Many operations can wait for one read barrier,
+   * so they then run in time slices.
+   */
+  async runAfterBarrier<Result>(
+    groupId: string,
+    operation: GroupOperation<Result>,
+  ): Promise<Result | Rejected> {
+    if (this.host.isLeaderFor(groupId)) await this.passBarrier()
+    return new Promise((resolve) => this.#steps.add(groupId, () => resolve(this.run(groupId, operation))))
   }
 
   /**

@@ -4,6 +4,7 @@ import { batchBytes } from '../../protocol/record-batch.ts'
 import { LeadershipLostError, type MachineLog, TransientLogError } from '../../state-machine/machine-log.ts'
 import type { Rejection } from '../../state-machine/state-machine.ts'
 import { isCorruptOrUnreadable, isResourceExhaustion } from '../../storage/files/storage-error.ts'
+import { createVerifiedWalk } from '../../storage/log/batch-header-scan.ts'
 import type { Partition } from './partition.ts'
 import { NO_EPOCH } from './replica.ts'
 
@@ -74,9 +75,9 @@ export class StateMachinePartition implements MachineLog {
     this.#commitCallback = callback
   }
 
-  async replay(onBatch: (batch: Buffer) => void): Promise<void> {
+  async replay(onBatch: (batch: Buffer) => void, sliceBytes?: number): Promise<void> {
     try {
-      await this.#replay(onBatch)
+      await this.#replay(onBatch, sliceBytes)
     } catch (error) {
       if (isCorruptOrUnreadable(error)) this.#partition.reportReadError(error)
       // Another replica can repair the log while this broker remains its leader.
@@ -87,16 +88,20 @@ export class StateMachinePartition implements MachineLog {
     }
   }
 
-  async #replay(onBatch: (batch: Buffer) => void): Promise<void> {
+  async #replay(onBatch: (batch: Buffer) => void, sliceBytes?: number): Promise<void> {
     const { log } = this.#partition
     // Appends from the previous state machine may still be queued, and must be replayed too. On a full disk,
     // this waits for space.
     await log.flushAll()
     const { startOffset } = log
     const { purgeCount } = log.batches
-    await log.forEachBatchFrom(startOffset, (buffer, position) => {
-      onBatch(buffer.subarray(position, position + batchBytes(buffer, position)))
-    })
+    await log.forEachBatchFrom(
+      startOffset,
+      (buffer, position) => {
+        onBatch(buffer.subarray(position, position + batchBytes(buffer, position)))
+      },
+      createVerifiedWalk(sliceBytes),
+    )
     // The replay may have read a value and then missed the record that deletes it.
     const hasChanged = log.startOffset !== startOffset || log.batches.purgeCount !== purgeCount
     if (hasChanged && this.rejection() !== 'not-leader')

@@ -72,7 +72,12 @@ export const walkBatches = createWalk({ readsAllBodies: true })
  * Like `walkBatches`, but throws StorageError `corrupt` at a batch that fails its CRC check. Use it to derive
  * state.
  */
-export const walkVerifiedBatches = createWalk({ readsAllBodies: true, shouldCheckCrc: () => true })
+export const walkVerifiedBatches = createVerifiedWalk()
+
+/** Creates a `walkVerifiedBatches` that visits at most `readBytes`, or one batch, per event loop iteration. */
+export function createVerifiedWalk(readBytes = Number.POSITIVE_INFINITY) {
+  return createWalk({ readsAllBodies: true, shouldCheckCrc: () => true, readBytes })
+}
 
 /**
  * Like `walkHeadersAndMarkers`, but throws StorageError `corrupt` at a control batch that fails its CRC
@@ -89,8 +94,12 @@ export const walkHeadersAndVerifiedMarkers = createWalk({
  */
 export const walkHeadersAndMarkers = createWalk({ readsAllBodies: false })
 
-function createWalk(options: { readsAllBodies: boolean; shouldCheckCrc?: typeof batchIsControl }) {
-  const { readsAllBodies, shouldCheckCrc } = options
+function createWalk(options: {
+  readsAllBodies: boolean
+  shouldCheckCrc?: typeof batchIsControl
+  readBytes?: number
+}) {
+  const { readsAllBodies, shouldCheckCrc, readBytes = Number.POSITIVE_INFINITY } = options
   return async (
     file: OpenFile,
     path: string,
@@ -100,7 +109,7 @@ function createWalk(options: { readsAllBodies: boolean; shouldCheckCrc?: typeof 
   ): Promise<number> => {
     const pooledChunk = chunkPool.pop() ?? Buffer.allocUnsafeSlow(WALK_CHUNK_BYTES)
     let chunk = pooledChunk
-    let nextReadBytes = chunk.length
+    let nextReadBytes = Math.min(chunk.length, readBytes)
     let at = start
     try {
       while (at < end) {
@@ -123,7 +132,9 @@ function createWalk(options: { readsAllBodies: boolean; shouldCheckCrc?: typeof 
         }
         if (chunkPosition > 0) {
           nextReadBytes =
-            !readsAllBodies && bytes >= LARGE_BATCH_BYTES ? LARGE_BATCH_READ_BYTES : chunk.length
+            !readsAllBodies && bytes >= LARGE_BATCH_BYTES
+              ? LARGE_BATCH_READ_BYTES
+              : Math.min(chunk.length, readBytes)
           continue
         }
         if (bytesRead < requestedBytes || bytes <= bytesRead) throw incompleteBatchError(path, at)

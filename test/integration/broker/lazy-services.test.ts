@@ -37,7 +37,13 @@ it('an idle broker loads no service code, and no command other than start', asyn
   const machines = ['Limiter', 'Counter', 'Lock', 'Delayed', 'Scheduler', 'Webhook'].map(
     (name) => `${name}Machine`,
   )
-  const names = [...machines, 'addStartCommand', 'addTopicCommands']
+  const names = [
+    ...machines,
+    'addStartCommand',
+    'addTopicCommands',
+    'TargetUpdater',
+    'GroupMemberMetadataValue',
+  ]
   const namesIn = (code: string) => names.filter((name) => code.includes(name))
   expect(namesIn(await loadedCode({ 'peer.listener': '127.0.0.1:0' }))).toEqual(['addStartCommand'])
   expect(namesIn(await loadedCode({ 'resp.listener': '127.0.0.1:0' }))).toEqual([

@@ -1,4 +1,5 @@
 import * as generated from '../../../src/protocol/generated/index.ts'
+import * as generatedRecords from '../../../src/protocol/generated/record-index.ts'
 import { FAMILIES } from '../../../src/protocol/messages/all-schemas.ts'
 import { MalformedError, type Reader } from '../../../src/protocol/reader.ts'
 import type { AnyField, Fields, Message, Versions } from '../../../src/protocol/schema.ts'
@@ -40,7 +41,7 @@ export function isNullable(field: AnyField, version: number): boolean {
 export const CODECS: readonly Codec[] = Object.values(FAMILIES).flatMap((family) => {
   return Object.entries(family as Record<string, Message>).map(([name, message]) => {
     const { first, last } = parseRange(message.versions)
-    const functions = generated as unknown as Record<string, never>
+    const functions = { ...generated, ...generatedRecords } as unknown as Record<string, never>
     return {
       name,
       message,

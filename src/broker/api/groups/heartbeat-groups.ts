@@ -27,8 +27,9 @@ export async function runHeartbeat<Result>(
   { groupId, memberEpoch }: { readonly groupId: string; readonly memberEpoch: number },
   operation: GroupOperation<Result>,
 ): Promise<Result | ApiError> {
-  if (memberEpoch === JOIN_EPOCH && coordinator.host.isLeaderFor(groupId)) await coordinator.passBarrier()
-  const result = await coordinator.run(groupId, operation)
+  const result = await (memberEpoch === JOIN_EPOCH
+    ? coordinator.runAfterBarrier(groupId, operation)
+    : coordinator.run(groupId, operation))
   return isRejected(result) ? standardError(coordinatorErrorCode(result.rejected)) : result
 }
 

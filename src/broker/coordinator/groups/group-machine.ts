@@ -66,8 +66,8 @@ const DELETIONS_PER_COMMAND_MAX = 2_000
 const EXPIRY_CHECKS_PER_COMMAND_MAX = 20_000
 
 /**
- * The state machine for the consumer groups of one `__consumer_offsets` partition. Implements the classic
- * group protocol and committed offsets like Kafka 4.3, with these deliberate differences:
+ * The state machine for the consumer groups of one `__consumer_offsets` partition. Implements the
+ * group protocols and committed offsets like Kafka 4.3, with these deliberate differences:
  *
  * - A group that has only a pending member ID is not persisted, and is removed when that ID expires.
  * - A pending request gets an error if the same member sends another (REBALANCE_IN_PROGRESS) or leaves

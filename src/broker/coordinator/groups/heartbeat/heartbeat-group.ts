@@ -174,7 +174,7 @@ export abstract class HeartbeatGroup<Metadata extends MemberMetadata = MemberMet
       this.#applyToMember(record, subkey!, state)
     else if (record === records.targetEpoch) {
       const value = state as ReturnType<typeof records.targetEpoch.fromValue> | null
-      this.assignmentEpoch = value?.assignmentEpoch ?? 0
+      this.assignmentEpoch = value?.assignmentEpoch ?? 1
       this.assignmentTimestampMs = value?.assignmentTimestamp ?? 0
     } else if (record === records.epoch && state !== null) {
       this.epoch = (state as GroupEpoch).epoch
