@@ -1,6 +1,5 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { groupBy } from '../src/base/collections.ts'
 import { FAMILIES } from '../src/protocol/messages/all-schemas.ts'
 import type { Message } from '../src/protocol/schema.ts'
 import { readerSource } from './codecs/reader-source.ts'
@@ -166,14 +165,11 @@ function generate(): Map<string, string> {
   const files = new Map<string, string>()
   for (const [family, messages] of families) files.set(`${family}.ts`, familyFile(family, messages))
   files.set('apis.ts', apisFile(families))
-  // A broker loads every file of index.ts at startup, and record codecs must load on first use (ADR 55).
-  const indexes = groupBy(families.keys(), (family) =>
-    family.endsWith('-records') ? 'record-index.ts' : 'index.ts',
-  )
-  for (const [name, members] of indexes) {
-    const barrel = members.map((family) => `export * from './${family}.ts'`)
-    files.set(name, [`// From ../messages. ${NOTICE}`, '', ...barrel, ''].join('\n'))
-  }
+  // A broker loads every file of the index at startup, and record codecs must load on first use (ADR 55).
+  const barrel = [...families.keys()]
+    .filter((family) => !family.endsWith('-records'))
+    .map((family) => `export * from './${family}.ts'`)
+  files.set('index.ts', [`// From ../messages. ${NOTICE}`, '', ...barrel, ''].join('\n'))
   return files
 }
 

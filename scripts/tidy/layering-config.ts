@@ -276,6 +276,7 @@ export const EDGES: readonly Edge[] = [
     files: ['src/protocol/compression*.ts'],
     modules: ['node:module', 'node:util', 'node:zlib'],
   },
+  { files: ['src/broker/coordinator/groups/heartbeat/heartbeat.ts'], modules: ['node:util'] },
   { files: ['src/protocol/crc32c.ts'], modules: ['node:module'] },
   { files: ['src/protocol/scram/keys.ts'], modules: ['node:crypto', 'node:util'] },
   {

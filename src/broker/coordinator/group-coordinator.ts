@@ -12,7 +12,7 @@ import type { Caller } from '../../state-machine/machine-runtime.ts'
 import { STEPS_TIME_SLICE_MS } from '../../state-machine/machine-timers.ts'
 import type { Rejected } from '../../state-machine/pending-requests.ts'
 import { findUnknownTopics } from './groups/deleted-topic-offsets.ts'
-import type { Group } from './groups/group.ts'
+import type { Group, GroupOperation } from './groups/group.ts'
 import { groupCodec } from './groups/group-codec.ts'
 import type { GroupConfig } from './groups/group-config.ts'
 import { GroupMachine } from './groups/group-machine.ts'
@@ -28,7 +28,6 @@ import type {
   FetchOffsetsReply,
   GroupCommand,
   GroupEvent,
-  GroupOperation,
   GroupReply,
   GroupReplyTo,
   ListGroupsReply,

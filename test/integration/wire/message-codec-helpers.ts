@@ -1,5 +1,10 @@
+import * as consumerGroupRecords from '../../../src/protocol/generated/consumer-group-records.ts'
+import * as groupRecords from '../../../src/protocol/generated/group-records.ts'
 import * as generated from '../../../src/protocol/generated/index.ts'
-import * as generatedRecords from '../../../src/protocol/generated/record-index.ts'
+import * as shareGroupRecords from '../../../src/protocol/generated/share-group-records.ts'
+import * as shareRecords from '../../../src/protocol/generated/share-records.ts'
+import * as streamsGroupRecords from '../../../src/protocol/generated/streams-group-records.ts'
+import * as transactionRecords from '../../../src/protocol/generated/transaction-records.ts'
 import { FAMILIES } from '../../../src/protocol/messages/all-schemas.ts'
 import { MalformedError, type Reader } from '../../../src/protocol/reader.ts'
 import type { AnyField, Fields, Message, Versions } from '../../../src/protocol/schema.ts'
@@ -41,7 +46,15 @@ export function isNullable(field: AnyField, version: number): boolean {
 export const CODECS: readonly Codec[] = Object.values(FAMILIES).flatMap((family) => {
   return Object.entries(family as Record<string, Message>).map(([name, message]) => {
     const { first, last } = parseRange(message.versions)
-    const functions = { ...generated, ...generatedRecords } as unknown as Record<string, never>
+    const functions = {
+      ...generated,
+      ...consumerGroupRecords,
+      ...groupRecords,
+      ...shareGroupRecords,
+      ...shareRecords,
+      ...streamsGroupRecords,
+      ...transactionRecords,
+    } as unknown as Record<string, never>
     return {
       name,
       message,

@@ -122,8 +122,8 @@ describe('groupCodec', () => {
     })
   })
 
-  test('skips records of other group types', () => {
-    expect(groupCodec.decode(hex('0003 0001 67'), hex('0000 00000001'))).toBeNull()
+  test('skips records of unknown types', () => {
+    expect(groupCodec.decode(hex('0063 0001 67'), hex('0000 00000001'))).toBeNull()
     expect(groupCodec.decode(null, hex('00'))).toBeNull()
   })
 

@@ -3,7 +3,7 @@ import type { HostedDecision } from '../../../state-machine/machine-runtime.ts'
 import type { DecisionContext, RequestReply, TimerChange } from '../../../state-machine/state-machine.ts'
 import type { TopicCatalog } from '../known-topics.ts'
 import type { GroupConfig } from './group-config.ts'
-import type { GroupCommand, GroupEvent, GroupOperation, GroupReply } from './group-types.ts'
+import type { GroupCommand, GroupEvent, GroupReply } from './group-types.ts'
 
 /**
  * One command of the group state machine in progress: the config and clock readings that it is decided with,
@@ -46,10 +46,16 @@ export class GroupDecisionBuilder {
   }
 
   /**
-   * Runs an operation on a group in a later decision, under the timer key `name/groupId`. Operations that are
+   * Runs `step` in a later decision, under the timer key `name/groupId`. Steps that are
    * due together share a time slice.
    */
-  schedule(name: string, groupId: string, delayMs: number, operation: GroupOperation): void {
+  schedule(
+    name: string,
+    groupId: string,
+    delayMs: number,
+    step: (decision: GroupDecisionBuilder) => void,
+  ): void {
+    const operation = (_group: unknown, decision: GroupDecisionBuilder) => step(decision)
     const command = { kind: 'operation', groupId, operation } as const
     this.#timers.push({ key: `${name}/${groupId}`, delayMs: Math.max(0, delayMs), command, queue: groupId })
   }

@@ -21,11 +21,10 @@ import {
   tryCompleteJoin,
 } from './classic/rebalance.ts'
 import { replacesOtherTopic } from './deleted-topic-offsets.ts'
-import { Group } from './group.ts'
+import { Group, type GroupOperation } from './group.ts'
 import type { GroupConfig } from './group-config.ts'
 import { GroupDecisionBuilder } from './group-decision-builder.ts'
 import { GroupMemory } from './group-memory.ts'
-import { groupTypeOfRecord } from './group-type-registry.ts'
 import type {
   ClassicCommand,
   CommitCommand,
@@ -44,6 +43,7 @@ import type {
   SyncCommand,
   TransactionalCommitCommand,
 } from './group-types.ts'
+import { LOADED_GROUP_TYPES } from './loaded-group-types.ts'
 import {
   commitFailure,
   commitGroupOffsets,
@@ -131,7 +131,7 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     const group = this.#getOrCreateGroup(event.groupId)
     if (event.kind === 'record') {
       // After the replay, `HeartbeatGroup.write` applies these events, so that a decision reads its own writes.
-      if (this.#isReplaying) groupTypeOfRecord(event.type)!.replay(group, event)
+      if (this.#isReplaying) LOADED_GROUP_TYPES.get(event.type)!.replay(group, event)
       this.#removeIfDead(group)
       return
     }
@@ -222,7 +222,7 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
         return this.#decideClassic(command, requestId, decision)
       case 'operation': {
         const group = this.#getOrCreateGroup(command.groupId)
-        const result = command.operation(group, decision)
+        const result = (command.operation as GroupOperation)(group, decision)
         this.#removeIfDeadAndUnchanged(group, decision)
         return { kind: 'operation', result }
       }

@@ -1,13 +1,13 @@
 import { CodecNotLoadedError } from '../../../state-machine/state-machine.ts'
 import type { HeartbeatGroupTypeName } from './group-types.ts'
 import type { GroupType } from './heartbeat/group-type.ts'
+import { LOADED_GROUP_TYPES } from './loaded-group-types.ts'
 
 interface Registration {
   readonly name: HeartbeatGroupTypeName
   /** The group type's record types in `__consumer_offsets`. */
   readonly recordTypes: readonly number[]
   readonly load: () => Promise<GroupType>
-  loaded?: GroupType
 }
 
 const REGISTRY: readonly Registration[] = [
@@ -31,7 +31,9 @@ const REGISTRY: readonly Registration[] = [
 /** Loads the code of a group type. This must complete before one of its records is written or read. */
 export async function loadGroupType(name: HeartbeatGroupTypeName): Promise<void> {
   const registration = REGISTRY.find((candidate) => candidate.name === name)!
-  registration.loaded ??= await registration.load()
+  if (LOADED_GROUP_TYPES.has(registration.recordTypes[0]!)) return
+  const type = await registration.load()
+  for (const recordType of registration.recordTypes) LOADED_GROUP_TYPES.set(recordType, type)
 }
 
 /** Loads the code of consumer, share and streams groups, for programs that decode records synchronously. */
@@ -44,8 +46,9 @@ export async function loadAllGroupTypes(): Promise<void> {
  * @throws CodecNotLoadedError if the group type is not loaded
  */
 export function groupTypeOfRecord(recordType: number): GroupType | null {
+  const loaded = LOADED_GROUP_TYPES.get(recordType)
+  if (loaded !== undefined) return loaded
   const registration = REGISTRY.find(({ recordTypes }) => recordTypes.includes(recordType))
   if (registration === undefined) return null
-  if (registration.loaded === undefined) throw new CodecNotLoadedError(() => loadGroupType(registration.name))
-  return registration.loaded
+  throw new CodecNotLoadedError(() => loadGroupType(registration.name))
 }

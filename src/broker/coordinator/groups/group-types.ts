@@ -1,7 +1,5 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
-import type { Group } from './group.ts'
-import type { GroupDecisionBuilder } from './group-decision-builder.ts'
 
 /**
  * The commands, events and replies of the group state machine, independent of Kafka API versions. The state
@@ -106,17 +104,12 @@ export interface HeartbeatGroupEvent {
   readonly value: unknown
 }
 
-/**
- * Reads or changes one group within a decision of the group state machine. A group that does not exist is
- * passed as an empty one whose `isDead` is true.
- */
-export type GroupOperation<Result = unknown> = (group: Group, decision: GroupDecisionBuilder) => Result
-
 /** A command that carries its own code, so that the state machine need not load it in advance (ADR 60). */
 interface OperationCommand {
   readonly kind: 'operation'
   readonly groupId: string
-  readonly operation: GroupOperation
+  /** A `GroupOperation`. Its parameter types depend on this file. */
+  readonly operation: (group: never, decision: never) => unknown
 }
 
 /** Returns whether a client may describe a topic under the current ACLs. Undefined without authorization. */

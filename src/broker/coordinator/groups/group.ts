@@ -5,6 +5,7 @@ import { type GroupChurn, type JoinPhase, NO_CHURN } from './classic/join-phase.
 import { type Member, memberFromRecord, protocolMetadata, toMemberRecord } from './classic/member.ts'
 import { PendingMembers } from './classic/pending-members.ts'
 import { CONSUMER_PROTOCOL_TYPE, parseSubscribedTopics } from './classic/subscription.ts'
+import type { GroupDecisionBuilder } from './group-decision-builder.ts'
 import {
   type GroupMemory,
   groupBytes,
@@ -13,14 +14,43 @@ import {
   subscriptionBytes,
 } from './group-memory.ts'
 import { GroupOffsetStore } from './group-offset-store.ts'
-import type { GroupProtocol, GroupRecord, GroupState, HeartbeatGroupTypeName } from './group-types.ts'
-import type { HeartbeatGroup } from './heartbeat/heartbeat-group.ts'
+import type {
+  ClassicCommand,
+  CommitCommand,
+  GroupProtocol,
+  GroupRecord,
+  GroupState,
+  HeartbeatGroupTypeName,
+  TransactionalCommitCommand,
+} from './group-types.ts'
+import type { HeartbeatMember } from './heartbeat/member.ts'
 
 /**
  * The maximum number of subscribed topics that are parsed for all members of a group: a few milliseconds of
  * work.
  */
 const SUBSCRIPTION_ELEMENTS_MAX = 100_000
+
+/**
+ * Reads or changes one group within a decision of the group state machine. A group that does not exist is
+ * passed as an empty one whose `isDead` is true.
+ */
+export type GroupOperation<Result = unknown> = (group: Group, decision: GroupDecisionBuilder) => Result
+
+/** The part of `HeartbeatGroup` that is used without knowing the group's type. */
+interface HeartbeatMembership {
+  readonly type: { readonly name: HeartbeatGroupTypeName }
+  readonly state: string
+  readonly members: ReadonlyMap<string, HeartbeatMember>
+  readonly memory: ByteAccount
+  isSubscribedTo(topic: string): boolean
+  validateCommit(command: CommitCommand | TransactionalCommitCommand): ErrorName
+  validateFetch(member: { readonly id: string; readonly epoch: number }): ErrorName
+  handleClassic(command: ClassicCommand, requestId: number, decision: GroupDecisionBuilder): boolean
+  resume(decision: GroupDecisionBuilder): void
+  delete(decision: GroupDecisionBuilder): void
+  durableState(): object
+}
 
 /**
  * The state of one group ID: its committed offsets, and either classic members or a `heartbeatGroup`.
@@ -40,7 +70,7 @@ export class Group {
   readonly memberMemory: ByteAccount
 
   /** The membership of a consumer, share or streams group. While it is set, the classic fields are unused. */
-  heartbeatGroup: HeartbeatGroup | null = null
+  heartbeatGroup: HeartbeatMembership | null = null
 
   state: Exclude<GroupState, 'Dead'> = 'Empty'
   generation = 0

@@ -5,8 +5,9 @@ import { CONSUMER_ASSIGNORS, electAssignor } from '../assignors/consumer-assigno
 import { leaveGroup } from '../classic/membership.ts'
 import type { GroupDecisionBuilder } from '../group-decision-builder.ts'
 import type { ClassicCommand, LeaveCommand, LeaveReply, MemberIdentity } from '../group-types.ts'
-import { GroupType, type RecordType } from '../heartbeat/group-type.ts'
+import { GroupType } from '../heartbeat/group-type.ts'
 import type { HeartbeatMember } from '../heartbeat/member.ts'
+import type { RecordType } from '../heartbeat/record-type.ts'
 import { normalizeTopicNames, SubscribingGroup } from '../heartbeat/subscribing-group.ts'
 import { heartbeatClassicMember, joinClassicMember, syncClassicMember } from './classic-members.ts'
 import { CONSUMER_RECORDS, type ConsumerMetadata } from './consumer-records.ts'
@@ -177,7 +178,7 @@ export class ConsumerGroup extends SubscribingGroup<ConsumerMetadata> {
     if (results.length === command.members.length)
       decision.reply(requestId, { kind: 'leave', error: 'NONE', members: results })
     else
-      decision.schedule(`leave-${requestId}`, this.id, 0, (_, next) =>
+      decision.schedule(`leave-${requestId}`, this.id, 0, (next) =>
         this.#leave(command, requestId, results, next),
       )
   }

@@ -1,9 +1,9 @@
 import type { Uuid } from '../../../../base/uuid.ts'
 import * as codecs from '../../../../protocol/generated/consumer-group-records.ts'
 import type { Assignment } from '../assignors/assignor.ts'
-import { recordType } from '../heartbeat/group-type.ts'
 import { type CurrentAssignment, MEMBER_STATES } from '../heartbeat/member.ts'
 import { fromTopicList, NO_PARTITIONS, type OwnedPartitions, toTopicList } from '../heartbeat/partitions.ts'
+import { recordType } from '../heartbeat/record-type.ts'
 import { normalizeTopicNames } from '../heartbeat/subscribing-group.ts'
 
 /** The subscription and client details of a consumer group member. */

@@ -149,7 +149,7 @@ export class PatternSubscriptions {
   }
 
   #scheduleStep(steps: Steps<void>, decision: GroupDecisionBuilder): void {
-    decision.schedule(TIMER, this.#group.id, 0, (_, next) => {
+    decision.schedule(TIMER, this.#group.id, 0, (next) => {
       this.#decision = next
       if (steps.next().done) this.#endedMs = next.context.monotonicMs
       else this.#scheduleStep(steps, next)

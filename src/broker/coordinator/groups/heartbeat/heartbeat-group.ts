@@ -11,10 +11,10 @@ import type { GroupDecisionBuilder } from '../group-decision-builder.ts'
 import type {
   ClassicCommand,
   CommitCommand,
+  HeartbeatGroupTypeName,
   OffsetToCommit,
   TransactionalCommitCommand,
 } from '../group-types.ts'
-import type { GroupEpoch, GroupType, RecordType } from './group-type.ts'
 import {
   assignmentBytes,
   type CurrentAssignment,
@@ -26,6 +26,7 @@ import {
 } from './member.ts'
 import { MemberDeadlines } from './member-deadlines.ts'
 import { Ownership } from './ownership.ts'
+import type { GroupEpoch, GroupRecords, RecordType } from './record-type.ts'
 import { TargetUpdater } from './target-updater.ts'
 
 const GROUP_BYTES = 3072
@@ -37,7 +38,7 @@ const MEMBER_BYTES = 768
  * both call.
  */
 export abstract class HeartbeatGroup<Metadata extends MemberMetadata = MemberMetadata> {
-  abstract readonly type: GroupType
+  abstract readonly type: { readonly name: HeartbeatGroupTypeName; readonly records: GroupRecords }
   readonly id: string
   /** The entry of the group ID, which also holds the committed offsets. */
   readonly entry: Group

@@ -1,19 +1,26 @@
 import { WorkMeter } from '../assignors/assignor.ts'
 import type { GroupDecisionBuilder } from '../group-decision-builder.ts'
-import type { HeartbeatGroup } from './heartbeat-group.ts'
 import type { HeartbeatMember } from './member.ts'
 
 const TIMER = 'deadlines'
+
+interface ExpiringGroup {
+  readonly id: string
+  readonly members: ReadonlyMap<string, HeartbeatMember>
+  sessionTimeoutMs(member: HeartbeatMember, decision: GroupDecisionBuilder): number
+  removalWork(member: HeartbeatMember): number
+  removeMembers(members: readonly HeartbeatMember[], decision: GroupDecisionBuilder, increase: number): void
+}
 
 /**
  * Removes the members of one group whose session or rebalance timeout has expired. The group has one timer,
  * which a later deadline does not move, so an ordinary heartbeat only stores a number.
  */
 export class MemberDeadlines {
-  readonly #group: HeartbeatGroup
+  readonly #group: ExpiringGroup
   #dueMs = Number.POSITIVE_INFINITY
 
-  constructor(group: HeartbeatGroup) {
+  constructor(group: ExpiringGroup) {
     this.#group = group
   }
 
@@ -40,7 +47,7 @@ export class MemberDeadlines {
   #checkBy(dueMs: number, decision: GroupDecisionBuilder): void {
     if (dueMs >= this.#dueMs) return
     this.#dueMs = dueMs
-    decision.schedule(TIMER, this.#group.id, dueMs - decision.context.monotonicMs, (_, next) =>
+    decision.schedule(TIMER, this.#group.id, dueMs - decision.context.monotonicMs, (next) =>
       this.#expire(next),
     )
   }

@@ -32,6 +32,7 @@ export function isSamePartitions(a: Partitions, b: Partitions): boolean {
   return a === b || (countPartitions(a) === countPartitions(b) && isSubset(a, b))
 }
 
+/** Returns the number of partitions over all keys. */
 export function countPartitions(partitions: Partitions): number {
   let count = 0
   for (const { size } of partitions.values()) count += size

@@ -1,16 +1,37 @@
+import type { ByteAccount } from '../../../../base/byte-account.ts'
 import type { Steps } from '../../../../base/time-slice.ts'
 import type { ErrorName } from '../../../../protocol/error-codes.ts'
-import { WorkMeter } from '../assignors/assignor.ts'
+import { type Targets, WorkMeter } from '../assignors/assignor.ts'
 import type { GroupDecisionBuilder } from '../group-decision-builder.ts'
 import { checkGroupMemory } from '../group-memory.ts'
-import type { HeartbeatGroup } from './heartbeat-group.ts'
-import { assignmentBytes, recordWork } from './member.ts'
+import { assignmentBytes, type HeartbeatMember, recordWork } from './member.ts'
 import { isSamePartitions, NO_PARTITIONS } from './partitions.ts'
+import type { GroupRecords, RecordType } from './record-type.ts'
 
 const TIMER = 'target'
 /** The number of steps that run inside the heartbeat that starts a computation. */
 const INLINE_STEPS_MAX = 4
 const RETRY_MS = 1_000
+
+interface AssignableGroup {
+  readonly id: string
+  readonly type: { readonly records: GroupRecords }
+  readonly epoch: number
+  readonly assignmentEpoch: number
+  readonly members: ReadonlyMap<string, HeartbeatMember>
+  readonly staticMembers: ReadonlyMap<string, HeartbeatMember>
+  readonly memory: ByteAccount
+  isAssignmentDue(decision: GroupDecisionBuilder): boolean
+  confirmCatalog(decision: GroupDecisionBuilder): boolean
+  snapshotMembers(): HeartbeatMember[]
+  assign(members: readonly HeartbeatMember[], decision: GroupDecisionBuilder): Steps<Targets>
+  write<State>(
+    record: RecordType<State>,
+    subkey: string | null,
+    state: State,
+    decision: GroupDecisionBuilder,
+  ): void
+}
 
 /**
  * Computes and writes the target assignment of one group. A small target is complete within the heartbeat that
@@ -21,13 +42,13 @@ const RETRY_MS = 1_000
 export class TargetUpdater {
   /** The memory limit that the last target exceeded, or NONE. */
   error: ErrorName = 'NONE'
-  readonly #group: HeartbeatGroup
+  readonly #group: AssignableGroup
   #steps: Steps<void> | null = null
   /** The decision of the step that is running. */
   #decision: GroupDecisionBuilder | null = null
   #retryMs = Number.NEGATIVE_INFINITY
 
-  constructor(group: HeartbeatGroup) {
+  constructor(group: AssignableGroup) {
     this.#group = group
   }
 
@@ -57,7 +78,7 @@ export class TargetUpdater {
     this.#decision = decision
     for (let step = 0; step < stepCount; step++) if (this.#steps?.next().done) this.#steps = null
     this.#decision = null
-    if (this.isRunning) decision.schedule(TIMER, this.#group.id, 0, (_, next) => this.#run(2, next))
+    if (this.isRunning) decision.schedule(TIMER, this.#group.id, 0, (next) => this.#run(2, next))
   }
 
   *#computeAndWrite(): Steps<void> {
@@ -70,7 +91,8 @@ export class TargetUpdater {
     const targets = yield* group.assign(members, this.#decision!)
     for (const { id, metadata } of members) {
       // A static member can be replaced between steps, which does not raise the group epoch.
-      const member = group.staticMembers.get(metadata.instanceId ?? '') ?? group.members.get(id)
+      const successor = metadata.instanceId ? group.staticMembers.get(metadata.instanceId) : undefined
+      const member = successor ?? group.members.get(id)
       const target = targets.get(id) ?? NO_PARTITIONS
       if (member === undefined || member.target === target) continue
       if (member.target === null || !isSamePartitions(member.target, target)) {

@@ -2,9 +2,10 @@ import type { Uuid } from '../../../../base/uuid.ts'
 import * as codecs from '../../../../protocol/generated/share-group-records.ts'
 import type { Assignment, Assignor } from '../assignors/assignor.ts'
 import { assignSimple } from '../assignors/simple.ts'
-import { GroupType, recordType } from '../heartbeat/group-type.ts'
+import { GroupType } from '../heartbeat/group-type.ts'
 import { type CurrentAssignment, UNASSIGNED } from '../heartbeat/member.ts'
 import { fromTopicList, toTopicList } from '../heartbeat/partitions.ts'
+import { recordType } from '../heartbeat/record-type.ts'
 import { normalizeTopicNames, SubscribingGroup } from '../heartbeat/subscribing-group.ts'
 
 type ShareMetadata = Readonly<codecs.ShareGroupMemberMetadataValue>

@@ -3,10 +3,11 @@ import type { StreamsGroupMetadataValue } from '../../../../protocol/generated/s
 import type { Targets } from '../assignors/assignor.ts'
 import type { GroupDecisionBuilder } from '../group-decision-builder.ts'
 import type { OffsetToCommit } from '../group-types.ts'
-import { GroupType, type RecordType } from '../heartbeat/group-type.ts'
+import { GroupType } from '../heartbeat/group-type.ts'
 import { HeartbeatGroup } from '../heartbeat/heartbeat-group.ts'
 import { type HeartbeatMember, valueBytes } from '../heartbeat/member.ts'
 import { NO_PARTITIONS } from '../heartbeat/partitions.ts'
+import type { RecordType } from '../heartbeat/record-type.ts'
 import { assignSticky } from './sticky-assignor.ts'
 import { STREAMS_RECORDS, type StreamsMetadata } from './streams-records.ts'
 import { layOutTasks, type TaskLayout } from './task-layout.ts'
@@ -105,7 +106,7 @@ export class StreamsGroup extends HeartbeatGroup<StreamsMetadata> {
     const delayMs = decision.config.settingsOf(this.id).streams.initialRebalanceDelayMs
     if (delayMs === 0 || this.#isInitialDelayRunning) return
     this.#isInitialDelayRunning = true
-    decision.schedule(DELAY_TIMER, this.id, delayMs, (_, next) => {
+    decision.schedule(DELAY_TIMER, this.id, delayMs, (next) => {
       this.#isInitialDelayRunning = false
       if (this.members.size > 0) this.targetUpdater.update(next)
     })

@@ -1,8 +1,8 @@
 import * as codecs from '../../../../protocol/generated/streams-group-records.ts'
 import type { Assignment } from '../assignors/assignor.ts'
-import { recordType } from '../heartbeat/group-type.ts'
 import { type CurrentAssignment, MEMBER_STATES } from '../heartbeat/member.ts'
 import type { OwnedPartitions } from '../heartbeat/partitions.ts'
+import { recordType } from '../heartbeat/record-type.ts'
 import {
   fromTaskLists,
   roleOf,
