@@ -19,6 +19,7 @@ import { sectionCells, textTable } from './report/table.ts'
 import { clusterSuite } from './suites/cluster.ts'
 import { codecsSuite } from './suites/compression.ts'
 import { consumeSuite } from './suites/consume.ts'
+import { consumerGroupsSuite } from './suites/consumer-groups.ts'
 import { countersSuite } from './suites/counters.ts'
 import { delayedSuite } from './suites/delayed-records.ts'
 import { groupsSuite } from './suites/groups.ts'
@@ -33,6 +34,7 @@ import { recordsSuite } from './suites/record-validation.ts'
 import { recoverySuite } from './suites/recovery.ts'
 import { schedulesSuite } from './suites/schedules.ts'
 import { securitySuite } from './suites/security.ts'
+import { shareGroupsSuite } from './suites/share-groups.ts'
 import { smallRequestsSuite } from './suites/small-requests.ts'
 import { sizeSuite } from './suites/startup-and-memory.ts'
 import { servicesSuite } from './suites/state-machine-throughput.ts'
@@ -52,6 +54,8 @@ const SUITES: readonly Suite[] = [
   flatSuite,
   recoverySuite,
   groupsSuite,
+  consumerGroupsSuite,
+  shareGroupsSuite,
   limitSuite,
   smallRequestsSuite,
   codecsSuite,

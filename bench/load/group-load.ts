@@ -124,7 +124,7 @@ async function backOff(): Promise<false> {
 }
 
 /** Waits for the group coordinator. The first request may trigger the creation of the offsets topic. */
-async function findCoordinator(connection: WireConnection, groupId: string): Promise<void> {
+export async function findCoordinator(connection: WireConnection, groupId: string): Promise<void> {
   for (;;) {
     const response = await connection.call('FindCoordinator', 3, {
       key: groupId,

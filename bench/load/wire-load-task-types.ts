@@ -130,17 +130,54 @@ export interface RebalanceOutcome {
   readonly fromLastJoin: readonly number[]
 }
 
-export type WireTask = ProduceTask | FetchTask | PullTask | IdleTask | HeartbeatTask | RebalanceTask
+/** Runs consumer groups (KIP-848) that all subscribe to one topic, with one connection per member. */
+export interface ConsumerGroupsTask {
+  readonly port: number
+  /** The broker's process, whose CPU time is measured. */
+  readonly pid: number
+  readonly topic: string
+  readonly partitions: number
+  readonly groups: number
+  readonly membersPerGroup: number
+}
+
+/** Measures the heartbeats of stable consumer groups. */
+export interface ConsumerHeartbeatTask extends ConsumerGroupsTask {
+  readonly mode: 'consumer-heartbeat'
+  readonly seconds: number
+}
+
+export type ConsumerHeartbeatOutcome = Readonly<
+  Record<'formSeconds' | 'p50' | 'p99' | 'max' | 'errors' | 'cpuMicroseconds', number>
+>
+
+/** Measures the join of the last member of a consumer group. */
+export interface ConsumerJoinTask extends ConsumerGroupsTask {
+  readonly mode: 'consumer-join'
+}
+
+export type ConsumerJoinOutcome = Readonly<
+  Record<'formSeconds' | 'joinMs' | 'stableSeconds' | 'moved' | 'needless' | 'cpuSeconds', number>
+>
+
+export type WireTask =
+  | ProduceTask
+  | FetchTask
+  | PullTask
+  | IdleTask
+  | HeartbeatTask
+  | RebalanceTask
+  | ConsumerHeartbeatTask
+  | ConsumerJoinTask
 
 /** The outcome of a task. */
-export type OutcomeOf<Task extends WireTask> = Task extends ProduceTask
-  ? ProduceOutcome
-  : Task extends FetchTask
-    ? FetchOutcome
-    : Task extends PullTask
-      ? PullOutcome
-      : Task extends IdleTask
-        ? IdleOutcome
-        : Task extends HeartbeatTask
-          ? HeartbeatOutcome
-          : RebalanceOutcome
+export type OutcomeOf<Task extends WireTask> = {
+  produce: ProduceOutcome
+  fetch: FetchOutcome
+  pull: PullOutcome
+  idle: IdleOutcome
+  heartbeat: HeartbeatOutcome
+  rebalance: RebalanceOutcome
+  'consumer-heartbeat': ConsumerHeartbeatOutcome
+  'consumer-join': ConsumerJoinOutcome
+}[Task['mode']]

@@ -1,5 +1,6 @@
 import { createInterface } from 'node:readline'
 import { pullLoad } from './baseline-fetch-load.ts'
+import { consumerHeartbeatLoad, consumerJoinLoad } from './consumer-group-load.ts'
 import { fetchLoad } from './fetch-load.ts'
 import { heartbeatLoad, rebalanceLoad } from './group-load.ts'
 import { idleLoad } from './idle-connections-load.ts'
@@ -36,6 +37,10 @@ async function runTask(task: WireTask): Promise<unknown> {
       return await idleLoad(task, control)
     case 'heartbeat':
       return await heartbeatLoad(task, control)
+    case 'consumer-heartbeat':
+      return await consumerHeartbeatLoad(task, control)
+    case 'consumer-join':
+      return await consumerJoinLoad(task, control)
     case 'rebalance':
       return await rebalanceLoad(task, control)
   }

@@ -5,7 +5,7 @@ import type { Row, Section, Target } from '../report/result.ts'
 import type { RunningPeer } from '../systems/running-broker.ts'
 import { settleDisk } from '../systems/running-broker.ts'
 import { Samples } from './measurement-collector.ts'
-import { contendersOf, type Plan, type Suite, type SuiteOutput, withPeers } from './suite.ts'
+import { inRunOrder, type Plan, type Suite, type SuiteOutput, withPeers } from './suite.ts'
 
 const PARTITIONS = 4
 /**
@@ -141,10 +141,6 @@ async function measureLag(peers: readonly RunningPeer[], plan: Plan, samples: Sa
     }
     plan.log(`  consume by a lagging group: run ${run + 1} of ${plan.runs}`)
   }
-}
-
-function inRunOrder(plan: Plan, run: number, peers: readonly RunningPeer[]): RunningPeer[] {
-  return contendersOf(plan, run).map((contender) => peers.find((peer) => peer.contender === contender)!)
 }
 
 function sections(plan: Plan, samples: Samples): Section[] {

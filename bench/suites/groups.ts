@@ -70,10 +70,7 @@ async function measureRebalances(peer: RunningPeer, plan: Plan, samples: Samples
 
 function section(plan: Plan, samples: Samples): Section {
   const reference = plan.kafka?.name ?? 'Kafka'
-  const both = (measure: string): Pick<Row, 'ours' | 'theirs'> => ({
-    ours: samples.of(plan.ours.name, measure),
-    theirs: samples.of(reference, measure),
-  })
+  const both = (metric: string) => samples.compare(plan, metric)
   const rebalances = REBALANCE_HEARTBEATS_MS.flatMap((heartbeatMs, index): Row[] => {
     const interval = `heartbeats every ${heartbeatMs / 1000} s`
     const bars: Target[] = [{ of: 'value', atMost: 2 }]

@@ -1,3 +1,6 @@
+import type { Row } from '../report/result.ts'
+import type { Plan } from './suite.ts'
+
 /** Collects measurements across runs, by contender and metric. */
 export class Samples {
   readonly #values = new Map<string, number[]>()
@@ -12,5 +15,10 @@ export class Samples {
   /** Returns a metric's values in insertion order. */
   of(contender: string, metric: string): readonly number[] {
     return this.#values.get(`${contender}\n${metric}`) ?? []
+  }
+
+  /** Returns a metric's values for Millrace and for Kafka, as the columns of a table row. */
+  compare({ ours, kafka }: Plan, metric: string): Pick<Row, 'ours' | 'theirs'> {
+    return { ours: this.of(ours.name, metric), theirs: kafka === null ? [] : this.of(kafka.name, metric) }
   }
 }

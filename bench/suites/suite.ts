@@ -36,6 +36,11 @@ export function contendersOf({ ours, kafka }: Plan, run: number): Contender[] {
   return run % 2 === 0 ? [ours, kafka] : [kafka, ours]
 }
 
+/** Returns running brokers in the order of `contendersOf`. */
+export function inRunOrder(plan: Plan, run: number, peers: readonly RunningPeer[]): RunningPeer[] {
+  return contendersOf(plan, run).map((contender) => peers.find((peer) => peer.contender === contender)!)
+}
+
 /** Runs `work` with fresh brokers and always removes them afterwards. */
 export async function withPeers<T>(
   plan: Plan,

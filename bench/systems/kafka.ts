@@ -141,7 +141,8 @@ export async function startKafkaCluster(directory: string, count: number): Promi
   )
 }
 
-function javaArgs(level: string): string[] {
+/** Returns the JVM options that put Kafka and its clients on the class path. Call `prepareKafka` first. */
+export function javaArgs(level: string): string[] {
   return [
     `-Xms${HEAP}`,
     `-Xmx${HEAP}`,

@@ -13,7 +13,11 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
   cluster: {
     summary: 'simulate whole clusters under network, disk and process faults',
     load: () => import('../simulation/cluster/harness.ts'),
-    short: ['--runs 2', '--known'],
+    short: [
+      '--runs 2',
+      '--known',
+      '--brokers 3 --hosts none --workloads consumer-group,share-group,dead-letters',
+    ],
     long: ['--runs 100', '--mutants'],
   },
   raft: {
@@ -87,6 +91,7 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
       '--workload releases',
       '--workload soak --changes 60 --seed 1',
       '--workload counters --brokers 3 --runs 2 --seed 12',
+      '--workload groups --brokers 3 --runs 2 --seed 1',
       '--workload scheduling --runs 1 --seed 1',
       '--workload webhooks --runs 1 --seed 1',
     ],
@@ -94,6 +99,9 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
       '',
       '--brokers 3',
       '--workload exactly-once',
+      '--workload groups --runs 20',
+      '--workload groups --brokers 3',
+      '--workload groups --brokers 3 --runs 6 --mutants',
       '--workload service',
       '--workload limits --runs 20',
       '--workload counters --runs 20',

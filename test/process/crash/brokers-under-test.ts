@@ -53,6 +53,8 @@ interface ClusterServerOptions {
   /** Returns the id of the next broker to kill. Default: a random broker. */
   readonly choose?: (bootstrap: string) => Promise<number>
   readonly logLevel?: string
+  /** Returns a broker's entry script. Default: the local build. */
+  readonly entryOf?: () => string
   /** Whether brokers use mutual TLS and clients authenticate over TLS. */
   readonly isSecure?: boolean
 }

@@ -93,16 +93,21 @@ export class CrashingBroker {
   ): Promise<void> {
     for (let round = 1; round <= rounds; round++) {
       await sleep(random() * loadMsMax)
-      await this.kill()
-      await sleep(random() * PAUSE_MS_MAX)
-      while (random() < KILL_WHILE_STARTING_PROBABILITY) {
-        await this.#host.killWhileStarting(random() * STARTING_MS_MAX)
-        this.stopTimesMs.push(monotonicEpochMs())
-      }
-      this.#server = await this.#host.start()
+      await this.killAndRestart(random)
       await progress(clients)
       log?.(`round ${round} of ${rounds}: ${clients.completed} requests completed`)
     }
+  }
+
+  /** Kills the server, sometimes again during startup, and restarts it. */
+  async killAndRestart(random: () => number): Promise<void> {
+    await this.kill()
+    await sleep(random() * PAUSE_MS_MAX)
+    while (random() < KILL_WHILE_STARTING_PROBABILITY) {
+      await this.#host.killWhileStarting(random() * STARTING_MS_MAX)
+      this.stopTimesMs.push(monotonicEpochMs())
+    }
+    this.#server = await this.#host.start()
   }
 
   /** Restarts the server gracefully. */

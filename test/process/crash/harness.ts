@@ -6,13 +6,16 @@ import { defineHarness } from '../../harness/define-harness.ts'
 import type { Mutant } from '../../harness/mutant.ts'
 import { flag, helpRow, integer, oneOf, type Values } from '../../harness/options.ts'
 import { clockSeed } from '../../harness/seeds.ts'
+import { GROUP_MUTANTS, type GroupMutant } from '../../simulation/cluster/group-protocols/mutants.ts'
 import { findPythonWith } from '../../support/clients/external-clients.ts'
 import { runRestoreDrill } from './backup-restore/restore-runner.ts'
 import { clusterServer, kafkaServer, standaloneServer } from './brokers-under-test.ts'
+import { buildMutantBroker } from './build-mutant.ts'
 import { runCounterRounds } from './counters/crash-runner.ts'
 import { type CrashServer, runCrashRounds } from './crash-runner.ts'
 import { runDrains } from './drain/drain-runner.ts'
 import { COPY_SETTINGS, type CopyPlan, runCopyRounds } from './exactly-once/crash-runner.ts'
+import { runGroupRounds } from './group-protocols/crash-runner.ts'
 import { runLimitRounds } from './limits/crash-runner.ts'
 import {
   detectUpgradeBug,
@@ -31,6 +34,7 @@ import { runWebhookRounds } from './webhooks/crash-runner.ts'
 const WORKLOADS: Readonly<Record<string, readonly [run: Workload, help: string]>> = {
   records: [records, 'kill the broker under producers and a committing consumer'],
   'exactly-once': [exactlyOnce, 'kill the broker and consume-transform-produce clients (copiers)'],
+  groups: [groups, 'kill leaders under a consumer group and two share groups; has mutants'],
   service: [service, 'kill a broker that hosts the word-count test service'],
   limits: [limits, 'kill the broker while clients check, set and delete rate limits'],
   counters: [counters, 'kill the broker while clients increment counters over HTTP and through a topic'],
@@ -47,8 +51,8 @@ const OPTIONS = {
   runs: integer('the number of kills, drains, backups or rolling restarts', 100),
   seed: clockSeed,
   workload: oneOf(Object.keys(WORKLOADS))('the workload', 'records'),
-  server: oneOf(['millrace', 'kafka'])('records, exactly-once: the broker to test', 'millrace'),
-  brokers: integer('records, exactly-once, counters: the cluster size', 1),
+  server: oneOf(['millrace', 'kafka'])('records, exactly-once, groups: the broker to test', 'millrace'),
+  brokers: integer('records, exactly-once, groups, counters: the cluster size', 1),
   partitions: integer('drain: the number of partitions', 100),
   changes: integer('soak: the number of leader changes', 2_000),
   secure: flag(
@@ -80,13 +84,15 @@ export const harness = defineHarness({
     return violations.length === 0
   },
   mutants: (options) => ({
-    list: { releases: UNGATED_MUTANTS, soak: [LEAKING] }[options.workload] ?? [],
+    list: { groups: GROUP_MUTANTS, releases: UNGATED_MUTANTS, soak: [LEAKING] }[options.workload] ?? [],
     async detect(mutant: Mutant) {
       const plan = await createPlan(options)
       const finding =
-        options.workload === 'soak'
-          ? await detectLeak(plan, mutant)
-          : await detectUpgradeBug(rollingPlan(plan), await buildNextRelease(mutant))
+        options.workload === 'groups'
+          ? await detectGroupBug(plan, mutant as GroupMutant)
+          : options.workload === 'soak'
+            ? await detectLeak(plan, mutant)
+            : await detectUpgradeBug(rollingPlan(plan), await buildNextRelease(mutant))
       if (finding !== null) removeDataOnExit(plan)
       return finding
     },
@@ -151,6 +157,30 @@ async function exactlyOnce(plan: Plan): Promise<readonly Violation[]> {
   const hasPassed = report.violations.length === 0
   console.log(hasPassed ? 'every record was copied exactly once' : 'violations found')
   return report.violations
+}
+
+async function groups(plan: Plan, entry?: string): Promise<readonly Violation[]> {
+  const { brokers, server } = plan.options
+  const violations = await runGroupRounds({
+    ...plan,
+    brokers,
+    isKafka: server === 'kafka',
+    ...(entry && { entry }),
+  })
+  console.log(
+    violations.length === 0
+      ? `${plan.rounds} kills; no partition had two owners, and no record was lost`
+      : 'violations found',
+  )
+  return violations
+}
+
+async function detectGroupBug(plan: Plan, mutant: GroupMutant): Promise<string | null> {
+  const [violation] = await groups(plan, await buildMutantBroker(mutant))
+  if (violation === undefined) return null
+  if (mutant.symptom.test(violation.detail)) return violation.detail.split('\n')[0]!
+  console.log(`the run failed, but not with the expected violation: ${violation.detail}`)
+  return null
 }
 
 async function service(plan: Plan): Promise<readonly Violation[]> {

@@ -1,9 +1,9 @@
+import type { Environment } from '../../../src/base/environment.ts'
 import type { Network } from '../../../src/base/network.ts'
 import type { Uuid } from '../../../src/base/uuid.ts'
 import type { ApiName, IncomingResponseOf, OutgoingRequestOf } from '../../../src/protocol/api.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { ClientConnection, NoResponseError } from './client-connection.ts'
-import type { SimulatedProcess } from './clock.ts'
 
 const CLIENT_PORT = 9092
 const REQUEST_MS_MAX = 3_000
@@ -26,6 +26,11 @@ export interface PartitionAddress {
   readonly partition: number
 }
 
+/** The clocks and randomness of a model client, which are simulated or real. */
+interface ClientProcess extends Environment {
+  sleep(delayMs: number): Promise<void>
+}
+
 interface Leaders {
   readonly atMs: number
   readonly nodes: ReadonlyMap<number, string>
@@ -37,7 +42,7 @@ interface Leaders {
  * on errors.
  */
 export class ClusterClient {
-  readonly process: SimulatedProcess
+  readonly process: ClientProcess
   readonly #network: Network
   readonly hosts: readonly string[]
   readonly #onLeader: (leader: ReportedLeader) => void
@@ -47,7 +52,7 @@ export class ClusterClient {
 
   /** `onLeader` is called for each leader in a Metadata response. */
   constructor(
-    process: SimulatedProcess,
+    process: ClientProcess,
     network: Network,
     hosts: readonly string[],
     onLeader: (leader: ReportedLeader) => void,
@@ -142,14 +147,14 @@ export class ClusterClient {
   }
 
   async #findCoordinator(key: string, keyType: 0 | 1): Promise<string | null> {
-    const { errorCode, host } = await this.callAny('FindCoordinator', 3, {
+    const { errorCode, host, port } = await this.callAny('FindCoordinator', 3, {
       key,
       keyType,
       coordinatorKeys: [],
     })
     if (errorCode !== 0) return null
-    this.#coordinators.set(key, host)
-    return host
+    this.#coordinators.set(key, addressOf(host, port))
+    return addressOf(host, port)
   }
 
   /** The host of a partition's leader, or null if there is none. @throws NoResponseError */
@@ -176,7 +181,7 @@ export class ClusterClient {
       leaders[partitionIndex] = leaderId
       if (leaderId >= 0) this.#onLeader({ topic: name, partition: partitionIndex, leaderId, leaderEpoch })
     }
-    const nodes = new Map(brokers.map(({ nodeId, host }) => [nodeId, host]))
+    const nodes = new Map(brokers.map(({ nodeId, host, port }) => [nodeId, addressOf(host, port)]))
     return { atMs: this.process.monotonicMs(), nodes, leaders }
   }
 
@@ -192,9 +197,15 @@ export class ClusterClient {
     return opening
   }
 
-  #open(host: string): Promise<ClientConnection> {
-    return ClientConnection.open(this.#network, host, CLIENT_PORT, this.process)
+  #open(address: string): Promise<ClientConnection> {
+    const [host, port = CLIENT_PORT] = address.split(':')
+    return ClientConnection.open(this.#network, host!, Number(port), this.process)
   }
+}
+
+/** The name under which a client knows a broker. Simulated brokers all use the default port. */
+function addressOf(host: string, port: number): string {
+  return port === CLIENT_PORT ? host : `${host}:${port}`
 }
 
 const COORDINATOR_ERRORS: ReadonlySet<number> = new Set([

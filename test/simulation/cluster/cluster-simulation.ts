@@ -1,11 +1,12 @@
-import { ERROR_CODES, errorName } from '../../../src/protocol/error-codes.ts'
+import { errorName } from '../../../src/protocol/error-codes.ts'
 import { seededRandom } from '../../support/data/seeded-random.ts'
 import { MemoryNetwork } from '../../support/fakes/memory-network.ts'
 import { BrokerHost, type OutboundHttpHandler } from './broker-host.ts'
 import { SimulatedClock, SimulatedProcess } from './clock.ts'
 import { ClusterClient, type ReportedLeader } from './cluster-client.ts'
-import { createTopic, unhealthyReason } from './cluster-state.ts'
+import { ensureTopic, unhealthyReason } from './cluster-state.ts'
 import { EventLog } from './event-log.ts'
+import { GROUP_SETTINGS } from './group-protocols/workload.ts'
 import type { LeaderEvent, TriggeredFault } from './leader-events.ts'
 import { PartitionHistory } from './partition-history.ts'
 import type { Target } from './producers.ts'
@@ -30,6 +31,7 @@ const PAUSE_DOUBLINGS = 3
 
 /** Settings for every broker. Short intervals make logs roll, truncate and reset within minutes. */
 const OPTIONS = {
+  ...GROUP_SETTINGS,
   'offsets.topic.num.partitions': '2',
   'transaction.state.log.num.partitions': '2',
   'group.initial.rebalance.delay.ms': '0',
@@ -325,12 +327,8 @@ export class ClusterSimulation {
     partitions = PARTITIONS,
   ): Promise<void> {
     const spec = { partitions, replicas: Math.min(3, this.scenario.brokers), configs }
-    for (;;) {
-      const errorCode = (await createTopic(admin, name, spec))?.errorCode
-      if (errorCode === 0 || errorCode === ERROR_CODES.TOPIC_ALREADY_EXISTS) return
-      if (errorCode !== undefined)
-        this.events.add('admin', `failed to create ${name}: ${errorName(errorCode)}`)
-      await admin.process.sleep(200)
-    }
+    await ensureTopic(admin, name, spec, (errorCode) =>
+      this.events.add('admin', `failed to create ${name}: ${errorName(errorCode)}`),
+    )
   }
 }

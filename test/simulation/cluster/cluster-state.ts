@@ -1,4 +1,5 @@
 import type { IncomingResponseOf } from '../../../src/protocol/api.ts'
+import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata.ts'
 import { defaultCreateTopicsRequestTopic } from '../../../src/protocol/generated/topics.ts'
 import { type ClusterClient, nullIfNoResponse } from './cluster-client.ts'
@@ -26,6 +27,21 @@ export async function createTopic(
   const request = { timeoutMs: 4_000, validateOnly: false, topics: [topic] }
   const response = await client.callAny('CreateTopics', 7, request, 5_000).catch(nullIfNoResponse)
   return response?.topics[0] ?? null
+}
+
+/** Creates a topic, retrying until it exists. */
+export async function ensureTopic(
+  client: ClusterClient,
+  name: string,
+  spec: TopicSpec,
+  onError?: (errorCode: number) => void,
+): Promise<void> {
+  for (;;) {
+    const errorCode = (await createTopic(client, name, spec))?.errorCode
+    if (errorCode === 0 || errorCode === ERROR_CODES.TOPIC_ALREADY_EXISTS) return
+    if (errorCode !== undefined) onError?.(errorCode)
+    await client.process.sleep(200)
+  }
 }
 
 /**

@@ -1,4 +1,5 @@
 import { type Edit, edit, type Mutant } from '../../harness/mutant.ts'
+import { GROUP_MUTANTS } from './group-protocols/mutants.ts'
 
 /** A mutant, and the runs that detect it soonest. */
 export interface SimMutant extends Mutant {
@@ -226,5 +227,17 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
     'each leadership leaks its state machine',
     { seed: 1, options: { episode: 'elections', minutes: 0 }, symptom: /state machines remain/ },
     edit('src/broker/partition/state-machine-partition.js', 'unsubscribe();', ';'),
+  ),
+  ...GROUP_MUTANTS.map(({ name, workload, symptom, edits }) =>
+    mutant(
+      name,
+      { seed: 1, symptom, options: { workloads: workload, only: 'kill,election', minutes: 0.5, faults: 6 } },
+      ...edits,
+    ),
+  ),
+  mutant(
+    'groups: a deposed leader delivers records to share consumers',
+    { seed: 18, symptom: /delivered after it was/, options: { workloads: 'share-group', only: 'suspension' } },
+    edit('src/broker/share/share-fetch.js', 'await partition.replica.confirmLeadership()', 'true'),
   ),
 ]

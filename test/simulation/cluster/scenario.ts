@@ -11,11 +11,15 @@ const WORKLOAD_PROBABILITIES = {
   compaction: 0.5,
   topics: 0.5,
   snapshots: 0.2,
+  'consumer-group': 0.3,
+  'share-group': 0.2,
+  'dead-letters': 0.3,
 }
 const SERVICES = ['counters', 'limits', 'locks', 'delayed', 'schedules', 'webhooks'] as const
 const SERVICE_PROBABILITY = 0.65
 
 type Workload = keyof typeof WORKLOAD_PROBABILITIES
+export const WORKLOADS = Object.keys(WORKLOAD_PROBABILITIES) as Workload[]
 
 /** A single fault that leaves a majority connected and outlasts the broker's timeouts. */
 export type Outage = 'broker-down' | 'broker-isolated' | 'link-down' | 'rack-down'
@@ -59,9 +63,7 @@ export function scenarioOf(seed: number, overrides: Partial<Scenario> = {}): Sce
   const late = random() < 0.2 && brokers === 3 && overrides.brokers === undefined ? 1 : 0
   const service = pick(SERVICES)
   const hosts = random() < SERVICE_PROBABILITY ? service : null
-  const workloads = (Object.keys(WORKLOAD_PROBABILITIES) as Workload[]).filter(
-    (workload) => random() < WORKLOAD_PROBABILITIES[workload],
-  )
+  const workloads = WORKLOADS.filter((workload) => random() < WORKLOAD_PROBABILITIES[workload])
   const disks = pick<DiskFaults>(['none', 'damage', 'damage', 'loss'])
   const episode = pick<Episode | null>([
     ...([null, null, null, null, null, 'elections', 'broker-isolated', 'link-down', 'link-down'] as const),

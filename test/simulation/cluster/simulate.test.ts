@@ -8,7 +8,7 @@ describe('cluster simulation', () => {
   it('is deterministic for a given seed', async () => {
     const scenario = scenarioOf(7, {
       ...OPTIONS,
-      workloads: ['transactions', 'groups', 'compaction', 'topics'],
+      workloads: ['transactions', 'groups', 'compaction', 'topics', 'consumer-group', 'dead-letters'],
     })
     const [first, second] = [await simulate(scenario), await simulate(scenario)]
     expect(first.digest).toBe(second.digest)

@@ -1,3 +1,4 @@
+import { loadAllGroupTypes } from '../../../src/broker/coordinator/groups/group-type-registry.ts'
 import { ClusterSimulation } from './cluster-simulation.ts'
 import { CompactedTopicClients } from './compacted-topic.ts'
 import { COMMITTED, consume, readPartition, UNCOMMITTED, watchOffsets } from './consumers.ts'
@@ -6,6 +7,9 @@ import { DelayedClients } from './delayed-record-workload.ts'
 import { runElections } from './elections.ts'
 import { drawFaults, injectFault } from './faults.ts'
 import { startGroupMembers } from './group-members.ts'
+import { ConsumerGroupWorkload } from './group-protocols/consumer-group-workload.ts'
+import { ShareGroupWorkload } from './group-protocols/share-group-workload.ts'
+import type { GroupWorkload, WorkloadContext } from './group-protocols/workload.ts'
 import { LockClients } from './lock-workload.ts'
 import { commitOffsets } from './offset-commits.ts'
 import { runOutage } from './outages.ts'
@@ -63,6 +67,8 @@ export async function simulate(
   onCreated: (simulation: ClusterSimulation) => void = () => {},
   print?: (line: string) => void,
 ): Promise<SimulationResult> {
+  // Otherwise only the first run of a process would wait for the code, and runs would not be reproducible.
+  await loadAllGroupTypes()
   const simulation = new ClusterSimulation(scenario, print)
   onCreated(simulation)
   const onRejection = (error: unknown): void => simulation.fail(error)
@@ -163,7 +169,26 @@ function startWorkloads(
     clients.start(isFinished)
     checks.push({ description: `reading ${hosts}`, run: () => clients.finish() })
   }
+  for (const group of startGroupWorkloads(simulation))
+    checks.push({ description: () => group.status, run: () => group.finish() })
   return checks
+}
+
+function startGroupWorkloads(simulation: ClusterSimulation): readonly GroupWorkload[] {
+  const { workloads, brokers, disks } = simulation.scenario
+  const context: WorkloadContext = {
+    pauseMs: simulation.profile.pauseMs / 5,
+    replicas: Math.min(3, brokers),
+    hasDiskDamage: disks === 'damage',
+    newClient: (name) => simulation.newClient(name),
+    spawn: (work) => simulation.spawn(work),
+    countEvent: (description) => simulation.countEvent(description),
+  }
+  return [
+    workloads.includes('consumer-group') && new ConsumerGroupWorkload(context),
+    workloads.includes('share-group') && new ShareGroupWorkload(context, { hasDeadLetters: false }),
+    workloads.includes('dead-letters') && new ShareGroupWorkload(context, { hasDeadLetters: true }),
+  ].filter((workload) => workload !== false)
 }
 
 /** Runs the random faults, and the episode before or between them. */
