@@ -197,7 +197,7 @@ export class PendingShareFetch {
       const { target } = result
       if (target.mustReport || hasError(result) || hasRecords(result)) listed.set(target.key, result)
       target.mustReport = hasError(result)
-      if (hasRecords(result)) this.#countDelivery(result)
+      if (hasRecords(result)) this.#recordDelivery(result)
     }
     for (const result of acknowledged)
       getOrCreate(listed, result.target.key, () => emptyResult(result.target)).acknowledged = result
@@ -219,8 +219,9 @@ export class PendingShareFetch {
     )
   }
 
-  #countDelivery({ partition, acquisition: { ranges, source } }: FetchResult): void {
+  #recordDelivery({ target, partition, acquisition: { ranges, source } }: FetchResult): void {
     const { counters } = this.#request.state
+    target.lastDeliveredOffset = Math.max(target.lastDeliveredOffset ?? 0, ranges.at(-1)!.lastOffset)
     partition!.traffic.recordFetch(source.byteLength, ranges[0]!.firstOffset, ranges.at(-1)!.lastOffset + 1)
     for (const range of ranges) {
       counters.deliveredRecords += sizeOf(range)

@@ -61,6 +61,14 @@ it.each(['fenced', 'unavailable'] as const)(
   },
 )
 
+it('reports a lost lock for offsets that were delivered before the state was reloaded', async () => {
+  const { share, acquire } = setUp()
+  await acquire()
+  const batches = [{ firstOffset: 10, lastOffset: 12, acknowledgeTypes: [accept] }]
+  expect((await share.acknowledge('b', batches, 12))?.errorCode).toBe(ERROR_CODES.INVALID_RECORD_STATE)
+  expect((await share.acknowledge('b', batches, 11))?.errorCode).toBe(ERROR_CODES.INVALID_REQUEST)
+})
+
 it('wakes a waiting fetch once an expiry is stored', async () => {
   const { share, environment, acquire, complete } = setUp()
   await acquire()

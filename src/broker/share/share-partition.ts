@@ -174,13 +174,21 @@ export class SharePartition {
 
   /**
    * Applies valid acknowledgements synchronously. Resolves to null when they are durable, or to an error.
+   * @param lastDeliveredOffset The highest offset that the member's session has received. It can lie beyond the
+   * window after the state was reloaded: the request is then valid, but its locks are lost.
    */
-  async acknowledge(owner: string, batches: readonly AcknowledgementBatch[]): Promise<ApiError | null> {
+  async acknowledge(
+    owner: string,
+    batches: readonly AcknowledgementBatch[],
+    lastDeliveredOffset = -1,
+  ): Promise<ApiError | null> {
     if (!this.isOpen) return ACKNOWLEDGE_ERRORS.closed
     const { environment, counters } = this.#options
     const result = this.#window.acknowledge(owner, batches, environment.monotonicMs(), (type, count) => {
       counters.acknowledgedRecords[type]! += count
     })
+    if (result === 'beyond-window' && batches.at(-1)!.lastOffset <= lastDeliveredOffset)
+      return ACKNOWLEDGE_ERRORS['not-acquired']
     if (result !== 'applied') return ACKNOWLEDGE_ERRORS[result]
     return (await this.#storeChanges()) ? null : ACKNOWLEDGE_ERRORS.closed
   }

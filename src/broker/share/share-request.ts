@@ -169,8 +169,9 @@ export class ShareRequest {
     const partition = this.resolve(target)
     if (typeof partition === 'number') return outcomeOf(partition)
     if (batches.length === 0) return null
-    const { groupId, owner } = this.session
-    return this.state.partitions.get(groupId, target.key)?.acknowledge(owner, batches) ?? NOT_LOADED
+    const { groupId, owner, targets } = this.session
+    const share = this.state.partitions.get(groupId, target.key)
+    return share?.acknowledge(owner, batches, targets.get(target.key)?.lastDeliveredOffset) ?? NOT_LOADED
   }
 }
 

@@ -41,6 +41,8 @@ export interface ShareTarget {
   readonly index: number
   /** Whether the next response lists the partition even without records: it is new, or has had an error. */
   mustReport: boolean
+  /** The highest offset of the partition that this session has received. */
+  lastDeliveredOffset?: number
 }
 
 /** The partitions that one member of a share group fetches from this broker (KIP-932). */

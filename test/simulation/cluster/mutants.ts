@@ -237,7 +237,11 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
   ),
   mutant(
     'groups: a deposed leader delivers records to share consumers',
-    { seed: 18, symptom: /delivered after it was/, options: { workloads: 'share-group', only: 'suspension' } },
+    {
+      seed: 18,
+      symptom: /delivered after it was/,
+      options: { workloads: 'share-group', only: 'suspension' },
+    },
     edit('src/broker/share/share-fetch.js', 'await partition.replica.confirmLeadership()', 'true'),
   ),
 ]

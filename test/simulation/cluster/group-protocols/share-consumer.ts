@@ -67,7 +67,7 @@ export class ModelShareConsumer {
 
   /** A consumer with `hasStaleMetadata` keeps retrying an unresponsive leader, which may have been deposed. */
   constructor(context: WorkloadContext, group: ShareGroup, memberId: string, hasStaleMetadata: boolean) {
-this.#pinnedLeaders = hasStaleMetadata ? new Map() : null
+    this.#pinnedLeaders = hasStaleMetadata ? new Map() : null
     this.#context = context
     this.#client = context.newClient(memberId)
     this.#group = group
@@ -101,8 +101,8 @@ this.#pinnedLeaders = hasStaleMetadata ? new Map() : null
     const { process } = this.#client
     const isUnusual = (): boolean => process.random() < UNUSUAL_PROBABILITY
     const { pauseMs } = this.#context
-const isSlow = process.random() < pauseMs / SLOW_PROCESSING_MS_MAX
-await process.sleep((isSlow ? SLOW_PROCESSING_MS_MAX : pauseMs) * process.random())
+    const isSlow = process.random() < pauseMs / SLOW_PROCESSING_MS_MAX
+    await process.sleep((isSlow ? SLOW_PROCESSING_MS_MAX : pauseMs) * process.random())
     if (isUnusual()) await this.#acknowledge(host, held, 'renew')
     for (const delivery of held) delivery.returnedMs = process.monotonicMs()
     if (!this.#sessions.has(host) || isUnusual()) return []
@@ -165,7 +165,7 @@ await process.sleep((isSlow ? SLOW_PROCESSING_MS_MAX : pauseMs) * process.random
       checkRetriable('ShareFetch', result.errorCode, PARTITION_ERRORS)
       if (result.errorCode === 0) return this.#deliveriesOf(host, requestedMs, result)
       this.#sessions.get(host)!.failed.push(result.partitionIndex)
-this.#pinnedLeaders?.delete(result.partitionIndex)
+      this.#pinnedLeaders?.delete(result.partitionIndex)
       this.#onFailure(host, false)
       return []
     })
