@@ -13,7 +13,7 @@ const CONSUMERS = 10
 /** With one partition, all consumers compete for the same record locks. With ten, each has its own. */
 const PARTITION_COUNTS = [1, 10]
 const RECORD_BYTES = 1024
-/** What fits into the Java producer's default `batch.size` of 16 KiB. */
+/** The records that fit into the Java producer's default `batch.size` of 16 KiB. */
 const BATCH_RECORDS = 15
 const BATCHES = 80_000
 /** Enough batches that every consumer gets records before the measurement starts. */

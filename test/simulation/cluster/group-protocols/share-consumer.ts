@@ -149,10 +149,10 @@ export class ModelShareConsumer {
     const { process } = this.#client
     const { epoch = 0, failed = [] } = this.#sessions.get(host) ?? {}
     const forgotten = failed.filter((partition) => !added.includes(partition))
-    const maxRecords = 1 + Math.floor(process.random() * RECORDS_MAX)
+    const batchSize = 1 + Math.floor(process.random() * RECORDS_MAX)
     const requestedMs = process.monotonicMs()
     const request = {
-      ...{ ...this.#ids, shareSessionEpoch: epoch, isRenewAck: false, maxRecords, batchSize: maxRecords },
+      ...{ ...this.#ids, shareSessionEpoch: epoch, isRenewAck: false, maxRecords: batchSize, batchSize },
       ...{ maxWaitMs: Math.ceil(this.#context.pauseMs), minBytes: 1, maxBytes: 64 * 1024 },
       shareAcquireMode: Math.round(process.random()),
       topics: this.#topicsOf(added, held, 'release'),

@@ -37,9 +37,9 @@ export class ShareGroupWorkload implements GroupWorkload, ShareGroup {
     this.#admin = context.newClient(this.name)
     this.#deadLetterTopic = hasDeadLetters ? `dlq.${this.name}` : null
     // Without a dead letter, a record whose last delivery never reached its consumer would appear lost.
-    const deliveryLimit = hasDeadLetters ? 3 : 10
-    this.history = new ShareHistory(this.name, deliveryLimit)
-    const ready = this.#createTopics().then(() => this.#configure(deliveryLimit))
+    const deliveriesMax = hasDeadLetters ? 3 : 10
+    this.history = new ShareHistory(this.name, deliveriesMax)
+    const ready = this.#createTopics().then(() => this.#configure(deliveriesMax))
     this.#producers = PARTITIONS.map((partition) => this.#produce(partition, ready))
     for (const producer of this.#producers) context.spawn(producer)
     for (let index = 0; index < CONSUMERS; index++) context.spawn(this.#consume(index, ready))
@@ -92,10 +92,10 @@ export class ShareGroupWorkload implements GroupWorkload, ShareGroup {
     await ensureTopic(this.#admin, this.#deadLetterTopic, { partitions: 1, replicas, configs: enabled })
   }
 
-  async #configure(deliveryLimit: number): Promise<void> {
+  async #configure(deliveriesMax: number): Promise<void> {
     const configs = Object.entries({
       'share.auto.offset.reset': 'earliest',
-      'share.delivery.count.limit': `${deliveryLimit}`,
+      'share.delivery.count.limit': `${deliveriesMax}`,
       ...(this.#deadLetterTopic !== null && {
         'errors.deadletterqueue.topic.name': this.#deadLetterTopic,
         'errors.deadletterqueue.copy.record.enable': 'true',

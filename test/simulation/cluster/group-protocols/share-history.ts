@@ -31,16 +31,16 @@ interface Failure {
   readonly isSessionLost: boolean
 }
 
-/** What the producers and consumers of one share group observed, and the checks on it. */
+/** The writes and deliveries that the clients of one share group observed, and the checks on them. */
 export class ShareHistory {
   readonly failures: Failure[] = []
   readonly #topic: string
-  readonly #deliveryLimit: number
+  readonly #deliveriesMax: number
   readonly #records = new Map<string, { value?: string; readonly deliveries: Delivery[] }>()
 
-  constructor(topic: string, deliveryLimit: number) {
+  constructor(topic: string, deliveriesMax: number) {
     this.#topic = topic
-    this.#deliveryLimit = deliveryLimit
+    this.#deliveriesMax = deliveriesMax
   }
 
   /** Adds a record that the broker acknowledged to its producer. Values must be unique. */
@@ -65,7 +65,7 @@ export class ShareHistory {
       for (const [index, delivery] of deliveries.entries()) {
         const fail = failureOf(name, deliveries)
         if (delivery.value !== null && delivery.value !== value) fail(`does not have the value ${value}`)
-        if (delivery.count > this.#deliveryLimit) fail('exceeded the delivery limit')
+        if (delivery.count > this.#deliveriesMax) fail('exceeded the delivery limit')
         const final = deliveries.find(({ confirmedMs = Infinity }) => confirmedMs < delivery.requestedMs)
         if (final !== undefined) fail(`was delivered after it was ${final.outcome}ed`)
         if (index > 0 && this.#breaksLock(deliveries[index - 1]!, delivery)) fail('was held by two consumers')
@@ -107,7 +107,7 @@ export class ShareHistory {
         if (
           last?.outcome === 'accept' &&
           (last.confirmedMs ?? Infinity) < last.lockEndMs &&
-          last.count < this.#deliveryLimit
+          last.count < this.#deliveriesMax
         )
           failureOf(name, deliveries)('was accepted and dead-lettered')
       } else if (!deliveries.some((delivery) => this.#finishes(delivery, deadLetters !== null)))
@@ -119,7 +119,7 @@ export class ShareHistory {
 
   #finishes({ outcome, count }: Delivery, hasDeadLetterTopic: boolean): boolean {
     return (
-      outcome === 'accept' || (!hasDeadLetterTopic && (outcome === 'reject' || count === this.#deliveryLimit))
+      outcome === 'accept' || (!hasDeadLetterTopic && (outcome === 'reject' || count === this.#deliveriesMax))
     )
   }
 }

@@ -15,7 +15,7 @@ export const GROUP_SETTINGS: Readonly<Record<string, string>> = Object.fromEntri
   ['group.share.record.lock.duration.ms', `${LOCK_MS}`],
 ])
 
-/** What a group workload needs from a simulated or real cluster. All clients share one monotonic clock. */
+/** The simulated or real cluster that a group workload runs on. All clients share one monotonic clock. */
 export interface WorkloadContext {
   /** The mean interval between a client's operations. */
   readonly pauseMs: number
