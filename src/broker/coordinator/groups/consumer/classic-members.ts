@@ -26,7 +26,7 @@ export function joinClassicMember(
   command: JoinCommand,
   decision: GroupDecisionBuilder,
 ): JoinReply {
-  const fail = (error: ErrorName) => joinFailure(error, command.memberId)
+  const fail = (error: ErrorName) => joinFailure(error, '')
   const holder = command.instanceId === null ? undefined : group.staticMembers.get(command.instanceId)
   const error = validateJoin(group, command, holder, decision)
   if (error !== 'NONE') return fail(error)

@@ -62,10 +62,15 @@ export function decodeSubscription(
 }
 
 /** Returns the partitions of a classic assignment, or null if it is malformed or has an assignor's user data. */
-export function decodeAssignment(bytes: Buffer, catalog: TopicCatalog): Assignment | null {
+export function decodeAssignment(
+  bytes: Buffer,
+  protocol: string | null,
+  catalog: TopicCatalog,
+): Assignment | null {
   if (bytes.length === 0) return NO_PARTITIONS
   const assignment = tryRead(codecs.readConsumerProtocolAssignment, bytes, versionOf(bytes))
-  if (assignment === null || assignment.userData?.length) return null
+  // librdkafka copies this assignor's subscription user data into the assignment. Dropping it loses nothing.
+  if (assignment === null || (assignment.userData?.length && protocol !== 'cooperative-sticky')) return null
   return existingPartitions(assignment.assignedPartitions, catalog)
 }
 

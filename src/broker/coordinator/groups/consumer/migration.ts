@@ -106,7 +106,7 @@ function convertMembers(
     const protocol = member.protocols.find(({ name }) => name === entry.protocol) ?? member.protocols[0]
     const subscription = protocol && decodeSubscription(member, protocol.metadata, catalog)
     if (!subscription) return 'a subscription is malformed'
-    const target = decodeAssignment(member.assignment, catalog)
+    const target = decodeAssignment(member.assignment, entry.protocol, catalog)
     if (target === null) return 'an assignment is malformed or has user data from a custom assignor'
     elementCount +=
       subscription.metadata.subscribedTopicNames.length +
