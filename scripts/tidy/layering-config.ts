@@ -277,7 +277,7 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:module', 'node:util', 'node:zlib'],
   },
   { files: ['src/broker/coordinator/groups/heartbeat/heartbeat.ts'], modules: ['node:util'] },
-  { files: ['src/protocol/crc32c.ts'], modules: ['node:module'] },
+  { files: ['src/base/untrusted-pattern.ts', 'src/protocol/crc32c.ts'], modules: ['node:module'] },
   { files: ['src/protocol/scram/keys.ts'], modules: ['node:crypto', 'node:util'] },
   {
     files: ['src/security/jwt/jwks-source.ts'],

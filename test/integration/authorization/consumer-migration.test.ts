@@ -39,7 +39,7 @@ it('migrates a kafkajs group in both directions, and assigns no hidden topic to 
   onTestFinished(() => classic.disconnect())
   let joined = {}
   classic.on(classic.events.GROUP_JOIN, ({ payload }) => {
-    joined = { isLeader: payload.isLeader, topics: Object.keys(payload.memberAssignment).sort() }
+    joined = { isLeader: Boolean(payload.isLeader), topics: Object.keys(payload.memberAssignment).sort() }
   })
   await classic.subscribe({ topics })
   await classic.run({ eachMessage: async () => {} })

@@ -2,7 +2,7 @@ import { getOrCreate } from '../../../../base/collections.ts'
 import type { Steps } from '../../../../base/time-slice.ts'
 import type { AssignorInput, AssignorMember, Targets, WorkMeter } from './assignor.ts'
 
-export interface PoolPartition {
+interface PoolPartition {
   readonly topic: string
   readonly index: number
   /** The number of members that have kept this partition from their previous target. */
@@ -88,6 +88,7 @@ function* createPool(subscribers: SubscriberList, work: WorkMeter): Steps<Pool> 
   return { topics: new Map(), holdings: holdings.reverse(), free: [], partitionCount: 0 }
 }
 
+/** Adds a partition to a holding, and to its member's load. */
 export function give(holding: Holding, partition: PoolPartition): void {
   holding.partitions.push(partition)
   holding.assignee.load++

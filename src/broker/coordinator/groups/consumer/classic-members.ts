@@ -13,7 +13,8 @@ import { checkGroupSize, mergeMetadata } from '../heartbeat/heartbeat.ts'
 import { valueBytes } from '../heartbeat/member.ts'
 import { NO_PARTITIONS, somePartition } from '../heartbeat/partitions.ts'
 import { checkTopicNames } from '../heartbeat/subscribing-group.ts'
-import type { ConsumerGroup, ConsumerMember } from './consumer-group.ts'
+import type { ConsumerGroupState } from './consumer-group-state.ts'
+import type { ConsumerMember } from './consumer-records.ts'
 import { decodeSubscription, encodeAssignment } from './embedded-protocol.ts'
 import { updateMember } from './member-update.ts'
 import { tryDowngrade } from './migration.ts'
@@ -22,7 +23,7 @@ const PROTOCOLS_BYTES_MAX = 1024 * 1024
 
 /** Handles JoinGroup for a consumer group that has members. The reply never waits for other members. */
 export function joinClassicMember(
-  group: ConsumerGroup,
+  group: ConsumerGroupState,
   command: JoinCommand,
   decision: GroupDecisionBuilder,
 ): JoinReply {
@@ -68,7 +69,7 @@ export function joinClassicMember(
 }
 
 function validateJoin(
-  group: ConsumerGroup,
+  group: ConsumerGroupState,
   command: JoinCommand,
   holder: ConsumerMember | undefined,
   decision: GroupDecisionBuilder,
@@ -94,7 +95,7 @@ function validateJoin(
 
 /** Handles SyncGroup for a consumer group: returns the member's assigned partitions. */
 export function syncClassicMember(
-  group: ConsumerGroup,
+  group: ConsumerGroupState,
   command: SyncCommand,
   decision: GroupDecisionBuilder,
 ): SyncReply {
@@ -116,7 +117,7 @@ export function syncClassicMember(
 
 /** Handles Heartbeat for a consumer group. */
 export function heartbeatClassicMember(
-  group: ConsumerGroup,
+  group: ConsumerGroupState,
   command: HeartbeatCommand,
   decision: GroupDecisionBuilder,
 ): ErrorName {
@@ -139,7 +140,7 @@ export function heartbeatClassicMember(
 }
 
 function findClassicMember(
-  group: ConsumerGroup,
+  group: ConsumerGroupState,
   command: HeartbeatCommand | SyncCommand,
 ): ConsumerMember | ErrorName {
   const member = group.findMember(command)
@@ -150,7 +151,7 @@ function findClassicMember(
 }
 
 function requestRejoin(
-  group: ConsumerGroup,
+  group: ConsumerGroupState,
   member: ConsumerMember,
   decision: GroupDecisionBuilder,
 ): ErrorName {

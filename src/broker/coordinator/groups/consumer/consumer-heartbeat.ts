@@ -13,12 +13,12 @@ import {
 import { JOIN_EPOCH, LEAVE_EPOCH, type MemberMetadata, STATIC_LEAVE_EPOCH } from '../heartbeat/member.ts'
 import { fromTopicList, toTopicList } from '../heartbeat/partitions.ts'
 import { normalizeTopicNames } from '../heartbeat/subscribing-group.ts'
-import { CONSUMER_GROUP, type ConsumerGroup, type ConsumerMember } from './consumer-group.ts'
-import { CONSUMER_RECORDS } from './consumer-records.ts'
+import { CONSUMER_GROUP, type ConsumerGroup } from './consumer-group.ts'
+import { CONSUMER_RECORDS, type ConsumerMember } from './consumer-records.ts'
 import { forSuccessor, updateMember } from './member-update.ts'
 import { upgrade } from './migration.ts'
 
-/** What the request handler has determined about a heartbeat and its sender. */
+/** The sender of a heartbeat, and the checks that the request handler has prepared. */
 interface HeartbeatContext extends Pick<MemberMetadata, 'clientId' | 'clientHost'> {
   readonly canDescribe?: TopicVisibility
   /** Why the request's pattern is invalid. As in Kafka, errors about the group and the member come first. */

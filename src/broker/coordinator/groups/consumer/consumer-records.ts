@@ -1,13 +1,15 @@
 import type { Uuid } from '../../../../base/uuid.ts'
 import * as codecs from '../../../../protocol/generated/consumer-group-records.ts'
 import type { Assignment } from '../assignors/assignor.ts'
-import { type CurrentAssignment, MEMBER_STATES } from '../heartbeat/member.ts'
+import { type CurrentAssignment, type HeartbeatMember, MEMBER_STATES } from '../heartbeat/member.ts'
 import { fromTopicList, NO_PARTITIONS, type OwnedPartitions, toTopicList } from '../heartbeat/partitions.ts'
 import { recordType } from '../heartbeat/record-type.ts'
 import { normalizeTopicNames } from '../heartbeat/subscribing-group.ts'
 
 /** The subscription and client details of a consumer group member. */
 export type ConsumerMetadata = Readonly<codecs.ConsumerGroupMemberMetadataValue>
+
+export type ConsumerMember = HeartbeatMember<ConsumerMetadata>
 
 type OwnedList = codecs.ConsumerGroupCurrentMemberAssignmentValue['assignedPartitions']
 

@@ -4,8 +4,8 @@ import type { TopicVisibility } from '../group-types.ts'
 import { applyHeartbeat } from '../heartbeat/heartbeat.ts'
 import { type CurrentAssignment, JOIN_EPOCH } from '../heartbeat/member.ts'
 import { NO_PARTITIONS, type Partitions } from '../heartbeat/partitions.ts'
-import type { ConsumerGroup, ConsumerMember } from './consumer-group.ts'
-import { CONSUMER_RECORDS, type ConsumerMetadata } from './consumer-records.ts'
+import type { ConsumerGroupState } from './consumer-group-state.ts'
+import { CONSUMER_RECORDS, type ConsumerMember, type ConsumerMetadata } from './consumer-records.ts'
 
 interface MemberUpdate {
   readonly memberId: string
@@ -18,7 +18,7 @@ interface MemberUpdate {
 
 /** Applies a ConsumerGroupHeartbeat or a classic JoinGroup that has passed all checks. */
 export function updateMember(
-  group: ConsumerGroup,
+  group: ConsumerGroupState,
   { memberId, metadata, reported, replaced, canDescribe }: MemberUpdate,
   decision: GroupDecisionBuilder,
 ): ReturnType<typeof applyHeartbeat<ConsumerMetadata>> {
@@ -47,7 +47,7 @@ export function updateMember(
 
 /** Moves a static member's metadata, target and partitions to the member ID of its next instance. */
 function replaceStaticMember(
-  group: ConsumerGroup,
+  group: ConsumerGroupState,
   holder: ConsumerMember,
   memberId: string,
   decision: GroupDecisionBuilder,

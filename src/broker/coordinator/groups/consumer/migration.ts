@@ -11,7 +11,7 @@ import { memberBytes } from '../group-memory.ts'
 import { assignmentBytes, UNASSIGNED, valueBytes } from '../heartbeat/member.ts'
 import { countPartitions, isSamePartitions, type Partitions } from '../heartbeat/partitions.ts'
 import { topicListBytes } from '../heartbeat/subscribing-group.ts'
-import type { ConsumerGroup } from './consumer-group.ts'
+import type { ConsumerGroupState } from './consumer-group-state.ts'
 import { CONSUMER_RECORDS, type ConsumerMetadata } from './consumer-records.ts'
 import { decodeAssignment, decodeSubscription, encodeAssignment } from './embedded-protocol.ts'
 
@@ -33,7 +33,7 @@ interface ConvertedMember {
  * partitions, and the generation becomes the epoch. After an error, nothing has changed.
  */
 export function upgrade(
-  group: ConsumerGroup,
+  group: ConsumerGroupState,
   joining: ConsumerMetadata,
   decision: GroupDecisionBuilder,
 ): ApiError | null {
@@ -90,7 +90,7 @@ export function upgrade(
 
 /** Decodes the members of a classic group, or returns why the group cannot be upgraded. */
 function convertMembers(
-  group: ConsumerGroup,
+  group: ConsumerGroupState,
   { config, catalog }: GroupDecisionBuilder,
 ): ConvertedMember[] | string {
   const { entry } = group
@@ -123,7 +123,7 @@ function convertMembers(
  * first owner keeps it. A partition that is reported but not assigned is still being revoked (KIP-429).
  */
 function writeMembers(
-  group: ConsumerGroup,
+  group: ConsumerGroupState,
   members: ConvertedMember[],
   epoch: number,
   decision: GroupDecisionBuilder,
@@ -163,7 +163,7 @@ function writeMembers(
  * @param isSettled Whether the current assignments are final, so that the classic group needs no rebalance.
  */
 export function tryDowngrade(
-  group: ConsumerGroup,
+  group: ConsumerGroupState,
   isSettled: boolean,
   decision: GroupDecisionBuilder,
 ): boolean {

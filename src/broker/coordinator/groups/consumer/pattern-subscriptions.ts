@@ -6,9 +6,8 @@ import { WorkMeter } from '../assignors/assignor.ts'
 import type { GroupDecisionBuilder } from '../group-decision-builder.ts'
 import type { TopicVisibility } from '../group-types.ts'
 import { checkMemory } from '../heartbeat/heartbeat.ts'
-import { checkTopicNames, hasTopicName } from '../heartbeat/subscribing-group.ts'
-import type { ConsumerGroup, ConsumerMember } from './consumer-group.ts'
-import { CONSUMER_RECORDS } from './consumer-records.ts'
+import { checkTopicNames, hasTopicName, type SubscribingGroup } from '../heartbeat/subscribing-group.ts'
+import { CONSUMER_RECORDS, type ConsumerMember, type ConsumerMetadata } from './consumer-records.ts'
 
 const TIMER = 'patterns'
 const PATTERNS_MAX = 1000
@@ -41,7 +40,7 @@ interface Subscriber {
 export class PatternSubscriptions {
   /** The persisted topics of each resolved pattern. */
   readonly resolved = new Map<string, Topics>()
-  readonly #group: ConsumerGroup
+  readonly #group: SubscribingGroup<ConsumerMetadata>
   readonly #memberCounts = new Map<string, number>()
   readonly #subscribers = new Map<string, Subscriber>()
   /** The limit that the last resolution of a pattern exceeded. */
@@ -53,7 +52,7 @@ export class PatternSubscriptions {
   /** The decision of the step that is running. */
   #decision: GroupDecisionBuilder | null = null
 
-  constructor(group: ConsumerGroup) {
+  constructor(group: SubscribingGroup<ConsumerMetadata>) {
     this.#group = group
   }
 
