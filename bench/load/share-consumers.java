@@ -32,7 +32,7 @@ class ShareConsumers {
   final int consumerCount;
   final long recordCount;
   final AtomicLong acknowledged = new AtomicLong(), failed = new AtomicLong();
-  final CountDownLatch assigned;
+  final CountDownLatch assigned = new CountDownLatch(1);
   volatile boolean isDone;
 
   ShareConsumers(String[] words) {
@@ -42,7 +42,6 @@ class ShareConsumers {
     topic = words[3];
     consumerCount = Integer.parseInt(words[4]);
     recordCount = Long.parseLong(words[5]);
-    assigned = new CountDownLatch(consumerCount + 1);
   }
 
   void run() throws Exception {
@@ -52,7 +51,7 @@ class ShareConsumers {
       admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.GROUP, group), List.of(reset))).all().get();
       for (int index = 0; index < consumerCount; index++) threads.add(new Thread(this::consume));
       threads.forEach(Thread::start);
-      while (assigned.getCount() > 1 || !isStable(admin)) Thread.sleep(100);
+      while (acknowledged.get() == 0 || !isStable(admin)) Thread.sleep(100);
     }
     var start = sampleAt(0);
     assigned.countDown();
@@ -69,7 +68,8 @@ class ShareConsumers {
 
   boolean isStable(Admin admin) throws Exception {
     var description = admin.describeShareGroups(List.of(group)).all().get().get(group);
-    return description.members().stream().allMatch(member -> member.memberEpoch() == description.groupEpoch());
+    return description.members().size() == consumerCount
+        && description.members().stream().allMatch(member -> member.memberEpoch() == description.groupEpoch());
   }
 
   Sample sampleAt(long count) throws InterruptedException {
@@ -88,11 +88,8 @@ class ShareConsumers {
         for (var ofPartition : offsets.values()) (error == null ? acknowledged : failed).addAndGet(ofPartition.size());
       });
       consumer.subscribe(List.of(topic));
-      // Each consumer stops after its first records, so that all start together.
-      while (consumer.poll(Duration.ofMillis(100)).isEmpty()) {}
-      consumer.commitSync();
-      assigned.countDown();
-      assigned.await();
+      // Polls slowly until all consumers are ready. Without polls, prefetched records would stay locked.
+      while (!assigned.await(1, TimeUnit.SECONDS)) consumer.poll(Duration.ofMillis(100));
       while (!isDone) consumer.poll(Duration.ofMillis(100));
     } catch (InterruptedException error) {
       throw new IllegalStateException(error);

@@ -16,8 +16,8 @@ const RECORD_BYTES = 1024
 /** The records that fit into the Java producer's default `batch.size` of 16 KiB. */
 const BATCH_RECORDS = 15
 const BATCHES = 80_000
-/** Enough batches that every consumer gets records before the measurement starts. */
-const BATCHES_MIN = 5_000
+/** Enough batches that most remain when the group is stable and the measurement starts. */
+const BATCHES_MIN = 20_000
 const WARM_UP_RUNS = 2
 const RUN_MS_MAX = 600_000
 

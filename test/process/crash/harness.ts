@@ -176,6 +176,8 @@ async function groups(plan: Plan, entry?: string): Promise<readonly Violation[]>
 }
 
 async function detectGroupBug(plan: Plan, mutant: GroupMutant): Promise<string | null> {
+  // Each mutant's cluster adds exit handlers.
+  process.setMaxListeners(0)
   const [violation] = await groups(plan, await buildMutantBroker(mutant))
   if (violation === undefined) return null
   if (mutant.symptom.test(violation.detail)) return violation.detail.split('\n')[0]!
