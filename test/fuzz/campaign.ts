@@ -7,6 +7,7 @@ import { batches, compression, smallFiles } from './binary-format-targets.ts'
 import { counters, increments } from './counters.ts'
 import { DirectoryTarget } from './data-directory-corruption.ts'
 import { decoders, splitter } from './decoders.ts'
+import { GroupProtocolsTarget } from './group-protocols.ts'
 import { peerCommands, peerFrames } from './inter-broker-messages.ts'
 import { jsonPaths } from './json-paths.ts'
 import { Random } from './random.ts'
@@ -124,6 +125,7 @@ class Campaign {
       new DirectoryTarget(),
       new LiveTarget(live),
       new ProduceTarget(live),
+      new GroupProtocolsTarget(),
       new RespTarget(),
       new WebhookResponsesTarget(),
     ]

@@ -28,6 +28,7 @@ test('a short fuzz campaign has no findings', async () => {
     'answers',
     'live',
     'produce',
+    'groups',
     'peer frames',
     'peer commands',
     'resp commands',
