@@ -56,13 +56,18 @@ export function createVisibilityCheck(authorizer: Authorizer, caller: Caller): P
   return createPermissionCheck(authorizer.unaudited ?? authorizer, caller)
 }
 
+/** Returns whether one client has a permission on a topic. */
+export interface TopicCheck {
+  (topic: string): boolean
+  /** Equal for clients to which the same ACLs apply. */
+  readonly identity?: unknown
+}
+
 /** Returns an unaudited check of the DESCRIBE permission on topics. It does not retain the caller's connection. */
-export function createTopicVisibility(
-  authorizer: Authorizer,
-  { principal, clientHost }: Caller,
-): (topic: string) => boolean {
+export function createTopicVisibility(authorizer: Authorizer, { principal, clientHost }: Caller): TopicCheck {
   const isVisible = createVisibilityCheck(authorizer, { principal, clientHost })
-  return (topic) => isVisible('describe', 'topic', topic)
+  const identity = principal.scope === null ? `${clientHost} ${principal.name}` : undefined
+  return Object.assign((topic: string) => isVisible('describe', 'topic', topic), { identity })
 }
 
 /** Returns the first permission that is denied, or null if all are allowed. */

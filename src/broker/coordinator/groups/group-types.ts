@@ -1,5 +1,6 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
+import type { TopicCheck } from '../../../security/model/permissions.ts'
 
 /**
  * The commands, events and replies of the group state machine, independent of Kafka API versions. The state
@@ -113,7 +114,7 @@ interface OperationCommand {
 }
 
 /** Returns whether a client may describe a topic under the current ACLs. Undefined without authorization. */
-export type TopicVisibility = ((topic: string) => boolean) | undefined
+export type TopicVisibility = TopicCheck | undefined
 
 /** A membership request of the classic protocol. */
 export type ClassicCommand = JoinCommand | SyncCommand | HeartbeatCommand | LeaveCommand

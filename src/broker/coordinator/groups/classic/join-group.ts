@@ -172,6 +172,7 @@ function addMember(
     sessionTimeoutMs: command.sessionTimeoutMs,
     rebalanceTimeoutMs: command.rebalanceTimeoutMs,
     protocols: distinctProtocols(command.protocols),
+    canDescribe: command.canDescribe,
     assignment: NO_BYTES,
     isNew: true,
     joinRequestId: null,
@@ -206,6 +207,7 @@ function rejoin(
 ): void {
   failPendingRequests(group, member, 'REBALANCE_IN_PROGRESS', member.id, decision)
   group.setProtocols(member, command.protocols)
+  member.canDescribe = command.canDescribe
   member.sessionTimeoutMs = command.sessionTimeoutMs
   member.rebalanceTimeoutMs = command.rebalanceTimeoutMs
   group.setPendingJoin(member, requestId)
@@ -239,6 +241,7 @@ function replaceStaticMember(
     protocols: distinctProtocols(command.protocols),
     sessionTimeoutMs: command.sessionTimeoutMs,
     rebalanceTimeoutMs: command.rebalanceTimeoutMs,
+    canDescribe: command.canDescribe,
     isNew: false,
     isAwaitingMemberId: false,
     isDisconnected: false,

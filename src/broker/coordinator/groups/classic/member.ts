@@ -1,4 +1,4 @@
-import type { GroupProtocol, MemberRecord } from '../group-types.ts'
+import type { GroupProtocol, MemberRecord, TopicVisibility } from '../group-types.ts'
 
 /**
  * The coordinator's in-memory state of a group member: its persisted fields, pending requests and session
@@ -13,6 +13,8 @@ export interface Member {
   rebalanceTimeoutMs: number
   /** The supported protocols, in order of preference. */
   protocols: readonly GroupProtocol[]
+  /** The permissions of the client that sent `protocols`. Not persisted. */
+  canDescribe?: TopicVisibility
   /** The member's assignment in the last completed generation. Empty before the first one. */
   assignment: Buffer
   /** Whether the member has not been part of any generation yet. */

@@ -77,7 +77,9 @@ export function consumerHeartbeat(
     group.checkCapacity(memberId, metadata)
   if (error !== null) return error
   if (isUpgrade)
-    return upgrade(group, metadata, decision) ?? consumerHeartbeat(entry, request, client, decision)
+    return (
+      upgrade(group, metadata, canDescribe, decision) ?? consumerHeartbeat(entry, request, client, decision)
+    )
   const result = updateMember(group, { memberId, metadata, reported, replaced, canDescribe }, decision)
   if ('errorCode' in result) return result
   const { epoch, assigned } = result.member.current

@@ -58,7 +58,7 @@ export function decodeSubscription(
     serverAssignor: null,
     classicMemberMetadata: { sessionTimeoutMs, supportedProtocols: [...distinctProtocols(client.protocols)] },
   }
-  return { metadata, owned: existingPartitions(subscription.ownedPartitions, catalog) }
+  return { metadata, owned: existingPartitions(subscription.ownedPartitions, catalog, canDescribe) }
 }
 
 /** Returns the partitions of a classic assignment, or null if it is malformed or has an assignor's user data. */
@@ -66,12 +66,13 @@ export function decodeAssignment(
   bytes: Buffer,
   protocol: string | null,
   catalog: TopicCatalog,
+  canDescribe: TopicVisibility,
 ): Assignment | null {
   if (bytes.length === 0) return NO_PARTITIONS
   const assignment = tryRead(codecs.readConsumerProtocolAssignment, bytes, versionOf(bytes))
   // librdkafka copies this assignor's subscription user data into the assignment. Dropping it loses nothing.
   if (assignment === null || (assignment.userData?.length && protocol !== 'cooperative-sticky')) return null
-  return existingPartitions(assignment.assignedPartitions, catalog)
+  return existingPartitions(assignment.assignedPartitions, catalog, canDescribe)
 }
 
 /** Encodes a classic assignment in the version of the member's subscription. Omits deleted and hidden topics. */
@@ -89,14 +90,16 @@ export function encodeAssignment(
   return unpooledCopy(encodeVersioned(codecs.writeConsumerProtocolAssignment, versionOf(subscription), value))
 }
 
+/** A hidden topic counts as missing, so that the result does not reveal whether it exists. */
 function existingPartitions(
   topics: codecs.ConsumerProtocolAssignment['assignedPartitions'],
   { byName }: TopicCatalog,
+  canDescribe: TopicVisibility,
 ): Assignment {
   return fromTopicList(
     topics.flatMap(({ topic: name, partitions }) => {
       const topic = byName.get(name)
-      if (topic === undefined) return []
+      if (canDescribe?.(name) === false || topic === undefined) return []
       return {
         topicId: topic.id,
         partitions: partitions.filter((index) => index >= 0 && index < topic.partitions.length),

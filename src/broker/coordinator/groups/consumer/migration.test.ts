@@ -224,3 +224,29 @@ it('never gives a partition to two members of a mixed group, and converges witho
     { numRuns: 50 },
   )
 })
+
+it('makes classic members rejoin before an upgrade if a failover has lost their permissions', () => {
+  const { driver, classic } = classicGroup({}, { canDescribe: () => true })
+  driver.failOver()
+  driver.visibility.set('a', () => false)
+  const upgrade = () => driver.join('a', { subscribedTopicNames: [] }).error
+  expect([upgrade(), classic.heartbeat()]).toEqual(['COORDINATOR_LOAD_IN_PROGRESS', 'REBALANCE_IN_PROGRESS'])
+  classic.rejoin()
+  expect([upgrade(), classic.rejoin()]).toEqual(['NONE', [0, 1, 2, 3]])
+})
+
+it('counts the group ID, which every record repeats, towards the size of a conversion', () => {
+  const groupId = 'g'.repeat(32_000)
+  const addClassicMembers = ({ fixture }: ConsumerGroupDriver) => {
+    for (let count = 0; count < 30; count++)
+      fixture.send(joinOf({ groupId, instanceId: `${count}`, protocols: protocolsOf([]) }))
+  }
+  const classic = new ConsumerGroupDriver()
+  addClassicMembers(classic)
+  expect(classic.join('a', { groupId }).errorMessage).toContain('too large')
+  const mixed = new ConsumerGroupDriver()
+  mixed.join('a', { groupId })
+  addClassicMembers(mixed)
+  mixed.heartbeat('a', { groupId, memberEpoch: -1 })
+  expect(mixed.fixture.machine.groups.get(groupId)!.type).toBe('consumer')
+})

@@ -3,14 +3,15 @@
 import { getOrCreate, sumBy } from '../../../../base/collections.ts'
 import { type ApiError, apiError } from '../../../../protocol/error-codes.ts'
 import type { Assignment } from '../assignors/assignor.ts'
-import { memberFromRecord } from '../classic/member.ts'
+import { type Member, memberFromRecord } from '../classic/member.ts'
 import { extendSession, failPendingRequests, rebalance, setGroupState } from '../classic/rebalance.ts'
 import { CONSUMER_PROTOCOL_TYPE } from '../classic/subscription.ts'
 import type { GroupDecisionBuilder } from '../group-decision-builder.ts'
 import { memberBytes } from '../group-memory.ts'
+import type { TopicVisibility } from '../group-types.ts'
 import { assignmentBytes, UNASSIGNED, valueBytes } from '../heartbeat/member.ts'
 import { countPartitions, isSamePartitions, type Partitions } from '../heartbeat/partitions.ts'
-import { topicListBytes } from '../heartbeat/subscribing-group.ts'
+import { hasTopicName, topicListBytes } from '../heartbeat/subscribing-group.ts'
 import type { ConsumerGroupState } from './consumer-group-state.ts'
 import { CONSUMER_RECORDS, type ConsumerMetadata } from './consumer-records.ts'
 import { decodeAssignment, decodeSubscription, encodeAssignment } from './embedded-protocol.ts'
@@ -30,22 +31,33 @@ interface ConvertedMember {
 
 /**
  * Moves the members of a live classic group into `group`, which is new and has the same ID. Members keep their
- * partitions, and the generation becomes the epoch. After an error, nothing has changed.
+ * partitions, and the generation becomes the epoch. After an error, the group is still classic.
  */
 export function upgrade(
   group: ConsumerGroupState,
   joining: ConsumerMetadata,
+  canDescribe: TopicVisibility,
   decision: GroupDecisionBuilder,
 ): ApiError | null {
   const { entry } = group
   if (decision.mayHaveStaleCatalog)
     return apiError('COORDINATOR_LOAD_IN_PROGRESS', 'The coordinator is loading topic metadata.')
-  const members = convertMembers(group, decision)
+  // A failover loses the members' permissions. Those of the joining client suffice if they hide nothing.
+  let needsPermissions = false
+  const fallback = (topic: string) => {
+    needsPermissions ||= !canDescribe!(topic)
+    return !needsPermissions
+  }
+  const members = convertMembers(group, (member) => member.canDescribe ?? (canDescribe && fallback), decision)
   if (typeof members === 'string')
     return apiError(
       'GROUP_ID_NOT_FOUND',
       `Cannot upgrade the classic group to the consumer protocol: ${members}. Stop all its members first.`,
     )
+  if (needsPermissions) {
+    rebalance(entry, false, decision)
+    return apiError('COORDINATOR_LOAD_IN_PROGRESS', 'The classic members must rejoin before the upgrade.')
+  }
   const { membersMax } = group.settings(decision)
   if (members.length === membersMax && !entry.staticMembers.has(joining.instanceId ?? ''))
     return apiError(
@@ -88,9 +100,15 @@ export function upgrade(
   return null
 }
 
+/** Each of a member's three records repeats the group ID in its key. */
+function keyBytes({ id }: ConsumerGroupState): number {
+  return 3 * Buffer.byteLength(id)
+}
+
 /** Decodes the members of a classic group, or returns why the group cannot be upgraded. */
 function convertMembers(
   group: ConsumerGroupState,
+  visibilityOf: (member: Member) => TopicVisibility,
   { config, catalog }: GroupDecisionBuilder,
 ): ConvertedMember[] | string {
   const { entry } = group
@@ -98,15 +116,23 @@ function convertMembers(
   if (!allowsUpgrade) return 'group.consumer.migration.policy does not allow it'
   if (!entry.isConsumerGroup) return 'its protocol type is not consumer'
   if (entry.members.size > membersMax) return 'it exceeds group.consumer.max.size'
-  if (sumBy([...entry.members.values()], memberBytes) > CONVERSION_BYTES_MAX) return 'it is too large'
+  if (
+    sumBy([...entry.members.values()], (member) => memberBytes(member) + keyBytes(group)) >
+    CONVERSION_BYTES_MAX
+  )
+    return 'it is too large'
   const members: ConvertedMember[] = []
   let elementCount = 0
   for (const member of entry.members.values()) {
     if (member.isAwaitingMemberId) continue
     const protocol = member.protocols.find(({ name }) => name === entry.protocol) ?? member.protocols[0]
-    const subscription = protocol && decodeSubscription(member, protocol.metadata, catalog)
+    const canDescribe = visibilityOf(member)
+    const subscription =
+      protocol && decodeSubscription({ ...member, canDescribe }, protocol.metadata, catalog)
     if (!subscription) return 'a subscription is malformed'
-    const target = decodeAssignment(member.assignment, entry.protocol, catalog)
+    // The group leader wrote the assignment, and could use it to look up any topic with this member's permissions.
+    const isSubscribed = (topic: string) => hasTopicName(subscription.metadata.subscribedTopicNames, topic)
+    const target = decodeAssignment(member.assignment, entry.protocol, catalog, canDescribe && isSubscribed)
     if (target === null) return 'an assignment is malformed or has user data from a custom assignor'
     elementCount +=
       subscription.metadata.subscribedTopicNames.length +
@@ -172,7 +198,7 @@ export function tryDowngrade(
   if (group.members.size > config.membersMax) return false
   let bytes = 0
   for (const { id, metadata } of group.members.values()) {
-    bytes += valueBytes({ ...metadata, id, subscribedTopicNames: null })
+    bytes += valueBytes({ ...metadata, id, subscribedTopicNames: null }) + keyBytes(group)
     if (bytes > CONVERSION_BYTES_MAX) return false
   }
   const { entry, epoch } = group

@@ -1,4 +1,4 @@
-import { beforeAll, expect, it } from 'vitest'
+import { beforeAll, expect, it, vi } from 'vitest'
 import { ConsumerGroupDriver } from '../../../../../test/support/fixtures/consumer-group-driver.ts'
 import { joinOf } from '../../../../../test/support/fixtures/group-machine-fixture.ts'
 import { loadGroupType } from '../group-type-registry.ts'
@@ -109,4 +109,18 @@ it('rejects a pattern that matches too many topics', () => {
   driver.join('a', PATTERN)
   driver.fixture.advance(0)
   expect(driver.heartbeat('a').error).toBe('INVALID_REQUEST')
+})
+
+it('takes the same number of steps whether or not a pattern guesses the start of a hidden topic', () => {
+  const stepsFor = (prefix: string) => {
+    const driver = new ConsumerGroupDriver()
+    driver.setTopic('secret-project-name', 1)
+    driver.visibility.set('a', (topic) => topic === 't')
+    driver.join('a', { ...PATTERN, subscribedTopicRegex: `${prefix}(?:.?){999}` })
+    const decide = vi.spyOn(driver.fixture.machine, 'decide')
+    driver.fixture.advance(0)
+    expect(driver.group.patterns.resolved.size).toBe(1)
+    return decide.mock.calls.length
+  }
+  expect(stepsFor('se')).toBe(stepsFor('sx'))
 })

@@ -179,7 +179,12 @@ export class PatternSubscriptions {
     yield
     const work = new WorkMeter()
     const matches: string[] = []
+    const checks = this.#distinctChecks(pattern)
     for (const name of byName.keys()) {
+      // The duration of a match would let a client guess a hidden name, one character at a time.
+      const index = checks.findIndex((canDescribe) => canDescribe?.(name) !== false)
+      if (work.spend(2 * (index < 0 ? checks.length : index))) yield
+      if (index < 0) continue
       if (!(yield* compiled.matches(name))) continue
       const position = partitionPoint(matches, (other) => other < name)
       if (matches[position] !== name) matches.splice(position, 0, name)
@@ -187,6 +192,15 @@ export class PatternSubscriptions {
     }
     this.#group.memory.add(-bytes)
     return matches
+  }
+
+  /** Returns checks that together allow the stored topics of a pattern and all that its subscribers may describe. */
+  #distinctChecks(pattern: string): TopicVisibility[] {
+    const checks = new Map<unknown, TopicVisibility>()
+    for (const { pattern: subscribed, canDescribe } of this.#subscribers.values())
+      if (subscribed === pattern) checks.set(canDescribe?.identity ?? canDescribe, canDescribe)
+    const stored = this.resolved.get(pattern) ?? NO_TOPICS
+    return [...checks.values(), (name) => hasTopicName(stored, name)]
   }
 
   *#authorizeAndStore(pattern: string, matches: Topics): Steps<ApiError | null> {
