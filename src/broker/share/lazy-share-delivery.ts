@@ -1,4 +1,3 @@
-import { ByteAccount } from '../../base/byte-account.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { HandlersFor } from '../net/handler.ts'
@@ -7,6 +6,7 @@ import { groupSettingsLookup } from '../options/group-settings.ts'
 import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
 import { ShareCounters } from './share-counters.ts'
 import type { ShareDelivery } from './share-delivery.ts'
+import { ShareMemory } from './share-memory.ts'
 import type { ShareHandlerOptions } from './share-request.ts'
 import type { LazyShareState } from './state/lazy-share-state.ts'
 
@@ -21,14 +21,14 @@ interface Dependencies {
 /** The entry point to record delivery for share groups. Loads its code with the first request (ADR 55). */
 export class LazyShareDelivery {
   readonly counters = new ShareCounters()
-  readonly memory: ByteAccount
+  readonly memory: ShareMemory
   readonly #dependencies: Dependencies
   #delivery: ShareDelivery | null = null
   #isClosed = false
 
   constructor(dependencies: Dependencies) {
     this.#dependencies = dependencies
-    this.memory = new ByteAccount(dependencies.options.get('group.share.memory.max.bytes'))
+    this.memory = new ShareMemory(dependencies.options.get('group.share.memory.max.bytes'))
     dependencies.shareState.onDeadLettersWaiting = async (groupId, partition) =>
       (this.#delivery ?? (await this.#load())).ensureLoaded(groupId, partition)
   }

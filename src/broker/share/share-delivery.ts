@@ -26,11 +26,14 @@ import {
   ShareSessions,
   WRONG_SESSION_EPOCH,
 } from './share-sessions.ts'
+import { SHARE_GROUP_ID_LENGTH_MAX } from './state/lazy-share-state.ts'
 
 type FetchBody = RequestOf<'ShareFetch'>
 type AcknowledgeBody = RequestOf<'ShareAcknowledge'>
 
 const MEMBER_ID_LENGTH_MAX = 36
+/** The memory account of the share-partitions that the broker loads to write their dead letters. */
+const BACKGROUND_USER = ''
 /** The longest delay of SHARE_SESSION_LIMIT_REACHED. */
 const LIMIT_DELAY_MS_MAX = 5000
 
@@ -62,7 +65,7 @@ export class ShareDelivery {
     body: FetchBody,
     context: RequestContext,
   ): Promise<HandlerResult<'ShareFetch'>> {
-    const session = validateMember(body) ?? validateFetch(body) ?? this.#useSession(body, context)
+    const session = validateMember(body) ?? validateFetch(body) ?? this.#useSession(options, body, context)
     if ('errorCode' in session) return rejectFetch(session, options, body.maxWaitMs, context)
     const named = namedPartitionsOf(body)
     const added = named.map(({ target }) => target)
@@ -83,7 +86,7 @@ export class ShareDelivery {
   ): Promise<HandlerResult<'ShareAcknowledge'>> {
     const isOpening = body.shareSessionEpoch === OPENING_EPOCH
     const session =
-      validateMember(body) ?? (isOpening ? WRONG_SESSION_EPOCH : this.#useSession(body, context))
+      validateMember(body) ?? (isOpening ? WRONG_SESSION_EPOCH : this.#useSession(options, body, context))
     if ('errorCode' in session) return failedResponse(session)
     const request = new ShareRequest(options, this.#state, session, context)
     const { stored } = await this.#acknowledge(request, body, namedPartitionsOf(body))
@@ -99,16 +102,21 @@ export class ShareDelivery {
   async ensureLoaded(groupId: string, partition: Partition): Promise<void> {
     const { partitions } = this.#state
     if (partitions.get(groupId, partitionKey(partition.topicId, partition.index)) === null)
-      await partitions.load(groupId, partition)
+      await partitions.load(groupId, partition, BACKGROUND_USER)
   }
 
   close(): void {
     this.#state.partitions.close()
   }
 
-  #useSession(body: AcknowledgeBody, { connection }: RequestContext): ShareSession | ApiError {
+  #useSession(
+    { authorizer }: ShareHandlerOptions,
+    body: AcknowledgeBody,
+    { connection }: RequestContext,
+  ): ShareSession | ApiError {
     if (hasTooManyPartitions(body.topics)) return TOO_MANY_PARTITIONS
-    return this.#sessions.use(body.groupId!, body.memberId!, body.shareSessionEpoch, connection)
+    const user = authorizer === null ? null : connection.principal.name
+    return this.#sessions.use(body.groupId!, body.memberId!, body.shareSessionEpoch, connection, user)
   }
 
   /** Applies acknowledgements. If the request closes its session, releases the remaining locks afterwards. */
@@ -132,6 +140,11 @@ export class ShareDelivery {
 
 function validateMember({ groupId, memberId }: AcknowledgeBody): ApiError | null {
   if (groupId === null) return apiError('INVALID_REQUEST', 'The group ID must not be null')
+  if (groupId.length > SHARE_GROUP_ID_LENGTH_MAX)
+    return apiError(
+      'INVALID_REQUEST',
+      `The group ID can have at most ${SHARE_GROUP_ID_LENGTH_MAX} characters`,
+    )
   if (memberId !== null && memberId !== '' && memberId.length <= MEMBER_ID_LENGTH_MAX) return null
   return apiError('INVALID_REQUEST', `The member ID must have 1 to ${MEMBER_ID_LENGTH_MAX} characters`)
 }

@@ -106,7 +106,7 @@ export class PendingShareFetch {
       result.partition = partition
       this.#attach(result)
       if (!needsLoad(result) || loads.length === LOADS_MAX) continue
-      const load = state.partitions.load(session.groupId, partition).then((error) => {
+      const load = state.partitions.load(session.groupId, partition, session.user).then((error) => {
         if (error === null) this.#attach(result)
         else result.outcome = error
       })

@@ -10,8 +10,9 @@ import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
 import type { Partition } from '../partition/partition.ts'
 import { PartitionShareLog, ShareReadContext } from './partition-share-log.ts'
 import type { ShareCounters } from './share-counters.ts'
+import { canAdmit, type ShareMemory } from './share-memory.ts'
 import { SharePartition, type SharePartitionOptions } from './share-partition.ts'
-import { canAdmit, partitionKey } from './share-sessions.ts'
+import { partitionKey } from './share-sessions.ts'
 import type { ShareStateStore, ShareStateWrite } from './state/share-state-store.ts'
 
 /** The dependencies of all share-partitions of a broker. */
@@ -21,10 +22,12 @@ export interface SharePartitionCacheOptions {
   readonly environment: Environment
   readonly batchThreads: BatchWorkerPool
   readonly counters: ShareCounters
-  readonly memory: ByteAccount
+  readonly memory: ShareMemory
 }
 
 interface Entry {
+  /** The account of the user whose fetch loaded the share-partition. */
+  readonly memory: ByteAccount
   /** Null while the state is loading. */
   share: SharePartition | null
   loaded: Promise<ApiError | null> | null
@@ -44,7 +47,10 @@ const UNINITIALIZED = apiError(
   'The share group does not consume this partition',
 )
 const UNAVAILABLE = apiError('NOT_LEADER_OR_FOLLOWER', 'The share state is unavailable; retry the request')
-const NO_MEMORY = apiError('KAFKA_STORAGE_ERROR', 'The broker has reached group.share.memory.max.bytes')
+const NO_MEMORY = apiError(
+  'KAFKA_STORAGE_ERROR',
+  'The user or broker has reached its part of group.share.memory.max.bytes',
+)
 
 /** The share-partitions that this broker serves. They load on their first fetch, and unload when idle. */
 export class SharePartitionCache {
@@ -79,9 +85,9 @@ export class SharePartitionCache {
   }
 
   /** Loads a share-partition that `get` did not return. Resolves to null, or to an error that clients retry. */
-  async load(groupId: string, partition: Partition): Promise<ApiError | null> {
+  async load(groupId: string, partition: Partition, user: string | null): Promise<ApiError | null> {
     const loading = this.#groups.get(groupId)?.get(partitionKey(partition.topicId, partition.index))?.loaded
-    const error = await (loading ?? this.#add(groupId, partition))
+    const error = await (loading ?? this.#add(groupId, partition, this.#options.memory.of(user)))
     if (error !== null) await sleep(this.#options.environment, LOAD_FAILURE_DELAY_MS)
     return error
   }
@@ -91,13 +97,13 @@ export class SharePartitionCache {
     for (const entries of this.#groups.values()) for (const { share } of entries.values()) share?.close()
   }
 
-  #add(groupId: string, partition: Partition): Promise<ApiError | null> | ApiError {
-    const { memory, counters } = this.#options
+  #add(groupId: string, partition: Partition, memory: ByteAccount): Promise<ApiError | null> | ApiError {
+    const { counters } = this.#options
     const bytes = ENTRY_BYTES + textBytes(groupId)
     if (!canAdmit(memory, bytes)) return NO_MEMORY
     const key = partitionKey(partition.topicId, partition.index)
     const entries = getOrCreate(this.#groups, groupId, () => new Map())
-    const entry: Entry = { share: null, loaded: null, isUsed: true, isInvalidated: false }
+    const entry: Entry = { memory, share: null, loaded: null, isUsed: true, isInvalidated: false }
     entries.set(key, entry)
     memory.add(bytes)
     counters.partitions++
@@ -123,7 +129,7 @@ export class SharePartitionCache {
     const id = { groupId, topicId: partition.topicId, partition: partition.index }
     const write = (change: ShareStateWrite) => store.write(id, change)
     entry.share = new SharePartition(
-      { ...this.#options, environment: this.#timers, log, settings, write, onClosed },
+      { ...this.#options, environment: this.#timers, memory: entry.memory, log, settings, write, onClosed },
       state,
     )
     return entry.share.isOpen ? null : UNAVAILABLE

@@ -1,9 +1,11 @@
 import { type ByteAccount, textBytes } from '../../base/byte-account.ts'
+import { getOrCreate } from '../../base/collections.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { type ApiError, apiError } from '../../protocol/error-codes.ts'
 import type { ConnectionInfo } from '../net/handler.ts'
 import { FetchPurgatory } from '../partition/purgatory.ts'
 import type { ShareCounters } from './share-counters.ts'
+import { canAdmit, type ShareMemory } from './share-memory.ts'
 
 /** The share session epoch of a request that opens a session. */
 export const OPENING_EPOCH = 0
@@ -26,7 +28,10 @@ export const WRONG_SESSION_EPOCH = apiError(
 )
 const LIMIT_ERRORS = {
   sessions: apiError('SHARE_SESSION_LIMIT_REACHED', 'The broker has reached group.share.max.share.sessions'),
-  memory: apiError('SHARE_SESSION_LIMIT_REACHED', 'The broker has reached group.share.memory.max.bytes'),
+  memory: apiError(
+    'SHARE_SESSION_LIMIT_REACHED',
+    'The user or broker has reached its part of group.share.memory.max.bytes',
+  ),
   partitions: apiError(
     'SHARE_SESSION_LIMIT_REACHED',
     `A share session can have at most ${SESSION_PARTITIONS_MAX} partitions`,
@@ -53,6 +58,9 @@ export interface ShareSession {
    * member IDs are not secret.
    */
   readonly owner: string
+  /** The user that is charged for the session, or null if the broker has no authorizer. */
+  readonly user: string | null
+  readonly memory: ByteAccount
   readonly targets: Map<string, ShareTarget>
   /** The waiting fetches, which are woken when the session closes. */
   readonly waiters: FetchPurgatory
@@ -63,7 +71,7 @@ export interface ShareSession {
 
 interface ShareSessionsOptions {
   readonly sessionsMax: number
-  readonly memory: ByteAccount
+  readonly memory: ShareMemory
   readonly counters: ShareCounters
 }
 
@@ -73,19 +81,12 @@ export function partitionKey(topicId: Uuid, index: number): string {
   return `${topicId}:${index}`
 }
 
-/**
- * Returns whether a share session or share-partition of `bytes` may be added. They are admitted up to half of
- * the memory limit, so that the windows in use can still grow.
- */
-export function canAdmit(memory: ByteAccount, bytes: number): boolean {
-  return bytes <= 0 || memory.fits(bytes + memory.capacityBytes / 2)
-}
-
-/** The share sessions of a broker. A session is never evicted, and ends with the connection that opened it. */
+/** The share sessions of a broker. A session ends with the connection that opened it. */
 export class ShareSessions {
   readonly #options: ShareSessionsOptions
   readonly #onAbandoned: (session: ShareSession) => void
   readonly #sessions = new Map<string, ShareSession>()
+  readonly #sessionsByUser = new Map<string | null, Set<ShareSession>>()
 
   /** Creates an empty table. `onAbandoned` must release the locks of a session that the broker has closed. */
   constructor(options: ShareSessionsOptions, onAbandoned: (session: ShareSession) => void) {
@@ -94,10 +95,16 @@ export class ShareSessions {
   }
 
   /** Opens a session, or checks and uses up the epoch of an existing one. An error changes nothing. */
-  use(groupId: string, memberId: string, epoch: number, client: Client): ShareSession | ApiError {
+  use(
+    groupId: string,
+    memberId: string,
+    epoch: number,
+    client: Client,
+    user: string | null = null,
+  ): ShareSession | ApiError {
     const owner = JSON.stringify([client.principal.name, memberId])
     const session = this.#sessions.get(owner + groupId)
-    if (epoch === OPENING_EPOCH) return this.#open(groupId, owner, client, session)
+    if (epoch === OPENING_EPOCH) return this.#open(groupId, owner, user, client, session)
     if (session === undefined) return SESSION_NOT_FOUND
     if (epoch === CLOSING_EPOCH) this.#close(session)
     else if (epoch === session.nextEpoch) session.nextEpoch = (epoch % EPOCH_MAX) + 1
@@ -111,8 +118,7 @@ export class ShareSessions {
     added: Iterable<ShareTarget>,
     forgottenKeys: Iterable<string>,
   ): ApiError | null {
-    const { targets } = session
-    const { memory } = this.#options
+    const { targets, memory } = session
     const previousCount = targets.size
     for (const target of added) if (!targets.has(target.key)) targets.set(target.key, target)
     for (const key of forgottenKeys) targets.delete(key)
@@ -124,15 +130,24 @@ export class ShareSessions {
     return fits ? LIMIT_ERRORS.partitions : LIMIT_ERRORS.memory
   }
 
-  #open(groupId: string, owner: string, client: Client, replaced: ShareSession | undefined) {
-    const { sessionsMax, memory, counters } = this.#options
+  #open(
+    groupId: string,
+    owner: string,
+    user: string | null,
+    client: Client,
+    replaced: ShareSession | undefined,
+  ) {
+    const { sessionsMax, counters } = this.#options
+    const memory = this.#options.memory.of(user)
     const bytes = sessionBytes(groupId, owner)
     if (replaced !== undefined) this.#close(replaced)
-    else if (this.#sessions.size >= sessionsMax) return LIMIT_ERRORS.sessions
     else if (!canAdmit(memory, bytes)) return LIMIT_ERRORS.memory
+    else if (this.#sessions.size >= sessionsMax && !this.#evictFor(user)) return LIMIT_ERRORS.sessions
     const session: ShareSession = {
       groupId,
       owner,
+      user,
+      memory,
       targets: new Map(),
       waiters: new FetchPurgatory(),
       nextEpoch: 1,
@@ -140,9 +155,19 @@ export class ShareSessions {
       unwatchConnection: client.onClose(() => this.#abandon(session)),
     }
     this.#sessions.set(owner + groupId, session)
+    getOrCreate(this.#sessionsByUser, user, () => new Set()).add(session)
     memory.add(bytes)
     counters.sessions++
     return session
+  }
+
+  /** Ends a session of the user that has the most, unless that user would then have fewer than `user`. */
+  #evictFor(user: string | null): boolean {
+    const largest = [...this.#sessionsByUser.values()].reduce((a, b) => (b.size > a.size ? b : a), new Set())
+    if (largest.size <= (this.#sessionsByUser.get(user)?.size ?? 0) + 1) return false
+    const [oldest] = largest
+    this.#abandon(oldest!)
+    return true
   }
 
   #abandon(session: ShareSession): void {
@@ -151,12 +176,15 @@ export class ShareSessions {
   }
 
   #close(session: ShareSession): void {
-    const { groupId, owner, targets } = session
+    const { groupId, owner, user, memory, targets } = session
     session.isClosed = true
     session.unwatchConnection()
     session.waiters.wakeAll()
     this.#sessions.delete(owner + groupId)
-    this.#options.memory.add(-sessionBytes(groupId, owner) - targets.size * TARGET_BYTES)
+    const ofUser = this.#sessionsByUser.get(user)!
+    ofUser.delete(session)
+    if (ofUser.size === 0) this.#sessionsByUser.delete(user)
+    memory.add(-sessionBytes(groupId, owner) - targets.size * TARGET_BYTES)
     this.#options.counters.sessions--
   }
 }

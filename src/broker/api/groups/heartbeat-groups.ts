@@ -71,7 +71,10 @@ export async function describeHeartbeatGroups<
       }
     })
   const timeSlice = new TimeSlice(environment)
-  const requests = await mapTimeSliced(timeSlice, new Set(request.groupIds), (groupId) => ({
+  // V8 hashes a very long string by its length, so adding one to a set can take a millisecond.
+  const groupIds = new Set<string>()
+  await mapTimeSliced(timeSlice, request.groupIds, (groupId) => groupIds.add(groupId))
+  const requests = await mapTimeSliced(timeSlice, groupIds, (groupId) => ({
     groupId,
     pending:
       groupId === '' ? apiError('INVALID_GROUP_ID', 'The group ID must not be empty.') : snapshotOf(groupId),

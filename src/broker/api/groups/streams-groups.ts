@@ -16,7 +16,7 @@ import type { HandlersFor } from '../../net/handler.ts'
 import type { GroupApiPorts } from './handler-dependencies.ts'
 import { clientOf, describeHeartbeatGroups, runHeartbeat } from './heartbeat-groups.ts'
 import { StreamsTopicCreator } from './streams-topic-creator.ts'
-import { validateTopologyFields } from './streams-topology-checks.ts'
+import { SUBTOPOLOGY_ID_BYTES_MAX, validateTopologyFields } from './streams-topology-checks.ts'
 
 const CLIENT_TAGS_MAX = 100
 /** The maximum size of a process ID, an endpoint's host, and a client tag's key or value. */
@@ -90,6 +90,10 @@ function validateHeartbeat(request: RequestOf<'StreamsGroupHeartbeat'>): ApiErro
   } else if (topology !== null) return invalidRequest('Only a join can have a topology.')
   if (lists.includes(null) && lists.some((list) => list !== null))
     return invalidRequest('A heartbeat must have all three task lists or none.')
+  if (
+    lists.some((list) => list?.some(({ subtopologyId }) => subtopologyId.length > SUBTOPOLOGY_ID_BYTES_MAX))
+  )
+    return invalidRequest(`A subtopology ID can have at most ${SUBTOPOLOGY_ID_BYTES_MAX} bytes.`)
   const tags = request.clientTags ?? []
   if (tags.length > CLIENT_TAGS_MAX)
     return invalidRequest(`A member can have at most ${CLIENT_TAGS_MAX} client tags.`)

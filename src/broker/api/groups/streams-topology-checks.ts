@@ -10,7 +10,7 @@ const TOPOLOGY_TEXT_BYTES_MAX = 256 * 1024
 /** Keeps the validation and layout of a topology within a few milliseconds. */
 const SUBTOPOLOGIES_MAX = 256
 /** Every assignment repeats the subtopology IDs. Kafka Streams uses small numbers. */
-const SUBTOPOLOGY_ID_BYTES_MAX = 64
+export const SUBTOPOLOGY_ID_BYTES_MAX = 64
 
 /** Returns the number of list elements in a topology, and the size of its strings in UTF-8. */
 function measureTopology(topology: Topology): { elementCount: number; textBytes: number } {
