@@ -24,6 +24,11 @@ export const ACQUIRE_MODE = { batchOptimized: 0, recordLimit: 1 } as const
 const RECORDS_MAX = 10_000
 /** The maximum number of share-partitions that one fetch loads concurrently. */
 const LOADS_MAX = 100
+/**
+ * The longest wait of a fetch whose member blocks other consumers with its locks. A client cannot acknowledge
+ * while its fetch is in flight, so a prefetch would otherwise stall the partition for all of MaxWaitMs.
+ */
+const BLOCKING_WAIT_MS_MAX = 10
 
 const GROUP_DENIED = apiError('GROUP_AUTHORIZATION_FAILED', 'The client may no longer read the group')
 
@@ -187,6 +192,7 @@ export class PendingShareFetch {
       if (hasChanged || session.isClosed) return new Promise((resolve) => options.environment.defer(resolve))
       purgatories.push(partition!.replica.fetchPurgatory(isolationOf(settings)))
       if (share !== null) purgatories.push(share.waiters)
+      if (share?.isBlockedBy(session.owner)) this.#flow.shortenWait(BLOCKING_WAIT_MS_MAX)
     }
     return this.#flow.park(purgatories, neededBytes)
   }

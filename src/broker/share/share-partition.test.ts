@@ -69,6 +69,19 @@ it('reports a lost lock for offsets that were delivered before the state was rel
   expect((await share.acknowledge('b', batches, 11))?.errorCode).toBe(ERROR_CODES.INVALID_REQUEST)
 })
 
+it('is blocked by a lock owner only if the window is full and another consumer waits', async () => {
+  const { share, log, acquire } = setUp({ 'share.partition.max.record.locks': '100' })
+  Object.assign(log, { readEndOffset: 200 })
+  new DelayedFetch(1, () => {}).watch(share.waiters)
+  for (let count = 0; count < 100; count += 10) {
+    expect(share.isBlockedBy('a')).toBe(false)
+    await acquire()
+  }
+  expect(share.isBlockedBy('a')).toBe(false)
+  new DelayedFetch(1, () => {}).watch(share.waiters)
+  expect([share.isBlockedBy('a'), share.isBlockedBy('b')]).toEqual([true, false])
+})
+
 it('wakes a waiting fetch once an expiry is stored', async () => {
   const { share, environment, acquire, complete } = setUp()
   await acquire()

@@ -127,6 +127,14 @@ export class SharePartition {
     return this.#changeCount + this.#options.log.readEndOffset
   }
 
+  /** Returns whether a member holds locks in a full window that keeps a backlog from other consumers. */
+  isBlockedBy(owner: string): boolean {
+    if (this.#options.log.readEndOffset <= this.#window.endOffset || this.hasDeliverableRecords())
+      return false
+    const owners = this.#window.lockOwners()
+    return owners.has(owner) && owners.size + this.waiters.count > 1
+  }
+
   hasDeliverableRecords(): boolean {
     return this.#nextRange(1) !== null
   }

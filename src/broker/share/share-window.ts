@@ -189,6 +189,13 @@ export class ShareWindow {
     return true
   }
 
+  /** Returns the members that hold locks. */
+  lockOwners(): Set<string> {
+    const owners = new Set<string>()
+    for (const { owner } of this.#runs) if (owner !== null) owners.add(owner)
+    return owners
+  }
+
   /** Releases all locks of a member. */
   releaseAll(owner: string, nowMs: number): void {
     for (const run of this.#runs) if (run.owner === owner) this.#release(run, nowMs)

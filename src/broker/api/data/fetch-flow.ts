@@ -35,7 +35,7 @@ export class FetchFlow {
   readonly maxBytes: number
   readonly #options: FetchFlowOptions
   readonly #context: RequestContext
-  readonly #deadlineMs: number
+  #deadlineMs: number
 
   constructor(
     options: FetchFlowOptions,
@@ -56,6 +56,11 @@ export class FetchFlow {
   get waitMs(): number {
     const { registry, environment } = this.#options
     return registry.isDraining ? 0 : Math.max(0, this.#deadlineMs - environment.monotonicMs())
+  }
+
+  /** Makes the fetch time out within `waitMs` from now. */
+  shortenWait(waitMs: number): void {
+    this.#deadlineMs = Math.min(this.#deadlineMs, this.#options.environment.monotonicMs() + waitMs)
   }
 
   /** Whether the connection is closed or its SASL session was revoked, so that no records may be sent. */
