@@ -10,7 +10,7 @@ import { MemoryFileSystem } from '../src/storage/files/memory-file-system.ts'
 
 /**
  * Generates docs/reference/protocol.md from the APIs that an in-memory broker advertises and the notes below.
- * `--check` fails if the page is out of date. Every API must be either advertised or listed in `REASONS`.
+ * `--check` fails if the page is out of date.
  */
 
 const PATH = join('docs', 'reference/protocol.md')
@@ -20,9 +20,7 @@ const ACLS =
   'Returns SECURITY_DISABLED if no authorizer is configured. An unknown enum value returns INVALID_REQUEST; Kafka closes the connection or returns UNKNOWN_SERVER_ERROR.'
 const LOGIN =
   'Required before other requests on SASL listeners. Returns ILLEGAL_SASL_STATE on other listeners.'
-const SHARE_OFFSETS = 'Share groups are not supported. Returns GROUP_ID_NOT_FOUND.'
-const NO_SHARE =
-  'Share groups are not supported. Returns UNSUPPORTED_VERSION, like Kafka with share.version=0.'
+const GROUPS = 'See [group protocols](#group-protocols).'
 const FIXED_VOTERS = 'Millrace manages the voters itself. Returns UNSUPPORTED_VERSION.'
 
 /** Notes on advertised APIs, mostly differences from Kafka. */
@@ -47,7 +45,7 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
     'An unclean election never elects a replica that is missing committed records. It returns ELIGIBLE_LEADERS_NOT_AVAILABLE.',
   DescribeQuorum: "Describes Millrace's metadata log. Voters are listed with their client addresses.",
   UpdateFeatures:
-    'Upgrades features to levels that all brokers support. Downgrades are not supported. `metadata.version` is fixed at level 25 (4.0-IV3).',
+    'Upgrades features to levels that all brokers support. Downgrades are not supported. `metadata.version` is fixed at level 25 (4.0-IV3). `group.version`, `share.version` and `streams.version` follow `millrace.version`, so enabling one enables all three.',
   SaslHandshake: LOGIN,
   SaslAuthenticate: `${LOGIN} Any other request during authentication gets the same error, if its response has an error field, and the connection is closed.`,
   DescribeAcls: ACLS,
@@ -68,36 +66,92 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
     "Reports no eligible leader replicas (ELR), because a partition's replicas elect their leader with Raft.",
   AddRaftVoter: FIXED_VOTERS,
   RemoveRaftVoter: FIXED_VOTERS,
-  ConsumerGroupDescribe:
-    'Only classic groups are supported. Returns GROUP_ID_NOT_FOUND, and clients fall back to DescribeGroups.',
-  ShareGroupDescribe: SHARE_OFFSETS,
-  StreamsGroupDescribe: 'Streams groups are not supported. Returns GROUP_ID_NOT_FOUND.',
-  DescribeShareGroupOffsets: 'Share groups are not supported. Returns no offsets.',
-  ConsumerGroupHeartbeat:
-    'Only classic groups are supported. Returns UNSUPPORTED_VERSION, like Kafka with group.version=0. Clients report the error or fall back to the classic protocol.',
-  ShareGroupHeartbeat: NO_SHARE,
-  ShareFetch: NO_SHARE,
-  ShareAcknowledge: NO_SHARE,
-  StreamsGroupHeartbeat:
-    'Streams groups are not supported. Returns UNSUPPORTED_VERSION, like Kafka with streams.version=0.',
-  AlterShareGroupOffsets: SHARE_OFFSETS,
-  DeleteShareGroupOffsets: SHARE_OFFSETS,
+  ConsumerGroupHeartbeat: GROUPS,
+  ShareGroupHeartbeat: GROUPS,
+  ShareFetch: GROUPS,
+  StreamsGroupHeartbeat: GROUPS,
 }
 
-const TELEMETRY =
-  'Client metrics are not collected. Kafka also omits this API when it has no metrics receiver.'
-const SHARE_STATE = 'Used between Kafka brokers for share group state.'
+const GROUP_DIFFERENCES = `## Group protocols
 
-/** The reason for each API that is not advertised. */
-const REASONS: { readonly [Name in ApiName]?: string } = {
-  GetTelemetrySubscriptions: TELEMETRY,
-  PushTelemetry: TELEMETRY,
-  InitializeShareGroupState: SHARE_STATE,
-  ReadShareGroupState: SHARE_STATE,
-  WriteShareGroupState: SHARE_STATE,
-  DeleteShareGroupState: SHARE_STATE,
-  ReadShareGroupStateSummary: SHARE_STATE,
-}
+Consumer, share and streams groups need [feature level 2](../operations/upgrades.md#feature-levels), and have
+[limits](limits.md) that Kafka does not have. They differ from Kafka 4.3.1 as follows.
+
+### All group types
+
+- The sticky assignors may choose a different valid assignment. Lists may have a different order.
+- A large assignment is computed after the heartbeat that starts it. Members meanwhile get a heartbeat interval
+  of at most 500 ms.
+- A group that is named twice in a describe request gets one result.
+- A known member can rejoin a full group, and a static member can be replaced in one.
+- Requests that fail with UNKNOWN_SERVER_ERROR in Kafka succeed or get a specific error. Examples are an unknown
+  topic ID in ShareFetch, and a streams member with an endpoint while a source topic is missing.
+
+### Consumer groups (KIP-848)
+
+- The matches of a pattern are filtered by each member's own ACLs. Kafka applies one member's ACLs to all.
+- The heartbeat interval is at most 500 ms until a pattern is resolved.
+- In a migration, members keep the partitions that they own. Kafka's downgrade substitutes the target
+  assignment, and its upgrade ignores partitions that are still being revoked.
+- A classic member that replaces a static member does not inherit its pending revocations.
+- A cooperative-sticky group is upgraded even if its assignments have user data, which librdkafka adds.
+- A rejected JoinGroup leaves an empty consumer group in place. Kafka deletes or replaces the group.
+- A classic member is not assigned topics that it may not describe. A malformed subscription returns
+  INCONSISTENT_GROUP_PROTOCOL, but one that lacks only the fields after version 0 is accepted.
+
+### Share groups (KIP-932)
+
+- The first heartbeat returns an assignment, so epochs can be lower than in Kafka.
+- The start offset is stored before the first delivery. Partitions that are added later start at offset 0. If
+  no record is recent enough for a reset by duration, the group starts at the end.
+- Sessions and locks belong to the user as well as to the member ID.
+- Quotas apply before records are acquired. A release wakes waiting fetches.
+- A redelivery is rounded up to one stored batch. Kafka rounds up to the range that was first acquired.
+- A record that keeps failing is delivered only with adjacent records that have the same delivery count. Kafka
+  can add other records of its batch.
+- The broker archives long compaction gaps, and transaction markers that would be delivered alone.
+- After records are deleted, the next fetch continues at the log start offset, and locks below it are dropped.
+- Acknowledging records that were delivered before the state was reloaded returns INVALID_RECORD_STATE. Kafka
+  can return INVALID_REQUEST.
+- Acknowledgements that overlap by one offset, or name the undelivered rest of the last batch, return
+  INVALID_REQUEST, not INVALID_RECORD_STATE.
+- A partition that a fetch for 0 records adds to a session is listed in the next response.
+- DescribeShareGroupOffsets returns the current start offset; Kafka's trails the acknowledgements. Leader epochs
+  start at 1. An unknown partition is reported immediately; Kafka takes about 30 s.
+- AlterShareGroupOffsets clamps offsets to the log, and applies to open sessions immediately. It does not
+  reveal the ID of a topic that the client may not describe.
+- Dead-letter topics (KIP-1191) are from Kafka 4.4, so the share.version feature is at level 2. Dead letters are
+  written exactly once, need [permissions](../operations/access-control.md#consumer-share-and-streams-groups),
+  have additional headers, and wait while the topic is unusable.
+
+### Streams groups (KIP-1071)
+
+- A topology whose partition counts cannot be derived is rejected even while source topics are missing or
+  incorrectly partitioned.
+- A copartition group without source topics is sized by its own topics. Kafka also applies the fixed partition
+  counts of unrelated repartition topics.
+- StreamsGroupDescribe shows derived partition counts immediately. Kafka shows them after its next write.
+- A member regains a task that it has just released, in either role, a heartbeat sooner. Consecutive
+  revocations keep the member epoch.
+- Tasks are sent again if a member reports other tasks on a new connection.
+- Endpoints are listed once per host and port, with only the partitions that exist. The endpoint epoch also
+  rises when a member leaves or a topic or endpoint changes, and is random after a failover.
+- A member with a stale topology epoch gets no topic names or endpoints, and creates no topics.
+`
+
+/** The APIs of Kafka 4.3 that have no schema here: key, name and reason. */
+const REASONS = [
+  [
+    '71, 72',
+    'GetTelemetrySubscriptions, PushTelemetry',
+    'Client metrics are not collected. Kafka also omits these APIs when it has no metrics receiver.',
+  ],
+  [
+    '83 to 87',
+    'The share coordinator APIs, such as ReadShareGroupState',
+    'Only Kafka brokers send them. Millrace brokers use their own protocol.',
+  ],
+]
 
 async function advertisedApis(): Promise<readonly AdvertisedApi[]> {
   const broker = await Broker.start({
@@ -121,36 +175,27 @@ function table(columns: readonly string[], rows: readonly (readonly string[])[])
 function generate(apis: readonly AdvertisedApi[]): string {
   const served = new Map(apis.map((api) => [api.apiKey, api]))
   const names = [...API_NAMES].sort((a, b) => API_TABLE[a].key - API_TABLE[b].key)
-  const servedRows: string[][] = []
-  const otherRows: string[][] = []
-  for (const name of names) {
-    const { key } = API_TABLE[name]
-    const api = served.get(key)
-    const reason = REASONS[name]
-    if (api !== undefined) {
-      assert(reason === undefined, `${name} is supported: remove it from REASONS`)
-      servedRows.push([String(key), name, `${api.minVersion} to ${api.maxVersion}`, NOTES[name] ?? ''])
-      continue
-    }
-    assert(NOTES[name] === undefined, `${name} is not supported: remove it from NOTES`)
-    assert(reason !== undefined, `${name} is not supported: add the reason to REASONS`)
-    otherRows.push([String(key), name, reason])
-  }
+  const servedRows = names.map((name) => {
+    const api = served.get(API_TABLE[name].key)
+    assert(api !== undefined, `${name} has a schema but no handler`)
+    return [String(api.apiKey), name, `${api.minVersion} to ${api.maxVersion}`, NOTES[name] ?? '']
+  })
   const lines = [
     '# Kafka protocol reference',
     '',
     '<!-- Generated by scripts/generate-protocol-doc.ts. Run `npm run generate` to update. -->',
     '',
-    `Millrace advertises ${servedRows.length} of the ${names.length} APIs of a Kafka 4.3 broker, each at all of Kafka's versions. The notes list`,
+    `Millrace advertises ${servedRows.length} of the 77 APIs of a Kafka 4.3 broker, each at all of Kafka's versions. The notes list`,
     'the differences from Kafka. Error codes match Kafka 4.3, but error messages may differ. A request for an API',
     'that is not advertised closes the connection, as it does in Kafka.',
     '',
     '## Advertised APIs',
     '',
     ...table(['Key', 'API', 'Versions', 'Notes'], servedRows),
+    GROUP_DIFFERENCES,
     '## APIs that are not advertised',
     '',
-    ...table(['Key', 'API', 'Why'], otherRows),
+    ...table(['Key', 'API', 'Why'], REASONS),
   ]
   return `${lines.join('\n').trimEnd()}\n`
 }

@@ -7,30 +7,6 @@ import type { Reader } from '../reader.ts'
 import type { Infer } from '../schema.ts'
 import type { Writer } from '../writer.ts'
 
-// ── ConsumerGroupCurrentMemberAssignmentKey (8) 0 ──
-
-export const CONSUMER_GROUP_CURRENT_MEMBER_ASSIGNMENT_KEY_TYPE = 8
-
-export interface ConsumerGroupCurrentMemberAssignmentKey extends Infer<typeof schema.ConsumerGroupCurrentMemberAssignmentKey> {}
-
-export function defaultConsumerGroupCurrentMemberAssignmentKey(): ConsumerGroupCurrentMemberAssignmentKey {
-  return {
-    groupId: '',
-    memberId: '',
-  }
-}
-
-export function readConsumerGroupCurrentMemberAssignmentKey(reader: Reader, _version: number): ConsumerGroupCurrentMemberAssignmentKey {
-  const groupId = reader.string(false)
-  const memberId = reader.string(false)
-  return { groupId, memberId }
-}
-
-export function writeConsumerGroupCurrentMemberAssignmentKey(writer: Writer, _version: number, value: ConsumerGroupCurrentMemberAssignmentKey): void {
-  writer.string(value.groupId, false)
-  writer.string(value.memberId, false)
-}
-
 // ── ConsumerGroupCurrentMemberAssignmentValue (8) 0 ──
 
 export interface ConsumerGroupCurrentMemberAssignmentValue extends Infer<typeof schema.ConsumerGroupCurrentMemberAssignmentValue> {}
@@ -114,30 +90,6 @@ function writeConsumerGroupCurrentMemberAssignmentValueAssignedPartition(writer:
     if (value.assignmentEpochs !== null) writer.int32Array(value.assignmentEpochs)
     writer.endTag(mark)
   }
-}
-
-// ── ConsumerGroupMemberMetadataKey (5) 0 ──
-
-export const CONSUMER_GROUP_MEMBER_METADATA_KEY_TYPE = 5
-
-export interface ConsumerGroupMemberMetadataKey extends Infer<typeof schema.ConsumerGroupMemberMetadataKey> {}
-
-export function defaultConsumerGroupMemberMetadataKey(): ConsumerGroupMemberMetadataKey {
-  return {
-    groupId: '',
-    memberId: '',
-  }
-}
-
-export function readConsumerGroupMemberMetadataKey(reader: Reader, _version: number): ConsumerGroupMemberMetadataKey {
-  const groupId = reader.string(false)
-  const memberId = reader.string(false)
-  return { groupId, memberId }
-}
-
-export function writeConsumerGroupMemberMetadataKey(writer: Writer, _version: number, value: ConsumerGroupMemberMetadataKey): void {
-  writer.string(value.groupId, false)
-  writer.string(value.memberId, false)
 }
 
 // ── ConsumerGroupMemberMetadataValue (5) 0 ──
@@ -265,27 +217,6 @@ function isDefaultConsumerGroupMemberMetadataValueClassicMemberMetadata(value: C
   return value.sessionTimeoutMs === 0 && !(value.supportedProtocols.length !== 0)
 }
 
-// ── ConsumerGroupMetadataKey (3) 0 ──
-
-export const CONSUMER_GROUP_METADATA_KEY_TYPE = 3
-
-export interface ConsumerGroupMetadataKey extends Infer<typeof schema.ConsumerGroupMetadataKey> {}
-
-export function defaultConsumerGroupMetadataKey(): ConsumerGroupMetadataKey {
-  return {
-    groupId: '',
-  }
-}
-
-export function readConsumerGroupMetadataKey(reader: Reader, _version: number): ConsumerGroupMetadataKey {
-  const groupId = reader.string(false)
-  return { groupId }
-}
-
-export function writeConsumerGroupMetadataKey(writer: Writer, _version: number, value: ConsumerGroupMetadataKey): void {
-  writer.string(value.groupId, false)
-}
-
 // ── ConsumerGroupMetadataValue (3) 0 ──
 
 export interface ConsumerGroupMetadataValue extends Infer<typeof schema.ConsumerGroupMetadataValue> {}
@@ -325,27 +256,6 @@ export function writeConsumerGroupMetadataValue(writer: Writer, _version: number
     writer.tag(0, 8)
     writer.int64(value.metadataHash)
   }
-}
-
-// ── ConsumerGroupPartitionMetadataKey (4) 0 ──
-
-export const CONSUMER_GROUP_PARTITION_METADATA_KEY_TYPE = 4
-
-export interface ConsumerGroupPartitionMetadataKey extends Infer<typeof schema.ConsumerGroupPartitionMetadataKey> {}
-
-export function defaultConsumerGroupPartitionMetadataKey(): ConsumerGroupPartitionMetadataKey {
-  return {
-    groupId: '',
-  }
-}
-
-export function readConsumerGroupPartitionMetadataKey(reader: Reader, _version: number): ConsumerGroupPartitionMetadataKey {
-  const groupId = reader.string(false)
-  return { groupId }
-}
-
-export function writeConsumerGroupPartitionMetadataKey(writer: Writer, _version: number, value: ConsumerGroupPartitionMetadataKey): void {
-  writer.string(value.groupId, false)
 }
 
 // ── ConsumerGroupPartitionMetadataValue (4) 0 ──
@@ -425,30 +335,6 @@ function writeConsumerGroupPartitionMetadataValueTopicPartitionMetadata(writer: 
   writer.unsignedVarint(0)
 }
 
-// ── ConsumerGroupRegularExpressionKey (16) 0 ──
-
-export const CONSUMER_GROUP_REGULAR_EXPRESSION_KEY_TYPE = 16
-
-export interface ConsumerGroupRegularExpressionKey extends Infer<typeof schema.ConsumerGroupRegularExpressionKey> {}
-
-export function defaultConsumerGroupRegularExpressionKey(): ConsumerGroupRegularExpressionKey {
-  return {
-    groupId: '',
-    regularExpression: '',
-  }
-}
-
-export function readConsumerGroupRegularExpressionKey(reader: Reader, _version: number): ConsumerGroupRegularExpressionKey {
-  const groupId = reader.string(false)
-  const regularExpression = reader.string(false)
-  return { groupId, regularExpression }
-}
-
-export function writeConsumerGroupRegularExpressionKey(writer: Writer, _version: number, value: ConsumerGroupRegularExpressionKey): void {
-  writer.string(value.groupId, false)
-  writer.string(value.regularExpression, false)
-}
-
 // ── ConsumerGroupRegularExpressionValue (16) 0 ──
 
 export interface ConsumerGroupRegularExpressionValue extends Infer<typeof schema.ConsumerGroupRegularExpressionValue> {}
@@ -476,30 +362,6 @@ export function writeConsumerGroupRegularExpressionValue(writer: Writer, _versio
   writer.int64(value.version)
   writer.int64(value.timestamp)
   writer.unsignedVarint(0)
-}
-
-// ── ConsumerGroupTargetAssignmentMemberKey (7) 0 ──
-
-export const CONSUMER_GROUP_TARGET_ASSIGNMENT_MEMBER_KEY_TYPE = 7
-
-export interface ConsumerGroupTargetAssignmentMemberKey extends Infer<typeof schema.ConsumerGroupTargetAssignmentMemberKey> {}
-
-export function defaultConsumerGroupTargetAssignmentMemberKey(): ConsumerGroupTargetAssignmentMemberKey {
-  return {
-    groupId: '',
-    memberId: '',
-  }
-}
-
-export function readConsumerGroupTargetAssignmentMemberKey(reader: Reader, _version: number): ConsumerGroupTargetAssignmentMemberKey {
-  const groupId = reader.string(false)
-  const memberId = reader.string(false)
-  return { groupId, memberId }
-}
-
-export function writeConsumerGroupTargetAssignmentMemberKey(writer: Writer, _version: number, value: ConsumerGroupTargetAssignmentMemberKey): void {
-  writer.string(value.groupId, false)
-  writer.string(value.memberId, false)
 }
 
 // ── ConsumerGroupTargetAssignmentMemberValue (7) 0 ──
@@ -547,27 +409,6 @@ function writeConsumerGroupTargetAssignmentMemberValueTopicPartition(writer: Wri
   writer.arrayCount(value.partitions.length, true)
   writer.int32Array(value.partitions)
   writer.unsignedVarint(0)
-}
-
-// ── ConsumerGroupTargetAssignmentMetadataKey (6) 0 ──
-
-export const CONSUMER_GROUP_TARGET_ASSIGNMENT_METADATA_KEY_TYPE = 6
-
-export interface ConsumerGroupTargetAssignmentMetadataKey extends Infer<typeof schema.ConsumerGroupTargetAssignmentMetadataKey> {}
-
-export function defaultConsumerGroupTargetAssignmentMetadataKey(): ConsumerGroupTargetAssignmentMetadataKey {
-  return {
-    groupId: '',
-  }
-}
-
-export function readConsumerGroupTargetAssignmentMetadataKey(reader: Reader, _version: number): ConsumerGroupTargetAssignmentMetadataKey {
-  const groupId = reader.string(false)
-  return { groupId }
-}
-
-export function writeConsumerGroupTargetAssignmentMetadataKey(writer: Writer, _version: number, value: ConsumerGroupTargetAssignmentMetadataKey): void {
-  writer.string(value.groupId, false)
 }
 
 // ── ConsumerGroupTargetAssignmentMetadataValue (6) 0 ──

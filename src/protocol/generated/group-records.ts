@@ -120,58 +120,6 @@ function writeGroupMetadataValueMember(writer: Writer, version: number, value: G
   if (flexible) writer.unsignedVarint(0)
 }
 
-// ── LegacyOffsetCommitKey (0) 0 ──
-
-export const LEGACY_OFFSET_COMMIT_KEY_TYPE = 0
-
-export interface LegacyOffsetCommitKey extends Infer<typeof schema.LegacyOffsetCommitKey> {}
-
-export function defaultLegacyOffsetCommitKey(): LegacyOffsetCommitKey {
-  return {
-    group: '',
-    topic: '',
-    partition: 0,
-  }
-}
-
-export function readLegacyOffsetCommitKey(reader: Reader, _version: number): LegacyOffsetCommitKey {
-  const group = reader.string(false)
-  const topic = reader.string(false)
-  const partition = reader.int32()
-  return { group, topic, partition }
-}
-
-export function writeLegacyOffsetCommitKey(writer: Writer, _version: number, value: LegacyOffsetCommitKey): void {
-  writer.string(value.group, false)
-  writer.string(value.topic, false)
-  writer.int32(value.partition)
-}
-
-// ── LegacyOffsetCommitValue (0) 0 ──
-
-export interface LegacyOffsetCommitValue extends Infer<typeof schema.LegacyOffsetCommitValue> {}
-
-export function defaultLegacyOffsetCommitValue(): LegacyOffsetCommitValue {
-  return {
-    offset: 0,
-    metadata: '',
-    commitTimestamp: 0,
-  }
-}
-
-export function readLegacyOffsetCommitValue(reader: Reader, _version: number): LegacyOffsetCommitValue {
-  const offset = reader.int64()
-  const metadata = reader.string(false)
-  const commitTimestamp = reader.int64()
-  return { offset, metadata, commitTimestamp }
-}
-
-export function writeLegacyOffsetCommitValue(writer: Writer, _version: number, value: LegacyOffsetCommitValue): void {
-  writer.int64(value.offset)
-  writer.string(value.metadata, false)
-  writer.int64(value.commitTimestamp)
-}
-
 // ── OffsetCommitKey (1) 0 ──
 
 export const OFFSET_COMMIT_KEY_TYPE = 1

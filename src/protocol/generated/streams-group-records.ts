@@ -5,30 +5,6 @@ import type { Reader } from '../reader.ts'
 import type { Infer } from '../schema.ts'
 import type { Writer } from '../writer.ts'
 
-// ── StreamsGroupCurrentMemberAssignmentKey (22) 0 ──
-
-export const STREAMS_GROUP_CURRENT_MEMBER_ASSIGNMENT_KEY_TYPE = 22
-
-export interface StreamsGroupCurrentMemberAssignmentKey extends Infer<typeof schema.StreamsGroupCurrentMemberAssignmentKey> {}
-
-export function defaultStreamsGroupCurrentMemberAssignmentKey(): StreamsGroupCurrentMemberAssignmentKey {
-  return {
-    groupId: '',
-    memberId: '',
-  }
-}
-
-export function readStreamsGroupCurrentMemberAssignmentKey(reader: Reader, _version: number): StreamsGroupCurrentMemberAssignmentKey {
-  const groupId = reader.string(false)
-  const memberId = reader.string(false)
-  return { groupId, memberId }
-}
-
-export function writeStreamsGroupCurrentMemberAssignmentKey(writer: Writer, _version: number, value: StreamsGroupCurrentMemberAssignmentKey): void {
-  writer.string(value.groupId, false)
-  writer.string(value.memberId, false)
-}
-
 // ── StreamsGroupCurrentMemberAssignmentValue (22) 0 ──
 
 export interface StreamsGroupCurrentMemberAssignmentValue extends Infer<typeof schema.StreamsGroupCurrentMemberAssignmentValue> {}
@@ -148,30 +124,6 @@ function writeStreamsGroupCurrentMemberAssignmentValueActiveTask(writer: Writer,
   }
 }
 
-// ── StreamsGroupMemberMetadataKey (19) 0 ──
-
-export const STREAMS_GROUP_MEMBER_METADATA_KEY_TYPE = 19
-
-export interface StreamsGroupMemberMetadataKey extends Infer<typeof schema.StreamsGroupMemberMetadataKey> {}
-
-export function defaultStreamsGroupMemberMetadataKey(): StreamsGroupMemberMetadataKey {
-  return {
-    groupId: '',
-    memberId: '',
-  }
-}
-
-export function readStreamsGroupMemberMetadataKey(reader: Reader, _version: number): StreamsGroupMemberMetadataKey {
-  const groupId = reader.string(false)
-  const memberId = reader.string(false)
-  return { groupId, memberId }
-}
-
-export function writeStreamsGroupMemberMetadataKey(writer: Writer, _version: number, value: StreamsGroupMemberMetadataKey): void {
-  writer.string(value.groupId, false)
-  writer.string(value.memberId, false)
-}
-
 // ── StreamsGroupMemberMetadataValue (19) 0 ──
 
 export interface StreamsGroupMemberMetadataValue extends Infer<typeof schema.StreamsGroupMemberMetadataValue> {}
@@ -273,27 +225,6 @@ function writeStreamsGroupMemberMetadataValueClientTag(writer: Writer, _version:
   writer.unsignedVarint(0)
 }
 
-// ── StreamsGroupMetadataKey (17) 0 ──
-
-export const STREAMS_GROUP_METADATA_KEY_TYPE = 17
-
-export interface StreamsGroupMetadataKey extends Infer<typeof schema.StreamsGroupMetadataKey> {}
-
-export function defaultStreamsGroupMetadataKey(): StreamsGroupMetadataKey {
-  return {
-    groupId: '',
-  }
-}
-
-export function readStreamsGroupMetadataKey(reader: Reader, _version: number): StreamsGroupMetadataKey {
-  const groupId = reader.string(false)
-  return { groupId }
-}
-
-export function writeStreamsGroupMetadataKey(writer: Writer, _version: number, value: StreamsGroupMetadataKey): void {
-  writer.string(value.groupId, false)
-}
-
 // ── StreamsGroupMetadataValue (17) 0 ──
 
 export interface StreamsGroupMetadataValue extends Infer<typeof schema.StreamsGroupMetadataValue> {}
@@ -374,30 +305,6 @@ function writeStreamsGroupMetadataValueLastAssignmentConfig(writer: Writer, _ver
   writer.unsignedVarint(0)
 }
 
-// ── StreamsGroupTargetAssignmentMemberKey (21) 0 ──
-
-export const STREAMS_GROUP_TARGET_ASSIGNMENT_MEMBER_KEY_TYPE = 21
-
-export interface StreamsGroupTargetAssignmentMemberKey extends Infer<typeof schema.StreamsGroupTargetAssignmentMemberKey> {}
-
-export function defaultStreamsGroupTargetAssignmentMemberKey(): StreamsGroupTargetAssignmentMemberKey {
-  return {
-    groupId: '',
-    memberId: '',
-  }
-}
-
-export function readStreamsGroupTargetAssignmentMemberKey(reader: Reader, _version: number): StreamsGroupTargetAssignmentMemberKey {
-  const groupId = reader.string(false)
-  const memberId = reader.string(false)
-  return { groupId, memberId }
-}
-
-export function writeStreamsGroupTargetAssignmentMemberKey(writer: Writer, _version: number, value: StreamsGroupTargetAssignmentMemberKey): void {
-  writer.string(value.groupId, false)
-  writer.string(value.memberId, false)
-}
-
 // ── StreamsGroupTargetAssignmentMemberValue (21) 0 ──
 
 export interface StreamsGroupTargetAssignmentMemberValue extends Infer<typeof schema.StreamsGroupTargetAssignmentMemberValue> {}
@@ -457,27 +364,6 @@ function writeStreamsGroupTargetAssignmentMemberValueActiveTask(writer: Writer, 
   writer.unsignedVarint(0)
 }
 
-// ── StreamsGroupTargetAssignmentMetadataKey (20) 0 ──
-
-export const STREAMS_GROUP_TARGET_ASSIGNMENT_METADATA_KEY_TYPE = 20
-
-export interface StreamsGroupTargetAssignmentMetadataKey extends Infer<typeof schema.StreamsGroupTargetAssignmentMetadataKey> {}
-
-export function defaultStreamsGroupTargetAssignmentMetadataKey(): StreamsGroupTargetAssignmentMetadataKey {
-  return {
-    groupId: '',
-  }
-}
-
-export function readStreamsGroupTargetAssignmentMetadataKey(reader: Reader, _version: number): StreamsGroupTargetAssignmentMetadataKey {
-  const groupId = reader.string(false)
-  return { groupId }
-}
-
-export function writeStreamsGroupTargetAssignmentMetadataKey(writer: Writer, _version: number, value: StreamsGroupTargetAssignmentMetadataKey): void {
-  writer.string(value.groupId, false)
-}
-
 // ── StreamsGroupTargetAssignmentMetadataValue (20) 0 ──
 
 export interface StreamsGroupTargetAssignmentMetadataValue extends Infer<typeof schema.StreamsGroupTargetAssignmentMetadataValue> {}
@@ -517,27 +403,6 @@ export function writeStreamsGroupTargetAssignmentMetadataValue(writer: Writer, _
     writer.tag(0, 8)
     writer.int64(value.assignmentTimestamp)
   }
-}
-
-// ── StreamsGroupTopologyKey (23) 0 ──
-
-export const STREAMS_GROUP_TOPOLOGY_KEY_TYPE = 23
-
-export interface StreamsGroupTopologyKey extends Infer<typeof schema.StreamsGroupTopologyKey> {}
-
-export function defaultStreamsGroupTopologyKey(): StreamsGroupTopologyKey {
-  return {
-    groupId: '',
-  }
-}
-
-export function readStreamsGroupTopologyKey(reader: Reader, _version: number): StreamsGroupTopologyKey {
-  const groupId = reader.string(false)
-  return { groupId }
-}
-
-export function writeStreamsGroupTopologyKey(writer: Writer, _version: number, value: StreamsGroupTopologyKey): void {
-  writer.string(value.groupId, false)
 }
 
 // ── StreamsGroupTopologyValue (23) 0 ──

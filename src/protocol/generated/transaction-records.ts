@@ -6,44 +6,6 @@ import type { Infer } from '../schema.ts'
 import { unwritable } from '../writer.ts'
 import type { Writer } from '../writer.ts'
 
-// ── ControlRecordTypeSchema 0 ──
-
-export interface ControlRecordTypeSchema extends Infer<typeof schema.ControlRecordTypeSchema> {}
-
-export function defaultControlRecordTypeSchema(): ControlRecordTypeSchema {
-  return {
-    type: 0,
-  }
-}
-
-export function readControlRecordTypeSchema(reader: Reader, _version: number): ControlRecordTypeSchema {
-  const type = reader.int16()
-  return { type }
-}
-
-export function writeControlRecordTypeSchema(writer: Writer, _version: number, value: ControlRecordTypeSchema): void {
-  writer.int16(value.type)
-}
-
-// ── EndTxnMarker 0 ──
-
-export interface EndTxnMarker extends Infer<typeof schema.EndTxnMarker> {}
-
-export function defaultEndTxnMarker(): EndTxnMarker {
-  return {
-    coordinatorEpoch: 0,
-  }
-}
-
-export function readEndTxnMarker(reader: Reader, _version: number): EndTxnMarker {
-  const coordinatorEpoch = reader.int32()
-  return { coordinatorEpoch }
-}
-
-export function writeEndTxnMarker(writer: Writer, _version: number, value: EndTxnMarker): void {
-  writer.int32(value.coordinatorEpoch)
-}
-
 // ── TransactionLogKey (0) 0 ──
 
 export const TRANSACTION_LOG_KEY_TYPE = 0

@@ -15,11 +15,8 @@ import * as produceFetch from './produce-fetch.ts'
 import * as quotas from './quotas.ts'
 import * as shareGroupRecords from './share-group-records.ts'
 import * as shareGroups from './share-groups.ts'
-import * as shareRecords from './share-records.ts'
-import * as shareState from './share-state.ts'
 import * as streamsGroupRecords from './streams-group-records.ts'
 import * as streamsGroups from './streams-groups.ts'
-import * as telemetry from './telemetry.ts'
 import * as topics from './topics.ts'
 import * as transactionRecords from './transaction-records.ts'
 import * as transactions from './transactions.ts'
@@ -43,11 +40,8 @@ export const FAMILIES = {
   quotas,
   'share-group-records': shareGroupRecords,
   'share-groups': shareGroups,
-  'share-records': shareRecords,
-  'share-state': shareState,
   'streams-group-records': streamsGroupRecords,
   'streams-groups': streamsGroups,
-  telemetry,
   topics,
   'transaction-records': transactionRecords,
   transactions,

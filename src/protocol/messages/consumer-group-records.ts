@@ -2,17 +2,6 @@
 
 import { array, bytes, int8, int32, int64, message, string, struct, uuid } from '../schema.ts'
 
-export const ConsumerGroupMetadataKey = message({
-  kind: 'record-key',
-  name: 'ConsumerGroupMetadataKey',
-  key: 3,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    groupId: string(),
-  },
-})
-
 export const ConsumerGroupMetadataValue = message({
   kind: 'record-value',
   name: 'ConsumerGroupMetadataValue',
@@ -22,17 +11,6 @@ export const ConsumerGroupMetadataValue = message({
   fields: {
     epoch: int32(),
     metadataHash: int64({ tag: 0 }),
-  },
-})
-
-export const ConsumerGroupPartitionMetadataKey = message({
-  kind: 'record-key',
-  name: 'ConsumerGroupPartitionMetadataKey',
-  key: 4,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    groupId: string(),
   },
 })
 
@@ -52,18 +30,6 @@ export const ConsumerGroupPartitionMetadataValue = message({
         racks: array().of(string()),
       }),
     }),
-  },
-})
-
-export const ConsumerGroupMemberMetadataKey = message({
-  kind: 'record-key',
-  name: 'ConsumerGroupMemberMetadataKey',
-  key: 5,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    groupId: string(),
-    memberId: string(),
   },
 })
 
@@ -92,17 +58,6 @@ export const ConsumerGroupMemberMetadataValue = message({
   },
 })
 
-export const ConsumerGroupTargetAssignmentMetadataKey = message({
-  kind: 'record-key',
-  name: 'ConsumerGroupTargetAssignmentMetadataKey',
-  key: 6,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    groupId: string(),
-  },
-})
-
 export const ConsumerGroupTargetAssignmentMetadataValue = message({
   kind: 'record-value',
   name: 'ConsumerGroupTargetAssignmentMetadataValue',
@@ -112,18 +67,6 @@ export const ConsumerGroupTargetAssignmentMetadataValue = message({
   fields: {
     assignmentEpoch: int32(),
     assignmentTimestamp: int64({ tag: 0 }),
-  },
-})
-
-export const ConsumerGroupTargetAssignmentMemberKey = message({
-  kind: 'record-key',
-  name: 'ConsumerGroupTargetAssignmentMemberKey',
-  key: 7,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    groupId: string(),
-    memberId: string(),
   },
 })
 
@@ -138,18 +81,6 @@ export const ConsumerGroupTargetAssignmentMemberValue = message({
       topicId: uuid(),
       partitions: array().of(int32()),
     }),
-  },
-})
-
-export const ConsumerGroupCurrentMemberAssignmentKey = message({
-  kind: 'record-key',
-  name: 'ConsumerGroupCurrentMemberAssignmentKey',
-  key: 8,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    groupId: string(),
-    memberId: string(),
   },
 })
 
@@ -171,18 +102,6 @@ export const ConsumerGroupCurrentMemberAssignmentValue = message({
     state: int8(),
     assignedPartitions: array().of(topicPartitions),
     partitionsPendingRevocation: array().of(topicPartitions),
-  },
-})
-
-export const ConsumerGroupRegularExpressionKey = message({
-  kind: 'record-key',
-  name: 'ConsumerGroupRegularExpressionKey',
-  key: 16,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    groupId: string(),
-    regularExpression: string(),
   },
 })
 

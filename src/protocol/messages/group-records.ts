@@ -5,32 +5,6 @@
 
 import { array, bytes, int32, int64, message, string, uuid } from '../schema.ts'
 
-export const LegacyOffsetCommitKey = message({
-  kind: 'record-key',
-  name: 'LegacyOffsetCommitKey',
-  key: 0,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    group: string(),
-    topic: string(),
-    partition: int32(),
-  },
-})
-
-export const LegacyOffsetCommitValue = message({
-  kind: 'record-value',
-  name: 'LegacyOffsetCommitValue',
-  key: 0,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    offset: int64(),
-    metadata: string(),
-    commitTimestamp: int64(),
-  },
-})
-
 export const OffsetCommitKey = message({
   kind: 'record-key',
   name: 'OffsetCommitKey',

@@ -2,17 +2,6 @@
 
 import { array, int8, int16, int32, int64, message, string, struct, uint16 } from '../schema.ts'
 
-export const StreamsGroupMetadataKey = message({
-  kind: 'record-key',
-  name: 'StreamsGroupMetadataKey',
-  key: 17,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    groupId: string(),
-  },
-})
-
 export const StreamsGroupMetadataValue = message({
   kind: 'record-value',
   name: 'StreamsGroupMetadataValue',
@@ -27,18 +16,6 @@ export const StreamsGroupMetadataValue = message({
       key: string(),
       value: string(),
     }),
-  },
-})
-
-export const StreamsGroupMemberMetadataKey = message({
-  kind: 'record-key',
-  name: 'StreamsGroupMemberMetadataKey',
-  key: 19,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    groupId: string(),
-    memberId: string(),
   },
 })
 
@@ -67,17 +44,6 @@ export const StreamsGroupMemberMetadataValue = message({
   },
 })
 
-export const StreamsGroupTargetAssignmentMetadataKey = message({
-  kind: 'record-key',
-  name: 'StreamsGroupTargetAssignmentMetadataKey',
-  key: 20,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    groupId: string(),
-  },
-})
-
 export const StreamsGroupTargetAssignmentMetadataValue = message({
   kind: 'record-value',
   name: 'StreamsGroupTargetAssignmentMetadataValue',
@@ -87,18 +53,6 @@ export const StreamsGroupTargetAssignmentMetadataValue = message({
   fields: {
     assignmentEpoch: int32(),
     assignmentTimestamp: int64({ tag: 0 }),
-  },
-})
-
-export const StreamsGroupTargetAssignmentMemberKey = message({
-  kind: 'record-key',
-  name: 'StreamsGroupTargetAssignmentMemberKey',
-  key: 21,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    groupId: string(),
-    memberId: string(),
   },
 })
 
@@ -117,18 +71,6 @@ export const StreamsGroupTargetAssignmentMemberValue = message({
     activeTasks: array().of(taskIds),
     standbyTasks: array().of(taskIds),
     warmupTasks: array().of(taskIds),
-  },
-})
-
-export const StreamsGroupCurrentMemberAssignmentKey = message({
-  kind: 'record-key',
-  name: 'StreamsGroupCurrentMemberAssignmentKey',
-  key: 22,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    groupId: string(),
-    memberId: string(),
   },
 })
 
@@ -154,17 +96,6 @@ export const StreamsGroupCurrentMemberAssignmentValue = message({
     activeTasksPendingRevocation: array().of(streamsGroupCurrentMemberAssignmentValueTaskIds),
     standbyTasksPendingRevocation: array().of(streamsGroupCurrentMemberAssignmentValueTaskIds),
     warmupTasksPendingRevocation: array().of(streamsGroupCurrentMemberAssignmentValueTaskIds),
-  },
-})
-
-export const StreamsGroupTopologyKey = message({
-  kind: 'record-key',
-  name: 'StreamsGroupTopologyKey',
-  key: 23,
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    groupId: string(),
   },
 })
 

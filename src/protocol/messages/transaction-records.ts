@@ -1,7 +1,4 @@
-/**
- * The records of __transaction_state, and the marker that ends a transaction in a partition (KIP-98,
- * KIP-890).
- */
+/** The records of __transaction_state (KIP-98, KIP-890). */
 
 import { array, int8, int16, int32, int64, message, string } from '../schema.ts'
 
@@ -37,25 +34,5 @@ export const TransactionLogValue = message({
     transactionLastUpdateTimestampMs: int64(),
     transactionStartTimestampMs: int64(),
     clientTransactionVersion: int16({ versions: '1+', tag: 2 }),
-  },
-})
-
-export const ControlRecordTypeSchema = message({
-  kind: 'data',
-  name: 'ControlRecordTypeSchema',
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    type: int16(),
-  },
-})
-
-export const EndTxnMarker = message({
-  kind: 'data',
-  name: 'EndTxnMarker',
-  versions: '0',
-  flexible: 'none',
-  fields: {
-    coordinatorEpoch: int32(),
   },
 })

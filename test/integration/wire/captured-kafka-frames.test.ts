@@ -132,9 +132,10 @@ describe('captured Kafka frames', () => {
     const reader = new Reader(response.frame)
     readResponseHeader(reader, response.api, 4)
     const kafka = API_TABLE.ApiVersions.readResponse(reader, 4).apiKeys
-    const withTelemetryOff = API_NAMES.filter((name) => !/Telemetry/.test(name))
-    expect(new ServedApis(withTelemetryOff).advertised).toEqual(
-      [...kafka].sort((left, right) => left.apiKey - right.apiKey),
+    // Only Kafka's own brokers send the share coordinator APIs.
+    const forClients = kafka.filter(({ apiKey }) => apiKey < 83 || apiKey > 87)
+    expect(new ServedApis(API_NAMES).advertised).toEqual(
+      forClients.sort((left, right) => left.apiKey - right.apiKey),
     )
   })
 })

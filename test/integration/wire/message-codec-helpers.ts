@@ -2,7 +2,6 @@ import * as consumerGroupRecords from '../../../src/protocol/generated/consumer-
 import * as groupRecords from '../../../src/protocol/generated/group-records.ts'
 import * as generated from '../../../src/protocol/generated/index.ts'
 import * as shareGroupRecords from '../../../src/protocol/generated/share-group-records.ts'
-import * as shareRecords from '../../../src/protocol/generated/share-records.ts'
 import * as streamsGroupRecords from '../../../src/protocol/generated/streams-group-records.ts'
 import * as transactionRecords from '../../../src/protocol/generated/transaction-records.ts'
 import { FAMILIES } from '../../../src/protocol/messages/all-schemas.ts'
@@ -51,7 +50,6 @@ export const CODECS: readonly Codec[] = Object.values(FAMILIES).flatMap((family)
       ...consumerGroupRecords,
       ...groupRecords,
       ...shareGroupRecords,
-      ...shareRecords,
       ...streamsGroupRecords,
       ...transactionRecords,
     } as unknown as Record<string, never>

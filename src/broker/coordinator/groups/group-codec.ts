@@ -2,7 +2,6 @@ import { uuidFromString, uuidToString, ZERO_UUID } from '../../../base/uuid.ts'
 import {
   defaultOffsetCommitValue,
   GROUP_METADATA_KEY_TYPE,
-  LEGACY_OFFSET_COMMIT_KEY_TYPE,
   OFFSET_COMMIT_KEY_TYPE,
   readGroupMetadataKey,
   readGroupMetadataValue,
@@ -24,6 +23,9 @@ import {
 import type { EventCodec } from '../../../state-machine/state-machine.ts'
 import { groupTypeOfRecord } from './group-type-registry.ts'
 import type { CommittedOffset, GroupEvent, GroupRecord } from './group-types.ts'
+
+/** The record type under which early Kafka versions stored offset commits. */
+const LEGACY_OFFSET_COMMIT_KEY_TYPE = 0
 
 /** The record versions that Kafka 4.3 writes. Only offset version 1 can store a per-commit expiry time. */
 const GROUP_VERSION = 3
