@@ -169,7 +169,14 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: 'src/broker/auth/request-checks/',
-    mayImport: [...CONTRACTS, 'src/protocol/', 'src/broker/options/', 'src/broker/net/', 'src/broker/api/'],
+    mayImport: [
+      ...CONTRACTS,
+      'src/protocol/',
+      'src/broker/options/',
+      'src/broker/net/',
+      'src/broker/api/',
+      'src/broker/metadata/',
+    ],
   },
   {
     folder: 'src/broker/metrics/',

@@ -33,7 +33,7 @@ export interface MembershipSettings {
 }
 
 /** The settings of a consumer group (KIP-848). */
-export interface ConsumerGroupSettings extends MembershipSettings {
+interface ConsumerGroupSettings extends MembershipSettings {
   /** The names of the enabled assignors. The first is the default. */
   readonly assignors: readonly string[]
   /** Whether a classic group with members may become a consumer group. */
@@ -45,7 +45,7 @@ export interface ConsumerGroupSettings extends MembershipSettings {
 /** The settings of a share group (KIP-932). */
 export interface ShareGroupSettings extends MembershipSettings {
   readonly offsetReset: OffsetReset
-  readonly deliveryCountLimit: number
+  readonly deliveryCountMax: number
   readonly isReadCommitted: boolean
   /** The maximum span of a share-partition's window, in offsets. */
   readonly recordLocksMax: number
@@ -59,7 +59,7 @@ export interface ShareGroupSettings extends MembershipSettings {
 }
 
 /** The destination of the records that a share group rejected or failed to process (KIP-1191). */
-export interface DeadLetterSettings {
+interface DeadLetterSettings {
   readonly topic: string
   /** False if the broker's required prefix has changed since the topic was set. Dead letters then wait. */
   readonly hasPrefix: boolean
@@ -72,13 +72,13 @@ export interface DeadLetterSettings {
 }
 
 /** The settings of a streams group (KIP-1071). */
-export interface StreamsGroupSettings extends MembershipSettings {
+interface StreamsGroupSettings extends MembershipSettings {
   readonly initialRebalanceDelayMs: number
   readonly standbyReplicas: number
 }
 
 /** The effective settings of a group ID, for each type that the group can have. */
-export interface GroupSettings {
+interface GroupSettings {
   readonly consumer: ConsumerGroupSettings
   readonly share: ShareGroupSettings
   readonly streams: StreamsGroupSettings
@@ -213,7 +213,7 @@ function settingsOf(values: GroupConfigValues): GroupSettings {
       ...timing('share'),
       membersMax: values.broker('group.share.max.size'),
       offsetReset: parseOffsetReset(values.get('share.auto.offset.reset'))!,
-      deliveryCountLimit: values.get('share.delivery.count.limit'),
+      deliveryCountMax: values.get('share.delivery.count.limit'),
       isReadCommitted: values.get('share.isolation.level') === 'read_committed',
       recordLocksMax: values.get('share.partition.max.record.locks'),
       lockDurationMs: values.get('share.record.lock.duration.ms'),

@@ -84,6 +84,19 @@ it('isolates failing records in the same portions as Kafka 4.3', () => {
   expect(window.startOffset).toBe(8)
 })
 
+it('adds no new records to a delivery of failing records', () => {
+  const { acquire, acknowledge, store } = setUp([8, 8])
+  acquire({ recordsMax: 1 })
+  acknowledge(1, 7, accept)
+  store()
+  const portions = [1, 1, 500].map((recordsMax) => {
+    acknowledge(0, 0, release)
+    store()
+    return acquire({ recordsMax })
+  })
+  expect(portions).toEqual(['0-0#2', '0-0#3', '0-0#4'])
+})
+
 it('expires only the locks that were not renewed', () => {
   const { window, acquire, acknowledge, store } = setUp([2])
   acquire()

@@ -127,8 +127,8 @@ export class ShareWindow {
    * @param batches Consecutive batches from the start of `nextRange` on
    */
   acquire(batches: readonly LogBatch[], request: AcquireRequest, nowMs: number): AcquiredRange[] {
-    const { deliveryCountLimit, lockDurationMs } = this.#settings()
-    const selection = new Selection(request, deliveryCountLimit)
+    const { deliveryCountMax, lockDurationMs } = this.#settings()
+    const selection = new Selection(request, deliveryCountMax)
     this.#select(batches, selection)
     const { acquired, skipped } = selection.result()
     const locked = acquired.map(({ firstOffset, lastOffset }) => rangeOf(firstOffset, lastOffset))
@@ -292,9 +292,9 @@ export class ShareWindow {
   }
 
   #release(run: Run, nowMs: number): void {
-    const { deliveryCountLimit, deadLetter, redeliveryBackoffMs, redeliveryBackoffMsMax } = this.#settings()
+    const { deliveryCountMax, deadLetter, redeliveryBackoffMs, redeliveryBackoffMsMax } = this.#settings()
     const finalState = deadLetter === null ? archived : exhausted
-    this.#store(run, run.deliveryCount < deliveryCountLimit ? available : finalState)
+    this.#store(run, run.deliveryCount < deliveryCountMax ? available : finalState)
     if (run.state === available && redeliveryBackoffMs > 0)
       run.deadlineMs = nowMs + backoffMs(run.deliveryCount - 1, redeliveryBackoffMs, redeliveryBackoffMsMax)
   }
@@ -354,13 +354,14 @@ class Selection {
   readonly #acquired: AcquiredRange[] = []
   readonly #skipped: OffsetRange[] = []
   #hasRecords = false
+  #hasFailingRecords = false
   #lastRun: Run | null = null
 
-  constructor({ recordsMax, isRecordLimit, batchSize }: AcquireRequest, deliveryCountLimit: number) {
+  constructor({ recordsMax, isRecordLimit, batchSize }: AcquireRequest, deliveryCountMax: number) {
     this.remaining = recordsMax
     this.isExact = isRecordLimit
     this.#batchSize = isRecordLimit ? NEVER : batchSize
-    this.#deliveryCountMax = deliveryCountLimit
+    this.#deliveryCountMax = deliveryCountMax
   }
 
   get isEmpty(): boolean {
@@ -400,8 +401,9 @@ class Selection {
   /** Returns whether a run may join the selection, and lowers the record limit if the run keeps failing. */
   #admit({ deliveryCount, firstDeliverySize }: Run): boolean {
     const halvings = deliveryCount + 1 - Math.max(2, Math.ceil(this.#deliveryCountMax / 2))
-    if (halvings <= 0) return true
+    if (halvings <= 0) return !this.#hasFailingRecords
     if (!this.isEmpty) return false
+    this.#hasFailingRecords = true
     const isLastAttempt = deliveryCount + 1 >= this.#deliveryCountMax
     this.remaining = Math.min(this.remaining, isLastAttempt ? 1 : Math.max(1, firstDeliverySize >> halvings))
     this.isExact = true

@@ -44,14 +44,10 @@ export function offsetCommitHandler({ coordinator, topics }: GroupApiPorts): Han
       }
       const reply = await (usesTopicIds ? coordinator.submit(command) : coordinator.commitByName(command))
       if ('rejected' in reply) return coordinatorErrorCode(reply.rejected)
-      return reply.errors.map((error) => errorCodeOf(error, apiVersion))
+      if (reply.isGroupMissing && apiVersion < GROUP_NOT_FOUND_SINCE) return ERROR_CODES.ILLEGAL_GENERATION
+      return reply.errors.map((error) => ERROR_CODES[error])
     })
   }
-}
-
-function errorCodeOf(error: keyof typeof ERROR_CODES, apiVersion: number): number {
-  const needsLegacyCode = error === 'GROUP_ID_NOT_FOUND' && apiVersion < GROUP_NOT_FOUND_SINCE
-  return needsLegacyCode ? ERROR_CODES.ILLEGAL_GENERATION : ERROR_CODES[error]
 }
 
 /**

@@ -90,7 +90,8 @@ export async function alterShareOffsets(
       return { topicName, topicId, partitions: results }
     },
   )
-  const change = await beginChange(ports, request.groupId, resets.size > 0 ? 'create' : 'ignore')
+  const hasKnownTopic = responses.some(({ topicId }) => topicId !== ZERO_UUID)
+  const change = await beginChange(ports, request.groupId, hasKnownTopic ? 'create' : 'ignore')
   if ('errorCode' in change) return change
   const origin = { principal: connection.principal }
   return (await change.offsets.reset(change.summary, [...resets.values()], origin)) ?? { responses }

@@ -6,13 +6,13 @@ import { type Uuid, uuidToString } from '../../../base/uuid.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { AccessCounters } from '../../../security/audit/access-counters.ts'
 import { AuditLog } from '../../../security/audit/audit-log.ts'
-import type { GuardsFor, Handler } from '../../net/handler.ts'
+import type { GuardsFor, Handler, RequestContext } from '../../net/handler.ts'
 import { withChangeAuditing } from './change-auditing.ts'
 
 const CLIENT = { principal: { name: 'alice', scope: null }, clientHost: '10.0.0.1', listenerName: 'IN' }
 const ID = 'sixteen letters.' as Uuid
 
-it('audits a change with its resource names and all errors in the response', async () => {
+function createAuditLog() {
   const written: object[] = []
   const audit = new AuditLog({
     write: (records) => {
@@ -25,6 +25,11 @@ it('audits a change with its resource names and all errors in the response', asy
     logger: silentLogger,
     counters: new AccessCounters(),
   })
+  return { audit, written }
+}
+
+it('audits a change with its resource names and all errors in the response', async () => {
+  const { audit, written } = createAuditLog()
   const guards = withChangeAuditing<GuardsFor<'DeleteTopics'>>(null, audit)
   const topicResult = (name: string | null, errorCode: number) => ({
     name,
@@ -55,4 +60,22 @@ it('audits a change with its resource names and all errors in the response', asy
       allowed: true,
     },
   ])
+})
+
+it.each(['AlterShareGroupOffsets', 'DeleteShareGroupOffsets'] as const)('audits %s', async (api) => {
+  const { audit, written } = createAuditLog()
+  const guard = withChangeAuditing<GuardsFor<typeof api>>(null, audit)[api]
+  const denial = {
+    throttleTimeMs: 0,
+    errorCode: ERROR_CODES.GROUP_AUTHORIZATION_FAILED,
+    errorMessage: null,
+    responses: [],
+  }
+  await guard(
+    { groupId: 'g', topics: [{ topicName: 't', partitions: [] }] },
+    { connection: CLIENT } as RequestContext,
+    () => denial,
+  )
+  await audit.close()
+  expect(written).toMatchObject([{ api, names: ['g', 't'], allowed: false }])
 })

@@ -71,7 +71,7 @@ async function commitOffsets(
     })
     if ('rejected' in reply) return coordinatorErrorCode(reply.rejected)
     return reply.errors.map(
-      (errorName) => ERROR_CODES[errorName === 'GROUP_ID_NOT_FOUND' ? 'ILLEGAL_GENERATION' : errorName],
+      (errorName) => ERROR_CODES[reply.isGroupMissing ? 'ILLEGAL_GENERATION' : errorName],
     )
   } finally {
     partition.admissions.release(admission)

@@ -313,7 +313,8 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
 
   #commit(command: CommitCommand | TransactionalCommitCommand, decision: GroupDecisionBuilder): GroupReply {
     let group = this.#groups.get(command.groupId)
-    if (group === undefined && command.generation >= 0) return commitFailure(command, 'GROUP_ID_NOT_FOUND')
+    if (group === undefined && command.generation >= 0)
+      return { ...commitFailure(command, 'GROUP_ID_NOT_FOUND'), isGroupMissing: true }
     group ??= this.#getOrCreateGroup(command.groupId)
     if (this.mayHoldNewerTopics && command.offsets.some((offset) => replacesOtherTopic(group, offset)))
       return commitFailure(command, 'COORDINATOR_LOAD_IN_PROGRESS')

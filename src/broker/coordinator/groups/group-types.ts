@@ -354,6 +354,8 @@ export interface CommitReply {
   readonly error: ErrorName
   /** The error for each offset, in request order. */
   readonly errors: readonly ErrorName[]
+  /** Distinguishes a missing group from a share group, which also yields GROUP_ID_NOT_FOUND. */
+  readonly isGroupMissing?: boolean
 }
 
 /** The committed offset of one partition. */

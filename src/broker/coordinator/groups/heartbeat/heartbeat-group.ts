@@ -3,6 +3,7 @@ import { addTo } from '../../../../base/collections.ts'
 import { keyHash } from '../../../../base/rate/key-hash.ts'
 import type { Steps } from '../../../../base/time-slice.ts'
 import type { ErrorName } from '../../../../protocol/error-codes.ts'
+import type { MembershipSettings } from '../../../options/group-settings.ts'
 import type { TopicCatalog } from '../../known-topics.ts'
 import type { Assignment, Targets } from '../assignors/assignor.ts'
 import { joinFailure } from '../classic/rebalance.ts'
@@ -116,7 +117,7 @@ export abstract class HeartbeatGroup<Metadata extends MemberMetadata = MemberMet
     )
   }
 
-  settings({ config }: GroupDecisionBuilder) {
+  settings({ config }: GroupDecisionBuilder): MembershipSettings {
     return config.settingsOf(this.id)[this.type.name]
   }
 
