@@ -92,7 +92,7 @@ Consumer, share and streams groups need [feature level 2](../operations/upgrades
 - The matches of a pattern are filtered by each member's own ACLs. Kafka applies one member's ACLs to all.
 - The heartbeat interval is at most 500 ms until a pattern is resolved.
 - In a migration, members keep the partitions that they own. Kafka's downgrade substitutes the target
-  assignment, and its upgrade ignores partitions that are still being revoked.
+  assignment, and its upgrade ignores partitions that are being revoked or predate an interrupted rebalance.
 - A classic member that replaces a static member does not inherit its pending revocations.
 - A cooperative-sticky group is upgraded even if its assignments have user data, which librdkafka adds.
 - A rejected JoinGroup leaves an empty consumer group in place. Kafka deletes or replaces the group.
@@ -105,6 +105,7 @@ Consumer, share and streams groups need [feature level 2](../operations/upgrades
 - The start offset is stored before the first delivery. Partitions that are added later start at offset 0. If
   no record is recent enough for a reset by duration, the group starts at the end.
 - Sessions and locks belong to the user as well as to the member ID.
+- A fetch waits at most 10 ms if its member holds locks in a full window that other consumers use.
 - Quotas apply before records are acquired. A release wakes waiting fetches.
 - A redelivery is rounded up to one stored batch. Kafka rounds up to the range that was first acquired.
 - A record that keeps failing is delivered only with adjacent records that have the same delivery count. Kafka

@@ -78,6 +78,11 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
     short: ['--runs 15', '--runs 40 --mutants --every 12'],
     long: ['--runs 1000', '--services --runs 20', '--mutants'],
   },
+  differential: {
+    summary: 'compare the responses of the group protocols with those of Apache Kafka',
+    load: () => import('../fuzz/differential/harness.ts'),
+    short: [''],
+  },
   owners: {
     summary: "check that services enforce their owners' permissions",
     load: () => import('../integration/authorization/harness.ts'),

@@ -17,6 +17,13 @@ import {
   defaultTxnOffsetCommitRequest,
 } from '../../../src/protocol/generated/index.ts'
 import { batchOf } from '../../support/clients/kafka-request-helpers.ts'
+import {
+  JOINS,
+  joinedGroups,
+  SHARE_GROUPS,
+  SUBSCRIBED_TOPICS,
+  shareOffsetReset,
+} from './group-protocol-requests.ts'
 import { EXISTING_TOPICS, GROUPS, TOPICS, type TopicIds, TRANSACTIONAL_IDS } from './resources.ts'
 
 /** Requests by label. The labels are keys in the captured Kafka responses. */
@@ -334,34 +341,51 @@ export const SURVEY_REQUESTS: {
   ListGroups: () => ({ all: { statesFilter: [], typesFilter: [] } }),
   DescribeGroups: (version) => ({ groups: { groups: GROUPS, includeAuthorizedOperations: version >= 3 } }),
   DeleteGroups: () => ({ groups: { groupsNames: GROUPS } }),
-  ConsumerGroupHeartbeat: () =>
-    byName(GROUPS, (groupId) => ({
+  ConsumerGroupHeartbeat: () => ({
+    ...byName(GROUPS, (groupId) => ({
       ...defaultConsumerGroupHeartbeatRequest(),
       groupId,
       memberId: 'm',
       memberEpoch: 5,
     })),
-  ShareGroupHeartbeat: () =>
-    byName(GROUPS, (groupId) => ({
+    ...byName(SUBSCRIBED_TOPICS, (topic) => ({ ...JOINS.Consumer('read.group', topic), memberEpoch: 5 })),
+  }),
+  ShareGroupHeartbeat: () => ({
+    ...byName(GROUPS, (groupId) => ({
       ...defaultShareGroupHeartbeatRequest(),
       groupId,
       memberId: 'm',
       memberEpoch: 5,
     })),
-  StreamsGroupHeartbeat: () =>
-    byName(GROUPS, (groupId) => ({
+    ...byName(SUBSCRIBED_TOPICS, (topic) => ({ ...JOINS.Share('read.group', topic), memberEpoch: 5 })),
+  }),
+  StreamsGroupHeartbeat: () => ({
+    ...byName(GROUPS, (groupId) => ({
       ...defaultStreamsGroupHeartbeatRequest(),
       groupId,
       memberId: 'm',
       memberEpoch: 5,
     })),
-  ShareFetch: () =>
-    byName(GROUPS, (groupId) => ({
+    ...byName(SUBSCRIBED_TOPICS, (topic) => ({ ...JOINS.Streams('read.group', topic), memberEpoch: 5 })),
+  }),
+  ShareFetch: (_, ids) => ({
+    ...byName(GROUPS, (groupId) => ({
       ...defaultShareFetchRequest(),
       groupId,
       memberId: 'm',
       shareSessionEpoch: 5,
     })),
+    topics: {
+      ...defaultShareFetchRequest(),
+      groupId: 'read.share',
+      memberId: 'm',
+      maxRecords: 1,
+      topics: SUBSCRIBED_TOPICS.map((name) => ({
+        topicId: ids.of(name),
+        partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }],
+      })),
+    },
+  }),
   ShareAcknowledge: () =>
     byName(GROUPS, (groupId) => ({
       ...defaultShareAcknowledgeRequest(),
@@ -369,14 +393,36 @@ export const SURVEY_REQUESTS: {
       memberId: 'm',
       shareSessionEpoch: 5,
     })),
-  ConsumerGroupDescribe: () => ({ groups: { groupIds: GROUPS, includeAuthorizedOperations: false } }),
-  ShareGroupDescribe: () => ({ groups: { groupIds: GROUPS, includeAuthorizedOperations: false } }),
-  StreamsGroupDescribe: () => ({ groups: { groupIds: GROUPS, includeAuthorizedOperations: false } }),
+  ConsumerGroupDescribe: () => ({
+    groups: { groupIds: GROUPS, includeAuthorizedOperations: false },
+    joined: { groupIds: joinedGroups('Consumer'), includeAuthorizedOperations: true },
+  }),
+  ShareGroupDescribe: () => ({
+    groups: { groupIds: GROUPS, includeAuthorizedOperations: false },
+    joined: { groupIds: joinedGroups('Share'), includeAuthorizedOperations: true },
+  }),
+  StreamsGroupDescribe: () => ({
+    groups: { groupIds: GROUPS, includeAuthorizedOperations: false },
+    joined: { groupIds: joinedGroups('Streams'), includeAuthorizedOperations: true },
+  }),
   DescribeShareGroupOffsets: () => ({
     groups: { groups: GROUPS.map((groupId) => ({ groupId, topics: null })) },
+    'all topics': { groups: SHARE_GROUPS.map((groupId) => ({ groupId, topics: null })) },
+    topics: {
+      groups: [
+        { groupId: 'read.share', topics: TOPICS.map((topicName) => ({ topicName, partitions: [0] })) },
+      ],
+    },
   }),
-  AlterShareGroupOffsets: () => byName(GROUPS, (groupId) => ({ groupId, topics: [] })),
-  DeleteShareGroupOffsets: () => byName(GROUPS, (groupId) => ({ groupId, topics: [] })),
+  AlterShareGroupOffsets: () => ({
+    ...byName(GROUPS, (groupId) => ({ groupId, topics: [] })),
+    // Omits hidden topics that exist, because Kafka reveals their IDs.
+    topics: shareOffsetReset('read.share', ['read.there', 'write.there', 'describe.there', 'none.gone']),
+  }),
+  DeleteShareGroupOffsets: () => ({
+    ...byName(GROUPS, (groupId) => ({ groupId, topics: [] })),
+    topics: shareOffsetReset('delete.share', TOPICS),
+  }),
   AddPartitionsToTxn: (version) => {
     const build = (transactionalId: string, names: readonly string[]) => {
       const transaction = { transactionalId, producerId: 1, producerEpoch: 0 }

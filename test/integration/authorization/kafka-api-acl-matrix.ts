@@ -6,6 +6,7 @@ import { defaultAddPartitionsToTxnRequest } from '../../../src/protocol/generate
 import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { connectAs } from './connect-as.ts'
+import { createGroups } from './group-protocol-requests.ts'
 import { MUTATING_APIS, SURVEY_REQUESTS } from './kafka-api-acl-matrix-requests.ts'
 import {
   ACL_SETS,
@@ -75,6 +76,8 @@ export class AuthorizationSurvey {
   async #probeApi(name: ApiName, usesAllVersions: boolean): Promise<string[]> {
     const { versionMin, versionMax } = API_TABLE[name]
     const results: { readonly label: string; readonly text: string; readonly from: number; to: number }[] = []
+    const needsGroups = usesAllVersions && /GroupDescribe|ShareGroupOffsets/.test(name)
+    const deleteGroups = needsGroups ? await createGroups(this.#admin) : null
     for (let version = usesAllVersions ? versionMin : versionMax; version <= versionMax; version++) {
       for (const label of Object.keys(this.#requests(name, version))) {
         if (this.#isChanged) await this.#restore()
@@ -85,6 +88,7 @@ export class AuthorizationSurvey {
         else results.push({ label, text, from: version, to: version })
       }
     }
+    await deleteGroups?.()
     return results.map(
       ({ label, text, from, to }) => `${name} ${from === to ? from : `${from}-${to}`} ${label}: ${text}`,
     )

@@ -7,8 +7,10 @@ import type { WireClient } from '../../support/clients/wire-client.ts'
 import { startAclBroker } from './acl-broker.ts'
 import { connectAs } from './connect-as.ts'
 
-const { NONE, TOPIC_AUTHORIZATION_FAILED: DENIED } = ERROR_CODES
+const { NONE, INVALID_CONFIG, TOPIC_AUTHORIZATION_FAILED: DENIED } = ERROR_CODES
 const TOPIC = 2
+const GROUP_ACL = 3
+const GROUP_CONFIG = 32
 const ALL = 2
 const ALLOW = 3
 const PREFIXED = 4
@@ -35,8 +37,8 @@ async function createWithConfig(topic: string, name: string, value: string): Pro
     .errorCode
 }
 
-async function alterConfig(name: string, value: string): Promise<readonly number[]> {
-  const resource = { resourceType: TOPIC, resourceName: 'bob' }
+async function alterConfig(name: string, value: string, resourceType = TOPIC): Promise<readonly number[]> {
+  const resource = { resourceType, resourceName: 'bob' }
   const changes = [{ name, value, configOperation: 0 }]
   const incremental = await bob.call('IncrementalAlterConfigs', 1, {
     resources: [{ ...resource, configs: changes }],
@@ -60,4 +62,26 @@ it('denies counter.enable without write permission on the counters', async () =>
   expect(await createWithConfig('bob-votes', 'counter.enable', 'true')).toBe(DENIED)
   expect(await createWithConfig('bob-votes', 'counter.enable', 'false')).toBe(NONE)
   expect(await alterConfig('counter.enable', 'true')).toEqual([DENIED, DENIED])
+})
+
+it("denies a group's dead-letter topic that the user may not write to", async () => {
+  const admin = await connectAs(broker.port, 'admin')
+  const rule = {
+    resourcePatternType: PREFIXED,
+    principal: 'User:bob',
+    host: '*',
+    operation: ALL,
+    permissionType: ALLOW,
+  }
+  const creations = [
+    { ...rule, resourceType: GROUP_ACL, resourceName: 'bob' },
+    { ...rule, resourceType: TOPIC, resourceName: 'dlq.bob' },
+  ]
+  await admin.call('CreateAcls', 3, { creations })
+  admin.close()
+  const alter = (name: string, value: string) =>
+    alterConfig(`errors.deadletterqueue.${name}`, value, GROUP_CONFIG)
+  expect(await alter('topic.name', ' dlq.theirs ')).toEqual([DENIED, DENIED])
+  expect(await alter('topic.name', 'dlq.bob')).toEqual([NONE, NONE])
+  expect(await alter('owner', '{"name":"admin"}')).toEqual([INVALID_CONFIG, INVALID_CONFIG])
 })

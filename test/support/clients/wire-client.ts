@@ -32,9 +32,9 @@ export class WireClient {
     })
   }
 
-  static open(port: number): Promise<WireClient> {
+  static open(port: number, host = '127.0.0.1'): Promise<WireClient> {
     return new Promise((resolve, reject) => {
-      const socket = connect({ port, host: '127.0.0.1', noDelay: true })
+      const socket = connect({ port, host, noDelay: true })
       socket.once('error', reject)
       socket.once('connect', () => resolve(new WireClient(socket)))
     })
