@@ -134,6 +134,7 @@ Consumer, share and streams groups need [feature level 2](../operations/upgrades
 - StreamsGroupDescribe shows derived partition counts immediately. Kafka shows them after its next write.
 - A member regains a task that it has just released, in either role, a heartbeat sooner. Consecutive
   revocations keep the member epoch.
+- A shutdown request in the heartbeat that creates a group stays in effect. Kafka discards it.
 - Tasks are sent again if a member reports other tasks on a new connection.
 - Endpoints are listed once per host and port, with only the partitions that exist. The endpoint epoch also
   rises when a member leaves or a topic or endpoint changes, and is random after a failover.
