@@ -193,18 +193,21 @@ export abstract class HeartbeatGroup<Metadata extends MemberMetadata = MemberMet
     const member = this.members.get(memberId) ?? this.#addMember(memberId)
     this.memory.add(-assignmentBytes(member.current, member.target))
     if (record === records.target) member.target = state as Assignment | null
-    else {
+    else if (record === records.current) {
+      const previous = member.current
+      const next = (state as CurrentAssignment | null) ?? UNASSIGNED
+      this.#indexCurrent(member, -1, next)
+      member.current = next
+      this.#indexCurrent(member, 1, previous)
+    } else {
       this.#indexCurrent(member, -1)
-      if (record === records.current) member.current = (state as CurrentAssignment | null) ?? UNASSIGNED
-      else {
-        this.indexMetadata(member, -1)
-        if (state === null) {
-          this.members.delete(memberId)
-          return
-        }
-        member.metadata = state as Metadata
-        this.indexMetadata(member, 1)
+      this.indexMetadata(member, -1)
+      if (state === null) {
+        this.members.delete(memberId)
+        return
       }
+      member.metadata = state as Metadata
+      this.indexMetadata(member, 1)
       this.#indexCurrent(member, 1)
     }
     this.memory.add(assignmentBytes(member.current, member.target))
@@ -225,8 +228,8 @@ export abstract class HeartbeatGroup<Metadata extends MemberMetadata = MemberMet
     return member
   }
 
-  #indexCurrent(member: HeartbeatMember<Metadata>, change: 1 | -1): void {
-    this.ownership.count(member, change)
+  #indexCurrent(member: HeartbeatMember<Metadata>, change: 1 | -1, unchanged = UNASSIGNED): void {
+    this.ownership.count(member, change, unchanged)
     if (member.current.state === 'stable') addTo(this.#stableCounts, member.current.epoch, change)
   }
 

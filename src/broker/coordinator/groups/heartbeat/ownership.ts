@@ -1,5 +1,5 @@
 import { addTo, getOrCreate } from '../../../../base/collections.ts'
-import type { HeartbeatMember } from './member.ts'
+import { type CurrentAssignment, type HeartbeatMember, UNASSIGNED } from './member.ts'
 
 /**
  * An index of the partitions that a group's members own. Owning a partition holds one or more claims on it, and
@@ -14,21 +14,34 @@ export class Ownership<Metadata> {
     this.#claimsOf = claimsOf
   }
 
-  /** Adds or removes the claims of everything that a member owns. */
-  count({ metadata, current }: HeartbeatMember<Metadata>, change: 1 | -1): void {
-    for (const [key, partitions] of [...current.assigned, ...current.revoking])
+  /** Adds or removes the claims of everything that a member owns, except the partitions that `except` has too. */
+  count(
+    { metadata, current }: HeartbeatMember<Metadata>,
+    change: 1 | -1,
+    except: CurrentAssignment = UNASSIGNED,
+  ): void {
+    const countKey = (partitions: ReadonlyMap<number, number>, key: string) => {
+      const assigned = except.assigned.get(key)
+      const revoking = except.revoking.get(key)
+      if (partitions === assigned || partitions === revoking) return
       for (const claim of this.#claimsOf(metadata, key)) {
         const counts = getOrCreate(this.#counts, claim, () => new Map())
-        for (const partition of partitions.keys()) addTo(counts, partition, change)
+        for (const partition of partitions.keys())
+          if (!assigned?.has(partition) && !revoking?.has(partition)) addTo(counts, partition, change)
         if (counts.size === 0) this.#counts.delete(claim)
       }
+    }
+    current.assigned.forEach(countKey)
+    current.revoking.forEach(countKey)
   }
 
   /** Returns a test for whether a partition is free of other members' claims. Valid until the member changes. */
   freeTestFor(member: HeartbeatMember<Metadata>): (key: string, partition: number) => boolean {
     let own: Ownership<Metadata> | undefined
-    return (key, partition) =>
-      this.#claimsOf(member.metadata, key).every((claim) => {
+    let last: { readonly key: string; readonly claims: readonly string[] } | undefined
+    return (key, partition) => {
+      if (last?.key !== key) last = { key, claims: this.#claimsOf(member.metadata, key) }
+      return last.claims.every((claim) => {
         const count = this.#counts.get(claim)?.get(partition)
         if (count === undefined) return true
         if (own === undefined) {
@@ -37,5 +50,6 @@ export class Ownership<Metadata> {
         }
         return count === own.#counts.get(claim)?.get(partition)
       })
+    }
   }
 }

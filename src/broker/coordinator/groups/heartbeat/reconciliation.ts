@@ -1,4 +1,3 @@
-import { getOrCreate } from '../../../../base/collections.ts'
 import type { CurrentAssignment } from './member.ts'
 import {
   hasPartition,
@@ -44,18 +43,23 @@ function advance(
   input: ReconciliationInput,
 ): CurrentAssignment {
   const { targetEpoch } = input
-  const target = new Map([...input.target].filter(([key]) => input.isSubscribed(key)))
+  const target = new Map(input.target)
+  for (const key of target.keys()) if (!input.isSubscribed(key)) target.delete(key)
   const [assigned, revoking] = split(previous, (key, partition) => hasPartition(target, key, partition))
   if (mayOwnAny(revoking, input.reported))
     return { epoch, previousEpoch: epoch, state: 'unrevoked', assigned, revoking }
   let state: CurrentAssignment['state'] = 'stable'
-  for (const [key, partitions] of target)
+  for (const [key, partitions] of target) {
+    const kept = assigned.get(key)
+    if (kept?.size === partitions.size) continue
+    const epochs = new Map(kept)
     for (const partition of partitions.keys()) {
-      if (hasPartition(assigned, key, partition)) continue
-      if (input.isFree(key, partition))
-        getOrCreate(assigned, key, () => new Map()).set(partition, targetEpoch)
+      if (epochs.has(partition)) continue
+      if (input.isFree(key, partition)) epochs.set(partition, targetEpoch)
       else state = 'unreleased'
     }
+    if (epochs.size > 0) assigned.set(key, epochs)
+  }
   return { epoch: targetEpoch, previousEpoch: epoch, state, assigned, revoking: NO_PARTITIONS }
 }
 
@@ -75,11 +79,22 @@ function mayOwnAny(partitions: Partitions, reported: Partitions | null): boolean
   )
 }
 
+/** Returns the kept and the dropped partitions. A key that is not divided shares its map with `owned`. */
 function split(owned: OwnedPartitions, isKept: (key: string, partition: number) => boolean) {
-  const kept = new Map<string, Map<number, number>>()
+  const kept = new Map<string, ReadonlyMap<number, number>>()
   const dropped: typeof kept = new Map()
-  for (const [key, epochs] of owned)
-    for (const [partition, epoch] of epochs)
-      getOrCreate(isKept(key, partition) ? kept : dropped, key, () => new Map()).set(partition, epoch)
+  for (const [key, epochs] of owned) {
+    let keptCount = 0
+    for (const partition of epochs.keys()) if (isKept(key, partition)) keptCount++
+    if (keptCount === 0) dropped.set(key, epochs)
+    else if (keptCount === epochs.size) kept.set(key, epochs)
+    else {
+      const parts = { kept: new Map<number, number>(), dropped: new Map<number, number>() }
+      for (const partition of epochs.keys())
+        parts[isKept(key, partition) ? 'kept' : 'dropped'].set(partition, epochs.get(partition)!)
+      kept.set(key, parts.kept)
+      dropped.set(key, parts.dropped)
+    }
+  }
   return [kept, dropped] as const
 }
