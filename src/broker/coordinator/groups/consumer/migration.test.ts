@@ -1,5 +1,6 @@
 import { beforeAll, expect, it } from 'vitest'
 import fc from '../../../../../test/support/data/seeded-fast-check.ts'
+import { seededRandom } from '../../../../../test/support/data/seeded-random.ts'
 import { ConsumerGroupDriver } from '../../../../../test/support/fixtures/consumer-group-driver.ts'
 import {
   heartbeat,
@@ -178,6 +179,19 @@ it.each([false, true])('downgrades with a rebalance (failover: %s)', (hasFailove
   expect(classic.join()).toMatchObject({ generation: 3, leader: classic.id })
 })
 
+it('keeps the partitions of classic members if the last other member leaves while metadata is stale', () => {
+  const { driver, classic } = classicGroup()
+  driver.join('a')
+  driver.setTopic('t', 0)
+  driver.failOver()
+  driver.fixture.machine.mayHoldNewerTopics = true
+  driver.heartbeat('a', { memberEpoch: -1 })
+  driver.setTopic('t', 4)
+  driver.fixture.machine.mayHoldNewerTopics = false
+  driver.join('b')
+  expect([classic.owned, driver.partitionsOf('b')]).toEqual([[0, 1, 2, 3], []])
+})
+
 it('replaces static members in both directions without a rebalance', () => {
   const { driver } = classicGroup({}, { instanceId: 'i' })
   expect([driver.join('a', { instanceId: 'i' }).memberEpoch, driver.partitionsOf('a')]).toEqual([
@@ -250,3 +264,38 @@ it('counts the group ID, which every record repeats, towards the size of a conve
   mixed.heartbeat('a', { groupId, memberEpoch: -1 })
   expect(mixed.fixture.machine.groups.get(groupId)!.type).toBe('consumer')
 })
+
+it.each([1, 2, 3, 4])(
+  'replays any compacted log across conversions, and frees all memory (seed %i)',
+  (seed) => {
+    const random = seededRandom(seed)
+    const pick = <Item>(...items: Item[]) => items[Math.floor(random() * items.length)]!
+    const driver = new ConsumerGroupDriver()
+    const deletion = { kind: 'delete-groups', groupIds: ['g'] } as const
+    for (let step = 1; step < 600; step++) {
+      const { fixture } = driver
+      const entry = fixture.machine.groups.get('g')
+      const memberId = pick('', ...((entry?.heartbeatGroup ?? entry)?.members.keys() ?? []))
+      const generation = entry?.heartbeatGroup?.members.get(memberId)?.current.epoch ?? entry?.generation ?? 0
+      const instanceId = pick(null, null, 'i', 'j')
+      const protocols = protocolsOf(pick([], [0, 1]))
+      pick<() => unknown>(
+        () =>
+          fixture.send(joinOf({ memberId, instanceId, protocols, isMemberIdRequired: pick(true, false) })),
+        () => fixture.send(pick(sync, heartbeat)(memberId, generation)),
+        () => fixture.send(leave({ memberId })),
+        () => driver.join(pick('a', 'b'), { instanceId, subscribedTopicRegex: pick('', 't.*') }),
+        () => driver.heartbeat(pick('a', 'b'), { memberEpoch: -1 }),
+        () => fixture.send(deletion),
+        () => fixture.advance(pick(0, 500, 6000)),
+      )()
+      expect(entry?.heartbeatGroup && entry.record).toBeFalsy()
+      if (step % 60 !== 0) continue
+      driver.failOver(Math.ceil(random() * fixture.events.length))
+      expect(driver.fixture.machine.durableState()).toEqual(fixture.machine.durableState())
+    }
+    driver.fixture.advance(400_000)
+    driver.fixture.send(deletion)
+    expect([driver.fixture.machine.groups.size, driver.fixture.memory.total.usedBytes]).toEqual([0, 0])
+  },
+)

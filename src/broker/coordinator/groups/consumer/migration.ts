@@ -196,6 +196,8 @@ export function tryDowngrade(
   const { config, catalog } = decision
   if (!group.hasOnlyClassicMembers || !config.settingsOf(group.id).consumer.allowsDowngrade) return false
   if (group.members.size > config.membersMax) return false
+  // A classic assignment has topic names, so it would omit the partitions that a stale catalog does not have.
+  if (!group.confirmCatalog(decision)) return false
   let bytes = 0
   for (const { id, metadata } of group.members.values()) {
     bytes += valueBytes({ ...metadata, id, subscribedTopicNames: null }) + keyBytes(group)
