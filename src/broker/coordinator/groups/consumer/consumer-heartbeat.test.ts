@@ -139,6 +139,36 @@ describe('heartbeats', () => {
   })
 })
 
+describe('a join whose target exceeds a memory limit', () => {
+  function limitedPair() {
+    const driver = pair({}, { memoryBytesMax: 640_000 })
+    driver.setTopic('large', 100)
+    driver.setTopic('huge', 300)
+    return driver
+  }
+
+  it('can be retried by a static member', () => {
+    const driver = limitedPair()
+    const { total } = driver.fixture.memory
+    const join = () => driver.join('c', { instanceId: 'i', subscribedTopicNames: ['large'] }).error
+    const otherBytes = total.capacityBytes - total.usedBytes - 5000
+    total.add(otherBytes)
+    expect(join()).toBe('COORDINATOR_NOT_AVAILABLE')
+    total.add(-otherBytes)
+    driver.fixture.advance(1000)
+    expect([join(), driver.partitionsOf('c').length]).toEqual(['NONE', 100])
+  })
+
+  it('does not fail or block the joins of other members', () => {
+    const driver = limitedPair()
+    expect(driver.join('c', { subscribedTopicNames: ['huge'] }).error).toBe('GROUP_MAX_SIZE_REACHED')
+    expect(driver.join('d').error).toBe('NONE')
+    driver.fixture.advance(1000)
+    driver.settle()
+    expect([driver.group.state, driver.partitionsOf('d').length]).toEqual(['Stable', 1])
+  })
+})
+
 describe('offsets', () => {
   it('accepts an older epoch only for partitions that the member has owned since then', () => {
     const driver = pair()

@@ -282,7 +282,7 @@ it.each([1, 2, 3, 4])(
       pick<() => unknown>(
         () =>
           fixture.send(joinOf({ memberId, instanceId, protocols, isMemberIdRequired: pick(true, false) })),
-        () => fixture.send(pick(sync, heartbeat)(memberId, generation)),
+        () => fixture.send((pick(true, false) ? sync : heartbeat)(memberId, generation)),
         () => fixture.send(leave({ memberId })),
         () => driver.join(pick('a', 'b'), { instanceId, subscribedTopicRegex: pick('', 't.*') }),
         () => driver.heartbeat(pick('a', 'b'), { memberEpoch: -1 }),

@@ -82,6 +82,20 @@ it.each([PATTERN, {}])('does not pass hidden topics to the successor of a static
   expect(driver.join('b', { ...PATTERN, instanceId: 'i' }).assignment).toEqual({ topicPartitions: [] })
 })
 
+it('assigns all partitions if a static member with hidden topics restarts during a computation', () => {
+  const driver = new ConsumerGroupDriver()
+  driver.setTopic('top', 40)
+  driver.join('admin', PATTERN)
+  for (const id of ['a', 'b']) driver.visibility.set(id, (topic) => topic === 't')
+  driver.join('a', { ...PATTERN, instanceId: 'i' })
+  wait(driver, 2)
+  driver.heartbeat('admin', { subscribedTopicNames: Array.from({ length: 5000 }, (_, index) => `u${index}`) })
+  driver.heartbeat('a', { memberEpoch: -2, instanceId: 'i' })
+  driver.join('b', { ...PATTERN, instanceId: 'i' })
+  wait(driver, 2)
+  expect([driver.partitionsOf('admin').length, driver.partitionsOf('b').length]).toEqual([40, 4])
+})
+
 it('keeps the assignment after a failover to a broker with stale metadata', () => {
   const driver = new ConsumerGroupDriver()
   driver.join('a', PATTERN)

@@ -113,7 +113,12 @@ export function applyHeartbeat<Metadata extends MemberMetadata>(
   const member = group.members.get(memberId)!
   deadlines.extendSession(member, decision)
   const error = member.target === null ? memoryError(targetUpdater.error) : null
-  if (error !== null) return error
+  if (error !== null) {
+    // A rejected member would block its own instance ID, and its subscription would block the group's target.
+    if (member.current.epoch === JOIN_EPOCH || targetUpdater.error === 'GROUP_MAX_SIZE_REACHED')
+      group.removeMembers([member], decision)
+    return error
+  }
   const previous = member.current
   const current = reconcile(previous, {
     target: member.target ?? NO_PARTITIONS,

@@ -128,9 +128,11 @@ export abstract class SubscribingGroup<Metadata extends SubscriberMetadata> exte
     const partitionCounts = new Map<string, number>()
     const idsByList = new Map<readonly string[], string[]>()
     const members: AssignorMember[] = []
-    for (const member of snapshot) {
-      const { id, metadata, target } = member
-      const lists = this.topicListsOf(member)
+    // The matches of a member's pattern are not in the snapshot, so they are read before the first pause.
+    const subscriptions = snapshot.map((member) => this.topicListsOf(member))
+    if (work.spend(snapshot.length)) yield
+    for (const [index, { id, metadata, target }] of snapshot.entries()) {
+      const lists = subscriptions[index]!
       for (const names of lists) {
         if (idsByList.has(names)) continue
         const ids: string[] = []

@@ -40,16 +40,20 @@ interface AssignableGroup {
  * the ownership of each partition.
  */
 export class TargetUpdater {
-  /** The memory limit that the last target exceeded, or NONE. */
-  error: ErrorName = 'NONE'
   readonly #group: AssignableGroup
   #steps: Steps<void> | null = null
   /** The decision of the step that is running. */
   #decision: GroupDecisionBuilder | null = null
   #retryMs = Number.NEGATIVE_INFINITY
+  #failure: { readonly epoch: number; readonly error: ErrorName } | null = null
 
   constructor(group: AssignableGroup) {
     this.#group = group
+  }
+
+  /** The memory limit that the target of the current group epoch exceeded, or NONE. */
+  get error(): ErrorName {
+    return this.#failure?.epoch === this.#group.epoch ? this.#failure.error : 'NONE'
   }
 
   get isRunning(): boolean {
@@ -87,7 +91,6 @@ export class TargetUpdater {
     const assignmentEpoch = group.epoch
     const members = group.snapshotMembers()
     const work = new WorkMeter()
-    if (work.spend(members.length)) yield
     const targets = yield* group.assign(members, this.#decision!)
     for (const { id, metadata } of members) {
       // A static member can be replaced between steps, which does not raise the group epoch.
@@ -98,19 +101,21 @@ export class TargetUpdater {
       if (member.target === null || !isSamePartitions(member.target, target)) {
         const growthBytes =
           assignmentBytes(member.current, target) - assignmentBytes(member.current, member.target)
-        if (!this.#checkMemory(growthBytes)) return
+        if (!this.#checkMemory(growthBytes, assignmentEpoch)) return
         group.write(records.target, member.id, target, this.#decision!)
       }
       if (work.spend(recordWork(group.id, member.id, target))) yield
     }
-    this.error = 'NONE'
+    this.#failure = null
     const assignmentTimestamp = this.#decision!.context.wallMs
     group.write(records.targetEpoch, null, { assignmentEpoch, assignmentTimestamp }, this.#decision!)
   }
 
-  #checkMemory(growthBytes: number): boolean {
-    this.error = checkGroupMemory(this.#group.memory, growthBytes, 'GROUP_MAX_SIZE_REACHED')
-    if (this.error !== 'NONE') this.#retryMs = this.#decision!.context.monotonicMs + RETRY_MS
-    return this.error === 'NONE'
+  #checkMemory(growthBytes: number, epoch: number): boolean {
+    const error = checkGroupMemory(this.#group.memory, growthBytes, 'GROUP_MAX_SIZE_REACHED')
+    if (error === 'NONE') return true
+    this.#failure = { epoch, error }
+    this.#retryMs = this.#decision!.context.monotonicMs + RETRY_MS
+    return false
   }
 }
