@@ -1,3 +1,4 @@
+import '../../support/brokers/preload-group-protocols.ts'
 import crypto, { type pbkdf2, pbkdf2Sync } from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
 import { ByteAccount } from '../../../src/base/byte-account.ts'

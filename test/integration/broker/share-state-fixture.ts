@@ -1,10 +1,4 @@
-// Preloaded, because the manual clock would expire sessions while the broker imports them.
-import '../../../src/broker/api/groups/consumer-groups.ts'
-import '../../../src/broker/api/groups/share-groups.ts'
-import '../../../src/broker/api/groups/streams-groups.ts'
-import '../../../src/broker/share/share-delivery.ts'
-import '../../../src/broker/share/state/share-state-client.ts'
-import '../../../src/broker/share/state/share-state-machine.ts'
+import '../../support/brokers/preload-group-protocols.ts'
 import assert from 'node:assert/strict'
 import { onTestFinished } from 'vitest'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
