@@ -111,7 +111,8 @@ Consumer, share and streams groups need [feature level 2](../operations/upgrades
 - A record that keeps failing is delivered only with adjacent records that have the same delivery count. Kafka
   can add other records of its batch.
 - The broker archives long compaction gaps, and transaction markers that would be delivered alone.
-- After records are deleted, the next fetch continues at the log start offset, and locks below it are dropped.
+- After records are deleted, the next fetch continues at the log start offset, and locks below it are dropped
+  unless the group has a dead-letter topic.
 - Acknowledging records that were delivered before the state was reloaded returns INVALID_RECORD_STATE. Kafka
   can return INVALID_REQUEST.
 - Acknowledgements that overlap by one offset, or name the undelivered rest of the last batch, return

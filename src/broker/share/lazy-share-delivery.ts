@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { withTimeout } from '../../base/timing.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { HandlersFor } from '../net/handler.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
@@ -9,6 +10,9 @@ import type { ShareDelivery } from './share-delivery.ts'
 import { ShareMemory } from './share-memory.ts'
 import type { ShareHandlerOptions } from './share-request.ts'
 import type { LazyShareState } from './state/lazy-share-state.ts'
+
+/** The longest time that an acknowledgement waits for the controller. */
+const BARRIER_WAIT_MS_MAX = 250
 
 interface Dependencies {
   readonly options: BrokerOptions
@@ -29,8 +33,8 @@ export class LazyShareDelivery {
   constructor(dependencies: Dependencies) {
     this.#dependencies = dependencies
     this.memory = new ShareMemory(dependencies.options.get('group.share.memory.max.bytes'))
-    dependencies.shareState.onDeadLettersWaiting = async (groupId, partition) =>
-      (this.#delivery ?? (await this.#load())).ensureLoaded(groupId, partition)
+    dependencies.shareState.onDeadLettersWaiting = async (groupId, partition, stateEpoch) =>
+      (this.#delivery ?? (await this.#load())).ensureLoaded(groupId, partition, stateEpoch)
   }
 
   handlers(options: ShareHandlerOptions): HandlersFor<'ShareFetch' | 'ShareAcknowledge'> {
@@ -58,6 +62,7 @@ export class LazyShareDelivery {
       counters: this.counters,
       memory: this.memory,
       settingsOf: groupSettingsLookup(options, metadata.image),
+      passBarrier: () => withTimeout(environment, BARRIER_WAIT_MS_MAX, metadata.barrier.pass(), false),
       sessionsMax: options.get('group.share.max.share.sessions'),
     })
     if (this.#isClosed) this.#delivery.close()

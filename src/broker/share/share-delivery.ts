@@ -98,11 +98,13 @@ export class ShareDelivery {
     }))
   }
 
-  /** Loads a share-partition without a fetch, so that it writes its waiting dead letters. */
-  async ensureLoaded(groupId: string, partition: Partition): Promise<void> {
+  /** Loads a share-partition at `stateEpoch` or later, so that it writes its waiting dead letters. */
+  async ensureLoaded(groupId: string, partition: Partition, stateEpoch: number): Promise<void> {
     const { partitions } = this.#state
-    if (partitions.get(groupId, partitionKey(partition.topicId, partition.index)) === null)
-      await partitions.load(groupId, partition, BACKGROUND_USER)
+    const share = partitions.get(groupId, partitionKey(partition.topicId, partition.index))
+    if (share !== null && share.stateEpoch >= stateEpoch) return
+    share?.close()
+    await partitions.load(groupId, partition, BACKGROUND_USER)
   }
 
   close(): void {

@@ -19,6 +19,7 @@ import type { ShareStateStore, ShareStateWrite } from './state/share-state-store
 export interface SharePartitionCacheOptions {
   readonly store: ShareStateStore
   readonly settingsOf: GroupSettingsLookup
+  readonly passBarrier: SharePartitionOptions['passBarrier']
   readonly environment: Environment
   readonly batchThreads: BatchWorkerPool
   readonly counters: ShareCounters

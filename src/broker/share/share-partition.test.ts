@@ -9,11 +9,11 @@ import { DelayedFetch } from '../partition/purgatory.ts'
 import { ACKNOWLEDGE_TYPE } from './acknowledgements.ts'
 import { ShareCounters } from './share-counters.ts'
 import { type ShareLog, SharePartition } from './share-partition.ts'
-import type { ShareStateWrite, ShareWriteResult } from './state/share-state-store.ts'
+import { type ShareStateWrite, type ShareWriteResult, STORED_STATE } from './state/share-state-store.ts'
 
 const { accept, release, reject } = ACKNOWLEDGE_TYPE
 
-function setUp(configs = {}) {
+function setUp(configs = {}, passBarrier = async () => true) {
   const environment = new ManualEnvironment()
   const memory = new ByteAccount(1000)
   const writes: (ShareStateWrite & { resolve(result: ShareWriteResult): void })[] = []
@@ -25,14 +25,14 @@ function setUp(configs = {}) {
     read: async ({ endOffset }) => ({ source: EMPTY_SOURCE, endOffset }),
     copyRecords: async () => [],
   }
-  const settings = staticGroupSettings({}, configs)('group').share
   const share = new SharePartition(
     {
       log,
       environment,
       memory,
       counters: new ShareCounters(),
-      settings: () => settings,
+      settings: () => staticGroupSettings({}, configs)('group').share,
+      passBarrier,
       write: (write) => new Promise((resolve) => writes.push({ ...write, resolve })),
       onClosed: () => {},
     },
@@ -121,4 +121,32 @@ it('closes if its window outgrows the memory limit', async () => {
   await acquire()
   void acknowledge(release, accept, release, accept, release, accept, release)
   expect([share.isOpen, memory.usedBytes]).toEqual([false, 0])
+})
+
+it.each([
+  ['archived', 'has no dead-letter topic', true, {}],
+  ['rejected', 'was stale', true, { 'errors.deadletterqueue.topic.name': 'dlq.a' }],
+  ['rejected', 'cannot be confirmed', false, {}],
+] as const)('stores a rejection as %s if the config %s', async (state, _, isCurrent, currentConfigs) => {
+  const configs = {}
+  const { writes, acquire, acknowledge } = setUp(configs, async () => {
+    Object.assign(configs, currentConfigs)
+    return isCurrent
+  })
+  await acquire()
+  void acknowledge(reject)
+  await settle()
+  expect(writes).toMatchObject([{ runs: [[0, 0, STORED_STATE[state], 1]] }])
+})
+
+it('writes the dead letter of a record that is deleted while its rejection is being stored', async () => {
+  const { log, writes, acquire, acknowledge, complete } = setUp({
+    'errors.deadletterqueue.topic.name': 'dlq.a',
+  })
+  await acquire()
+  void acknowledge(reject)
+  Object.assign(log, { startOffset: 1 })
+  await acquire()
+  await complete('stored')
+  expect(writes).toMatchObject([{ startOffset: 0, deadLetters: [{ offset: 0 }] }])
 })

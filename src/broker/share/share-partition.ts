@@ -25,6 +25,7 @@ import {
   STORED_STATE,
   type StateRun,
 } from './state/share-state-store.ts'
+import { awaitsDeadLetter, skipDeadLetters } from './state/state-runs.ts'
 
 /** The log of a partition as one share group reads it, during one leader epoch. */
 export interface ShareLog {
@@ -52,6 +53,8 @@ export interface SharePartitionOptions {
   /** Charged for the window. The share-partition closes if its window grows beyond the capacity. */
   readonly memory: ByteAccount
   readonly settings: () => ShareGroupSettings
+  /** Resolves to whether `settings` is confirmed to be current (ADR 36). */
+  readonly passBarrier: () => Promise<boolean>
   readonly write: (write: ShareStateWrite) => Promise<ShareWriteResult>
   readonly onClosed: () => void
 }
@@ -90,9 +93,9 @@ const ACKNOWLEDGE_ERRORS = {
 export class SharePartition {
   /** The fetches that wait for a release or for the window to move. */
   readonly waiters = new FetchPurgatory()
+  readonly stateEpoch: number
   readonly #options: SharePartitionOptions
   readonly #window: ShareWindow
-  readonly #stateEpoch: number
   /** Concurrent acquisitions would all list the same batches, and only one would get them. */
   readonly #acquisitions = new SerialQueue()
   #timer: Timer | null = null
@@ -106,7 +109,7 @@ export class SharePartition {
 
   constructor(options: SharePartitionOptions, { stateEpoch, startOffset, runs }: LoadedShareState) {
     this.#options = options
-    this.#stateEpoch = stateEpoch
+    this.stateEpoch = stateEpoch
     this.#window = new ShareWindow(startOffset, runs, options.settings)
     this.#onChanged()
     void this.#writeDeadLetters()
@@ -222,10 +225,9 @@ export class SharePartition {
     if (!this.isOpen) return null
     const { log } = this.#options
     if (log.startOffset > this.#window.startOffset) {
-      // A record that retention has deleted still gets its dead letter.
-      if (this.#window.pendingDeadLetters(1).some(({ offset }) => offset < log.startOffset)) return null
       this.#window.advanceStartTo(log.startOffset)
-      void this.#write([])
+      const runs = this.#window.takeChanges()
+      if (runs.length > 0 || this.#window.startOffset >= log.startOffset) void this.#write(runs)
     }
     return this.#window.nextRange(recordsMax, log.readEndOffset)
   }
@@ -262,8 +264,12 @@ export class SharePartition {
   /** Writes a change of the durable state and applies it to the window. Resolves to whether it is stored. */
   async #write(runs: readonly StateRun[], deadLetters?: readonly ShareDeadLetter[]): Promise<boolean> {
     if (!this.isOpen) return false
-    const change = { stateEpoch: this.#stateEpoch, startOffset: this.#window.startOffset, runs }
+    const { settings, passBarrier } = this.#options
     this.#writeCount++
+    // Stale metadata may lack the dead-letter config. Without a confirmation, the records wait.
+    const maySkip = settings().deadLetter === null && runs.some(([, , state]) => awaitsDeadLetter(state))
+    if (maySkip && (await passBarrier()) && settings().deadLetter === null) runs = skipDeadLetters(runs)
+    const change = { stateEpoch: this.stateEpoch, startOffset: this.#window.startOffset, runs }
     const result = await this.#options.write(deadLetters === undefined ? change : { ...change, deadLetters })
     this.#writeCount--
     if (result === 'stored') {

@@ -3,6 +3,7 @@ import { staticGroupSettings } from '../options/group-settings.ts'
 import { ACKNOWLEDGE_TYPE } from './acknowledgements.ts'
 import { type AcquireRequest, type LogBatch, ShareWindow, WINDOW_OFFSETS_MAX } from './share-window.ts'
 import { STORED_STATE, type StateRun } from './state/share-state-store.ts'
+import { skipDeadLetters } from './state/state-runs.ts'
 
 const { accept, release, reject, renew } = ACKNOWLEDGE_TYPE
 
@@ -18,7 +19,7 @@ function setUp(sizes: (number | [number, LogBatch['kind']])[], configs = {}, sto
   })
   return {
     window,
-    store: () => window.confirmStored(window.takeChanges()),
+    store: () => window.confirmStored(skipDeadLetters(window.takeChanges())),
     acknowledge: (firstOffset: number, lastOffset: number, ...acknowledgeTypes: number[]) =>
       window.acknowledge('a', [{ firstOffset, lastOffset, acknowledgeTypes }], 1000),
     /** Returns the acquired ranges as `first-last#count`. */

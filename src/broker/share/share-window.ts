@@ -4,6 +4,7 @@ import type { Mutable } from '../../base/mutable.ts'
 import type { ShareGroupSettings } from '../options/group-settings.ts'
 import { ACKNOWLEDGE_TYPE, type AcknowledgementBatch, splitByType } from './acknowledgements.ts'
 import { STORED_STATE, type StateRun, type StoredState } from './state/share-state-store.ts'
+import { awaitsDeadLetter } from './state/state-runs.ts'
 
 /**
  * The maximum span of a share-partition's window, in offsets. Unlike `share.partition.max.record.locks`, it
@@ -164,7 +165,7 @@ export class ShareWindow {
     nowMs: number,
     onApplied?: (type: number, recordCount: number) => void,
   ): 'applied' | 'beyond-window' | 'not-acquired' | 'renew-disabled' {
-    const { isRenewEnabled, lockDurationMs, deadLetter } = this.#settings()
+    const { isRenewEnabled, lockDurationMs } = this.#settings()
     for (const { firstOffset, lastOffset, acknowledgeTypes } of batches) {
       if (lastOffset >= this.endOffset) return this.#runs.length > 0 ? 'beyond-window' : 'not-acquired'
       if (!this.isHeldBy(owner, firstOffset, lastOffset)) return 'not-acquired'
@@ -175,7 +176,7 @@ export class ShareWindow {
       if (type === ACKNOWLEDGE_TYPE.renew) run.deadlineMs = nowMs + lockDurationMs
       else if (type === ACKNOWLEDGE_TYPE.release) this.#release(run, nowMs)
       else if (type === ACKNOWLEDGE_TYPE.accept) this.#store(run, acknowledged)
-      else this.#store(run, type === ACKNOWLEDGE_TYPE.reject && deadLetter !== null ? rejected : archived)
+      else this.#store(run, type === ACKNOWLEDGE_TYPE.reject ? rejected : archived)
     })
     return 'applied'
   }
@@ -213,9 +214,20 @@ export class ShareWindow {
     return lockedCount - this.lockedCount
   }
 
-  /** Discards all offsets below the log start offset, whatever their state. */
+  /** Discards the offsets below the log start offset, except those that may still need a dead letter. */
   advanceStartTo(logStartOffset: number): void {
     if (logStartOffset <= this.#startOffset) return
+    const keepsLocks = this.#settings().deadLetter !== null
+    const firstKept = this.#runs.find(
+      (run) => awaitsDeadLetter(run.state) || (keepsLocks && run.owner !== null),
+    )
+    if (firstKept !== undefined && firstKept.baseOffset < logStartOffset) {
+      this.#extendTo(logStartOffset)
+      this.#edit([{ baseOffset: this.#startOffset, endOffset: logStartOffset }], (run) => {
+        if (run.state === available && run.owner === null && !run.isStoring) this.#store(run, archived)
+      })
+      return
+    }
     this.#startOffset = logStartOffset
     this.#runs = this.#runs.filter((run) => run.endOffset > logStartOffset)
     if (this.#runs.length > 0) this.#runs[0]!.baseOffset = logStartOffset
@@ -240,7 +252,7 @@ export class ShareWindow {
   pendingDeadLetters(countMax: number) {
     const letters = []
     for (const { baseOffset, endOffset, state, deliveryCount, isStoring } of this.#runs) {
-      if (isStoring || (state !== rejected && state !== exhausted)) continue
+      if (isStoring || !awaitsDeadLetter(state)) continue
       const cause = state === rejected ? 'rejected' : 'exhausted'
       for (let offset = baseOffset; offset < endOffset && letters.length < countMax; offset++)
         letters.push({ offset, deliveryCount, cause } as const)
@@ -253,8 +265,10 @@ export class ShareWindow {
    * state is durable, so that consumers do not wait for each other's fsync.
    */
   #limitOffset(): number {
-    const firstOpenOffset = this.#runs.find((run) => !isFinished(run))?.baseOffset ?? this.endOffset
-    return Math.min(firstOpenOffset + this.#settings().recordLocksMax, this.#startOffset + WINDOW_OFFSETS_MAX)
+    const { deadLetter, recordLocksMax } = this.#settings()
+    const isOpen = (run: Run) => (deadLetter === null ? run.state === available : !isFinished(run))
+    const firstOpenOffset = this.#runs.find(isOpen)?.baseOffset ?? this.endOffset
+    return Math.min(firstOpenOffset + recordLocksMax, this.#startOffset + WINDOW_OFFSETS_MAX)
   }
 
   /** Returns the deliverable runs of the window, followed by the new offsets below `limitOffset`. */
@@ -292,9 +306,8 @@ export class ShareWindow {
   }
 
   #release(run: Run, nowMs: number): void {
-    const { deliveryCountMax, deadLetter, redeliveryBackoffMs, redeliveryBackoffMsMax } = this.#settings()
-    const finalState = deadLetter === null ? archived : exhausted
-    this.#store(run, run.deliveryCount < deliveryCountMax ? available : finalState)
+    const { deliveryCountMax, redeliveryBackoffMs, redeliveryBackoffMsMax } = this.#settings()
+    this.#store(run, run.deliveryCount < deliveryCountMax ? available : exhausted)
     if (run.state === available && redeliveryBackoffMs > 0)
       run.deadlineMs = nowMs + backoffMs(run.deliveryCount - 1, redeliveryBackoffMs, redeliveryBackoffMsMax)
   }

@@ -1,4 +1,5 @@
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
 import { connectAs } from '../authorization/connect-as.ts'
 import { OwnerFixture } from '../authorization/owner-permissions-fixture.ts'
 import { ACCEPT, REJECT, RELEASE, ShareStateFixture, TOPIC_RESOURCE } from './share-state-fixture.ts'
@@ -79,6 +80,55 @@ it('writes a marked dead letter for a record that was deleted while it waited', 
   await queue.fetch()
   await queue.createTopic('dlq.jobs', ENABLED)
   expect(await queue.deadLetters(1)).toMatchObject([{ offset: '0', 'record.omitted': 'deleted' }])
+})
+
+it('writes a dead letter for a record that was deleted while a consumer held it', async () => {
+  const queue = await ShareStateFixture.start()
+  await queue.createTopic('dlq.jobs', ENABLED)
+  await queue.configure(NAMED)
+  await queue.reset(0)
+  await queue.produce(['held'])
+  await queue.fetch()
+  await queue.produce(['deleted', 'kept'])
+  const topics = [{ name: 'jobs', partitions: [{ partitionIndex: 0, offset: 2 }] }]
+  await queue.call('DeleteRecords', 2, { topics, timeoutMs: 60_000 })
+  expect(await queue.fetch()).toEqual(['2-2#1'])
+  await queue.acknowledge(0, REJECT)
+  expect(await queue.deadLetters(1)).toMatchObject([{ offset: '0' }])
+})
+
+it('writes dead letters again if their topic was deleted before they arrived', async () => {
+  const queue = await ShareStateFixture.start()
+  const deliver = vi.spyOn(EffectWriter.prototype, 'deliver').mockResolvedValue({ kind: 'unavailable' })
+  onTestFinished(() => deliver.mockRestore())
+  await queue.createTopic('dlq.jobs', ENABLED)
+  await queue.configure(COPYING)
+  await queue.reset(0)
+  await queue.produce(['a', 'b', 'c', 'd'])
+  await queue.fetch()
+  await queue.acknowledge(0, REJECT, ACCEPT, REJECT, ACCEPT)
+  await queue.cluster.until(() => deliver.mock.calls.length > 0)
+  await queue.call('DeleteTopics', 5, { topicNames: ['dlq.jobs'], topics: [], timeoutMs: 60_000 })
+  expect(await queue.offsets()).toEqual([[0, 2]])
+  deliver.mockRestore()
+  await queue.createTopic('dlq.jobs', ENABLED)
+  expect(await queue.deadLetters(2)).toMatchObject([{ value: 'a', 'delivery.count': '1' }, { value: 'c' }])
+  // The outbox stores its confirmations every 5 s.
+  await queue.cluster.pass(6000)
+  await queue.call('DeleteTopics', 5, { topicNames: ['dlq.jobs'], topics: [], timeoutMs: 60_000 })
+  expect([await queue.fetch(), await queue.offsets()]).toEqual([[], [[4, 0]]])
+})
+
+it.each([
+  [4_194_000, 4_194_000, undefined],
+  [4_195_000, undefined, 'too-large'],
+])('delivers a record of %i bytes and writes its dead letter', async (bytes, copiedBytes, omission) => {
+  const queue = await ShareStateFixture.start(1, { 'message.max.bytes': '5000000' })
+  await queue.createTopic('dlq.jobs', ENABLED)
+  await queue.configure(COPYING)
+  await rejectOne(queue, 'x'.repeat(bytes))
+  const [letter] = await queue.deadLetters(1)
+  expect([letter!.value?.length, letter!['record.omitted']]).toEqual([copiedBytes, omission])
 })
 
 it.each([

@@ -1,5 +1,6 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
+import { ShareOffsetAdmin } from '../../../src/broker/share/state/share-offset-admin.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { defaultConsumerGroupHeartbeatRequest } from '../../../src/protocol/generated/consumer-groups.ts'
 import { defaultStreamsGroupHeartbeatRequest } from '../../../src/protocol/generated/streams-groups.ts'
@@ -128,6 +129,27 @@ describe('share state', () => {
     })
     const partitions = [{ partitionIndex: 7, startOffset: -1, leaderEpoch: 0, lag: -1, errorCode: NONE }]
     expect(groups).toMatchObject([{ errorCode: NONE, topics: [{ topicId: ZERO_UUID, partitions }] }])
+  })
+
+  it('leaves an empty group without offsets if the broker crashes during DeleteGroups', async () => {
+    let queue = await ShareStateFixture.start()
+    await queue.reset(0)
+    const deleteState = ShareOffsetAdmin.prototype.delete
+    const spy = vi.spyOn(ShareOffsetAdmin.prototype, 'delete')
+    onTestFinished(() => spy.mockRestore())
+    const stateDeleted = new Promise((resolve) =>
+      spy.mockImplementationOnce(function (this: ShareOffsetAdmin, ...parameters) {
+        resolve(deleteState.apply(this, parameters))
+        return new Promise(() => {})
+      }),
+    )
+    const request = { groupsNames: ['g'] }
+    queue.clients[0]!.call('DeleteGroups', 2, request).catch(() => {})
+    await queue.cluster.done(stateDeleted)
+    queue = await queue.crash()
+    expect(await queue.offsets()).toEqual([])
+    for (const errorCode of [NONE, GROUP_ID_NOT_FOUND])
+      expect((await queue.call('DeleteGroups', 2, request)).results).toMatchObject([{ errorCode }])
   })
 
   it("frees the memory of a deleted topic's state", async () => {

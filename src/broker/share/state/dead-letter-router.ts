@@ -1,19 +1,12 @@
-import { uuidToString } from '../../../base/uuid.ts'
 import { autoCreatedTopicPermissions } from '../../../security/model/owner.ts'
-import { type EffectRecord, textHeader } from '../../../state-machine/service/service-machine.ts'
 import { BROKER_DEFAULT } from '../../metadata/metadata-command.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import { acceptsDeadLetters, DEAD_LETTER_TOPIC_CONFIG } from '../../options/dead-letter-options.ts'
 import { type GroupSettingsLookup, groupSettingsLookup } from '../../options/group-settings.ts'
+import { deadLetterRecord } from './dead-letter-record.ts'
 import type { RoutedDeadLetters } from './share-state-command.ts'
 import type { ShareStateDependencies } from './share-state-dependencies.ts'
 import type { ShareDeadLetter, SharePartitionId } from './share-state-store.ts'
-
-/** The values of the `__dlq.errors.message` header. Applications compare them (KIP-1191). */
-const MESSAGES = {
-  rejected: 'Offset rejected by client.',
-  exhausted: 'Offset delivery count exceeded the threshold.',
-}
 
 /** Decides whether and where the dead letters of a share group may be written (KIP-1191). */
 export class DeadLetterRouter {
@@ -52,7 +45,7 @@ export class DeadLetterRouter {
     const topic = metadata.image.topics.get(name)
     if (topic === undefined) return `topic ${name} does not exist`
     const target = { topicId: topic.id, partition: id.partition % topic.partitions.length }
-    const records = letters.map((letter) => recordOf(id, source.name, letter, copiesRecord))
+    const records = letters.map((letter) => deadLetterRecord(id, source.name, letter, copiesRecord))
     return this.#validateTopic(topic) ?? { topic: name, target, owner, records }
   }
 
@@ -75,28 +68,5 @@ export class DeadLetterRouter {
     return serviceConfig === undefined
       ? null
       : `topic ${topic.name} has ${serviceConfig}, which a dead-letter topic must not have`
-  }
-}
-
-function recordOf(
-  id: SharePartitionId,
-  topic: string,
-  letter: ShareDeadLetter,
-  copiesRecord: boolean,
-): EffectRecord {
-  const fields = {
-    topic,
-    partition: id.partition,
-    offset: letter.offset,
-    group: id.groupId,
-    'delivery.count': letter.deliveryCount,
-    message: MESSAGES[letter.cause],
-    'topic.id': uuidToString(id.topicId),
-    ...(letter.omission && { 'record.omitted': letter.omission }),
-  }
-  return {
-    key: copiesRecord ? letter.key : null,
-    value: copiesRecord ? letter.value : null,
-    headers: Object.entries(fields).map(([name, value]) => textHeader(`__dlq.errors.${name}`, String(value))),
   }
 }

@@ -9,7 +9,7 @@ import {
 } from '../../../state-machine/service/define-service.ts'
 import { dynamicOption } from '../../metadata/dynamic-option.ts'
 import type { Partition } from '../../partition/partition.ts'
-import { anyValue, boundedString } from '../../peers/schemas.ts'
+import { anyValue, boundedString, integerInRange, objectOf } from '../../peers/schemas.ts'
 import { registerLeaderQuery } from '../../service-host/partition-leader-query.ts'
 import { createServiceMemoryConfig } from '../../service-host/service-memory-config.ts'
 import type { ShareStateClient } from './share-state-client.ts'
@@ -22,6 +22,10 @@ import type { ShareStateEvent, ShareStateTable } from './share-state-table.ts'
 export const SHARE_GROUP_ID_LENGTH_MAX = 1000
 
 const GROUP_ID = boundedString(SHARE_GROUP_ID_LENGTH_MAX)
+const RESUME = objectOf<{ groupId: string; stateEpoch: number }>({
+  groupId: GROUP_ID,
+  stateEpoch: integerInRange(0),
+})
 const RESUME_INTERVAL_MS = 5_000
 const RESUME_CONCURRENCY = 100
 const MEMORY_CONFIG = 'group.share.state.memory.max.bytes'
@@ -46,7 +50,8 @@ async function loadService(): Promise<Service> {
 /** The entry point to the durable state of share groups. Loads its code on first use (ADR 55). */
 export class LazyShareState {
   /** Called periodically on a partition's leader while records of a group wait for their dead letters. */
-  onDeadLettersWaiting: (groupId: string, partition: Partition) => Promise<unknown> = async () => {}
+  onDeadLettersWaiting: (groupId: string, partition: Partition, stateEpoch: number) => Promise<unknown> =
+    async () => {}
   #client: ShareStateClient | null = null
   readonly #dependencies: ShareStateDependencies
   readonly #service = lazyService(MANIFEST, () => {
@@ -58,14 +63,16 @@ export class LazyShareState {
 
   constructor(dependencies: ShareStateDependencies) {
     this.#dependencies = dependencies
-    const resume = registerLeaderQuery(dependencies, 'share-resume', GROUP_ID, (partition, groupId) =>
-      this.onDeadLettersWaiting(groupId, partition).then(() => null),
+    const resume = registerLeaderQuery(dependencies, 'share-resume', RESUME, (partition, body) =>
+      this.onDeadLettersWaiting(body.groupId, partition, body.stateEpoch).then(() => null),
     )
     this.#resumeTask = new PeriodicTask(dependencies.environment, RESUME_INTERVAL_MS, async () => {
       const timeSlice = new TimeSlice(dependencies.environment)
-      const waiting = [...this.localTables()].flatMap((table) => [...table.awaitingDeadLetters.values()])
+      const waiting = [...this.localTables()].flatMap((table) => [...table.awaitingDeadLetters])
       for (const chunk of chunksOf(waiting, RESUME_CONCURRENCY)) {
-        await Promise.all(chunk.map((id) => resume(id, id.groupId)))
+        await Promise.all(
+          chunk.map(([state, id]) => resume(id, { groupId: id.groupId, stateEpoch: state!.stateEpoch })),
+        )
         if (timeSlice.isExpired) await timeSlice.next()
       }
     })

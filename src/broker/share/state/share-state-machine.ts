@@ -9,6 +9,7 @@ import type {
   ServiceMachine,
 } from '../../../state-machine/service/service-machine.ts'
 import { DEFAULT_SERVICE_SIZES } from '../../../state-machine/service/service-size-limits.ts'
+import { sourceOfDeadLetter } from './dead-letter-record.ts'
 import {
   NO_START_OFFSET,
   type RoutedDeadLetters,
@@ -173,6 +174,19 @@ export class ShareStateMachine
     const route = context.routeOf(topic, records[0]!, owner)
     if (typeof route === 'string' || route.topicId !== target.topicId) return false
     return !context.isBlocked(target, user) && this.#memory.outbox.usedBytes < OUTBOX_BYTES_MAX
+  }
+
+  /** Makes records wait again if the dead-letter topic was deleted before their dead letters arrived. */
+  undeliverable({ records }: Effect): ServiceDecision<never, ShareStateEvent, never> {
+    const events: ShareStateEvent[] = []
+    for (const source of records.map(sourceOfDeadLetter)) {
+      const current = this.table.get(source)
+      const [offset] = source.run
+      // After a reset, the record may be due for delivery instead.
+      if (current !== undefined && lagOf(current, offset, offset + 1) === 0)
+        events.push({ kind: 'reopened', ...source, stateEpoch: ++this.#lastToken })
+    }
+    return { events }
   }
 
   query(query: ShareStateQuery): ShareStateReply {

@@ -4,8 +4,8 @@ import { type MemoryPool, NO_USER } from '../../../state-machine/service/memory-
 import { StateMap } from '../../../state-machine/state-map.ts'
 import type { PartitionRegistry } from '../../partition/partition-registry.ts'
 import type { SharePartitionHeader } from './share-state-command.ts'
-import { type SharePartitionId, STORED_STATE } from './share-state-store.ts'
-import { lagOf, patchProgress, type ShareProgress } from './state-runs.ts'
+import type { SharePartitionId, StateRun } from './share-state-store.ts'
+import { awaitsDeadLetter, lagOf, patchProgress, reopenProgress, type ShareProgress } from './state-runs.ts'
 
 /** The durable state of one share-partition. Immutable. */
 export type StoredSharePartition = SharePartitionHeader & ShareProgress
@@ -21,6 +21,7 @@ export type ShareStateEvent =
     }
   | ({ readonly kind: 'partition'; readonly state: StoredSharePartition } & SharePartitionId)
   | ({ readonly kind: 'patch' } & SharePartitionId & ShareProgress)
+  | ({ readonly kind: 'reopened'; readonly stateEpoch: number; readonly run: StateRun } & SharePartitionId)
   | { readonly kind: 'deleted'; readonly groupId: string; readonly topicIds: readonly Uuid[] | null }
   | { readonly kind: 'topic-deleted'; readonly topicId: Uuid }
 
@@ -100,6 +101,16 @@ export class ShareStateTable {
         if (current !== undefined) this.#set(event, { ...current, ...patchProgress(current, event) })
         break
       }
+      case 'reopened': {
+        const current = this.get(event)
+        if (current !== undefined)
+          this.#set(event, {
+            ...current,
+            ...reopenProgress(current, event.run),
+            stateEpoch: event.stateEpoch,
+          })
+        break
+      }
       case 'deleted':
         this.#delete(event.groupId, event.topicIds)
         break
@@ -123,7 +134,7 @@ export class ShareStateTable {
     const { partitions } = this.#getOrCreateTopic(groupId, topicId)
     this.#charge(groupId, bytesOf(groupId, state) - bytesOf(groupId, partitions.get(partition)))
     this.awaitingDeadLetters.delete(partitions.get(partition))
-    if (state.runs.some((run) => run[2] === STORED_STATE.rejected || run[2] === STORED_STATE.exhausted))
+    if (state.runs.some((run) => awaitsDeadLetter(run[2])))
       this.awaitingDeadLetters.set(state, { groupId, topicId, partition })
     partitions.set(partition, state)
   }

@@ -1,4 +1,4 @@
-import { STORED_STATE, type StateRun } from './share-state-store.ts'
+import { STORED_STATE, type StateRun, type StoredState } from './share-state-store.ts'
 
 /** The delivery progress of a share-partition. Offsets that no run covers are available. */
 export interface ShareProgress {
@@ -6,7 +6,22 @@ export interface ShareProgress {
   readonly runs: readonly StateRun[]
 }
 
-const { acknowledged, archived } = STORED_STATE
+const { acknowledged, archived, rejected, exhausted } = STORED_STATE
+
+/** Returns whether a record in this state waits for its dead letter. */
+export function awaitsDeadLetter(state: StoredState): boolean {
+  return state === rejected || state === exhausted
+}
+
+/** Archives the runs that wait for dead letters, for a share group that has no dead-letter topic. */
+export function skipDeadLetters(runs: readonly StateRun[]): StateRun[] {
+  return runs.map(([first, last, state, count]) => [
+    first,
+    last,
+    awaitsDeadLetter(state) ? archived : state,
+    count,
+  ])
+}
 
 /**
  * Returns a share-partition's progress after a change. The start offset moves over finished records, but
@@ -36,6 +51,14 @@ export function patchProgress(current: ShareProgress, patch: ShareProgress): Sha
   const [head] = runs
   if (head?.[0] !== startOffset || head[2] !== archived) return { startOffset, runs }
   return { startOffset: head[1] + 1, runs: runs.slice(1) }
+}
+
+/** Returns a share-partition's progress with finished records in an unfinished state again. */
+export function reopenProgress(current: ShareProgress, run: StateRun): ShareProgress {
+  const startOffset = Math.min(current.startOffset, run[0])
+  const finished: StateRun[] =
+    startOffset < current.startOffset ? [[startOffset, current.startOffset - 1, archived, 0]] : []
+  return patchProgress({ startOffset, runs: finished.concat(current.runs) }, { startOffset, runs: [run] })
 }
 
 function appendMerged(runs: StateRun[], run: StateRun): void {

@@ -60,7 +60,7 @@ export const GROUP_MUTANTS: readonly GroupMutant[] = [
     name: 'groups: a record at the delivery limit gets no dead letter',
     workload: 'dead-letters',
     symptom: /lost a record/,
-    edits: [edit(WINDOW, 'archived : exhausted', 'archived : archived')],
+    edits: [edit(WINDOW, 'available : exhausted', 'available : archived')],
   },
   {
     name: 'groups: a dead letter is not atomic with archiving its record',
