@@ -95,6 +95,12 @@ describe('unknown config names', () => {
     )
   })
 
+  it('suggests the names that only add a prefix', () => {
+    expect(unknownOptionMessage('auto.offset.reset', ['share.auto.offset.reset', ...known])).toBe(
+      'Unknown configuration auto.offset.reset; did you mean share.auto.offset.reset?',
+    )
+  })
+
   it('suggests nothing if no name is similar', () => {
     expect(unknownOptionMessage('zzzzzzzz', known)).toBe('Unknown configuration zzzzzzzz')
   })

@@ -239,7 +239,11 @@ const SHORT_NAME_LENGTH = 5
 
 /** Returns the error message for an unknown config name, with suggestions of similar names. */
 export function unknownOptionMessage(name: string, known: Iterable<string>): string {
-  const matches = nearestNames(name, known)
+  const names = [...known]
+  const similar = nearestNames(name, names)
+  // Group configs are client settings with a prefix, which is too long to count as a typo.
+  const prefixed = names.filter((candidate) => candidate.slice(candidate.indexOf('.') + 1) === name)
+  const matches = prefixed.length > 0 ? prefixed : similar
   const hint = matches.length === 0 ? '' : `; did you mean ${matches.join(' or ')}?`
   return `Unknown configuration ${name}${hint}`
 }

@@ -255,7 +255,7 @@ const ERROR_HELP: Readonly<Record<string, ErrorHelp>> = {
     hint: 'acknowledge sooner, or raise share.record.lock.duration.ms',
   },
   INCONSISTENT_GROUP_PROTOCOL: {
-    reason: 'the members of the group have no assignor in common',
+    reason: 'the group is of another type, such as a share group, or its members use other assignors',
     hint: 'use another group name',
   },
   TOPIC_AUTHORIZATION_FAILED: {
