@@ -1,9 +1,8 @@
-import type { Server } from 'node:net'
 import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
 import type { LocalBrokerAddress } from '../../gateway/http/gateway-kafka-client.ts'
 import { HealthProbes } from '../../gateway/http/health.ts'
 import type { HttpListener } from '../../gateway/http/http-listener.ts'
-import { LazyHttpListener } from '../../gateway/http/lazy-http-listener.ts'
+import { LazyHttpListener, type LoadListener } from '../../gateway/http/lazy-http-listener.ts'
 import { LazyRecordHandlers } from '../../gateway/http/lazy-record-handlers.ts'
 import { Profiler } from '../../gateway/http/profiler.ts'
 import { RoleStore } from '../../security/acl/role-store.ts'
@@ -100,7 +99,7 @@ export class BrokerHttpServer {
       isConsoleReadOnly: options.get('console.read.only'),
       encryption: await openListenerTls(settings, { name: 'HTTP' }),
     }
-    const openListener = async (socketServer?: Server) => {
+    const openListener: LoadListener = async (socketServer) => {
       const routes = await server.#loadRoutes()
       const { HttpListener } = await import('../../gateway/http/http-listener.ts')
       return HttpListener.open({ ...listenerOptions, routes }, socketServer)

@@ -4,7 +4,8 @@ import { LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import type { HttpListener, HttpListenerOptions } from './http-listener.ts'
 
 type BindOptions = Pick<HttpListenerOptions, 'host' | 'port' | 'logger'>
-type LoadListener = (server: Server) => Promise<HttpListener>
+/** Opens the HTTP listener, on an already bound `server` if there is one. */
+export type LoadListener = (server?: Server) => Promise<HttpListener>
 
 /**
  * Binds the HTTP port, but loads `HttpListener` only when the first client connects. An unused port therefore
