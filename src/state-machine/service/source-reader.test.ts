@@ -101,7 +101,17 @@ test('retries all state machines that were unavailable at different times', asyn
   write()
   await advance(environment, 1_000)
   expect(positions).toEqual([6, 6])
+  await advance(environment, 11_000)
   expect(environment.pendingTimers).toBe(0)
+})
+
+test('delivers again without new records if a failover moved a position back', async () => {
+  const { environment, reader, positions } = createFixture(0, 5)
+  reader.start()
+  await advance(environment, 1_000)
+  positions[1] = 2
+  await advance(environment, 10_000)
+  expect(positions).toEqual([5, 5])
 })
 
 test('backs off from an overloaded state machine and resumes within seconds of its recovery', async () => {

@@ -91,6 +91,11 @@ const RETRY_MS = 200
  */
 const OVERLOAD_BACKOFF_MS_MAX = 5_000
 const STUCK_RETRY_MS = 30_000
+/**
+ * How long after its last delivery an idle reader fetches the positions once more. A state machine keeps a
+ * position only in memory for up to 5 s, and a failover in that time moves it back.
+ */
+const RECHECK_MS = 10_000
 
 /**
  * Reads one input partition and delivers each record to the responsible state machine of a service.
@@ -108,6 +113,8 @@ export class SourceReader {
   /** True if records may have arrived since the current read pass started. */
   #hasMore = false
   #retryTimer: Timer | null = null
+  #recheckTimer: Timer | null = null
+  #deliveredAtMs = 0
   /** The last read error that was logged, or null after a successful read. */
   #loggedReason: string | null = null
   #isClosed = false
@@ -137,6 +144,7 @@ export class SourceReader {
     this.#isClosed = true
     this.#unsubscribe()
     this.#retryTimer?.cancel()
+    this.#recheckTimer?.cancel()
   }
 
   /**
@@ -233,6 +241,8 @@ export class SourceReader {
       deliveries.push(this.#deliver(consumer, { ...slice, ...chunk.partOf(consumer.partition) }))
     }
     await Promise.all(deliveries)
+    this.#deliveredAtMs = this.#options.environment.monotonicMs()
+    this.#scheduleRecheck(RECHECK_MS)
     return true
   }
 
@@ -321,6 +331,18 @@ export class SourceReader {
     consumer.offset = null
     consumer.retryAtMs = this.#options.environment.monotonicMs() + delayMs
     this.#scheduleRetry()
+  }
+
+  #scheduleRecheck(delayMs: number): void {
+    if (this.#isClosed) return
+    const { environment } = this.#options
+    this.#recheckTimer ??= environment.setTimer(delayMs, () => {
+      this.#recheckTimer = null
+      const leftMs = this.#deliveredAtMs + RECHECK_MS - environment.monotonicMs()
+      if (leftMs > 0 || this.#isReading) return this.#scheduleRecheck(Math.max(leftMs, RETRY_MS))
+      for (const consumer of this.#states) consumer.offset = null
+      void this.#read()
+    })
   }
 
   #scheduleRetry(): void {
