@@ -1,4 +1,5 @@
 import { createServer, type Server, type Socket } from 'node:net'
+import { scanInBackground } from '../../base/background-scan.ts'
 import { ByteAccount } from '../../base/byte-account.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
 import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
@@ -184,7 +185,9 @@ export class KafkaListener {
     this.#server.on('connection', (socket) => this.#accept(socket))
     this.#sweep = new PeriodicTask(options.environment, SWEEP_INTERVAL_MS, () => {
       const nowMs = options.environment.monotonicMs()
-      for (const connection of this.#connections) connection.checkProgress(nowMs)
+      void scanInBackground(options.environment, this.#connections, (connection) =>
+        connection.checkProgress(nowMs),
+      )
     })
   }
 
