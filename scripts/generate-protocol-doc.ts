@@ -81,7 +81,7 @@ Consumer, share and streams groups need [feature level 2](../operations/upgrades
 
 - The sticky assignors may choose a different valid assignment. Lists may have a different order.
 - A large assignment is computed after the heartbeat that starts it. Members meanwhile get a heartbeat interval
-  of at most 500 ms.
+  of at most 500 ms, and keep it while they wait for other members to release partitions.
 - A group that is named twice in a describe request gets one result.
 - A known member can rejoin a full group, and a static member can be replaced in one.
 - Requests that fail with UNKNOWN_SERVER_ERROR in Kafka succeed or get a specific error. Examples are an unknown
@@ -104,7 +104,8 @@ Consumer, share and streams groups need [feature level 2](../operations/upgrades
 - The first heartbeat returns an assignment, so epochs can be lower than in Kafka.
 - The start offset is stored before the first delivery. Partitions that are added later start at offset 0. If
   no record is recent enough for a reset by duration, the group starts at the end.
-- Sessions and locks belong to the user as well as to the member ID.
+- Sessions and locks belong to the user as well as to the member ID. With an authorizer, the user with the
+  most sessions loses the oldest one at the session limit. Kafka never evicts a session.
 - A fetch waits at most 10 ms if its member holds locks in a full window that other consumers use.
 - Quotas apply before records are acquired. A release wakes waiting fetches.
 - A redelivery is rounded up to one stored batch. Kafka rounds up to the range that was first acquired.

@@ -247,6 +247,17 @@ describe('1,000 members on 5,000 partitions', () => {
     expect(Math.max(...decide.mock.results.map(({ value }) => value.events.length))).toBeLessThan(150)
   })
 
+  it('keeps a short heartbeat interval for a new member until its partitions are released', () => {
+    const { driver } = joinAll()
+    driver.settle()
+    driver.fixture.advance(1_000)
+    driver.join('new')
+    driver.fixture.advance(0)
+    expect(['new', 'm0'].map((id) => driver.heartbeat(id).heartbeatIntervalMs)).toEqual([500, 5_000])
+    driver.settle()
+    expect(driver.heartbeat('new').heartbeatIntervalMs).toBe(5_000)
+  })
+
   it('recovers from a partly written target, and follows a static member that restarts meanwhile', () => {
     const { driver } = joinAll()
     driver.heartbeat('m0')

@@ -132,12 +132,12 @@ export function applyHeartbeat<Metadata extends MemberMetadata>(
     group.write(type.records.current, memberId, current, decision)
     deadlines.trackRevocation(member, decision)
   }
+  // A deferred target has shifted this member's heartbeats, so a full interval would delay its partitions.
+  const isWaiting = targetUpdater.isRunning || (targetUpdater.wasDeferred && current.state === 'unreleased')
   const intervalMs = group.settings(decision).heartbeatIntervalMs
   return {
     member,
     isAssignmentChanged: !isSamePartitions(current.assigned, previous.assigned),
-    heartbeatIntervalMs: targetUpdater.isRunning
-      ? Math.min(intervalMs, COMPUTING_INTERVAL_MS_MAX)
-      : intervalMs,
+    heartbeatIntervalMs: isWaiting ? Math.min(intervalMs, COMPUTING_INTERVAL_MS_MAX) : intervalMs,
   }
 }

@@ -40,6 +40,8 @@ interface AssignableGroup {
  * the ownership of each partition.
  */
 export class TargetUpdater {
+  /** Whether the latest computation was too large to finish in the heartbeat that started it. */
+  wasDeferred = false
   readonly #group: AssignableGroup
   #steps: Steps<void> | null = null
   /** The decision of the step that is running. */
@@ -72,6 +74,7 @@ export class TargetUpdater {
     if (!group.isAssignmentDue(decision) || !group.confirmCatalog(decision)) return
     this.#steps = this.#computeAndWrite()
     this.#run(INLINE_STEPS_MAX, decision)
+    this.wasDeferred = this.isRunning
   }
 
   cancel(decision: GroupDecisionBuilder): void {
