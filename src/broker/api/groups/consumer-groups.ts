@@ -28,8 +28,11 @@ export function consumerGroupHandlers(
   return {
     async ConsumerGroupHeartbeat(request, context) {
       const pattern = request.subscribedTopicRegex
+      // Not a spread: in Node.js 20, extending one allocates in the old generation for each request.
+      const { clientId, clientHost } = clientOf(context)
       const client = {
-        ...clientOf(context),
+        clientId,
+        clientHost,
         canDescribe: ports.visibilityFor?.(context.connection),
         patternError: pattern ? await checkPattern(pattern) : null,
       }

@@ -29,7 +29,7 @@ export function streamsGroupHandlers(
   const topicCreator = new StreamsTopicCreator(ports)
   return {
     async StreamsGroupHeartbeat(request, context) {
-      const client = { ...clientOf(context), connectionId: context.connection.id }
+      const client = { connectionId: context.connection.id, ...clientOf(context) }
       const result =
         validateHeartbeat(request) ??
         (await runHeartbeat(ports, request, (group, decision) =>
