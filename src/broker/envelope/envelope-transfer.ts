@@ -68,6 +68,9 @@ const LAG_APIS = [
   'ListGroups',
   'DescribeGroups',
   'ConsumerGroupDescribe',
+  'ShareGroupDescribe',
+  'StreamsGroupDescribe',
+  'DescribeShareGroupOffsets',
   'OffsetFetch',
   'ListOffsets',
 ] as const

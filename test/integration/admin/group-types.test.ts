@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import type { Cluster } from '../../../src/sdk/kafka/cluster.ts'
 import { createTopic } from '../../../src/sdk/kafka/topic-admin.ts'
 import { TransactionalProducer } from '../../../src/sdk/kafka/transactional-producer.ts'
@@ -106,3 +106,23 @@ test.each(['--ack reject', '--share-group g --from end', '--share-group g --key 
     expect((await cli(`consume any ${options}`)).exitCode).toBe(2)
   },
 )
+
+test('every broker of a cluster reports the lag of share and streams groups', async () => {
+  const cluster = await AdminApi.start({ brokerCount: 3 })
+  onTestFinished(() => cluster.stop())
+  const client = await cluster.kafka()
+  await createConsumedTopic(client, 'words', { counts: 4 })
+  await createStreamsGroup(client, 'counts', 'words')
+  await runCli(cluster.brokers[0]!.port, 'group seek workers --share --to-group counts --execute')
+  for (const { httpUrl } of cluster.brokers) {
+    const url = `${httpUrl}/v1/groups?topic=words&details=true`
+    await expect
+      .poll(async () => (await fetch(url)).json(), { timeout: 10_000 })
+      .toMatchObject({
+        groups: [
+          { type: 'streams', lag: 12 },
+          { type: 'share', lag: 12 },
+        ],
+      })
+  }
+})
