@@ -1,4 +1,5 @@
 import { createServer, type Server, type Socket } from 'node:net'
+import { scanInBackground } from '../../base/background-scan.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import { boundPort, listenOn } from '../../base/node-network.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
@@ -85,7 +86,9 @@ export class RespListener {
     this.#server.on('connection', (socket) => this.#accept(socket))
     this.#sweep = new PeriodicTask(options.environment, SWEEP_INTERVAL_MS, () => {
       const nowMs = options.environment.monotonicMs()
-      for (const connection of this.#connections) connection.checkProgress(nowMs)
+      void scanInBackground(options.environment, this.#connections, (connection) =>
+        connection.checkProgress(nowMs),
+      )
     })
   }
 
