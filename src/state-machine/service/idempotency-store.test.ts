@@ -172,3 +172,37 @@ test('restores the same replies from a checkpoint at any position', () => {
     )
   expectCheckpointEquivalence<WrapperEvent<string>, Wrapper>(() => createFixture().wrapper, log, observe)
 })
+
+test('a slot serves any number of requests in constant memory', () => {
+  const { submit, log } = createFixture([], limitedMemory(20_000))
+  const key = (sequence: number) => `millrace-slot:a:${sequence}\nlock-${sequence}`
+  for (let sequence = 1; sequence <= 1_000; sequence++) expect(submit(key(sequence))).toBe(sequence)
+  const next = createFixture(log)
+  expect(next.submit(key(1_000))).toBe(1_000)
+  expect(next.submit(key(999))).toEqual({ idempotencyError: 'superseded' })
+  expect(next.submit(key(999), 'now', 0, 'bob')).toBe(1_001)
+})
+
+test('a slot keeps all replies of its latest request, even if an earlier request ends later', () => {
+  const { submit, due } = createFixture()
+  submit('millrace-slot:a:1', 'later')
+  const submitBoth = () => [submit('millrace-slot:a:2\nx'), submit('millrace-slot:a:2\ny')]
+  expect(submitBoth()).toEqual([1, 2])
+  due()
+  expect(submitBoth()).toEqual([1, 2])
+})
+
+test('evicts only idle slots, and only when memory is short', () => {
+  const { submit } = createFixture([], limitedMemory(50_000))
+  expect([submit('plain'), submit('millrace-slot:0:1')]).toEqual([1, 2])
+  expect(submit('millrace-slot:0:1', 'now', DAY_MS / 2)).toBe(2)
+  let count = 1
+  while (typeof submit(`millrace-slot:${count}:1`) === 'number') count++
+  expect(submit('millrace-slot:new:1', 'now', 119_000)).toMatchObject({ idempotencyError: 'too-many' })
+  expect(submit('millrace-slot:0:2', 'now', 119_000)).toBe(count + 2)
+  expect(submit('millrace-slot:new:1', 'now', 120_000)).toBe(count + 3)
+  expect([submit('plain', 'now', 120_000), submit('millrace-slot:0:2', 'now', 120_000)]).toEqual([
+    1,
+    count + 2,
+  ])
+})

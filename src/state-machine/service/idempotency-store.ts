@@ -1,4 +1,5 @@
 import { Packr } from 'msgpackr'
+import { getOrCreate } from '../../base/collections.ts'
 import { createProblemResponse, type ProblemKind } from '../../extensions/api/http-problem.ts'
 import type { HttpResponse } from '../../extensions/api/http-route.ts'
 import type { IdempotencyKey } from '../../extensions/api/idempotency-key.ts'
@@ -12,9 +13,10 @@ import type { InternalEvent, WrapperEvent } from './service-runtime-event.ts'
  * - `reused`: the key was used for a different request.
  * - `in-progress`: the first request has not finished.
  * - `response-lost`: the first request changed the state, but the broker failed before it replied.
+ * - `superseded`: the key's slot was already used with a higher sequence number.
  * - `too-many`: there is no memory to store the reply.
  */
-type IdempotencyErrorCode = 'reused' | 'in-progress' | 'response-lost' | 'too-many'
+type IdempotencyErrorCode = 'reused' | 'in-progress' | 'response-lost' | 'superseded' | 'too-many'
 
 /** The reply to a command that was rejected because of its Idempotency-Key. */
 export interface IdempotencyRejection {
@@ -37,10 +39,28 @@ interface StoredReply extends UserIdempotencyKey {
   readonly reply: string | null
 }
 
+/** The latest request in a slot. A request that submits several commands has several stored replies. */
+interface Slot {
+  readonly sequence: number
+  readonly replyIds: Set<string>
+}
+
+/** Matches `millrace-slot:ID:SEQUENCE`. The broker appends further lines to distinguish a request's commands. */
+const SLOT_KEY = /^millrace-slot:([\w-]+):(\d{1,15})(?:\n|$)/
+
 /** How long the reply to a request with an Idempotency-Key is stored. */
 const RETENTION_MS = 24 * 60 * 60 * 1000
 /** The minimum time between two scans for expired replies. */
 const EXPIRY_INTERVAL_MS = 60_000
+/** How long the reply in a slot is stored even if memory is short. */
+const SLOT_RETENTION_MS_MIN = 120_000
+/** These bound the time that is spent on evicting idle slots. */
+const EVICTION_INTERVAL_MS = 1_000
+const EVICTIONS_MAX = 1_000
+/** How far a user may exceed the memory limit and still reuse slots, whose replies vary in size. */
+const REPLACEMENT_SLACK_BYTES = 65_536
+/** The estimated additional memory of a reply in a slot. */
+const SLOT_BYTES = 400
 /** The estimated memory of a stored reply, excluding its strings. */
 const OVERHEAD_BYTES = 300
 
@@ -54,10 +74,15 @@ const packr = new Packr({ useRecords: false, structuredClone: true })
  * Stores the replies to commands that have an Idempotency-Key, so that a client's retry gets the original
  * reply (IETF draft idempotency-key-header). A reply is part of the state machine's durable state, and is
  * written in the same batch as the command's events.
+ *
+ * A key can name a slot, which stores only the reply with the highest sequence number (as in NFSv4.1 sessions,
+ * RFC 8881 section 2.10.6). Memory then depends on a client's concurrency instead of its request rate.
  */
 export class IdempotencyStore<Reply> {
   readonly #memory: MemoryPool
   readonly #stored = new StateMap<string, StoredReply>()
+  readonly #slots = new Map<string, Slot>()
+  #lastEvictionMs = Number.NEGATIVE_INFINITY
   #lastExpiryMs = Number.NEGATIVE_INFINITY
   /** The commands that have an Idempotency-Key and no reply yet. */
   readonly #pendingByKey = new Map<string, UserIdempotencyKey>()
@@ -102,11 +127,38 @@ export class IdempotencyStore<Reply> {
       return packr.unpack(Buffer.from(stored!.reply, 'latin1')) as Reply
     }
     this.removeExpired(nowMs)
-    const limit = this.#memory.of(userKey.user).rejection(OVERHEAD_BYTES)
+    const advance = this.#sequenceAdvance(parseSlotKey(userKey))
+    if (advance < 0) return { idempotencyError: 'superseded' }
+    const isReplacement = advance > 0 && this.#memory.of(userKey.user).freeBytes > -REPLACEMENT_SLACK_BYTES
+    const limit = isReplacement ? null : this.#checkMemory(userKey.user, nowMs)
     if (limit !== null) return { idempotencyError: 'too-many', limit }
     this.#pendingByKey.set(id, userKey)
     this.#pendingByRequestId.set(requestId, userKey)
     return null
+  }
+
+  /** Returns how far a key's sequence number is ahead of its slot's, or 0 if there is no such slot. */
+  #sequenceAdvance(slotKey: SlotKey | null): number {
+    if (slotKey === null) return 0
+    return slotKey.sequence - (this.#slots.get(slotKey.slotId) ?? slotKey).sequence
+  }
+
+  /** Returns null if another reply fits, if necessary after evicting idle slots. Otherwise returns the limit. */
+  #checkMemory(user: string, nowMs: number): string | null {
+    if (!this.#memory.of(user).fits(OVERHEAD_BYTES)) this.#evictIdleSlots(nowMs)
+    return this.#memory.of(user).rejection(OVERHEAD_BYTES)
+  }
+
+  #evictIdleSlots(nowMs: number): void {
+    if (Math.abs(nowMs - this.#lastEvictionMs) < EVICTION_INTERVAL_MS) return
+    this.#lastEvictionMs = nowMs
+    let count = 0
+    for (const { replyIds } of this.#slots.values())
+      for (const id of replyIds) {
+        if (nowMs - this.#stored.get(id)!.atMs < SLOT_RETENTION_MS_MIN) continue
+        this.#remove(id)
+        if (++count === EVICTIONS_MAX) return
+      }
   }
 
   /**
@@ -148,7 +200,15 @@ export class IdempotencyStore<Reply> {
     const { user, key, requestHash, atMs } = event
     const stored = { user, key, requestHash, atMs, reply: event.reply?.toString('latin1') ?? null }
     const id = idOf(event)
+    const slotKey = parseSlotKey(event)
     this.#remove(id)
+    if (slotKey !== null) {
+      const { slotId, sequence } = slotKey
+      const advance = this.#sequenceAdvance(slotKey)
+      if (advance < 0) return
+      if (advance > 0) for (const replaced of this.#slots.get(slotId)!.replyIds) this.#remove(replaced)
+      getOrCreate(this.#slots, slotId, () => ({ sequence, replyIds: new Set<string>() })).replyIds.add(id)
+    }
     this.#stored.set(id, stored)
     this.#memory.of(user).add(bytesOf(stored))
   }
@@ -173,7 +233,23 @@ export class IdempotencyStore<Reply> {
     if (stored === undefined) return
     this.#stored.delete(key)
     this.#memory.of(stored.user).add(-bytesOf(stored))
+    const slotId = parseSlotKey(stored)?.slotId
+    if (slotId === undefined) return
+    const { replyIds } = this.#slots.get(slotId)!
+    replyIds.delete(key)
+    if (replyIds.size === 0) this.#slots.delete(slotId)
   }
+}
+
+/** The parts of an Idempotency-Key that names a slot. `slotId` includes the user. */
+interface SlotKey {
+  readonly slotId: string
+  readonly sequence: number
+}
+
+function parseSlotKey({ user, key }: UserIdempotencyKey): SlotKey | null {
+  const match = SLOT_KEY.exec(key)
+  return match && { slotId: `${match[1]} ${user}`, sequence: Number(match[2]) }
 }
 
 /**
@@ -193,7 +269,8 @@ function idOf({ user, key }: UserIdempotencyKey): string {
 }
 
 function bytesOf({ user, key, requestHash, reply }: StoredReply): number {
-  return OVERHEAD_BYTES + 2 * (user.length + key.length) + requestHash.length + (reply?.length ?? 0)
+  const overheadBytes = OVERHEAD_BYTES + (SLOT_KEY.test(key) ? SLOT_BYTES : 0)
+  return overheadBytes + 2 * (user.length + key.length) + requestHash.length + (reply?.length ?? 0)
 }
 
 interface IdempotencyProblem extends ProblemKind {
@@ -219,6 +296,13 @@ const PROBLEMS: Readonly<Record<IdempotencyRejection['idempotencyError'], Idempo
     title: 'Response for this Idempotency-Key lost',
     detail:
       'the broker failed after applying some or all of the first request with this Idempotency-Key: check the current state, then send any remaining changes with a new Idempotency-Key',
+  },
+  superseded: {
+    name: 'idempotency-key-superseded',
+    status: 409,
+    title: 'Idempotency-Key superseded',
+    detail:
+      'the slot of this Idempotency-Key was already used with a higher sequence number: send one request at a time per slot',
   },
   'too-many': {
     name: 'idempotency-key-too-many',

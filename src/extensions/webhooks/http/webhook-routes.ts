@@ -123,7 +123,7 @@ async function putBatchItem(webhooks: WebhookFacade, input: NamedWebhook, reques
   const { id } = input
   const { idempotency } = request
   // Each webhook is a separate command, so it needs its own idempotency key.
-  const itemIdempotency = idempotency && { idempotency: { ...idempotency, key: `${idempotency.key} ${id}` } }
+  const itemIdempotency = idempotency && { idempotency: { ...idempotency, key: `${idempotency.key}\n${id}` } }
   const reply = await putWebhook(webhooks, id, input, { ...request, ...itemIdempotency, headers: {} })
   if ('problemType' in reply) return { id, status: webhookProblemStatus(reply), detail: reply.detail }
   const { state, isNew, secret } = reply
