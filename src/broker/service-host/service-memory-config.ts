@@ -14,6 +14,23 @@ export function createServiceMemoryConfig(
   options: BrokerOptions,
   metadata: MetadataNode,
 ): MemoryConfig {
+  return {
+    totalBytes: dynamicOption('service.memory.bytes', options, metadata),
+    fraction: memoize(dynamicOption('service.memory.weights', options, metadata), (entries) => {
+      const weights = parseNumbersByName(entries)
+      const weightOf = (name: string) => weights.get(name) ?? SERVICE_WEIGHT_DEFAULT
+      return weightOf(service) / services.reduce((sum, name) => sum + weightOf(name), 0)
+    }),
+    ...createUserShareConfig(options, metadata),
+    resourcePercent: dynamicOption('service.memory.per.resource.percent', options, metadata),
+  }
+}
+
+/** Returns a live view of the `service.memory.per.user.*` limits, which also divide the group memory. */
+export function createUserShareConfig(
+  options: BrokerOptions,
+  metadata: MetadataNode,
+): Pick<MemoryConfig, 'userPercent' | 'hasOverride'> {
   const userPercent = dynamicOption('service.memory.per.user.percent', options, metadata)
   const overrides = memoize(
     dynamicOption('service.memory.per.user.overrides', options, metadata),
@@ -22,15 +39,8 @@ export function createServiceMemoryConfig(
   // Without an authorizer, any client can delete any state, so a share per user would protect nothing.
   const hasAuthorizer = options.get('authorizer.class.name') !== ''
   return {
-    totalBytes: dynamicOption('service.memory.bytes', options, metadata),
-    fraction: memoize(dynamicOption('service.memory.weights', options, metadata), (entries) => {
-      const weights = parseNumbersByName(entries)
-      const weightOf = (name: string) => weights.get(name) ?? SERVICE_WEIGHT_DEFAULT
-      return weightOf(service) / services.reduce((sum, name) => sum + weightOf(name), 0)
-    }),
     userPercent: (user) => (hasAuthorizer ? (overrides().get(user) ?? userPercent()) : 100),
     hasOverride: (user) => hasAuthorizer && overrides().has(user),
-    resourcePercent: dynamicOption('service.memory.per.resource.percent', options, metadata),
   }
 }
 

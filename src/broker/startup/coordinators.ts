@@ -15,6 +15,7 @@ import { ProducerIdAllocator } from '../metadata/producer-id-allocator.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { groupSettingsLookup } from '../options/group-settings.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
+import { createUserShareConfig } from '../service-host/service-memory-config.ts'
 import type { BrokerComponents } from './broker-components.ts'
 import { TransactionMarkerWriter } from './transaction-marker-writer.ts'
 
@@ -103,6 +104,7 @@ function groupConfigOf(options: BrokerOptions, metadata: MetadataNode): GroupCon
     initialRebalanceDelayMs: isDelaySet ? options.get('group.initial.rebalance.delay.ms') : null,
     membersMax: options.get('group.max.size'),
     memoryBytesMax: options.get('group.coordinator.memory.max.bytes'),
+    userMemoryPercent: createUserShareConfig(options, metadata).userPercent,
     offsetMetadataLengthMax: options.get('offset.metadata.max.bytes'),
     offsetsRetentionMs: options.get('offsets.retention.minutes') * 60_000,
     offsetsRetentionCheckMs: options.get('offsets.retention.check.interval.ms'),

@@ -14,6 +14,7 @@ import {
 } from '../../../src/protocol/api.ts'
 import { Reader } from '../../../src/protocol/reader.ts'
 import type { EncodedFrame } from '../../../src/protocol/writer.ts'
+import { ANONYMOUS } from '../../../src/security/model/access-control.ts'
 
 /** Calls a handler, encoding and decoding both request and response in the given API version. */
 export async function throughCodecs<Name extends ApiName>(
@@ -32,7 +33,7 @@ export async function throughCodecs<Name extends ApiName>(
   const context: RequestContext = {
     apiVersion,
     clientId: header.clientId,
-    connection: connection as RequestContext['connection'],
+    connection: { principal: ANONYMOUS, ...connection } as RequestContext['connection'],
     muteAfterResponse() {},
     tryPark: mayWait,
     keepFrame() {},

@@ -38,7 +38,7 @@ export function consumerGroupHandlers(
       }
       const result =
         validateHeartbeat(request, context.apiVersion) ??
-        (await runHeartbeat(ports, request, (group, decision) =>
+        (await runHeartbeat(ports, request, context, (group, decision) =>
           consumerHeartbeat(group, request, client, decision),
         ))
       return Object.assign(defaultConsumerGroupHeartbeatResponse(), result)

@@ -25,8 +25,13 @@ export function clientOf({ clientId, connection }: RequestContext) {
 export async function runHeartbeat<Result>(
   { coordinator }: Pick<GroupApiPorts, 'coordinator'>,
   { groupId, memberEpoch }: { readonly groupId: string; readonly memberEpoch: number },
-  operation: GroupOperation<Result>,
+  { connection }: RequestContext,
+  heartbeat: GroupOperation<Result>,
 ): Promise<Result | ApiError> {
+  const operation: GroupOperation<Result> = (group, decision) => {
+    group.chargeTo(connection.principal.name)
+    return heartbeat(group, decision)
+  }
   const result = await (memberEpoch === JOIN_EPOCH
     ? coordinator.runAfterBarrier(groupId, operation)
     : coordinator.run(groupId, operation))

@@ -75,6 +75,7 @@ function joinCommand(request: RequestOf<'JoinGroup'>, context: RequestContext): 
   const { apiVersion, clientId, connection } = context
   return {
     kind: 'join',
+    user: connection.principal.name,
     groupId: request.groupId,
     memberId: request.memberId,
     instanceId: request.groupInstanceId,
@@ -142,7 +143,14 @@ export function syncGroupHandler({
       return { ...defaultSyncGroupResponse(), errorCode: ERROR_CODES.INCONSISTENT_GROUP_PROTOCOL }
     if (!context.tryPark(WAITING_REQUEST_BYTES)) return syncResponse({ rejected: 'overloaded' })
     return coordinator
-      .submit({ ...syncCommand(request), canDescribe: visibilityFor?.(connection) }, connection)
+      .submit(
+        {
+          ...syncCommand(request),
+          user: connection.principal.name,
+          canDescribe: visibilityFor?.(connection),
+        },
+        connection,
+      )
       .then((reply) => syncResponse(rejectIfSessionEnded(reply, connection, environment)))
   }
 }

@@ -29,11 +29,12 @@ interface PartitionResult {
  * - 10: uses topic IDs instead of names.
  */
 export function offsetCommitHandler({ coordinator, topics }: GroupApiPorts): Handler<'OffsetCommit'> {
-  return async (request, { apiVersion }) => {
+  return async (request, { apiVersion, connection }) => {
     const usesTopicIds = apiVersion >= TOPIC_IDS_SINCE
     return commitExistingPartitions(request.topics, usesTopicIds, topics, async (offsets) => {
       const command: CommitCommand = {
         kind: 'commit',
+        user: connection.principal.name,
         groupId: request.groupId,
         generation: request.generationIdOrMemberEpoch,
         memberId: request.memberId,

@@ -59,7 +59,7 @@ export function shareGroupHandlers(ports: GroupApiPorts) {
 /** Runs a heartbeat. An assignment is returned only after its topics have share state. */
 async function heartbeat(ports: GroupApiPorts, request: HeartbeatRequest, context: RequestContext) {
   const { coordinator, topics } = ports
-  const result = await runHeartbeat(ports, request, (group, decision) =>
+  const result = await runHeartbeat(ports, request, context, (group, decision) =>
     shareHeartbeat(group, request, clientOf(context), decision),
   )
   if ('errorCode' in result) return result

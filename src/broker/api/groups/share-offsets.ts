@@ -48,11 +48,17 @@ async function runOnGroup<Result>(
  * Starts a change of a share group's offsets: reads the version of its state, and then checks that the group
  * is empty. A member that joins after the check raises the version, which fences the change (ADR 61).
  */
-async function beginChange(ports: GroupApiPorts, groupId: string, ifMissing: 'create' | 'ignore' | 'fail') {
+async function beginChange(
+  ports: GroupApiPorts,
+  groupId: string,
+  ifMissing: 'create' | 'ignore' | 'fail',
+  creator?: string,
+) {
   const offsets = await openShareOffsets(ports, groupId)
   const summary = checkShareGroupId(groupId) ?? (await offsets.summary())
   if ('errorCode' in summary) return summary
   return runOnGroup(ports, groupId, (entry, decision) => {
+    if (creator !== undefined) entry.chargeTo(creator)
     const group = SHARE_GROUP.open(entry, ifMissing !== 'fail')
     if ('errorCode' in group) return group
     if (group.members.size > 0)
@@ -91,7 +97,12 @@ export async function alterShareOffsets(
     },
   )
   const hasKnownTopic = responses.some(({ topicId }) => topicId !== ZERO_UUID)
-  const change = await beginChange(ports, request.groupId, hasKnownTopic ? 'create' : 'ignore')
+  const change = await beginChange(
+    ports,
+    request.groupId,
+    hasKnownTopic ? 'create' : 'ignore',
+    connection.principal.name,
+  )
   if ('errorCode' in change) return change
   const origin = { principal: connection.principal }
   return (await change.offsets.reset(change.summary, [...resets.values()], origin)) ?? { responses }

@@ -32,7 +32,7 @@ export function streamsGroupHandlers(
       const client = { connectionId: context.connection.id, ...clientOf(context) }
       const result =
         validateHeartbeat(request) ??
-        (await runHeartbeat(ports, request, (group, decision) =>
+        (await runHeartbeat(ports, request, context, (group, decision) =>
           streamsHeartbeat(group, request, client, decision),
         ))
       if ('errorCode' in result) return { ...defaultStreamsGroupHeartbeatResponse(), ...result }

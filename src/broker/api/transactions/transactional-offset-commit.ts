@@ -21,10 +21,10 @@ const IMPLICIT_ADD_SINCE = 5
  *   AddOffsetsToTxn first (G8).
  */
 export function txnOffsetCommitHandler(ports: TransactionApiPorts): Handler<'TxnOffsetCommit'> {
-  return async (request, { apiVersion }) => {
+  return async (request, { apiVersion, connection }) => {
     const topics = request.topics.map((topic) => ({ ...topic, topicId: ZERO_UUID }))
     return commitExistingPartitions(topics, false, ports.topics, (offsets) =>
-      commitOffsets(ports, request, offsets, apiVersion),
+      commitOffsets(ports, request, offsets, apiVersion, connection.principal.name),
     )
   }
 }
@@ -38,6 +38,7 @@ async function commitOffsets(
   request: TxnOffsetCommitRequest,
   offsets: readonly OffsetToCommit[],
   apiVersion: number,
+  user: string,
 ): Promise<number | readonly number[]> {
   if (request.groupId === '') return ERROR_CODES.INVALID_GROUP_ID
   const index = ports.groups.host.partitionOf(request.groupId)
@@ -61,6 +62,7 @@ async function commitOffsets(
     if (partition.producers.isFenced(producerId, producerEpoch)) return ERROR_CODES.INVALID_PRODUCER_EPOCH
     const reply = await ports.groups.commitByName({
       kind: 'transactional-commit',
+      user,
       groupId: request.groupId,
       producerId,
       producerEpoch,

@@ -24,6 +24,8 @@ export interface GroupConfig {
   readonly groupRecordBytesMax: number
   /** The memory limit for all groups on a broker, including their committed offsets. */
   readonly memoryBytesMax: number
+  /** Returns the percentage that a user may take of the group memory that others leave free. Default: 100. */
+  readonly userMemoryPercent?: (user: string) => number
   readonly offsetsRetentionMs: number
   readonly offsetsRetentionCheckMs: number
 }

@@ -266,8 +266,9 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
   ): GroupReply | null {
     const errorReply = command.kind === 'join' ? validateJoin(command, this.#config) : null
     if (errorReply !== null) return errorReply
-    if (this.#groups.get(command.groupId)?.heartbeatGroup?.handleClassic(command, requestId, decision))
-      return null
+    const group = this.#groups.get(command.groupId)
+    if ('user' in command) group?.chargeTo(command.user)
+    if (group?.heartbeatGroup?.handleClassic(command, requestId, decision)) return null
     if (command.kind === 'join') return this.#join(command, requestId, decision)
     if (command.kind === 'sync') return this.#sync(command, requestId, decision)
     return command.kind === 'leave' ? this.#leave(command, decision) : this.#heartbeat(command, decision)
@@ -277,6 +278,7 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     const isNew = command.memberId === ''
     const group = isNew ? this.#getOrCreateGroup(command.groupId) : this.#groups.get(command.groupId)
     if (group === undefined) return joinFailure('UNKNOWN_MEMBER_ID', command.memberId)
+    if (command.user !== undefined) group.chargeTo(command.user)
     joinGroup(group, command, requestId, decision)
     this.#removeIfDeadAndUnchanged(group, decision)
     return null
@@ -316,6 +318,7 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     if (group === undefined && command.generation >= 0)
       return { ...commitFailure(command, 'GROUP_ID_NOT_FOUND'), isGroupMissing: true }
     group ??= this.#getOrCreateGroup(command.groupId)
+    if (command.user !== undefined) group.chargeTo(command.user)
     if (this.mayHoldNewerTopics && command.offsets.some((offset) => replacesOtherTopic(group, offset)))
       return commitFailure(command, 'COORDINATOR_LOAD_IN_PROGRESS')
     const reply =

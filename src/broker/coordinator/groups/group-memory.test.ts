@@ -326,3 +326,17 @@ describe('client disconnect while a request is parked', () => {
     expect(fixture.machine.groups.get('g')!.members.size).toBe(1)
   })
 })
+
+test('one user cannot take the memory that other users need to join and commit', () => {
+  const fixture = new GroupMachineFixture({ memoryBytesMax: MEMORY_BYTES, userMemoryPercent: () => 50 })
+  let count = 0
+  const join = (user: string) => fixture.request<'join'>(joinOf({ groupId: `g${count++}`, user })).error
+  const commit = (user: string) =>
+    fixture.request<'commit'>(commitOf({ groupId: `g${count++}`, user, offsets: [offsetOf(0, 1)] })).errors[0]
+  while (join('mallory') === 'NONE');
+  while (commit('mallory') === 'NONE');
+  expect(fixture.memory.total.usedBytes / MEMORY_BYTES).toBeCloseTo(0.5, 1)
+  expect([join('mallory'), join('ann'), commit('ann')]).toEqual(['COORDINATOR_NOT_AVAILABLE', 'NONE', 'NONE'])
+  fixture.machine.close()
+  expect(fixture.memory.fitsUser('mallory', MEMORY_BYTES / 2)).toBe(true)
+})

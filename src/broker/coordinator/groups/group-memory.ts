@@ -34,24 +34,32 @@ const CHARACTER_BYTES = 2
 /**
  * Tracks and limits the memory of a broker's consumer groups: members and their metadata, pending member IDs
  * and committed offsets. There is one limit for all groups, and each group has child accounts with smaller
- * limits.
+ * limits. A user's groups may take a percentage of the memory that other users leave free (ADR 49).
  */
 export class GroupMemory {
   readonly total: ByteAccount
   /** The account for committed offsets, which also count towards the broker's total. */
   readonly offsets: ByteAccount
-  readonly #bytesMax: number
+  readonly #root: GroupMemory
+  readonly #userPercent: UserPercent
+  readonly #bytesByUser = new Map<string, number>()
 
-  private constructor(bytesMax: number, total: ByteAccount, offsets: ByteAccount) {
-    this.#bytesMax = bytesMax
+  private constructor(
+    total: ByteAccount,
+    offsets: ByteAccount,
+    userPercent: UserPercent,
+    root?: GroupMemory,
+  ) {
     this.total = total
     this.offsets = offsets
+    this.#userPercent = userPercent
+    this.#root = root ?? this
   }
 
   /** Creates the root account for all consumer groups of a broker. */
-  static create(bytesMax: number): GroupMemory {
+  static create(bytesMax: number, userPercent: UserPercent = () => 100): GroupMemory {
     const total = new ByteAccount(bytesMax)
-    return new GroupMemory(bytesMax, total, new ByteAccount(bytesMax * OFFSETS_SHARE, total))
+    return new GroupMemory(total, new ByteAccount(bytesMax * OFFSETS_SHARE, total), userPercent)
   }
 
   /**
@@ -61,29 +69,77 @@ export class GroupMemory {
   createChild(): GroupMemory {
     const total = new ByteAccount(Number.POSITIVE_INFINITY, this.total)
     const offsets = new ByteAccount(Number.POSITIVE_INFINITY, this.offsets)
-    return new GroupMemory(this.#bytesMax, total, offsets)
+    return new GroupMemory(total, offsets, this.#userPercent, this)
   }
 
-  /** Creates the memory account for the members of one group. */
-  createMembersAccount(): ByteAccount {
-    return new ByteAccount(this.#bytesMax * GROUP_MEMBERS_SHARE, this.total)
+  /** Creates the memory accounts of one group: for its members, its committed offsets, and everything else. */
+  createGroupAccounts(): Readonly<Record<'members' | 'offsets' | 'overhead', GroupAccount>> {
+    const { capacityBytes } = this.#root.total
+    return {
+      members: new GroupAccount(capacityBytes * GROUP_MEMBERS_SHARE, this.total, this),
+      offsets: new GroupAccount(capacityBytes * GROUP_OFFSETS_SHARE, this.offsets, this),
+      overhead: new GroupAccount(Number.POSITIVE_INFINITY, this.total, this),
+    }
   }
 
-  /** Creates the memory account for the committed offsets of one group. */
-  createOffsetsAccount(): ByteAccount {
-    return new ByteAccount(this.#bytesMax * GROUP_OFFSETS_SHARE, this.offsets)
+  /** Returns whether a user's groups on this broker may grow by `bytes`. */
+  fitsUser(user: string, bytes: number): boolean {
+    const { capacityBytes, usedBytes } = this.#root.total
+    const userBytes = this.#root.#bytesByUser.get(user) ?? 0
+    return userBytes + bytes <= ((capacityBytes - usedBytes + userBytes) * this.#userPercent(user)) / 100
+  }
+
+  /** Counts group memory towards a user's share, or releases it if `bytes` is negative. */
+  chargeUser(user: string, bytes: number): void {
+    const userBytes = (this.#bytesByUser.get(user) ?? 0) + bytes
+    if (userBytes === 0) this.#bytesByUser.delete(user)
+    else this.#bytesByUser.set(user, userBytes)
+    if (this.#root !== this) this.#root.chargeUser(user, bytes)
   }
 
   clear(): void {
     this.total.clear()
     this.offsets.clear()
+    for (const [user, bytes] of this.#bytesByUser) this.chargeUser(user, -bytes)
+  }
+}
+
+/** Returns the percentage that a user may take of the group memory that other users leave free. */
+type UserPercent = (user: string) => number
+
+/** A memory account of one group, which also counts towards a user's share once that user is known. */
+export class GroupAccount extends ByteAccount {
+  readonly #memory: GroupMemory
+  #user: string | null = null
+
+  constructor(capacityBytes: number, parent: ByteAccount, memory: GroupMemory) {
+    super(capacityBytes, parent)
+    this.#memory = memory
+  }
+
+  /** Charges the account's current and future bytes to a user. Only the first call has an effect. */
+  chargeTo(user: string): void {
+    if (this.#user !== null) return
+    this.#user = user
+    this.#memory.chargeUser(user, this.usedBytes)
+  }
+
+  override fits(bytes: number): boolean {
+    return (
+      super.fits(bytes) && (bytes <= 0 || this.#user === null || this.#memory.fitsUser(this.#user, bytes))
+    )
+  }
+
+  override add(bytes: number): void {
+    super.add(bytes)
+    if (this.#user !== null) this.#memory.chargeUser(this.#user, bytes)
   }
 }
 
 /**
  * Returns NONE if a group's memory account can grow by `bytes`. Returns `groupLimitError`, which clients
  * treat as fatal, if the group's own limit is reached, and the retriable COORDINATOR_NOT_AVAILABLE if the
- * broker-wide limit is reached.
+ * user's share or the broker-wide limit is reached.
  */
 export function checkGroupMemory(account: ByteAccount, bytes: number, groupLimitError: ErrorName): ErrorName {
   if (!account.fitsLocally(bytes)) return groupLimitError

@@ -122,6 +122,8 @@ export type ClassicCommand = JoinCommand | SyncCommand | HeartbeatCommand | Leav
 /** A JoinGroup request. The reply is delayed until the next generation starts. */
 export interface JoinCommand {
   readonly kind: 'join'
+  /** The user whose share of the group memory is charged. */
+  readonly user?: string
   readonly canDescribe?: TopicVisibility
   readonly groupId: string
   /** Empty to request a new member ID. */
@@ -152,6 +154,8 @@ export interface JoinCommand {
  */
 export interface SyncCommand extends MemberCommand {
   readonly kind: 'sync'
+  /** The user whose share of the group memory is charged. */
+  readonly user?: string
   readonly canDescribe?: TopicVisibility
   /** The protocol type in the SyncGroup request, or null if the client sent none. */
   readonly protocolType: string | null
@@ -187,6 +191,8 @@ export interface OffsetToCommit {
 /** A non-transactional OffsetCommit request. */
 export interface CommitCommand extends MemberCommand {
   readonly kind: 'commit'
+  /** The user whose share of the group memory is charged. */
+  readonly user?: string
   /** How long to keep the offsets, or -1 to use the broker's retention. */
   readonly retentionMs: number
   /** True if the request version is too old for members of consumer and streams groups. */
@@ -200,6 +206,8 @@ export interface CommitCommand extends MemberCommand {
  */
 export interface TransactionalCommitCommand extends MemberCommand {
   readonly kind: 'transactional-commit'
+  /** The user whose share of the group memory is charged. */
+  readonly user?: string
   readonly producerId: number
   readonly producerEpoch: number
   readonly offsets: readonly OffsetToCommit[]

@@ -1,5 +1,5 @@
 import { assert } from '../../../base/assert.ts'
-import { ByteAccount } from '../../../base/byte-account.ts'
+import type { ByteAccount } from '../../../base/byte-account.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import { type GroupChurn, type JoinPhase, NO_CHURN } from './classic/join-phase.ts'
 import { type Member, memberFromRecord, protocolMetadata, toMemberRecord } from './classic/member.ts'
@@ -7,6 +7,7 @@ import { PendingMembers } from './classic/pending-members.ts'
 import { CONSUMER_PROTOCOL_TYPE, parseSubscribedTopics } from './classic/subscription.ts'
 import type { GroupDecisionBuilder } from './group-decision-builder.ts'
 import {
+  type GroupAccount,
   type GroupMemory,
   groupBytes,
   groupRecordBytes,
@@ -99,13 +100,16 @@ export class Group {
   #record: GroupRecord | null = null
   /** The memory account for the group object, its persisted record and its subscribed topics. */
   readonly #overheadMemory: ByteAccount
+  readonly #accounts: readonly GroupAccount[]
 
   constructor(id: string, memory: GroupMemory) {
     this.id = id
-    this.memberMemory = memory.createMembersAccount()
+    const { members, offsets, overhead } = memory.createGroupAccounts()
+    this.#accounts = [members, offsets, overhead]
+    this.memberMemory = members
     this.pendingMembers = new PendingMembers(this.memberMemory)
-    this.offsets = new GroupOffsetStore(memory.createOffsetsAccount())
-    this.#overheadMemory = new ByteAccount(Number.POSITIVE_INFINITY, memory.total)
+    this.offsets = new GroupOffsetStore(offsets)
+    this.#overheadMemory = overhead
     this.#overheadMemory.add(groupBytes(id))
   }
 
@@ -148,9 +152,15 @@ export class Group {
 
   /** Releases the group's memory accounts. Call this when the group is removed. */
   releaseMemory(): void {
-    this.memberMemory.clear()
-    this.offsets.memory.clear()
-    this.#overheadMemory.clear()
+    for (const account of this.#accounts) account.clear()
+  }
+
+  /**
+   * Counts the group's memory towards the share of the first user that joins it or commits to it. Kafka's records
+   * have no field for the user, so a new coordinator learns it from the next request.
+   */
+  chargeTo(user: string): void {
+    for (const account of this.#accounts) account.chargeTo(user)
   }
 
   /**
