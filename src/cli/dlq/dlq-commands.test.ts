@@ -169,6 +169,16 @@ describe('dlq redrive', () => {
     expect(await valuesIn('notes')).toEqual(['x'])
   })
 
+  it("does not trust a topic that only shares the consumer group's name", async () => {
+    await cli('topic create billing')
+    await cli('produce billing.dlq --from-json', {
+      value: 'x',
+      headers: { '__connect.errors.topic': 'billing' },
+    })
+    expect((await cli('dlq redrive billing.dlq')).exitCode).toBe(1)
+    expect(await valuesIn('billing')).toEqual([])
+  })
+
   it('prints a single error if the records are not dead letters', async () => {
     await cli('produce orders --from-json', { value: 'x' }, { value: 'y' })
     const { exitCode, notes } = await cli('dlq redrive orders')

@@ -102,7 +102,7 @@ export function addRedriveCommand(group: CliCommand): void {
     .option('--dry-run', 'show how many dead-lettered records would go to each topic, without writing them')
     .kafkaAction(dlqRedrive)
     .details(
-      "Records that the millrace/consumer library dead-lettered go to that consumer group's retry topic. Other records go to the source topic named in their headers. By default, NAME.dlq is redriven only to NAME and NAME.retry. Confirm other destinations with --only-to. Progress is committed in the same transaction as the records, so you can safely run the command again after an interruption.",
+      "Records that the millrace/consumer library dead-lettered go to that consumer group's retry topic. Other records go to the source topic named in their headers. By default, NAME.dlq is redriven only to NAME.retry if it exists, otherwise to NAME. Confirm other destinations with --only-to. Progress is committed in the same transaction as the records, so you can safely run the command again after an interruption.",
     )
     .examples(
       'millrace dlq redrive billing.dlq --dry-run',

@@ -110,8 +110,14 @@ function countReasons(samples: readonly ConsumedRecord[]): { reason: string; cou
   return [...counts].map(([reason, count]) => ({ reason, count })).sort((a, b) => b.count - a.count)
 }
 
-/** Returns the redrive destinations that a dead-letter topic's name implies: NAME and NAME.retry for NAME.dlq. */
-export function impliedDestinations(topic: string): string[] {
+/**
+ * Returns the redrive destinations that the name NAME.dlq implies. If NAME.retry exists, NAME is a consumer group,
+ * whose members may have no access to a topic of the same name.
+ */
+export async function impliedDestinations(cluster: Cluster, topic: string): Promise<string[]> {
   const name = topic.replace(DEAD_LETTER_TOPIC_NAME, '')
-  return name === topic ? [] : [name, `${name}.retry`]
+  if (name === topic) return []
+  const retryTopic = `${name}.retry`
+  const [retry] = await cluster.describeTopics([retryTopic])
+  return retry?.errorCode === 0 ? [retryTopic] : [name, retryTopic]
 }

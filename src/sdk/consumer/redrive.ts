@@ -99,6 +99,8 @@ export class Redrive {
   /** The transactional producer, or null in a dry run. */
   #producer: TransactionalProducer | null = null
   #isStopped = false
+  /** The destinations that a dead letter's headers may select. */
+  #confirmed: readonly string[] = []
   /** The number of redriven records per target topic. */
   readonly counts = new Map<string, number>()
   /** The number of records that were skipped because their target topic is unknown. */
@@ -125,6 +127,7 @@ export class Redrive {
     const { to, dryRun: isDryRun = false } = this.#options
     await findTopic(cluster, this.#topic)
     if (to !== undefined) await findTopic(cluster, to)
+    this.#confirmed = this.#options.onlyTo ?? (await impliedDestinations(cluster, this.#topic))
     // Fence any concurrent redrive before reading the progress.
     if (!isDryRun)
       this.#producer = await TransactionalProducer.open(
@@ -297,8 +300,7 @@ export class Redrive {
   }
 
   #isConfirmed(destination: string): boolean {
-    const { to, onlyTo = impliedDestinations(this.#topic) } = this.#options
-    return destination === to || onlyTo.includes(destination)
+    return destination === this.#options.to || this.#confirmed.includes(destination)
   }
 
   /** Waits for the pending sends and commits the transaction, unless a send failed. */

@@ -110,7 +110,7 @@ export const REDRIVE_REQUEST = exactObject('RedriveRequest', {
     },
     only_to: arrayOf(
       TEXT,
-      'Redrive only the records with one of these destinations. Others stay pending. Default for `NAME.dlq`: `NAME` and `NAME.retry`.',
+      'Redrive only the records with one of these destinations. Others stay pending. Default for `NAME.dlq`: `NAME.retry` if it exists, otherwise `NAME`.',
       { maxItems: 1000 },
     ),
     copy_from: arrayOf(

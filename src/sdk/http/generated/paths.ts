@@ -976,7 +976,7 @@ export type RedriveRequest = {
   "reason"?: string
   /** The destination. Default: each record's `redrive_topic`. */
   "to"?: string
-  /** Redrive only the records with one of these destinations. Others stay pending. Default for `NAME.dlq`: `NAME` and `NAME.retry`. */
+  /** Redrive only the records with one of these destinations. Others stay pending. Default for `NAME.dlq`: `NAME.retry` if it exists, otherwise `NAME`. */
   "only_to"?: (string)[]
   /** With `to`, the topics from which to copy the records that a share group's dead letters refer to. Default: none. */
   "copy_from"?: (string)[]
