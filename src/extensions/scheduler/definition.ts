@@ -51,7 +51,7 @@ export const OVERLAP_POLICIES = [
 ] as const
 export type OverlapPolicy = (typeof OVERLAP_POLICIES)[number]
 
-const YEAR_MS = 366 * 86_400_000
+export const YEAR_MS = 366 * 86_400_000
 const TEXT_LENGTH_MAX = 65_536
 const MISFIRE = exactObject('Misfire', {
   description: 'How to handle schedule runs that were missed because no broker was available.',
@@ -106,18 +106,21 @@ const TARGET = exactObject('ScheduleTarget', {
 
 const RETRY = exactObject('Retry', {
   description:
-    'The retry policy for failed schedule runs. Requires a target with `worker` or `lease_ms`, because only those runs report an outcome.',
+    'The retry policy for failed jobs and schedule runs. A schedule needs a target with `worker` or `lease_ms`, because only those runs report an outcome.',
   properties: {
-    attempts: integer('The maximum number of attempts per schedule run, including the first. Default: 3.', {
-      minimum: 1,
-      maximum: 100,
-    }),
+    attempts: integer(
+      'The maximum number of attempts per job or schedule run, including the first. Default: 3.',
+      {
+        minimum: 1,
+        maximum: 100,
+      },
+    ),
     delay_ms: integer(
-      'The delay before the first retry of a failed schedule run, in milliseconds. It doubles with each retry. Default: 10 seconds.',
+      'The delay before the first retry of a failed job or schedule run, in milliseconds. It doubles with each retry. Default: 10 seconds.',
       { minimum: 0, maximum: YEAR_MS },
     ),
     delay_max_ms: integer(
-      'The maximum delay between retries of a failed schedule run, in milliseconds. Default: 1 hour.',
+      'The maximum delay between retries of a failed job or schedule run, in milliseconds. Default: 1 hour.',
       { minimum: 0, maximum: YEAR_MS },
     ),
   },

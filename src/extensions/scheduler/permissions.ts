@@ -2,6 +2,7 @@ import { autoCreatedTopicPermissions, type Owner } from '../../security/model/ow
 import type { Permission } from '../../security/model/permissions.ts'
 import type { DenialOf } from '../../state-machine/service/service-access.ts'
 import type { ScheduleDefinition, ScheduleTarget } from './definition.ts'
+import type { QueueSettings } from './queue-settings.ts'
 import { type DependencyGraph, dependenciesOf } from './state/dag/dependencies.ts'
 
 /**
@@ -30,6 +31,11 @@ export function scheduleOwnerPermissions({
     ...(worker === undefined ? [] : [workerGroupPermission(worker)]),
     ...upstream.map(({ id }): Permission => ({ operation: 'describe', type: 'schedule', name: id })),
   ]
+}
+
+/** Returns the permissions that a job queue's owner needs to write its dead letters. */
+export function queueOwnerPermissions({ dead_letter: topic }: QueueSettings): readonly Permission[] {
+  return topic === undefined ? [] : autoCreatedTopicPermissions(topic)
 }
 
 /**
