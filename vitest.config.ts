@@ -61,6 +61,7 @@ const SLOW = [
  */
 const LONG = [
   ...SLOW,
+  'test/sdk/',
   'test/integration/embedded/',
   'test/interop/',
   'src/extensions/scheduler/state/fire-times.',
@@ -82,6 +83,9 @@ const UNIT = readdirSync(new URL('src', import.meta.url), { recursive: true })
         readFileSync(new URL(path, import.meta.url), 'utf8'),
       ),
   )
+
+/** The tests of `npm run test:sdk`, which install the Python and Java SDKs with pip and Maven. */
+const SDK = ['test/sdk/python.test.ts', 'test/sdk/java.test.ts']
 
 /** The tests of the web console, which need Chromium. */
 const BROWSER = ['test/console/*.test.ts']
@@ -133,7 +137,7 @@ export default defineConfig({
         test: {
           name: 'shared',
           include: ['{src,scripts,bench,test}/**/*.test.ts'],
-          exclude: [...UNIT, ...ISOLATED, ...SLOW, ...BROWSER],
+          exclude: [...UNIT, ...ISOLATED, ...SLOW, ...SDK, ...BROWSER],
           ...SHARED_PROCESS,
         },
       },
@@ -147,6 +151,10 @@ export default defineConfig({
           testTimeout: 180_000,
           ...SHARED_PROCESS,
         },
+      },
+      {
+        extends: true,
+        test: { name: 'sdk', include: SDK, maxConcurrency: 12, testTimeout: 120_000, hookTimeout: 300_000 },
       },
       { extends: true, test: { name: 'slow', include: SLOW, testTimeout: 240_000, execArgv: LARGE_HEAP } },
     ],

@@ -214,7 +214,8 @@ export class MultiAuthBroker {
   }
 }
 
-async function writeCertificates(directory: string): Promise<void> {
+/** Writes `ca.pem`, and `NAME.key`, `NAME.crt` and `NAME.pem` for `server` and each user. */
+export async function writeCertificates(directory: string): Promise<void> {
   const now = Date.now()
   const validity = { notBefore: new Date(now - DAY_MS), notAfter: new Date(now + DAY_MS) }
   const authority = await createCertificateAuthority({ name: 'authority', ...validity })

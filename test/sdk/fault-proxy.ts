@@ -1,0 +1,85 @@
+import { once } from 'node:events'
+import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { buffer } from 'node:stream/consumers'
+
+interface ProxiedRequest {
+  /** The method, the path and the body, separated by spaces. */
+  readonly text: string
+  readonly receivedAtMs: number
+}
+
+/** `drop-response` lets the broker apply the request. The other faults do not forward it. */
+type Fault =
+  | 'drop-response'
+  | 'disconnect'
+  | 'hang'
+  | { readonly status: number; readonly headers?: Record<string, string>; readonly body?: string }
+
+/** An HTTP proxy in front of a broker, which records requests and injects faults. */
+export class FaultProxy {
+  readonly requests: ProxiedRequest[] = []
+  /** The fault for all new requests. */
+  fault: Fault | undefined
+  readonly #oneTimeFaults = new Map<RegExp, Fault>()
+  readonly #server = createServer()
+
+  static async open(targetUrl: string): Promise<FaultProxy> {
+    const proxy = new FaultProxy()
+    proxy.#server.keepAliveTimeout = 0
+    proxy.#server.on('request', (incoming, outgoing) => {
+      proxy.#handle(targetUrl, incoming, outgoing).catch(() => outgoing.destroy())
+    })
+    await once(proxy.#server.listen(0, '127.0.0.1'), 'listening')
+    return proxy
+  }
+
+  get url(): string {
+    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`
+  }
+
+  /** Injects a fault into the next request whose text matches. */
+  failOnce(pattern: RegExp, fault: Fault): void {
+    this.#oneTimeFaults.set(pattern, fault)
+  }
+
+  /** Returns the number of requests so far whose text matches. */
+  count(pattern: RegExp): number {
+    return this.requests.filter(({ text }) => pattern.test(text)).length
+  }
+
+  disconnectAll(): void {
+    this.#server.closeAllConnections()
+  }
+
+  close(): void {
+    this.#server.close().closeAllConnections()
+  }
+
+  async #handle(targetUrl: string, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+    const { method, url: path, headers } = incoming
+    const body = await buffer(incoming)
+    const text = `${method} ${path} ${body}`
+    this.requests.push({ text, receivedAtMs: performance.now() })
+    const fault = this.#takeFault(text)
+    if (fault === 'hang') return
+    if (fault === 'disconnect') return void outgoing.destroy()
+    if (typeof fault === 'object') return void outgoing.writeHead(fault.status, fault.headers).end(fault.body)
+
+    const forwarded = request(targetUrl, { method, path, headers, agent: false }, (response) => {
+      if (fault === 'drop-response') outgoing.destroy()
+      else response.pipe(outgoing.writeHead(response.statusCode!, response.headers))
+    })
+    forwarded.on('error', () => outgoing.destroy()).end(body)
+    outgoing.on('close', () => forwarded.destroy())
+  }
+
+  #takeFault(text: string): Fault | undefined {
+    for (const [pattern, fault] of this.#oneTimeFaults)
+      if (pattern.test(text)) {
+        this.#oneTimeFaults.delete(pattern)
+        return fault
+      }
+    return this.fault
+  }
+}

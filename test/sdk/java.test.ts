@@ -1,0 +1,33 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { beforeAll, describe } from 'vitest'
+import { JVM_FAST_START_FLAGS } from '../support/clients/client-generator.ts'
+import { findJava } from '../support/clients/external-clients.ts'
+import { run } from '../support/runtime/child-process.ts'
+import { packageRoot } from '../support/runtime/package-root.ts'
+import { testDirectory } from '../support/runtime/test-directory.ts'
+import { describeScenarios } from './describe-scenarios.ts'
+
+const java = findJava()
+const SDK = join(packageRoot, 'sdk/java')
+const BUILD_OPTIONS = {
+  environment: { JAVA_TOOL_OPTIONS: JVM_FAST_START_FLAGS.join(' ') },
+  timeoutMs: 240_000,
+}
+
+describe.skipIf(java.missing)(`the Java SDK, with ${java.title}`, () => {
+  let classPath: string
+
+  // `mvn install` also runs the SDK's own tests and checks.
+  beforeAll(async () => {
+    const directory = testDirectory()
+    const dependencies = join(directory, 'dependencies')
+    const goals = ['install', 'dependency:build-classpath', `-Dmdep.outputFile=${dependencies}`]
+    await run('mvn', ['-q', '-B', '-f', SDK, ...goals], BUILD_OPTIONS)
+    classPath = [directory, join(SDK, 'target/*'), readFileSync(dependencies, 'utf8')].join(':')
+    const driver = join(packageRoot, 'test/sdk/drivers/Driver.java')
+    await run('javac', ['-cp', classPath, '-d', directory, driver], BUILD_OPTIONS)
+  })
+
+  describeScenarios('scenarios', () => ['java', ...JVM_FAST_START_FLAGS, '-cp', classPath, 'Driver'])
+})

@@ -1,0 +1,29 @@
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { beforeAll, describe, it } from 'vitest'
+import { findPythonWith } from '../support/clients/external-clients.ts'
+import { run } from '../support/runtime/child-process.ts'
+import { packageRoot } from '../support/runtime/package-root.ts'
+import { describeScenarios } from './describe-scenarios.ts'
+
+const systemPython = findPythonWith('ensurepip', 'python3-venv')
+/** Kept between runs. pip reinstalls the SDK itself each time. */
+const VENV = join(packageRoot, 'dist/sdk-venv')
+const PYTHON = join(VENV, 'bin/python')
+const DRIVER = join(packageRoot, 'test/sdk/drivers/python.py')
+const IN_SDK = { directory: join(packageRoot, 'sdk/python'), timeoutMs: 240_000 }
+
+describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title}`, () => {
+  beforeAll(async () => {
+    if (!existsSync(join(VENV, 'bin/pip')))
+      await run(systemPython.command ?? 'python3', ['-m', 'venv', VENV], IN_SDK)
+    await run(PYTHON, ['-m', 'pip', 'install', '--quiet', '.[dev]'], IN_SDK)
+  })
+
+  it.each(['pytest', 'mypy', 'ruff check', 'ruff format --check'])('passes %s', async (tool) => {
+    await run(PYTHON, ['-m', ...tool.split(' ')], IN_SDK)
+  })
+
+  describeScenarios('sync', () => [PYTHON, DRIVER, 'sync'], { hasMiddleware: false })
+  describeScenarios('asyncio', () => [PYTHON, DRIVER, 'asyncio'])
+})

@@ -1,0 +1,58 @@
+import { expect } from 'vitest'
+import type { BrokerCluster } from '../../support/brokers/broker-cluster.ts'
+import { startCluster } from '../brokers.ts'
+import { eventually, type Fixture, type Scenarios } from './scenario.ts'
+
+const LOOP_COUNT = 4
+const JOB_COUNT = 40
+
+/** Fails the client's broker while it holds a lock and has increments, enqueues and jobs in flight. */
+async function expectFailover(
+  { connect, name, defer }: Fixture,
+  fail: (cluster: BrokerCluster) => unknown,
+): Promise<void> {
+  const { cluster, urls, send } = await startCluster()
+  defer(() => cluster.killAll())
+  const client = await connect({ urls, request_timeout_ms: 2_000, retry_timeout_ms: 45_000 })
+  const counter = { namespace: name, name: 'jobs' }
+  await client.call('counters.increment', { ...counter, by: '0' })
+  await client.call('queues.set', { name })
+  const holder = client.start('locks.hold', { name, owner: 'ann' })
+  const scope = await holder.next('started')
+  await eventually(async () =>
+    expect(await send('GET /v1/cluster/health')).toMatchObject({ healthy: true, live_brokers: 3 }),
+  )
+
+  const worker = client.start('jobs.work', { queue: name, concurrency: LOOP_COUNT })
+  let startedCount = 0
+  const runJobs = async (): Promise<void> => {
+    while (startedCount < JOB_COUNT) {
+      const payload = ++startedCount
+      await Promise.all([
+        client.enqueue(name, { payload }),
+        client.call('counters.increment', { ...counter, by: '1' }),
+      ])
+      const handler = await worker.next('started')
+      if (payload === JOB_COUNT / 2) await fail(cluster)
+      await client.finish(handler)
+    }
+  }
+  await Promise.all(Array.from({ length: LOOP_COUNT }, runJobs))
+  await client.stop(worker)
+
+  expect(await client.call('counters.get', counter)).toBe(String(JOB_COUNT))
+  expect(await client.call('queues.get', { name })).toMatchObject({
+    counts: { completed: JOB_COUNT, waiting: 0, delayed: 0, running: 0 },
+  })
+  expect(worker.events.started.map(({ attempt }) => attempt)).toEqual(Array(JOB_COUNT).fill(1))
+  expect(await client.call('locks.try', { name })).toBe(false)
+  await client.finish(scope)
+  await holder.result
+}
+
+export const FAILOVER_SCENARIOS: Scenarios = {
+  'loses and repeats nothing if its broker is killed': (fixture) =>
+    expectFailover(fixture, (cluster) => cluster.kill(1)),
+  'loses and repeats nothing if its broker is frozen': (fixture) =>
+    expectFailover(fixture, (cluster) => cluster.pause(1)),
+}

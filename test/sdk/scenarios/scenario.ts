@@ -1,0 +1,46 @@
+import { expect, vi } from 'vitest'
+import type { HttpBroker, SecureBroker } from '../brokers.ts'
+import type { Client, Fields } from '../driver.ts'
+import type { FaultProxy } from '../fault-proxy.ts'
+
+/** What one scenario works with. The brokers and the driver are shared with concurrent scenarios. */
+export interface Fixture {
+  /** A name for queues, locks and other resources that no other scenario uses. */
+  readonly name: string
+  readonly broker: HttpBroker
+  readonly secureBroker: SecureBroker
+  /** A client of `broker` with the default options. */
+  readonly client: Client
+  /** Creates another client. `urls` defaults to `broker`. */
+  connect(options: Fields): Promise<Client>
+  /** Creates a client in a process of its own, which the scenario may pause or kill. */
+  connectInNewProcess(): Promise<Client>
+  /** Creates a client that reaches `broker` only through a new proxy. */
+  connectViaProxy(options?: Fields): Promise<{ client: Client; proxy: FaultProxy }>
+  /** Registers a function to run after the scenario, also if it fails. */
+  defer(cleanUp: () => unknown): void
+}
+
+/** Scenarios by title. */
+export type Scenarios = Readonly<Record<string, (fixture: Fixture) => Promise<void>>>
+
+/** A lease that is short enough to wait for, and long enough to renew on a busy machine. */
+export const LEASE_MS = 4_000
+
+/** Longer than any test runs. */
+export const HOUR_MS = 3_600_000
+
+/** URLs that refuse connections. These ports are privileged and unassigned, so no other test binds them. */
+export const DEAD_URLS = ['http://127.0.0.1:4', 'http://127.0.0.1:6'] as const
+
+/** Repeats an assertion until it passes. */
+export function eventually(assertion: () => unknown): Promise<unknown> {
+  return vi.waitFor(assertion, { timeout: 40_000, interval: 100 })
+}
+
+/** Expects a call to fail with an SDK error of this kind, and resolves to the error. */
+export async function expectError(call: Promise<unknown>, kind: string): Promise<Error> {
+  const outcome = await call.catch((error: unknown) => error)
+  expect(outcome, String(outcome)).toMatchObject({ kind })
+  return outcome as Error
+}

@@ -1,0 +1,75 @@
+import { expect } from 'vitest'
+import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
+import { type SecureBroker, startHttpBroker, startSecureBroker } from '../brokers.ts'
+import { expectError, HOUR_MS, type Scenarios } from './scenario.ts'
+
+const tlsTo = ({ url, file }: SecureBroker) => ({ urls: [url], ca_file: file('ca.pem') })
+
+export const SECURITY_SCENARIOS: Scenarios = {
+  async 'authenticates with a password over TLS'({ connect, secureBroker, name }) {
+    const client = await connect({ ...tlsTo(secureBroker), username: 'admin', password: passwordOf('admin') })
+    expect(await client.call('locks.try', { name })).toBe(true)
+  },
+
+  async 'authenticates with a client certificate'({ connect, name, defer }) {
+    const broker = await startSecureBroker('SSL')
+    defer(broker.kill)
+    const identity = { cert_file: broker.file('admin.crt'), key_file: broker.file('admin.key') }
+    const client = await connect({ ...tlsTo(broker), ...identity })
+    expect(await client.call('locks.try', { name })).toBe(true)
+  },
+
+  async 'needs only write to enqueue and only read to work, until the API key is revoked'({
+    connect,
+    secureBroker,
+    name,
+  }) {
+    const createKey = (operation: string) =>
+      secureBroker.send('POST /v1/api-keys', { scope: [{ type: 'queue', name, operation }] })
+    const [writeKey, readKey] = [await createKey('write'), await createKey('read')]
+    const producer = await connect({ ...tlsTo(secureBroker), token: writeKey['key'] })
+    const consumer = await connect({ ...tlsTo(secureBroker), token: readKey['key'] })
+    await secureBroker.send(`PUT /v1/queues/${name}`, {})
+    await expectError(consumer.enqueue(name), 'PermissionDenied')
+    await expectError(producer.call('jobs.work', { queue: name }), 'PermissionDenied')
+
+    const job = await producer.enqueue(name)
+    const worker = consumer.start('jobs.work', { queue: name })
+    await consumer.finish(await worker.next('started'))
+    expect(await consumer.call('jobs.wait_for', job)).toMatchObject({ state: 'completed' })
+    await secureBroker.send(`DELETE /v1/api-keys/${readKey['id']}`)
+    await expectError(worker.result, 'Authentication')
+  },
+
+  async 'reports a wrong credential without revealing it'({ connect, secureBroker, name }) {
+    for (const credential of [{}, { token: 'mr_hidden' }, { username: 'alice', password: 'hidden' }]) {
+      const client = await connect({ ...tlsTo(secureBroker), ...credential, retry_timeout_ms: HOUR_MS })
+      const error = await expectError(client.enqueue(name), 'Authentication')
+      expect(error).toMatchObject({ status: 401, message: expect.not.stringContaining('hidden') })
+      await expectError(client.call('jobs.work', { queue: name }), 'Authentication')
+    }
+  },
+
+  async 'ends a wait for a lock or an election if a permission is missing'({ connect, secureBroker, name }) {
+    const client = await connect({ ...tlsTo(secureBroker), username: 'bob', password: passwordOf('bob') })
+    for (const op of ['locks.hold', 'locks.elect'])
+      await expectError(client.call(op, { name, owner: 'bob' }), 'PermissionDenied')
+  },
+
+  async 'does not retry an untrusted certificate, even in a worker'({ connect, secureBroker, name }) {
+    const client = await connect({ urls: [secureBroker.url], retry_timeout_ms: HOUR_MS })
+    expect((await expectError(client.enqueue(name), 'Millrace')).message).toContain('certificate')
+    await expectError(client.call('jobs.work', { queue: name }), 'Millrace')
+  },
+
+  async 'reports a full memory budget'({ connect, name, defer }) {
+    const broker = await startHttpBroker({ 'service.memory.bytes': '4194304' })
+    defer(broker.kill)
+    const client = await connect({ urls: [broker.url] })
+    await client.call('queues.set', { name })
+    const fill = async (): Promise<never> => {
+      for (;;) await client.call('jobs.enqueue_many', { queue: name, payloads: Array(500).fill(0) })
+    }
+    await expectError(fill(), 'QuotaExceeded')
+  },
+}

@@ -1,0 +1,165 @@
+import { expect } from 'vitest'
+import { WebhookReceiver } from '../../support/fakes/webhook-receiver.ts'
+import { eventually, expectError, HOUR_MS, type Scenarios } from './scenario.ts'
+
+export const SERVICE_SCENARIOS: Scenarios = {
+  async 'sets, gets, lists and deletes a rate limit'({ client, name }) {
+    await client.call('limits.set', { name, limit: 3, window_ms: HOUR_MS })
+    expect(await client.call('limits.get', { name })).toMatchObject({ name, limit: 3 })
+    expect(await client.call('limits.list')).toContainEqual(expect.objectContaining({ name }))
+    await client.call('limits.delete', { name })
+    await expectError(client.call('limits.get', { name }), 'NotFound')
+    await expectError(client.call('limits.check', { name, key: 'ann' }), 'NotFound')
+  },
+
+  async 'returns a rejected limit check as a result'({ client, name }) {
+    await client.call('limits.set', { name, limit: 3, window_ms: HOUR_MS })
+    const check = (key: string) => client.call('limits.check', { name, key, cost: 2 })
+    expect(await check('ann')).toMatchObject({ allowed: true, remaining: 1 })
+    const rejected = await check('ann')
+    expect(rejected).toMatchObject({ allowed: false, remaining: 1 })
+    expect(rejected['retry_after_ms']).toBeGreaterThan(HOUR_MS / 4)
+    expect(await check('bob')).toMatchObject({ allowed: true })
+  },
+
+  async 'releases the slot of a concurrency limit'({ client, name }) {
+    await client.call('limits.set', { name, limit: 1, algorithm: 'concurrency' })
+    const check = () => client.call('limits.check', { name, key: 'ann' })
+    const { lease } = await check()
+    expect(await check()).toMatchObject({ allowed: false })
+    await client.call('limits.release', { name, key: 'ann', lease })
+    expect(await check()).toMatchObject({ allowed: true })
+  },
+
+  async 'increments, resets and deletes a 64-bit counter'({ client, name: namespace }) {
+    const counter = { namespace, name: 'views' }
+    await client.call('counters.increment', { ...counter, by: '9007199254740995' })
+    expect(await client.call('counters.increment', { ...counter, by: '-2' })).toBe('9007199254740993')
+    expect(await client.call('counters.reset', counter)).toBe('9007199254740993')
+    expect(await client.call('counters.get', counter)).toBe('0')
+    await client.call('counters.delete', counter)
+    expect(await client.call('counters.list', { namespace })).toEqual([])
+  },
+
+  async 'escapes names in paths'({ client, name: namespace }) {
+    const counter = { namespace, name: '/a b+c/../%41?d=é#😀' }
+    await client.call('counters.increment', { ...counter, by: '7' })
+    expect(await client.call('counters.get', counter)).toBe('7')
+  },
+
+  async 'rejects names that would select another route'({ connectViaProxy }) {
+    const { client, proxy } = await connectViaProxy()
+    for (const name of ['', '.', '..'])
+      await expectError(client.call('queues.delete', { name }), 'InvalidRequest')
+    expect(proxy.requests).toEqual([])
+  },
+
+  async 'lists all pages'({ client, broker, name: namespace }) {
+    const counters = Array.from({ length: 1_100 }, (_, index) => ({ name: `a&b+${1_000 + index}` }))
+    await broker.send(`POST /v1/counters/${namespace}`, counters.slice(0, 1_000))
+    await broker.send(`POST /v1/counters/${namespace}`, counters.slice(1_000))
+    expect(await client.call('counters.list', { namespace })).toMatchObject(counters)
+  },
+
+  async 'manages a schedule'({ client, broker, name }) {
+    await client.call('schedules.set', { name, pattern: '@yearly', queue: name, value: 'report' })
+    expect(await client.call('schedules.get', { name })).toMatchObject({ pattern: '@yearly' })
+    expect(await client.call('schedules.list')).toContainEqual(expect.objectContaining({ id: name }))
+    await client.call('schedules.pause', { name })
+    expect(await broker.send(`GET /v1/schedules/${name}`)).toMatchObject({ state: { paused: true } })
+    await client.call('schedules.resume', { name })
+    expect(await broker.send(`GET /v1/schedules/${name}`)).toMatchObject({ state: { paused: false } })
+    await client.call('schedules.delete', { name })
+    await expectError(client.call('schedules.get', { name }), 'NotFound')
+  },
+
+  async "reports an invalid request with the broker's explanation"({ client, name }) {
+    const call = client.call('schedules.set', { name, pattern: '0 0 30 2 *', queue: name, value: '' })
+    const error = await expectError(call, 'InvalidRequest')
+    expect(error).toMatchObject({ status: 400, message: expect.stringContaining('would never run') })
+  },
+
+  async 'manages, tests and replays a webhook'({ client, broker, name, defer }) {
+    const receiver = await WebhookReceiver.open()
+    defer(() => receiver.close())
+    const url = `${receiver.url}/hook`
+    await broker.send('POST /v1/topics', { name, partition_count: 1 })
+    await client.call('webhooks.set', { name, url, topics: [name] })
+    expect(await client.call('webhooks.get', { name })).toMatchObject({ url })
+    expect(await client.call('webhooks.list')).toContainEqual(expect.objectContaining({ url }))
+    await client.call('webhooks.test', { name })
+    expect(receiver.received).toHaveLength(1)
+
+    await client.call('webhooks.pause', { name })
+    expect(await broker.send(`GET /v1/webhooks/${name}`)).toMatchObject({ state: { status: 'paused' } })
+    await client.call('webhooks.resume', { name })
+    await broker.send(`POST /v1/topics/${name}/records`, { value: '{"order":17}' })
+    await eventually(async () =>
+      expect(await client.call('webhooks.attempts', { name })).toMatchObject([{ state: 'delivered' }]),
+    )
+    await client.call('webhooks.replay', { name })
+    expect((await receiver.waitForRequests('/hook', 3))[2]).toMatchObject({ body: '{"order":17}' })
+    await client.call('webhooks.delete', { name })
+    await expectError(client.call('webhooks.get', { name }), 'NotFound')
+  },
+
+  async 'sets, gets, lists and deletes a queue'({ client, name }) {
+    await client.call('queues.set', { name })
+    await client.call('jobs.enqueue_many', { queue: name, payloads: [1, null] })
+    const { job } = await client.enqueue(name, { delay_ms: HOUR_MS })
+    expect(await client.call('queues.get', { name })).toMatchObject({
+      name,
+      counts: { waiting: 2, delayed: 1 },
+    })
+    expect(await client.call('jobs.list', { queue: name, state: 'delayed' })).toMatchObject([{ id: job }])
+    expect(await client.call('queues.list')).toContainEqual(expect.objectContaining({ name }))
+    await client.call('queues.delete', { name })
+    await expectError(client.call('queues.get', { name }), 'QueueNotFound')
+  },
+
+  async 'deduplicates jobs'({ client, name }) {
+    await client.call('queues.set', { name })
+    const enqueue = () =>
+      client.call('jobs.enqueue', { queue: name, payload: 1, deduplication_id: 'order-17' })
+    const { id, duplicate } = await enqueue()
+    expect(duplicate).toBe(false)
+    expect(await enqueue()).toMatchObject({ id, duplicate: true })
+  },
+
+  async 'cancels and retries a waiting job'({ client, name }) {
+    await client.call('queues.set', { name })
+    const job = await client.enqueue(name)
+    await expectError(client.call('jobs.retry', job), 'Conflict')
+    await client.call('jobs.cancel', job)
+    expect(await client.call('jobs.wait_for', job)).toMatchObject({ state: 'cancelled' })
+    await client.call('jobs.retry', job)
+    expect(await client.call('jobs.get', job)).toMatchObject({ state: 'waiting', payload: 'input' })
+    await expectError(client.call('jobs.get', { queue: name, job: 'unknown' }), 'NotFound')
+  },
+
+  async 'names an unknown queue in its error'({ client, name }) {
+    const error = await expectError(client.enqueue(name), 'QueueNotFound')
+    expect(error).toMatchObject({
+      status: 404,
+      type: 'queue-not-found',
+      message: expect.stringContaining(name),
+    })
+    await expectError(client.call('jobs.work', { queue: name }), 'QueueNotFound')
+  },
+
+  async 'accepts a payload of 256 KiB, and rejects larger ones'({ client, name }) {
+    await client.call('queues.set', { name })
+    const largest = 'é'.repeat(128 * 1_024 - 1)
+    await client.enqueue(name, { payload: largest })
+    for (const payload of [`${largest}x`, 'x'.repeat(4_000_000)]) {
+      await expectError(client.enqueue(name, { payload }), 'PayloadTooLarge')
+      await expectError(
+        client.call('jobs.enqueue_many', { queue: name, payloads: [1, payload] }),
+        'PayloadTooLarge',
+      )
+    }
+    const payloads = Array(20).fill(largest)
+    await expectError(client.call('jobs.enqueue_many', { queue: name, payloads }), 'PayloadTooLarge')
+    expect(await client.call('queues.get', { name })).toMatchObject({ counts: { waiting: 1 } })
+  },
+}

@@ -1,0 +1,234 @@
+import { expect } from 'vitest'
+import type { Client, Fields } from '../driver.ts'
+import { eventually, expectError, LEASE_MS, type Scenarios } from './scenario.ts'
+
+/** Creates a queue with one job, and starts a worker. Resolves when the handler runs. */
+async function startJob(client: Client, queue: string, workerOptions: Fields = {}) {
+  await client.call('queues.set', { name: queue, attempts: 3, retry_delay_ms: 100 })
+  const job = await client.enqueue(queue)
+  const worker = client.start('jobs.work', { queue, ...workerOptions })
+  return { job, worker, handler: await worker.next('started') }
+}
+
+export const WORKER_SCENARIOS: Scenarios = {
+  async 'cancels the handler of a paused worker, and keeps the result of its successor'({
+    client,
+    connectInNewProcess,
+    name,
+  }) {
+    const paused = await connectInNewProcess()
+    await client.call('queues.set', { name, retry_delay_ms: 100 })
+    await client.call('jobs.enqueue_many', { queue: name, payloads: [1, 2] })
+    const stale = paused.start('jobs.work', { queue: name, concurrency: 2, lease_ms: LEASE_MS })
+    const [finishing, blocked] = [await stale.next('started'), await stale.next('started')]
+    paused.signal('SIGSTOP')
+    const successor = client.start('jobs.work', { queue: name, concurrency: 2 })
+    const retries = [await successor.next('started'), await successor.next('started')]
+
+    const staleResult = paused.finish(finishing, { result: 'stale' })
+    paused.signal('SIGCONT')
+    await staleResult
+    await eventually(() => expect(stale.events.cancelled.map(({ work }) => work)).toContain(blocked.work))
+    await paused.stop(stale)
+    for (const retry of retries) {
+      expect(retry.token).toBeGreaterThan((retry.job === blocked.job ? blocked : finishing).token)
+      await client.finish(retry, { result: 'fresh' })
+      expect(await client.call('jobs.wait_for', { queue: name, job: retry.job })).toMatchObject({
+        attempt: 2,
+        result: 'fresh',
+      })
+    }
+  },
+
+  async 'renews the lease of a long job, also during a graceful stop'({ connectViaProxy, name }) {
+    const { client, proxy } = await connectViaProxy()
+    const { job, worker, handler } = await startJob(client, name, {
+      lease_ms: LEASE_MS,
+      stop_timeout_ms: 60_000,
+    })
+    const untouched = await client.enqueue(name)
+    await eventually(() => expect(proxy.count(/"renew"/)).toBeGreaterThanOrEqual(1))
+    const stopped = client.stop(worker)
+    await eventually(() => expect(proxy.count(/"renew"/)).toBeGreaterThanOrEqual(4))
+    await client.finish(handler)
+    await stopped
+    expect(await client.call('jobs.get', job)).toMatchObject({ state: 'completed', attempt: 1 })
+    expect(await client.call('jobs.get', untouched)).toMatchObject({ state: 'waiting', attempt: 0 })
+    expect(worker.events.started).toHaveLength(1)
+  },
+
+  async 'keeps a lease if one broker stops responding'({ connect, connectViaProxy, name }) {
+    const [{ proxy: frozen }, { proxy: healthy }] = [await connectViaProxy(), await connectViaProxy()]
+    const client = await connect({ urls: [frozen.url, healthy.url], request_timeout_ms: 30_000 })
+    const { job, worker, handler } = await startJob(client, name, { lease_ms: 1.5 * LEASE_MS })
+    frozen.fault = 'hang'
+    await eventually(() => expect(healthy.count(/"renew"/)).toBeGreaterThanOrEqual(2))
+    expect(worker.events.cancelled).toEqual([])
+    await client.finish(handler)
+    expect(await client.call('jobs.wait_for', job)).toMatchObject({ state: 'completed', attempt: 1 })
+  },
+
+  async 'cancels the handler during an outage, and continues afterwards'({
+    client: direct,
+    connectViaProxy,
+    name,
+  }) {
+    const { client, proxy } = await connectViaProxy({ retry_timeout_ms: 2_000 })
+    const { job, worker } = await startJob(client, name, { lease_ms: LEASE_MS, concurrency: 2 })
+    proxy.fault = 'disconnect'
+    proxy.disconnectAll()
+    await worker.next('cancelled')
+    await eventually(async () =>
+      expect(await direct.call('jobs.get', job)).not.toMatchObject({ state: 'running', attempt: 1 }),
+    )
+    proxy.fault = undefined
+    await client.finish(await worker.next('started'))
+    expect(await direct.call('jobs.wait_for', job)).toMatchObject({ state: 'completed', attempt: 2 })
+  },
+
+  async 'runs a job that arrives after a long poll has outlasted the lease'({ client, name }) {
+    await client.call('queues.set', { name })
+    const worker = client.start('jobs.work', { queue: name, lease_ms: LEASE_MS })
+    const job = await client.enqueue(name, { delay_ms: LEASE_MS + 500 })
+    await client.finish(await worker.next('started'))
+    expect(worker.events.cancelled).toEqual([])
+    expect(await client.call('jobs.wait_for', job)).toMatchObject({ state: 'completed', attempt: 1 })
+  },
+
+  async 'passes payloads and results unchanged'({ client, name }) {
+    await client.call('queues.set', { name })
+    const worker = client.start('jobs.work', { queue: name })
+    for (const value of [{ snake_case: [1.5, null, 'é😀\n"'], empty: null }, null, false, 0, '', '{}', []]) {
+      const payload = { camelCase: value }
+      const job = await client.enqueue(name, { payload })
+      const handler = await worker.next('started')
+      expect(handler).toMatchObject({ job: job.job, attempt: 1, payload })
+      await client.finish(handler, { result: value })
+      expect(await client.call('jobs.wait_for', job)).toMatchObject({
+        state: 'completed',
+        payload,
+        result: value,
+      })
+    }
+  },
+
+  async 'runs jobs by priority, then in order'({ client, name }) {
+    await client.call('queues.set', { name })
+    await client.call('jobs.enqueue_many', { queue: name, payloads: ['first', 'second'] })
+    await client.enqueue(name, { payload: 'urgent', priority: 5 })
+    const worker = client.start('jobs.work', { queue: name })
+    for (const payload of ['urgent', 'first', 'second']) {
+      const handler = await worker.next('started')
+      expect(handler.payload).toBe(payload)
+      await client.finish(handler)
+    }
+  },
+
+  async 'leases only as many jobs as it has free slots'({ client, name }) {
+    await client.call('queues.set', { name })
+    await client.call('jobs.enqueue_many', { queue: name, payloads: [1, 2, 3, 4, 5] })
+    const worker = client.start('jobs.work', { queue: name, concurrency: 3, stop_timeout_ms: 100 })
+    const [first] = await Promise.all([1, 2, 3].map(() => worker.next('started')))
+    expect(await client.call('queues.get', { name })).toMatchObject({ counts: { running: 3, waiting: 2 } })
+    await client.finish(first!)
+    await worker.next('started')
+    expect(await client.call('queues.get', { name })).toMatchObject({
+      counts: { running: 3, waiting: 1, completed: 1 },
+    })
+  },
+
+  async 'reports more results at once than fit in one request'({ client, name }) {
+    await client.call('queues.set', { name })
+    const payloads = [1, 2, 3, 4, 5, 6, 7, 8]
+    await client.call('jobs.enqueue_many', { queue: name, payloads })
+    const worker = client.start('jobs.work', { queue: name, concurrency: 8 })
+    const handlers = await Promise.all(payloads.map(() => worker.next('started')))
+    await Promise.all(handlers.map((handler) => client.finish(handler, { result: 'é'.repeat(125_000) })))
+    await client.stop(worker)
+    expect(await client.call('queues.get', { name })).toMatchObject({ counts: { completed: 8 } })
+  },
+
+  async 'retries a job whose handler throws, unless the error is non-retryable'({ client, name }) {
+    const { job, worker, handler } = await startJob(client, name)
+    await client.finish(handler, { throw: 'retryable' })
+    await client.finish(await worker.next('started'), { throw: 'non-retryable' })
+    expect(await client.call('jobs.wait_for', job)).toMatchObject({
+      state: 'failed',
+      attempt: 2,
+      error: expect.stringContaining('boom'),
+    })
+  },
+
+  async 'fails an attempt whose result is too large or not serializable'({ client, name }) {
+    await client.call('queues.set', { name, attempts: 1 })
+    const worker = client.start('jobs.work', { queue: name })
+    for (const outcome of [{ result: 'x'.repeat(2_000_000) }, { unserializable: true }]) {
+      const job = await client.enqueue(name)
+      await client.finish(await worker.next('started'), outcome)
+      expect(await client.call('jobs.wait_for', job)).toMatchObject({
+        state: 'failed',
+        error: expect.stringMatching(/result|JSON|serializ/),
+      })
+    }
+  },
+
+  async 'cancels the handler of a cancelled job'({ client, name }) {
+    const { job, worker } = await startJob(client, name, { lease_ms: LEASE_MS })
+    await client.call('jobs.cancel', job)
+    await worker.next('cancelled')
+    expect(await client.call('jobs.wait_for', job)).toMatchObject({ state: 'cancelled' })
+    const next = await client.enqueue(name)
+    const handler = await worker.next('started')
+    expect(handler.job).toBe(next.job)
+    await client.finish(handler)
+  },
+
+  async 'releases an unfinished job when a graceful stop times out'({ client, name }) {
+    const { job, worker } = await startJob(client, name, { stop_timeout_ms: 100 })
+    await client.stop(worker)
+    await worker.next('cancelled')
+    expect(await client.call('jobs.get', job)).toMatchObject({ state: 'waiting', attempt: 0 })
+  },
+
+  async 'leaves no long poll behind that could take a job'({ connectViaProxy, name }) {
+    const { client, proxy } = await connectViaProxy()
+    await client.call('queues.set', { name })
+    const stopped = client.start('jobs.work', { queue: name })
+    await eventually(() => expect(proxy.count(/\/take /)).toBeGreaterThan(0))
+    await client.stop(stopped)
+    const { handler } = await startJob(client, name)
+    expect(handler.attempt).toBe(1)
+    await client.finish(handler)
+  },
+
+  async 'uses one attempt if the responses to a take and a report are lost'({ connectViaProxy, name }) {
+    const { client, proxy } = await connectViaProxy()
+    proxy.failOnce(/"max_jobs"/, 'drop-response')
+    proxy.failOnce(/"complete"/, 'drop-response')
+    const { worker, handler } = await startJob(client, name)
+    await client.enqueue(name)
+    await client.finish(handler)
+    await client.finish(await worker.next('started'))
+    await client.stop(worker)
+    expect(worker.events.started).toMatchObject([{ attempt: 1 }, { attempt: 1 }])
+    expect(await client.call('queues.get', { name })).toMatchObject({ counts: { completed: 2 } })
+  },
+
+  async 'receives the runs of a schedule'({ client, name }) {
+    await client.call('schedules.set', { name, pattern: '@manually', queue: name, value: 'report' })
+    const worker = client.start('jobs.work', { queue: name })
+    await client.call('schedules.trigger', { name })
+    const handler = await worker.next('started')
+    expect(handler).toMatchObject({ schedule_id: name, payload: 'report' })
+    await client.finish(handler)
+    await client.stop(worker)
+    expect(await client.call('schedules.runs', { name })).toMatchObject([{ state: 'completed' }])
+  },
+
+  async 'stops when its queue is deleted'({ client, name }) {
+    const { worker } = await startJob(client, name, { lease_ms: LEASE_MS })
+    await client.call('queues.delete', { name })
+    await expectError(worker.result, 'QueueNotFound')
+    await eventually(() => expect(worker.events.cancelled).toHaveLength(1))
+  },
+}
