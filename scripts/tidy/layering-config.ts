@@ -343,7 +343,8 @@ export const EDGES: readonly Edge[] = [
     files: [
       'src/extensions/webhooks/message/headers.ts',
       'src/extensions/webhooks/message/body-formats.ts',
-      'src/extensions/webhooks/message/json-syntax.ts',
+      'src/base/json-syntax.ts',
+      'src/gateway/http/fastify-router.ts',
     ],
     modules: ['node:buffer'],
   },

@@ -12,10 +12,10 @@ export const SERVICE_HISTORY_TOPICS = SERVICE_MANIFESTS.flatMap(({ historyTopic 
 export const SERVICE_CALLS_TOPICS = SERVICE_MANIFESTS.flatMap(({ callsTopic }) => callsTopic ?? [])
 
 /** The OpenAPI tags of the built-in services. */
-export const SERVICE_TAGS = SERVICE_MANIFESTS.flatMap(({ openApiTag }) => openApiTag ?? []).sort(byOrder)
+export const SERVICE_TAGS = SERVICE_MANIFESTS.flatMap(({ openApiTags }) => openApiTags ?? []).sort(byOrder)
 
 /** The ACL resource types of the built-in services. They are hidden from Kafka clients. */
-export const SERVICE_RESOURCES = SERVICE_MANIFESTS.flatMap(({ resourceType }) => resourceType ?? []).sort(
+export const SERVICE_RESOURCES = SERVICE_MANIFESTS.flatMap(({ resourceTypes }) => resourceTypes ?? []).sort(
   byOrder,
 )
 

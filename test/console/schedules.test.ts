@@ -94,7 +94,7 @@ test('explains a failed run, links its dependents, and deletes them in order', a
   })
   expect((await read('notify')).depends_on).toEqual({ any: [{ id: 'extract', on: 'failure' }] })
   await ui.page.getByRole('link', { name: 'extract. Active' }).press('Enter')
-  await ui.see('Worker group etl')
+  await ui.see('Worker queue etl')
   await ui.act('Run now')
   await ui.see('A run is waiting for a worker')
   const { data } = await api.POST('/v1/workers/{worker}/take', {

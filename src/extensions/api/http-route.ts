@@ -106,6 +106,11 @@ interface HttpRouteSchema {
    */
   readonly query?: Readonly<Record<string, JsonSchema>>
   readonly body?: JsonSchema
+  /**
+   * The names of body fields, at any depth, that hold opaque JSON. The handler receives their values as
+   * `RawJson`. See `parseJsonEnvelope`.
+   */
+  readonly rawJsonFields?: readonly string[]
   /** If true, a missing request body is treated as `{}`. */
   readonly isBodyOptional?: boolean
   /**

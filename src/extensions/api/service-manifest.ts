@@ -24,10 +24,10 @@ export interface ServiceManifest {
   readonly callsTopic?: string
   /** The topic config that makes the service consume a topic. */
   readonly sourceOption?: SourceOption
-  /** The service's ACL resource type. `description` is the CLI help for the name of such a resource. */
-  readonly resourceType?: ListEntry<ResourceType>
-  /** The OpenAPI tag of the service's routes. */
-  readonly openApiTag?: ListEntry
+  /** The service's ACL resource types. `description` is the CLI help for the name of such a resource. */
+  readonly resourceTypes?: readonly ListEntry<ResourceType>[]
+  /** The OpenAPI tags of the service's routes. */
+  readonly openApiTags?: readonly ListEntry[]
   /** The section of the metrics reference for the names that start with `millrace_` and `prefix`. */
   readonly metricsSection?: { readonly title: string; readonly prefix: string; readonly intro: string }
 }

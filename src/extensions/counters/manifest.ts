@@ -9,12 +9,14 @@ export const counterManifest = {
   partitionCount: COUNTER_PARTITION_COUNT,
   memoryWeight: 25,
   sourceOption: COUNTER_ENABLE,
-  resourceType: { name: 'counter', description: 'counter namespace', order: 2 },
-  openApiTag: {
-    name: 'Counters',
-    description: 'Increment and query counters, unique counts, top items and quantiles.',
-    order: 2,
-  },
+  resourceTypes: [{ name: 'counter', description: 'counter namespace', order: 2 }],
+  openApiTags: [
+    {
+      name: 'Counters',
+      description: 'Increment and query counters, unique counts, top items and quantiles.',
+      order: 2,
+    },
+  ],
   metricsSection: {
     title: 'Counters',
     prefix: 'counter',

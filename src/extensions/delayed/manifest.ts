@@ -27,11 +27,13 @@ export const delayedManifest = {
   partitionCount: 4,
   memoryWeight: 18,
   sourceOption: DELAYED_TARGET,
-  openApiTag: {
-    name: 'Delayed',
-    description: 'List and cancel delayed records, which wait in a delay topic until they are due.',
-    order: 4,
-  },
+  openApiTags: [
+    {
+      name: 'Delayed',
+      description: 'List and cancel delayed records, which wait in a delay topic until they are due.',
+      order: 4,
+    },
+  ],
   metricsSection: {
     title: 'Delayed records',
     prefix: 'delayed',

@@ -6,12 +6,14 @@ export const lockManifest = {
   name: 'locks',
   partitionCount: 4,
   memoryWeight: 5,
-  resourceType: { name: 'lock', description: 'lock name', order: 5 },
-  openApiTag: {
-    name: 'Locks',
-    description: 'Acquire, renew and release distributed locks with leases and fencing tokens.',
-    order: 5,
-  },
+  resourceTypes: [{ name: 'lock', description: 'lock name', order: 5 }],
+  openApiTags: [
+    {
+      name: 'Locks',
+      description: 'Acquire, renew and release distributed locks with leases and fencing tokens.',
+      order: 5,
+    },
+  ],
   metricsSection: { title: 'Locks', prefix: 'lock', intro: 'Each broker reports the locks that it leads.' },
   memorySplit: { responses: 30, outbox: 0 },
   metrics: LOCK_METRICS,

@@ -6,12 +6,14 @@ export const rateLimiterManifest = {
   name: 'rate-limiter',
   partitionCount: 4,
   memoryWeight: 25,
-  resourceType: { name: 'limit', description: 'rate limit domain', order: 1 },
-  openApiTag: {
-    name: 'Limits',
-    description: 'Define rate limits and check requests against them.',
-    order: 1,
-  },
+  resourceTypes: [{ name: 'limit', description: 'rate limit domain', order: 1 }],
+  openApiTags: [
+    {
+      name: 'Limits',
+      description: 'Define rate limits and check requests against them.',
+      order: 1,
+    },
+  ],
   metricsSection: {
     title: 'Rate limits',
     prefix: 'limit',

@@ -10,12 +10,22 @@ export const schedulerManifest = {
   memoryWeight: 15,
   historyTopic: RUNS_TOPIC,
   callsTopic: WEBHOOK_CALLS_TOPIC,
-  resourceType: { name: 'schedule', description: 'schedule name', order: 3 },
-  openApiTag: {
-    name: 'Schedules',
-    description: 'Manage cron schedules and their runs, and process runs with workers.',
-    order: 3,
-  },
+  resourceTypes: [
+    { name: 'schedule', description: 'schedule name', order: 3 },
+    { name: 'queue', description: 'job queue name', order: 3 },
+  ],
+  openApiTags: [
+    {
+      name: 'Schedules',
+      description: 'Manage cron schedules and their runs, and process runs with workers.',
+      order: 3,
+    },
+    {
+      name: 'Jobs',
+      description: 'Manage job queues, enqueue one-off jobs, and process them with workers.',
+      order: 3,
+    },
+  ],
   metricsSection: {
     title: 'Schedules',
     prefix: 'schedule',
@@ -28,5 +38,6 @@ export const schedulerManifest = {
 declare module '../../security/model/access-control.ts' {
   interface ServiceResourceTypes {
     schedule: true
+    queue: true
   }
 }

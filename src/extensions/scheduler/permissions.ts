@@ -28,14 +28,22 @@ export function scheduleOwnerPermissions({
     ...(topic === undefined ? [] : [{ operation: 'write', type: 'topic', name: topic } as const]),
     ...(deadLetterTopic === undefined ? [] : autoCreatedTopicPermissions(deadLetterTopic)),
     ...(webhook === undefined ? [] : [{ operation: 'write', type: 'webhook', name: webhook } as const]),
-    ...(worker === undefined ? [] : [workerGroupPermission(worker)]),
+    ...(worker === undefined ? [] : [{ operation: 'write', type: 'queue', name: worker } as const]),
     ...upstream.map(({ id }): Permission => ({ operation: 'describe', type: 'schedule', name: id })),
   ]
 }
 
 /** Returns the permissions that a job queue's owner needs to write its dead letters. */
-export function queueOwnerPermissions({ dead_letter: topic }: QueueSettings): readonly Permission[] {
-  return topic === undefined ? [] : autoCreatedTopicPermissions(topic)
+export function queueOwnerPermissions({
+  name,
+  settings: { dead_letter: topic },
+}: {
+  readonly name: string
+  readonly settings: QueueSettings
+}): readonly Permission[] {
+  if (topic === undefined) return []
+  // Dead letters contain the payloads.
+  return [{ operation: 'read', type: 'queue', name }, ...autoCreatedTopicPermissions(topic)]
 }
 
 /**
@@ -55,18 +63,10 @@ export function blockingDependent(
 }
 
 /**
- * Returns the permission to execute a schedule's runs: `read` on the target topic or worker group. Returns
+ * Returns the permission to execute a schedule's runs: `read` on the target topic or worker queue. Returns
  * null for a webhook target.
  */
 export function executeRunPermission({ topic, worker }: ScheduleTarget): Permission | null {
   if (topic !== undefined) return { operation: 'read', type: 'topic', name: topic }
-  return worker === undefined ? null : workerGroupPermission(worker)
-}
-
-/**
- * Returns the permission to join a worker group. Workers share runs as consumers share partitions, so
- * consumer group ACLs apply.
- */
-function workerGroupPermission(name: string): Permission {
-  return { operation: 'read', type: 'group', name }
+  return worker === undefined ? null : { operation: 'read', type: 'queue', name: worker }
 }

@@ -1,5 +1,8 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { messagePackCodec } from '../../state-machine/service/message-pack-codec.ts'
+import { jobRoutes } from './http/job-routes.ts'
+import { QueueFacade } from './http/queue-facade.ts'
+import { queueRoutes } from './http/queue-routes.ts'
 import { runRoutes } from './http/run-routes.ts'
 import { scheduleRoutes } from './http/schedule-routes.ts'
 import { SchedulerFacade } from './http/scheduler-facade.ts'
@@ -20,6 +23,13 @@ export const scheduler = defineService<SchedulerCommand, SchedulerEvent, Schedul
   },
   routes(port) {
     const schedules = new SchedulerFacade(port)
-    return [...scheduleRoutes(schedules), ...runRoutes(schedules), ...scheduleWorkerRoutes(schedules)]
+    const queues = new QueueFacade(port, schedules)
+    return [
+      ...scheduleRoutes(schedules),
+      ...runRoutes(schedules),
+      ...scheduleWorkerRoutes(schedules),
+      ...queueRoutes(queues),
+      ...jobRoutes(queues),
+    ]
   },
 })

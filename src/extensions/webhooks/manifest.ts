@@ -10,12 +10,14 @@ export const webhookManifest = {
   memoryWeight: 12,
   historyTopic: WEBHOOK_ATTEMPTS_TOPIC,
   callsTopic: WEBHOOK_CALLS_TOPIC,
-  resourceType: { name: 'webhook', description: 'webhook name', order: 4 },
-  openApiTag: {
-    name: 'Webhooks',
-    description: 'Deliver records from topics to HTTP endpoints, with signatures and retries.',
-    order: 6,
-  },
+  resourceTypes: [{ name: 'webhook', description: 'webhook name', order: 4 }],
+  openApiTags: [
+    {
+      name: 'Webhooks',
+      description: 'Deliver records from topics to HTTP endpoints, with signatures and retries.',
+      order: 6,
+    },
+  ],
   metricsSection: {
     title: 'Webhooks',
     prefix: 'webhook',

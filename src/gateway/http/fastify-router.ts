@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer'
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import {
   type FastifyError,
@@ -7,6 +8,7 @@ import {
   fastify,
 } from 'fastify'
 import type { Environment } from '../../base/environment.ts'
+import { parseJsonEnvelope } from '../../base/json-syntax.ts'
 import type { Logger } from '../../base/logger.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
@@ -103,6 +105,7 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
       exposeHeadRoute: route.longPolls !== true,
       schema: fastifySchemaOf(route),
       validatorCompiler,
+      config: { rawJsonFields: route.rawJsonFields },
       preValidation: async (request) => {
         request.params = coerceParameters(request.params, route.parameters)
         request.query = coerceParameters(request.query, route.query)
@@ -168,9 +171,9 @@ function exchangeOf({ raw }: FastifyRequest): HttpExchange {
  * parsing and the route handler run in a later time slice of the user.
  */
 function parseJsonInSlices(app: FastifyInstance): void {
-  const parse = app.getDefaultJsonParser('error', 'error')
+  const parse = createJsonParser(app)
   app.removeAllContentTypeParsers()
-  app.addContentTypeParser('application/json', { parseAs: 'string' }, (request, body: string, done) => {
+  app.addContentTypeParser('application/json', { parseAs: 'buffer' }, (request, body: Buffer, done) => {
     const exchange = exchangeOf(request)
     const { connection, bodyBytes, chargedBytes } = exchange
     const { slot } = connection
@@ -184,7 +187,7 @@ function parseJsonInSlices(app: FastifyInstance): void {
         slot.recordRejection(MEMORY_LIMIT_NAME)
         done(new ProblemError(memoryLimitResponse()))
       } else
-        void parse(request, body, (error, value: unknown) => {
+        parse(request, body, (error, value: unknown) => {
           connection.chargeMemory(exchange, estimateJsonHeapBytes(value))
           done(error, value)
         })
@@ -192,6 +195,28 @@ function parseJsonInSlices(app: FastifyInstance): void {
     if (queue.isRunning && bodyBytes > 0) run()
     else queue.submit(1 + body.length / UNIT_BYTES, run)
   })
+}
+
+/** Returns a body parser that leaves a route's `rawJsonFields` unparsed. */
+function createJsonParser(app: FastifyInstance) {
+  const parseAll = app.getDefaultJsonParser('error', 'error')
+  return (
+    request: FastifyRequest,
+    body: Buffer,
+    done: (error: Error | null, value?: unknown) => void,
+  ): void => {
+    const { rawJsonFields } = request.routeOptions.config as Pick<HttpRoute, 'rawJsonFields'>
+    let value: unknown
+    try {
+      if (!isUtf8(body)) throw new SyntaxError('invalid UTF-8')
+      if (rawJsonFields !== undefined && body.length > 0) value = parseJsonEnvelope(body, rawJsonFields)
+    } catch (error) {
+      done(httpProblemError('bad-request', `cannot parse the request body: ${(error as Error).message}`))
+      return
+    }
+    if (rawJsonFields === undefined) void parseAll(request, body.toString(), done)
+    else done(null, value)
+  }
 }
 
 function memoryLimitResponse(): HttpResponse {

@@ -32,6 +32,7 @@ export const OPERATIONS: Readonly<Record<ResourceType, readonly AccessCheck['ope
   limit: COMMON,
   counter: COMMON,
   schedule: ['write', 'describe', 'alter', 'delete'],
+  queue: COMMON,
   webhook: COMMON,
   lock: ['write', 'describe'],
   'delegation-token': ['describe'],

@@ -65,7 +65,7 @@ export const TARGET_FIELDS: readonly Field[] = [
   { path: 'target.webhook', label: 'Webhook', flag: 'webhook', required: true, when: kindIs('webhook') },
   {
     path: 'target.worker',
-    label: 'Worker group',
+    label: 'Worker queue',
     flag: 'worker',
     required: true,
     hint: 'Your worker processes poll under this name.',

@@ -112,7 +112,7 @@ export function Target({ schedule }: Props) {
         Calls <a href={href(['webhooks', webhook])}>{webhook}</a>
       </>
     )
-  return <>Worker group {worker}</>
+  return <>Worker queue {worker}</>
 }
 
 function Diagnosis({ schedule, runs }: HistoryProps) {
@@ -133,7 +133,7 @@ function Diagnosis({ schedule, runs }: HistoryProps) {
       )}
       {worker && runs.some(({ state }) => state === 'available') && (
         <Notice tone="warning" title="A run is waiting for a worker">
-          <p>No worker of the group {worker} is free. To start one, run:</p>
+          <p>No worker of the queue {worker} is free. To start one, run:</p>
           <Code label="worker command" text={cliCommand('schedule worker', [worker], { run: './job.sh' })} />
         </Notice>
       )}

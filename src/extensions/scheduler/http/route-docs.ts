@@ -139,21 +139,21 @@ export const SCHEDULER_ROUTE_DOCS = {
   renewRun: {
     summary: 'Renew the lease on a schedule run',
     description:
-      "Extends a worker's lease on a schedule run by its original duration. Stop working if the response has `stopping: true` or status 409. Requires `read` on the schedule's worker group or target topic, or `write` on the schedule.",
+      "Extends a worker's lease on a schedule run by its original duration. Stop working if the response has `stopping: true` or status 409. Requires `read` on the schedule's worker queue or target topic, or `write` on the schedule.",
     responses: { 200: 'The lease on the schedule run was renewed.' },
     example: { parameters: { run_id: RUN.run_id }, request: { token: 1 }, response: RUN },
   },
   completeRun: {
     summary: 'Complete a schedule run',
     description:
-      "Marks a leased schedule run as successful. Fails with 409 if the lease was lost. Requires `read` on the schedule's worker group or target topic, or `write` on the schedule.",
+      "Marks a leased schedule run as successful. Fails with 409 if the lease was lost. Requires `read` on the schedule's worker queue or target topic, or `write` on the schedule.",
     responses: { 200: 'The schedule run was completed.' },
     example: { parameters: { run_id: RUN.run_id }, request: { token: 1 }, response: COMPLETED_RUN },
   },
   failRun: {
     summary: 'Report a failed attempt of a schedule run',
     description:
-      "Records a worker's failed attempt at a schedule run and schedules a retry. If no attempts remain, the run fails permanently. Requires `read` on the schedule's worker group or target topic, or `write` on the schedule.",
+      "Records a worker's failed attempt at a schedule run and schedules a retry. If no attempts remain, the run fails permanently. Requires `read` on the schedule's worker queue or target topic, or `write` on the schedule.",
     responses: { 200: 'The failure was recorded. `state` shows whether the schedule run will be retried.' },
     example: {
       parameters: { run_id: RUN.run_id },

@@ -12,7 +12,7 @@ import type { SchedulerCommand, SchedulerQuery, SchedulerReply } from '../state/
  * The routing key of all scheduler commands. One state machine holds all schedules, because they can depend
  * on each other.
  */
-const MACHINE_KEY = 'schedules'
+export const MACHINE_KEY = 'schedules'
 
 /** The replies to queries while the scheduler has never been used. */
 const EMPTY_REPLIES: Readonly<Record<SchedulerQuery['kind'], SchedulerReply>> = {

@@ -1,7 +1,7 @@
 import { findMissingPermission } from '../../../security/model/permissions.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import { bindRoutes, defineRoute } from '../../api/define-route.ts'
-import { type ProblemResponse, permissionDeniedResponse, recheckAccess } from '../../api/http-problem.ts'
+import { type ProblemResponse, permissionDeniedResponse } from '../../api/http-problem.ts'
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../api/http-route.ts'
 import { exactObject, integer, nullableString, string } from '../../api/json-schemas.ts'
 import { executeRunPermission } from '../permissions.ts'
@@ -9,17 +9,12 @@ import { runJson } from '../run-json.ts'
 import type { WorkCommand } from '../state/commands.ts'
 import { formatRunTime } from '../state/runs/run-record.ts'
 import { scheduleIdOfRun } from '../state/runs/run-store.ts'
+import { LEASE_FIELDS, WAIT_MS } from './job-schemas.ts'
+import { requestLease } from './lease-request.ts'
 import { schedulerProblem, schedulerUnavailableProblem, unwrap } from './problems.ts'
 import { SCHEDULER_ROUTE_DOCS } from './route-docs.ts'
 import { RUN_SCHEMA } from './schedule-schemas.ts'
 import type { SchedulerFacade } from './scheduler-facade.ts'
-
-/**
- * The maximum duration of a worker's long poll for a run. It is limited because requests forwarded between
- * brokers time out.
- */
-const WAIT_MS_MAX = 10_000
-const DAY_MS = 86_400_000
 
 const TOKEN = integer(
   "The fencing token of a worker's lease on a schedule run. Each new lease has a larger token.",
@@ -27,7 +22,7 @@ const TOKEN = integer(
 )
 
 const WORKER_PARAMETERS = {
-  worker: string('The name of the worker group whose runs to take, as set in `target.worker` of a schedule.'),
+  worker: string('The name of the worker queue whose runs to take, as set in `target.worker` of a schedule.'),
 } as const
 
 const RUN_PARAMETERS = {
@@ -36,21 +31,7 @@ const RUN_PARAMETERS = {
 
 const TAKE_RUN_REQUEST_SCHEMA = exactObject('TakeRunRequest', {
   description: "A worker's request to lease the next available schedule run.",
-  properties: {
-    owner: string('A name for this worker process, such as its host name. Shown in lists of schedule runs.', {
-      maxLength: 200,
-      default: '',
-    }),
-    lease_ms: integer(
-      'The lease duration in milliseconds. The attempt fails unless the worker renews or finishes the schedule run within this time.',
-      { minimum: 1_000, maximum: DAY_MS, default: 30_000 },
-    ),
-    wait_ms: integer('How long to wait if no schedule run is available, in milliseconds.', {
-      minimum: 0,
-      maximum: WAIT_MS_MAX,
-      default: 0,
-    }),
-  },
+  properties: { ...LEASE_FIELDS, wait_ms: WAIT_MS },
   required: [],
 })
 
@@ -90,8 +71,6 @@ const RUN_FAILURE_SCHEMA = exactObject('RunFailure', {
   required: ['token'],
 })
 
-const ID_BYTES = 12
-
 /**
  * Returns the HTTP routes with which remote workers lease schedule runs and report results. See
  * docs/guides/scheduling.md.
@@ -106,11 +85,11 @@ export function scheduleWorkerRoutes(schedules: SchedulerFacade): readonly HttpR
 }
 
 /**
- * Leases a run to a worker. If the worker disconnects before the response, the run is released to other
+ * Leases a run to a worker. If the worker disconnects while it waits, the run is released to other
  * workers.
  */
 const takeRun = defineRoute('POST', '/v1/workers/:worker/take', {
-  requires: { operation: 'read', type: 'group', nameParameter: 'worker' },
+  requires: { operation: 'read', type: 'queue', nameParameter: 'worker' },
   parameters: WORKER_PARAMETERS,
   body: TAKE_RUN_REQUEST_SCHEMA,
   responseSchemas: { 200: TAKE_RUN_RESPONSE_SCHEMA },
@@ -118,21 +97,10 @@ const takeRun = defineRoute('POST', '/v1/workers/:worker/take', {
   async handle(request, schedules: SchedulerFacade) {
     const { owner, lease_ms: leaseMs, wait_ms: waitMs } = request.body
     const { worker } = request.parameters
-    const { environment } = schedules
-    if (environment === null) return schedulerUnavailableProblem({ rejected: 'loading' })
-    const id = environment.randomBytes(ID_BYTES).toString('base64url')
-    const { aborted, principal } = request
-    // With the same principal, a forwarded command cannot overtake the one that it withdraws.
-    const withdraw = () =>
-      void schedules.submit(
-        { kind: 'work', work: { kind: 'withdraw', worker, leaseRequestId: id } },
-        { principal },
-      )
-    // A client with an Idempotency-Key retries to get the response, so its request is not withdrawn.
-    if (request.idempotency === undefined) aborted.addEventListener('abort', withdraw)
-    const work = { kind: 'take', request: { id, worker, owner, leaseMs }, waitMs } as const
-    const reply = await schedules.submit({ kind: 'work', work }, request)
-    aborted.removeEventListener('abort', withdraw)
+    const reply = await requestLease(schedules, request, worker, waitMs, (id) => {
+      const work = { kind: 'take', request: { id, worker, owner, leaseMs }, waitMs } as const
+      return schedules.submit({ kind: 'work', work }, request)
+    })
     if (isRejected(reply)) return schedulerUnavailableProblem(reply)
     if (reply.kind === 'too-many-workers')
       return schedulerProblem(
@@ -140,12 +108,6 @@ const takeRun = defineRoute('POST', '/v1/workers/:worker/take', {
         `too many workers named ${worker} are waiting for a schedule run: try again later`,
       )
     if (reply.kind !== 'leased') return jsonResponse(200, { run: null })
-    // The worker may have lost its permission while it waited. The run goes back without using an attempt.
-    const denial = recheckAccess(request, { operation: 'read', type: 'group', name: worker })
-    if (denial !== null) {
-      withdraw()
-      return denial
-    }
     const { run, target } = reply
     return jsonResponse(200, {
       run: {

@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer'
+import { isJson } from '../../../base/json-syntax.ts'
 import { parseRecordJson } from '../../../base/raw-json.ts'
 import { eventTypeOf } from '../filter/parsed-record.ts'
 import {
@@ -7,7 +8,6 @@ import {
   HEADER_VALUE_BYTES_MAX,
   percentEncodeHeader,
 } from './headers.ts'
-import { isJson } from './json-syntax.ts'
 import { formatMessageTime, type WebhookContent, type WebhookMessage } from './webhook-message.ts'
 
 const EMPTY = Buffer.alloc(0)

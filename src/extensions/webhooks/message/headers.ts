@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer'
+import { isJsonWhitespace } from '../../../base/json-syntax.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'
 
 const MEDIA_TYPE = /^[\w!#$&^.+-]{1,100}\/[\w!#$&^.+-]{1,100}(?:[ \t]*;[\x20-\x7e]{0,200})?$/
@@ -51,9 +52,4 @@ export function percentEncodeHeader(value: string | Buffer): string {
   const escapeByte = (character: string): string =>
     `%${character.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`
   return bytes.toString('latin1').replace(/[^\x21\x23\x24\x26-\x7e]/g, escapeByte)
-}
-
-/** Returns whether a byte is JSON whitespace. */
-export function isJsonWhitespace(byte: number): boolean {
-  return byte === 0x20 || byte === 0x0a || byte === 0x0d || byte === 0x09
 }

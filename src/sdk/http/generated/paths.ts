@@ -117,7 +117,7 @@ export type RecordPage = {
 /** An ACL: allows or denies one operation on matching resources for a principal. */
 export type AccessRule = {
   /** The resource type of the ACL. */
-  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "webhook" | "lock"
+  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock"
   /** Whether `name` is an exact name (`literal`) or a prefix (`prefixed`). */
   "pattern": "literal" | "prefixed"
   /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
@@ -142,7 +142,7 @@ export type AccessRulePage = {
 /** An ACL to add. */
 export type NewAccessRule = {
   /** The resource type of the ACL. */
-  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "webhook" | "lock"
+  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock"
   /** Whether `name` is an exact name (`literal`) or a prefix (`prefixed`). */
   "pattern"?: "literal" | "prefixed"
   /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
@@ -198,7 +198,7 @@ export type RoleMember = {
 /** An operation that the API key can perform on a resource, provided that the key's owner can too. */
 export type ApiKeyPermission = {
   /** The resource type of the ACL. */
-  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "webhook" | "lock"
+  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock"
   /** Whether `name` is an exact name (`literal`) or a prefix (`prefixed`). */
   "pattern"?: "literal" | "prefixed"
   /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
@@ -306,7 +306,7 @@ export type AccessCheck = {
   /** The operation. */
   "operation": "read" | "write" | "create" | "delete" | "alter" | "describe" | "cluster-action" | "describe-configs" | "alter-configs" | "idempotent-write" | "create-tokens" | "describe-tokens" | "two-phase-commit"
   /** The resource type. */
-  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "webhook" | "lock"
+  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock"
   /** The resource name. If omitted, any resource of the type is sufficient. */
   "name"?: string
 }
@@ -2335,13 +2335,13 @@ export type ScheduleTarget = {
   }
 }
 
-/** The retry policy for failed schedule runs. Requires a target with `worker` or `lease_ms`, because only those runs report an outcome. */
+/** The retry policy for failed jobs and schedule runs. A schedule needs a target with `worker` or `lease_ms`, because only those runs report an outcome. */
 export type Retry = {
-  /** The maximum number of attempts per schedule run, including the first. Default: 3. */
+  /** The maximum number of attempts per job or schedule run, including the first. Default: 3. */
   "attempts"?: number
-  /** The delay before the first retry of a failed schedule run, in milliseconds. It doubles with each retry. Default: 10 seconds. */
+  /** The delay before the first retry of a failed job or schedule run, in milliseconds. It doubles with each retry. Default: 10 seconds. */
   "delay_ms"?: number
-  /** The maximum delay between retries of a failed schedule run, in milliseconds. Default: 1 hour. */
+  /** The maximum delay between retries of a failed job or schedule run, in milliseconds. Default: 1 hour. */
   "delay_max_ms"?: number
 }
 
@@ -2591,11 +2591,11 @@ export type RunPage = {
 
 /** A worker's request to lease the next available schedule run. */
 export type TakeRunRequest = {
-  /** A name for this worker process, such as its host name. Shown in lists of schedule runs. */
+  /** A name for this worker process, such as its host name. Shown with the work that it holds. */
   "owner"?: string
-  /** The lease duration in milliseconds. The attempt fails unless the worker renews or finishes the schedule run within this time. */
+  /** The lease duration in milliseconds. The attempt fails unless the worker renews the lease or reports the outcome within this time. */
   "lease_ms"?: number
-  /** How long to wait if no schedule run is available, in milliseconds. */
+  /** How long to wait if no work is available, in milliseconds. */
   "wait_ms"?: number
 }
 
@@ -2632,6 +2632,256 @@ export type RunFailure = {
   /** The fencing token of a worker's lease on a schedule run. Each new lease has a larger token. */
   "token": number
   "error"?: string
+}
+
+/** The number of jobs in each state. Finished jobs count only while the queue retains them. */
+export type JobCounts = {
+  /** The number of jobs that are available to workers. */
+  "waiting": number
+  /** The number of jobs that wait for their delay or for a retry. */
+  "delayed": number
+  /** The number of jobs that are leased to workers. */
+  "running": number
+  /** The number of jobs that succeeded. */
+  "completed": number
+  /** The number of jobs that failed permanently. */
+  "failed": number
+  /** The number of jobs that were cancelled. */
+  "cancelled": number
+}
+
+/** A job queue with its settings and job counts. */
+export type Queue = {
+  /** The queue name: up to 200 letters, digits, dots, hyphens and underscores. */
+  "name": string
+  "counts": JobCounts
+  "retry"?: Retry
+  /** The dead-letter topic for jobs that fail permanently. */
+  "dead_letter"?: string
+  /** How long a finished job can be looked up, in milliseconds. Default: 7 days. */
+  "retention_ms"?: number
+  /** The maximum number of finished jobs to keep. Completed, failed and cancelled jobs are counted separately. Default: 10,000. */
+  "retention_jobs"?: number
+  /** How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 5 minutes. */
+  "deduplication_window_ms"?: number
+  /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
+  "owner"?: string
+  /** Why writing dead letters is paused, such as a permission that the owner has lost. Omitted otherwise. */
+  "blocked_reason"?: string
+}
+
+/** A page of job queues. */
+export type QueuePage = {
+  /** The queues, sorted by name. */
+  "queues": (Queue)[]
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
+/** The settings of a job queue. All are optional. */
+export type QueueSettings = {
+  "retry"?: Retry
+  /** The dead-letter topic for jobs that fail permanently. */
+  "dead_letter"?: string
+  /** How long a finished job can be looked up, in milliseconds. Default: 7 days. */
+  "retention_ms"?: number
+  /** The maximum number of finished jobs to keep. Completed, failed and cancelled jobs are counted separately. Default: 10,000. */
+  "retention_jobs"?: number
+  /** How long a deduplication ID stays in use after its job was enqueued, even if the job has finished, in milliseconds. Default: 5 minutes. */
+  "deduplication_window_ms"?: number
+  /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
+  "name"?: string
+  /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
+  "counts"?: {
+    [name: string]: unknown
+  }
+  /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
+  "owner"?: string
+  /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
+  "blocked_reason"?: string
+}
+
+/** A job to enqueue. */
+export type NewJob = {
+  /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
+  "payload": unknown
+  /** How long to wait before a worker can take the job, in milliseconds. */
+  "delay_ms"?: number
+  /** Workers receive jobs with a higher priority first. */
+  "priority"?: number
+  /** If a job with this deduplication ID is unfinished, or was enqueued within the queue's deduplication window, that job is returned and no job is added. */
+  "deduplication_id"?: string
+}
+
+/** The job is stored in the queue. */
+export type EnqueuedJob = {
+  /** The ID of the job. Treat it as an opaque string. */
+  "id": string
+  /** True if `id` is an existing job with the same deduplication ID. */
+  "duplicate": boolean
+}
+
+/** A job without its payload, result and error. */
+export type JobSummary = {
+  /** The ID of the job. Treat it as an opaque string. */
+  "id": string
+  /** The name of the queue that holds the job. */
+  "queue": string
+  /** The state of the job. A job that waits for a retry is `delayed`. */
+  "state": "waiting" | "delayed" | "running" | "completed" | "failed" | "cancelled"
+  /** Workers receive jobs with a higher priority first. */
+  "priority": number
+  /** The number of attempts at the job started so far. */
+  "attempt": number
+  /** When the job was enqueued, as an RFC 3339 timestamp. */
+  "enqueued_at": string
+  /** When a delayed job becomes available to workers. Null in other states. */
+  "due_at": string | null
+  /** When the job finished, or null if it is unfinished. */
+  "ended_at": string | null
+  /** The worker that holds the lease on a running job. Null in other states. */
+  "owner": string | null
+  /** True if the job is being cancelled and its worker should stop. */
+  "stopping": boolean
+}
+
+/** A page of jobs. */
+export type JobPage = {
+  /** The jobs, without their payloads. */
+  "jobs": (JobSummary)[]
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
+/** A batch of jobs to enqueue atomically. */
+export type JobBatch = {
+  /** The jobs, in the order in which to enqueue them. */
+  "jobs": (NewJob)[]
+}
+
+/** The jobs are stored in the queue. */
+export type EnqueuedJobs = {
+  /** One entry for each job, in request order. */
+  "jobs": (EnqueuedJob)[]
+}
+
+/** A job with its payload and outcome. */
+export type Job = {
+  /** The ID of the job. Treat it as an opaque string. */
+  "id": string
+  /** The name of the queue that holds the job. */
+  "queue": string
+  /** The state of the job. A job that waits for a retry is `delayed`. */
+  "state": "waiting" | "delayed" | "running" | "completed" | "failed" | "cancelled"
+  /** Workers receive jobs with a higher priority first. */
+  "priority": number
+  /** The number of attempts at the job started so far. */
+  "attempt": number
+  /** When the job was enqueued, as an RFC 3339 timestamp. */
+  "enqueued_at": string
+  /** When a delayed job becomes available to workers. Null in other states. */
+  "due_at": string | null
+  /** When the job finished, or null if it is unfinished. */
+  "ended_at": string | null
+  /** The worker that holds the lease on a running job. Null in other states. */
+  "owner": string | null
+  /** True if the job is being cancelled and its worker should stop. */
+  "stopping": boolean
+  /** The error of the most recent failed attempt at the job, or null. */
+  "error": string | null
+  /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
+  "payload": unknown
+  /** The JSON value that the worker returned, or null if the job has not completed. */
+  "result": unknown
+}
+
+/** A worker's request to lease the next available jobs. */
+export type TakeJobsRequest = {
+  /** A unique ID for this request, such as a UUID. A retry with the same ID returns the same leases, renewed, so a lost response costs no attempt. */
+  "request_id"?: string
+  /** A name for this worker process, such as its host name. Shown with the work that it holds. */
+  "owner"?: string
+  /** The lease duration in milliseconds. The attempt fails unless the worker renews the lease or reports the outcome within this time. */
+  "lease_ms"?: number
+  /** The maximum number of jobs to lease. You receive fewer if their payloads are large. */
+  "max_jobs"?: number
+  /** How long to wait if no work is available, in milliseconds. */
+  "wait_ms"?: number
+}
+
+/** A job or schedule run that is leased to a worker. */
+export type LeasedJob = {
+  /** The ID of the job. Treat it as an opaque string. */
+  "id": string
+  /** The fencing token of a worker's lease on a job. Each new lease has a larger token. */
+  "token": number
+  /** The number of this attempt at the job, starting at 1. */
+  "attempt": number
+  /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
+  "payload": unknown
+  /** The name of the schedule, if this is a schedule run. The payload is the schedule's `target.value`. */
+  "schedule_id"?: string
+  /** The time for which a schedule run was planned. */
+  "scheduled_for"?: string
+  /** The `target.headers` of a schedule run. */
+  "headers"?: {
+    [name: string]: string
+  }
+}
+
+/** The jobs that are now leased to the worker. */
+export type LeasedJobs = {
+  /** The leased jobs. Empty if none was available. */
+  "jobs": (LeasedJob)[]
+}
+
+/** A worker's report on one leased job. */
+export type JobReport = {
+  /** The ID of the job. Treat it as an opaque string. */
+  "id": string
+  /** The fencing token of a worker's lease on a job. Each new lease has a larger token. */
+  "token": number
+  /** `renew` extends the lease by its original duration. `complete` and `fail` end the attempt. `release` returns the job to the queue without using an attempt. */
+  "action": "renew" | "complete" | "fail" | "release"
+  /** For `complete`: the result of the job, any JSON value of up to 256 KiB. */
+  "result"?: unknown
+  /** For `fail`: a description of the failure. A long description is truncated. */
+  "error"?: string
+  /** For `fail`: if false, the job fails permanently even if attempts remain. Default: true. */
+  "retryable"?: boolean
+}
+
+/** A worker's request to lease more jobs after its reports. It does not wait for jobs. */
+export type NextJobsRequest = {
+  /** A unique ID for this request, such as a UUID. A retry with the same ID returns the same leases, renewed, so a lost response costs no attempt. */
+  "request_id"?: string
+  /** A name for this worker process, such as its host name. Shown with the work that it holds. */
+  "owner"?: string
+  /** The lease duration in milliseconds. The attempt fails unless the worker renews the lease or reports the outcome within this time. */
+  "lease_ms"?: number
+  /** The maximum number of jobs to lease. You receive fewer if their payloads are large. */
+  "max_jobs"?: number
+}
+
+/** A worker's reports on its leased jobs, and optionally a request for more jobs. */
+export type JobReports = {
+  /** The reports, which are applied in order. */
+  "reports": (JobReport)[]
+  "take"?: NextJobsRequest
+}
+
+/** The outcome of one report on a job. */
+export type JobReportResult = {
+  /** `ok`: the report was accepted. `stopping`: the lease was renewed, but the job is being cancelled. `lease-lost`: the report was rejected, because the token is stale. `result-too-large`: the report was rejected and you still hold the lease. */
+  "status": "ok" | "stopping" | "lease-lost" | "result-too-large"
+}
+
+/** The outcome of each report, and the newly leased jobs. */
+export type JobReportResults = {
+  /** One entry for each report, in request order. */
+  "results": (JobReportResult)[]
+  /** The leased jobs. Empty if none was available. */
+  "jobs": (LeasedJob)[]
 }
 
 /** A webhook filter condition on either a record header or a JSON path. All of its operators must match. A path condition never matches a record that is not JSON or is larger than 1 MiB. */
@@ -3254,7 +3504,7 @@ export interface Paths {
     get: {
       parameters: { query?: {
         /** The resource type of the ACL. */
-        "type"?: "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "webhook" | "lock"
+        "type"?: "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock"
         /** How the `name` filter is compared with ACL resource names. `match` selects every ACL that applies to the named resource, including prefix and wildcard ACLs. The other values select ACLs with exactly this name. */
         "pattern"?: "literal" | "prefixed" | "any" | "match"
         /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
@@ -3296,7 +3546,7 @@ export interface Paths {
     delete: {
       parameters: { query?: {
         /** The resource type of the ACL. */
-        "type"?: "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "webhook" | "lock"
+        "type"?: "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock"
         /** How the `name` filter is compared with ACL resource names. `match` selects every ACL that applies to the named resource, including prefix and wildcard ACLs. The other values select ACLs with exactly this name. */
         "pattern"?: "literal" | "prefixed" | "any" | "match"
         /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
@@ -5736,7 +5986,7 @@ export interface Paths {
         /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
         "Fence-Token"?: number
       }; path: {
-        /** The name of the worker group whose runs to take, as set in `target.worker` of a schedule. */
+        /** The name of the worker queue whose runs to take, as set in `target.worker` of a schedule. */
         "worker": string
       }; cookie?: never }
       requestBody: { content: { "application/json": TakeRunRequest } }
@@ -5820,6 +6070,288 @@ export interface Paths {
       requestBody: { content: { "application/json": RunFailure } }
       responses: {
         200: { headers: { [name: string]: unknown }; content: { "application/json": Run } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/queues": {
+    /** List job queues */
+    get: {
+      parameters: { query?: {
+        /** Return only queues whose names start with this prefix. */
+        "prefix"?: string
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of queues per page. */
+        "limit"?: number
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": QueuePage } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/queues/{queue}": {
+    /** Get a job queue */
+    get: {
+      parameters: { query?: never; header?: {
+        /** The ETag of your cached copy. The response is 304 if the resource has not changed. */
+        "If-None-Match"?: string
+      }; path: {
+        /** The queue name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "queue": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { "ETag"?: string; [name: string]: unknown }; content: { "application/json": Queue } }
+        304: { headers: { [name: string]: unknown }; content?: never }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    /** Create or update a job queue */
+    put: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+        /** Apply the change only if the resource still has this ETag. Otherwise the response is 412. */
+        "If-Match"?: string
+        /** Set to `*` to apply the change only if the resource does not exist yet. Otherwise the response is 412. */
+        "If-None-Match"?: string
+      }; path: {
+        /** The queue name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "queue": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": QueueSettings } }
+      responses: {
+        200: { headers: { "ETag"?: string; [name: string]: unknown }; content: { "application/json": Queue } }
+        201: { headers: { "ETag"?: string; [name: string]: unknown }; content: { "application/json": Queue } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    post?: never
+    /** Delete a job queue */
+    delete: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+        /** Apply the change only if the resource still has this ETag. Otherwise the response is 412. */
+        "If-Match"?: string
+        /** Set to `*` to apply the change only if the resource does not exist yet. Otherwise the response is 412. */
+        "If-None-Match"?: string
+      }; path: {
+        /** The queue name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "queue": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Queue } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+  }
+  "/v1/queues/{queue}/jobs": {
+    /** List the jobs of a queue */
+    get: {
+      parameters: { query?: {
+        /** Return only jobs in this state. */
+        "state"?: "waiting" | "delayed" | "running" | "completed" | "failed" | "cancelled"
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of jobs per page. */
+        "limit"?: number
+      }; header?: never; path: {
+        /** The name of the queue. */
+        "queue": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": JobPage } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    /** Enqueue a job */
+    post: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path: {
+        /** The name of the queue. */
+        "queue": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": NewJob } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": EnqueuedJob } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/queues/{queue}/job-batches": {
+    get?: never
+    put?: never
+    /** Enqueue a batch of jobs */
+    post: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path: {
+        /** The name of the queue. */
+        "queue": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": JobBatch } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": EnqueuedJobs } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/queues/{queue}/jobs/{id}": {
+    /** Get a job */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The name of the queue. */
+        "queue": string
+        /** The ID of the job. Treat it as an opaque string. */
+        "id": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Job } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/queues/{queue}/jobs/{id}/cancel": {
+    get?: never
+    put?: never
+    /** Cancel a job */
+    post: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path: {
+        /** The name of the queue. */
+        "queue": string
+        /** The ID of the job. Treat it as an opaque string. */
+        "id": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": JobSummary } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/queues/{queue}/jobs/{id}/retry": {
+    get?: never
+    put?: never
+    /** Retry a job */
+    post: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path: {
+        /** The name of the queue. */
+        "queue": string
+        /** The ID of the job. Treat it as an opaque string. */
+        "id": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": JobSummary } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/queues/{queue}/take": {
+    get?: never
+    put?: never
+    /** Lease the next available jobs */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The name of the queue. */
+        "queue": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": TakeJobsRequest } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": LeasedJobs } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/queues/{queue}/reports": {
+    get?: never
+    put?: never
+    /** Renew, complete, fail or release leased jobs */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The name of the queue. */
+        "queue": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": JobReports } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": JobReportResults } }
         401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }

@@ -59,6 +59,7 @@ const TYPES: Readonly<Record<string, number>> = {
   schedule: 103,
   webhook: 104,
   lock: 105,
+  queue: 106,
 }
 
 function ruleOf({ principal, permission, isDeny = false, host = '*' }: Acl): AclEntry {

@@ -358,7 +358,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ],
     [
       'PUT /v1/schedules/$',
-      'alter schedule $, read group $, write topic $.out',
+      'alter schedule $, write queue $, write topic $.out',
       { body: schedule({ worker: '$' }, { dead_letter: '$.out' }) },
     ],
     [
@@ -368,7 +368,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ],
     [
       'POST /v1/schedules',
-      'alter schedule $, write topic $.out, alter schedule second, read group second',
+      'alter schedule $, write topic $.out, alter schedule second, write queue second',
       {
         body: {
           schedules: [schedule(TO_TOPIC, { id: '$' }), schedule({ worker: 'second' }, { id: 'second' })],
@@ -384,10 +384,34 @@ export const EXPECTATIONS: readonly Expectation[] = [
       'write schedule $',
       { body: { start: '2010-06-01T00:00:00Z', end: '2011-06-01T00:00:00Z' } },
     ],
-    ['POST /v1/workers/$/take', 'read group $', { body: {} }],
-    ['POST /v1/runs/%run/renew', 'read group $', OF_RUN],
-    ['POST /v1/runs/%run/complete', 'read group $', OF_RUN],
-    ['POST /v1/runs/%run/fail', 'read group $', OF_RUN],
+    ['POST /v1/workers/$/take', 'read queue $', { body: {} }],
+    ['POST /v1/runs/%run/renew', 'read queue $', OF_RUN],
+    ['POST /v1/runs/%run/complete', 'read queue $', OF_RUN],
+    ['POST /v1/runs/%run/fail', 'read queue $', OF_RUN],
+  ),
+  ...on(
+    'queue',
+    ['GET /v1/queues', '', { lists: { text: '"$.jobs"', permission: 'describe queue $.jobs' } }],
+    ['GET /v1/queues/$.jobs', 'describe queue $.jobs'],
+    ['PUT /v1/queues/$.jobs', 'alter queue $.jobs', { body: {} }],
+    [
+      'PUT /v1/queues/$.jobs',
+      'alter queue $.jobs, read queue $.jobs, write topic $.out',
+      { body: { dead_letter: '$.out' } },
+    ],
+    ['DELETE /v1/queues/$.jobs', 'delete queue $.jobs'],
+    ['POST /v1/queues/$.jobs/jobs', 'write queue $.jobs', { body: { payload: 1 } }],
+    ['POST /v1/queues/$.jobs/job-batches', 'write queue $.jobs', { body: { jobs: [{ payload: 1 }] } }],
+    ['GET /v1/queues/$.jobs/jobs', 'read queue $.jobs'],
+    ['GET /v1/queues/$.jobs/jobs/%job', 'read queue $.jobs'],
+    ['POST /v1/queues/$.jobs/jobs/%job/cancel', 'write queue $.jobs'],
+    ['POST /v1/queues/$.jobs/jobs/%cancelled/retry', 'write queue $.jobs'],
+    ['POST /v1/queues/$.jobs/take', 'read queue $.jobs', { body: {} }],
+    [
+      'POST /v1/queues/$.jobs/reports',
+      'read queue $.jobs',
+      { body: { reports: [{ id: '%job', token: '%token', action: 'complete' }], take: {} } },
+    ],
   ),
   ...on(
     'webhook',

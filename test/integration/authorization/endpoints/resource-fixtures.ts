@@ -117,6 +117,21 @@ export const FIXTURES = {
       return { run: encodeURIComponent(run.run_id), token: run.token }
     },
   },
+  queue: {
+    views: ['/v1/queues/$.jobs', '/v1/queues/$.jobs/jobs'],
+    async restore(fixture, name) {
+      type Jobs = { jobs: { id: string; token: number }[] }
+      const path = `/v1/queues/${name}.jobs`
+      await fixture.adminText(`DELETE ${path}`)
+      await fixture.admin(`PUT ${path}`, { retention_jobs: 10 })
+      // One job is cancelled, one is leased, and one waits for a worker.
+      const jobs = Array(3).fill({ payload: PRIVATE })
+      const cancelled = (await fixture.admin<Jobs>(`POST ${path}/job-batches`, { jobs })).jobs[0]!.id
+      await fixture.admin(`POST ${path}/jobs/${cancelled}/cancel`)
+      const { id, token } = (await fixture.admin<Jobs>(`POST ${path}/take`, { lease_ms: HOUR_MS })).jobs[0]!
+      return { job: id, token, cancelled }
+    },
+  },
   webhook: {
     views: ['/v1/webhooks/$', '/v1/webhooks/$/attempts'],
     async restore(fixture, name) {

@@ -1,0 +1,62 @@
+import { expect, it } from 'vitest'
+import fc from '../../test/support/data/seeded-fast-check.ts'
+import { isJson, parseJsonEnvelope, type RawJson } from './json-syntax.ts'
+
+/** Returns the parsed value, or undefined after a syntax error. */
+function attempt(parse: () => unknown): unknown {
+  try {
+    return parse()
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined
+    throw error
+  }
+}
+
+const parseEnvelope = (text: string) => parseJsonEnvelope(Buffer.from(text), ['payload'])
+
+it('accepts exactly the texts that JSON.parse accepts', () => {
+  const token = fc.constantFrom(
+    ...'{}[]",:-+.01eE \n\\ué\ufeff',
+    '"a"',
+    '"a":',
+    'true',
+    'nul',
+    '\\u00e9',
+    '\\n',
+  )
+  const tokens = fc.array(token, { maxLength: 6 }).map((parts) => parts.join(''))
+  const damaged = fc
+    .tuple(fc.json({ maxDepth: 3 }), fc.nat(30), fc.nat(1), fc.option(token, { freq: 2 }))
+    .map(([text, at, removed, added]) => `${text.slice(0, at)}${added ?? ''}${text.slice(at + removed)}`)
+  fc.assert(
+    fc.property(fc.oneof(tokens, damaged), (text) => {
+      const parsed = attempt(() => JSON.parse(text))
+      expect(isJson(Buffer.from(text))).toBe(parsed !== undefined)
+      if (!text.includes('__proto__')) expect(attempt(() => parseEnvelope(text))).toEqual(parsed)
+    }),
+    { numRuns: 3_000 },
+  )
+})
+
+it('accepts any depth, and rejects invalid UTF-8', () => {
+  expect(isJson(Buffer.from(`${'['.repeat(100_000)}${']'.repeat(100_000)}`))).toBe(true)
+  expect(isJson(Buffer.from([0x22, 0xff, 0x22]))).toBe(false)
+})
+
+it.each([
+  ['9007199254740993', 0],
+  ['[1.0, [ ], "é\\u00e9]"]', 2],
+  ['{"__proto__": {"payload": -0}}', 2],
+])('keeps the text of the raw field %s', (text, depth) => {
+  const [{ payload }] = parseEnvelope(`[{"p\\u0061yload": ${text} }]`) as [{ payload: RawJson }]
+  expect([String(payload.bytes), payload.depth]).toEqual([text, depth])
+})
+
+it.each([
+  ['invalid JSON', '{"payload": [1,]}'],
+  ['forbidden key', '{"__proto__": 1}'],
+  ['levels of nesting', '['.repeat(100_000)],
+  ['more than 10000 values', `[${'0,'.repeat(10_000)}0]`],
+])('rejects an envelope with the error "%s"', (message, text) => {
+  expect(() => parseEnvelope(text)).toThrow(message)
+})

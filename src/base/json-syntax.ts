@@ -1,0 +1,192 @@
+import { isUtf8 } from 'node:buffer'
+
+const [QUOTE, BACKSLASH, COMMA, COLON] = [0x22, 0x5c, 0x2c, 0x3a]
+const [OPENING_BRACE, OPENING_BRACKET] = [0x7b, 0x5b]
+/** In ASCII, a closing brace or bracket is two codes after the opening one. */
+const CLOSER_OFFSET = 2
+const [PLUS, MINUS, DOT, ZERO, NINE, LOWER_E, LOWER_U] = [0x2b, 0x2d, 0x2e, 0x30, 0x39, 0x65, 0x75]
+const LOWER_CASE_BIT = 0x20
+const ESCAPES = new Set(Buffer.from('"\\/bfnrt'))
+const HEX_DIGITS = new Set(Buffer.from('0123456789abcdefABCDEF'))
+const LITERALS = new Map(['true', 'false', 'null'].map((word) => [word.charCodeAt(0), word]))
+const INVALID = -1
+
+/**
+ * Returns whether the bytes are one JSON text (RFC 8259). Unlike `JSON.parse`, it builds no values, so its
+ * time is linear for any size and nesting depth.
+ */
+export function isJson(bytes: Buffer): boolean {
+  const value = scanValue(bytes, 0)
+  return value !== null && skipWhitespace(bytes, value.end) === bytes.length && isUtf8(bytes)
+}
+
+/** A valid JSON value as source text. Parsing it would round 64-bit integers and turn `1.0` into `1`. */
+export class RawJson {
+  /** How deeply arrays and objects are nested in the value. 0 for a scalar. */
+  readonly depth: number
+  readonly #bytes: Buffer
+
+  constructor(bytes: Buffer, depth: number) {
+    this.#bytes = bytes
+    this.depth = depth
+  }
+
+  /** The UTF-8 text, as a view of the document that contains the value. */
+  get bytes(): Buffer {
+    return this.#bytes
+  }
+
+  /** Represents the value in the hash of a request. */
+  toJSON(): string {
+    return this.#bytes.toString('base64')
+  }
+}
+
+/** The limits on the parsed part of an envelope. They keep parsing within a few milliseconds. */
+const ENVELOPE_DEPTH_MAX = 8
+const ENVELOPE_VALUES_MAX = 10_000
+
+/**
+ * Parses a JSON document that carries opaque values, such as job payloads. The value of each object member
+ * named in `rawFields` is only validated, and becomes a `RawJson` that retains `bytes`. The caller must
+ * check that the bytes are UTF-8.
+ * @throws SyntaxError if the JSON is invalid, or the rest of it is too complex or has the key `__proto__`
+ */
+export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): unknown {
+  let at = 0
+  let valueCount = 0
+
+  function fail(reason = 'invalid JSON'): never {
+    throw new SyntaxError(`${reason} at byte ${at}`)
+  }
+  function accept(byte: number): boolean {
+    at = skipWhitespace(bytes, at)
+    if (bytes[at] !== byte) return false
+    at++
+    return true
+  }
+  function raw(): RawJson {
+    const start = skipWhitespace(bytes, at)
+    const { end, depth } = scanValue(bytes, start) ?? fail()
+    at = end
+    return new RawJson(bytes.subarray(start, end), depth)
+  }
+  function scalar(): unknown {
+    const start = skipWhitespace(bytes, at)
+    const end = skipScalar(bytes, start)
+    if (end === INVALID) fail()
+    at = end
+    return JSON.parse(bytes.toString('utf8', start, end))
+  }
+  function eachEntry(opener: number, readEntry: () => void): void {
+    if (accept(opener + CLOSER_OFFSET)) return
+    do {
+      if (++valueCount > ENVELOPE_VALUES_MAX) fail(`more than ${ENVELOPE_VALUES_MAX} values`)
+      readEntry()
+    } while (accept(COMMA))
+    if (!accept(opener + CLOSER_OFFSET)) fail()
+  }
+  function value(depth: number): unknown {
+    if (depth > ENVELOPE_DEPTH_MAX) fail(`more than ${ENVELOPE_DEPTH_MAX} levels of nesting`)
+    if (accept(OPENING_BRACKET)) {
+      const array: unknown[] = []
+      eachEntry(OPENING_BRACKET, () => array.push(value(depth + 1)))
+      return array
+    }
+    if (!accept(OPENING_BRACE)) return scalar()
+    const object: Record<string, unknown> = {}
+    eachEntry(OPENING_BRACE, () => {
+      const name = scalar()
+      if (typeof name !== 'string' || !accept(COLON)) fail()
+      if (name === '__proto__') fail('forbidden key __proto__')
+      object[name] = rawFields.includes(name) ? raw() : value(depth + 1)
+    })
+    return object
+  }
+
+  const root = value(0)
+  return skipWhitespace(bytes, at) === bytes.length ? root : fail()
+}
+
+/** Returns the end and nesting depth of the JSON value that starts at `from`, or null if it is invalid. */
+function scanValue(bytes: Buffer, from: number): { readonly end: number; readonly depth: number } | null {
+  const closers: number[] = []
+  let depth = 0
+  for (let at = from; at !== INVALID; ) {
+    at = skipWhitespace(bytes, at)
+    const first = bytes[at]
+    if (first === OPENING_BRACE || first === OPENING_BRACKET) {
+      depth = Math.max(depth, closers.push(first + CLOSER_OFFSET))
+      at = skipWhitespace(bytes, at + 1)
+      if (bytes[at] !== first + CLOSER_OFFSET) {
+        if (first === OPENING_BRACE) at = skipName(bytes, at)
+        continue
+      }
+    } else at = skipScalar(bytes, at)
+    if (at === INVALID) return null
+    for (; closers.length > 0; closers.pop(), at++) {
+      at = skipWhitespace(bytes, at)
+      if (bytes[at] !== closers[closers.length - 1]) break
+    }
+    if (closers.length === 0) return { end: at, depth }
+    if (bytes[at++] !== COMMA) return null
+    if (closers[closers.length - 1] === OPENING_BRACE + CLOSER_OFFSET)
+      at = skipName(bytes, skipWhitespace(bytes, at))
+  }
+  return null
+}
+
+/** Skips a JSON object key and its colon. Returns the position after the colon, or `INVALID`. */
+function skipName(bytes: Buffer, from: number): number {
+  const end = bytes[from] === QUOTE ? skipString(bytes, from) : INVALID
+  if (end === INVALID) return INVALID
+  const at = skipWhitespace(bytes, end)
+  return bytes[at] === COLON ? at + 1 : INVALID
+}
+
+function skipScalar(bytes: Buffer, from: number): number {
+  if (bytes[from] === QUOTE) return skipString(bytes, from)
+  if (bytes[from]! <= NINE) return skipNumber(bytes, from)
+  const literal = LITERALS.get(bytes[from]!)
+  if (literal === undefined) return INVALID
+  for (let index = 1; index < literal.length; index++)
+    if (bytes[from + index] !== literal.charCodeAt(index)) return INVALID
+  return from + literal.length
+}
+
+function skipString(bytes: Buffer, from: number): number {
+  for (let at = from + 1; at < bytes.length; at++) {
+    const byte = bytes[at]!
+    if (byte === QUOTE) return at + 1
+    if (byte < 0x20) return INVALID
+    if (byte !== BACKSLASH || ESCAPES.has(bytes[++at]!)) continue
+    if (bytes[at] !== LOWER_U) return INVALID
+    for (let digit = 0; digit < 4; digit++) if (!HEX_DIGITS.has(bytes[++at]!)) return INVALID
+  }
+  return INVALID
+}
+
+function skipNumber(bytes: Buffer, from: number): number {
+  let at = bytes[from] === MINUS ? from + 1 : from
+  at = bytes[at] === ZERO ? at + 1 : skipDigits(bytes, at)
+  if (at !== INVALID && bytes[at] === DOT) at = skipDigits(bytes, at + 1)
+  if (at === INVALID || (bytes[at]! | LOWER_CASE_BIT) !== LOWER_E) return at
+  return skipDigits(bytes, bytes[at + 1] === PLUS || bytes[at + 1] === MINUS ? at + 2 : at + 1)
+}
+
+function skipDigits(bytes: Buffer, from: number): number {
+  let at = from
+  while (at < bytes.length && bytes[at]! >= ZERO && bytes[at]! <= NINE) at++
+  return at === from ? INVALID : at
+}
+
+function skipWhitespace(bytes: Buffer, from: number): number {
+  let at = from
+  while (at < bytes.length && isJsonWhitespace(bytes[at]!)) at++
+  return at
+}
+
+/** Returns whether a byte is JSON whitespace. */
+export function isJsonWhitespace(byte: number): boolean {
+  return byte === 0x20 || byte === 0x0a || byte === 0x0d || byte === 0x09
+}

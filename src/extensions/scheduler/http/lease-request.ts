@@ -1,0 +1,37 @@
+import { failWith, recheckAccess } from '../../api/http-problem.ts'
+import type { HttpRequest } from '../../api/http-route.ts'
+import { schedulerUnavailableProblem } from './problems.ts'
+import type { SchedulerFacade } from './scheduler-facade.ts'
+
+const ID_BYTES = 12
+
+/**
+ * Sends a worker's request for jobs or schedule runs, by calling `take` with a new request ID. If the worker
+ * disconnects or loses its permission while it waits, the work returns to the queue without using an attempt.
+ * @throws ProblemError with status 403 if the permission was lost
+ */
+export async function requestLease<Reply>(
+  scheduler: SchedulerFacade,
+  request: HttpRequest,
+  queue: string,
+  waitMs: number,
+  take: (id: string) => Promise<Reply>,
+): Promise<Reply> {
+  const environment = scheduler.environment ?? failWith(schedulerUnavailableProblem({ rejected: 'loading' }))
+  const id = environment.randomBytes(ID_BYTES).toString('base64url')
+  const work = { kind: 'withdraw', worker: queue, leaseRequestId: id } as const
+  // With the same principal, a forwarded command cannot overtake the one that it withdraws.
+  const withdraw = () => void scheduler.submit({ kind: 'work', work }, { principal: request.principal })
+  // A client with an Idempotency-Key retries to get the response, so its request is not withdrawn.
+  const aborted = waitMs > 0 && request.idempotency === undefined ? request.aborted : null
+  aborted?.addEventListener('abort', withdraw)
+  try {
+    const reply = await take(id)
+    const denial = recheckAccess(request, { operation: 'read', type: 'queue', name: queue })
+    // The listener does not run if the worker had disconnected before the request started.
+    if (denial !== null || aborted?.aborted) withdraw()
+    return denial === null ? reply : failWith(denial)
+  } finally {
+    aborted?.removeEventListener('abort', withdraw)
+  }
+}

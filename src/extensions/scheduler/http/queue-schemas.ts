@@ -1,0 +1,53 @@
+import {
+  arrayOf,
+  definitionName,
+  exactObject,
+  NEXT_PAGE_SCHEMA,
+  nonNegativeInteger,
+  object,
+  ownershipProperties,
+  string,
+  withOptional,
+} from '../../api/json-schemas.ts'
+import { QUEUE_FIELDS } from '../queue-settings.ts'
+
+const IGNORED = 'Ignored. Accepted so that you can send back a queue exactly as you read it.'
+
+export const QUEUE_NAME = definitionName('queue')
+
+export const QUEUE_SETTINGS_SCHEMA = exactObject('QueueSettings', {
+  description: 'The settings of a job queue. All are optional.',
+  properties: {
+    ...QUEUE_FIELDS,
+    name: string(IGNORED),
+    counts: { type: 'object', description: IGNORED },
+    owner: string(IGNORED),
+    blocked_reason: string(IGNORED),
+  },
+  required: [],
+})
+
+const COUNTS = object('JobCounts', {
+  description: 'The number of jobs in each state. Finished jobs count only while the queue retains them.',
+  properties: {
+    waiting: nonNegativeInteger('The number of jobs that are available to workers.'),
+    delayed: nonNegativeInteger('The number of jobs that wait for their delay or for a retry.'),
+    running: nonNegativeInteger('The number of jobs that are leased to workers.'),
+    completed: nonNegativeInteger('The number of jobs that succeeded.'),
+    failed: nonNegativeInteger('The number of jobs that failed permanently.'),
+    cancelled: nonNegativeInteger('The number of jobs that were cancelled.'),
+  },
+})
+
+export const QUEUE_SCHEMA = object('Queue', {
+  description: 'A job queue with its settings and job counts.',
+  ...withOptional(
+    { ...QUEUE_FIELDS, ...ownershipProperties('writing dead letters') },
+    { name: QUEUE_NAME, counts: COUNTS },
+  ),
+})
+
+export const QUEUE_PAGE_SCHEMA = object('QueuePage', {
+  description: 'A page of job queues.',
+  properties: { queues: arrayOf(QUEUE_SCHEMA, 'The queues, sorted by name.'), next: NEXT_PAGE_SCHEMA },
+})

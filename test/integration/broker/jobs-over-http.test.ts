@@ -1,0 +1,174 @@
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { scheduler } from '../../../src/extensions/scheduler/service.ts'
+import type { LeasedJob } from '../../../src/sdk/http/generated/paths.ts'
+import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
+import { openApiFetch } from '../../support/clients/openapi-fetch.ts'
+import { AdminApi } from '../../support/fixtures/admin-api.ts'
+
+const EXACT = '{"id":9007199254740993, "price":1.0,"__proto__":{"text":"é😀\\ud800"}}'
+/** A string whose JSON text has exactly 256 KiB. */
+const LARGEST = 'é'.repeat(128 * 1024 - 1)
+const nested = (depth: number) => '['.repeat(depth) + ']'.repeat(depth)
+const problem = (status: number, name: string) => ({ status, type: `urn:millrace:problem:${name}` })
+const as = (user: string) => ({ authorization: `Basic ${btoa(`${user}:${passwordOf(user)}`)}` })
+const reportOn = ({ id, token }: LeasedJob, action: string, more = {}) => ({ id, token, action, ...more })
+
+describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
+  const fetch = openApiFetch()
+  let api: AdminApi
+  let requestCount = 0
+  beforeAll(async () => {
+    api = await AdminApi.start({ brokerCount, isSecured: true, services: [scheduler] })
+  })
+  afterAll(() => api.stop())
+
+  /** Sends each request to the next broker. A string body is sent as it is. */
+  async function call(request: string, body?: object | string, headers = {}) {
+    const [method, path] = request.split(' ') as [string, string]
+    const response = await fetch(`${api.brokers[requestCount++ % brokerCount]!.httpUrl}/v1/queues${path}`, {
+      method,
+      headers: { ...as('admin'), ...(body && { 'content-type': 'application/json' }), ...headers },
+      body: typeof body === 'object' ? JSON.stringify(body) : (body ?? null),
+    })
+    const text = await response.text()
+    return { ...JSON.parse(text), status: response.status, etag: response.headers.get('etag'), text }
+  }
+
+  async function createQueue(queue: string, ...jobs: object[]): Promise<void> {
+    await call(`PUT /${queue}`, {})
+    expect((await call(`POST /${queue}/job-batches`, { jobs })).status).toBe(200)
+  }
+
+  async function statusesOf(queue: string, ...reports: object[]): Promise<string[]> {
+    const { results } = await call(`POST /${queue}/reports`, { reports })
+    return results.map(({ status }: { status: string }) => status)
+  }
+
+  it.each([
+    ['GET /missing', undefined],
+    ['DELETE /missing', undefined],
+    ['GET /missing/jobs', undefined],
+    ['GET /missing/jobs/1', undefined],
+    ['POST /missing/jobs', { payload: 1 }],
+    ['POST /missing/take', { wait_ms: 10_000 }],
+    ['POST /missing/reports', { reports: [] }],
+  ])('reports an unknown queue for %s', async (request, body) => {
+    expect(await call(request, body)).toMatchObject(problem(404, 'queue-not-found'))
+  })
+
+  it('creates, updates, lists and deletes a queue', async () => {
+    const { status, etag, text } = await call('PUT /crud', { retention_jobs: 5 })
+    expect(status).toBe(201)
+    const changed = { ...JSON.parse(text), retention_jobs: 6 }
+    expect((await call('PUT /crud', changed, { 'if-match': etag })).status).toBe(200)
+    expect((await call('DELETE /crud', undefined, { 'if-match': etag })).status).toBe(412)
+    expect(await call('GET ?prefix=crud')).toMatchObject({ queues: [changed], next: null })
+    expect((await call('DELETE /crud')).status).toBe(200)
+    expect((await call('GET ?prefix=crud')).queues).toEqual([])
+  })
+
+  it('preserves the exact text of a payload and a result', async () => {
+    await call('PUT /exact', {})
+    const waiting = call('POST /exact/take', { wait_ms: 10_000 })
+    const { id } = await call('POST /exact/jobs', `{"payload": ${EXACT}}`)
+    const { text, jobs } = await waiting
+    expect(text).toContain(`"payload":${EXACT}`)
+    await call(
+      'POST /exact/reports',
+      `{"reports":[{"id":"${id}","token":${jobs[0].token},"action":"complete","result":${EXACT}}]}`,
+    )
+    for (let count = 0; count < brokerCount; count++)
+      expect((await call(`GET /exact/jobs/${id}`)).text).toContain(`"payload":${EXACT},"result":${EXACT}`)
+  })
+
+  it('rejects a whole batch for a payload that is too large, too deep or invalid', async () => {
+    await createQueue('limits', { payload: LARGEST })
+    const enqueue = (payload: string) =>
+      call('POST /limits/job-batches', `{"jobs":[{"payload":1},{"payload":${payload}}]}`)
+    expect(await enqueue(`"${LARGEST}x"`)).toMatchObject(problem(413, 'payload-too-large'))
+    for (const payload of [nested(129), nested(100_000), '[1,]', `1,"priority":${nested(100_000)}`])
+      expect(await enqueue(payload)).toMatchObject(problem(400, 'bad-request'))
+    expect((await enqueue(nested(128))).status).toBe(200)
+    expect((await call('GET /limits')).counts.waiting).toBe(3)
+  })
+
+  it('rejects an oversized result without affecting its lease or the other reports', async () => {
+    await createQueue('results', { payload: 1 }, { payload: 2 })
+    const [first, second] = (await call('POST /results/take', { max_jobs: 2 })).jobs
+    const reports = [
+      reportOn(first, 'complete', { result: `${LARGEST}x` }),
+      reportOn(second, 'complete', { token: second.token + 1_000 }),
+      reportOn(second, 'complete', { result: LARGEST }),
+      reportOn(first, 'fail', { error: LARGEST }),
+    ]
+    expect(await statusesOf('results', ...reports)).toEqual(['result-too-large', 'lease-lost', 'ok', 'ok'])
+    expect((await call(`GET /results/jobs/${second.id}`)).result).toBe(LARGEST)
+  })
+
+  it('makes enqueue, take and report safe to repeat', async () => {
+    await call('PUT /repeat', {})
+    const enqueue = (payload: number) => call('POST /repeat/jobs', { payload }, { 'idempotency-key': 'once' })
+    expect(await enqueue(1)).toEqual(await enqueue(1))
+    expect((await enqueue(2)).status).toBe(422)
+    const unique = { payload: 2, deduplication_id: 'two' }
+    const { id } = await call('POST /repeat/jobs', unique)
+    expect(await call('POST /repeat/jobs', unique)).toMatchObject({ id, duplicate: true })
+    const { jobs } = await call('POST /repeat/take', { request_id: 'a' })
+    expect((await call('POST /repeat/take', { request_id: 'a' })).jobs).toEqual(jobs)
+    const body = { reports: [reportOn(jobs[0], 'complete')], take: { request_id: 'b' } }
+    const reported = await call('POST /repeat/reports', body)
+    expect(reported).toMatchObject({ results: [{ status: 'ok' }], jobs: [{ id, attempt: 1, payload: 2 }] })
+    expect(await call('POST /repeat/reports', body)).toEqual(reported)
+  })
+
+  it('lists, cancels and retries jobs', async () => {
+    await createQueue(
+      'manage',
+      { payload: 1, delay_ms: 3_600_000 },
+      { payload: 2 },
+      { payload: 3, priority: 9 },
+    )
+    const [job] = (await call('POST /manage/take', { owner: 'host' })).jobs
+    expect(job.payload).toBe(3)
+    const { next } = await call('GET /manage/jobs?limit=2')
+    expect((await call(`GET /manage/jobs?cursor=${next}`)).jobs).toHaveLength(1)
+    expect((await call('GET /manage/jobs?state=running')).jobs).toMatchObject([{ id: job.id, owner: 'host' }])
+    expect(await call(`POST /manage/jobs/${job.id}/retry`)).toMatchObject(problem(409, 'job-state-conflict'))
+    expect((await call(`POST /manage/jobs/${job.id}/cancel`)).stopping).toBe(true)
+    expect(await statusesOf('manage', reportOn(job, 'renew'), reportOn(job, 'fail'))).toEqual([
+      'stopping',
+      'ok',
+    ])
+    expect((await call('GET /manage')).counts).toMatchObject({ delayed: 1, waiting: 1, cancelled: 1 })
+    expect((await call(`POST /manage/jobs/${job.id}/retry`)).state).toBe('waiting')
+    expect(await call('GET /manage/jobs/nonsense')).toMatchObject(problem(404, 'job-not-found'))
+  })
+
+  it('leases schedule runs like jobs, and accepts reports only through their own queue', async () => {
+    const target = { worker: 'runs', value: '1', headers: { a: 'b' } }
+    await api.call('PUT', '/v1/schedules/nightly', { pattern: '@manually', target })
+    await api.call('POST', '/v1/schedules/nightly/trigger')
+    const [run] = (await call('POST /runs/take', { wait_ms: 10_000 })).jobs
+    expect(run).toMatchObject({ schedule_id: 'nightly', payload: '1', headers: { a: 'b' } })
+    await createQueue('other', { payload: 1 })
+    const [job] = (await call('POST /other/take', {})).jobs
+    expect(await statusesOf('other', reportOn(run, 'complete'))).toEqual(['lease-lost'])
+    expect(await statusesOf('runs', reportOn(job, 'complete'), reportOn(run, 'complete'))).toEqual([
+      'lease-lost',
+      'ok',
+    ])
+  })
+
+  it('returns a job to the queue if the worker lost its permission while it waited', async () => {
+    await call('PUT /secret', {})
+    const rules = [{ principal: 'User:alice', operation: 'read', type: 'queue', name: 'secret' }]
+    await api.call('POST', '/v1/access/rules', { rules })
+    await api.call('GET', '/v1/queues/secret', undefined, 'alice')
+    const waiting = api.call('POST', '/v1/queues/secret/take', { wait_ms: 10_000 }, 'alice')
+    expect((await api.call('POST', '/v1/queues/secret/take', { wait_ms: 1 }, 'alice')).status).toBe(200)
+    await api.call('DELETE', '/v1/access/rules?principal=User:alice')
+    await call('POST /secret/jobs', { payload: 1 })
+    expect((await waiting).status).toBe(403)
+    expect((await call('POST /secret/take', { wait_ms: 10_000 })).jobs).toMatchObject([{ attempt: 1 }])
+  })
+})
