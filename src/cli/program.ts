@@ -19,6 +19,8 @@ import { addDemoCommand } from './demo/demo-command.ts'
 import { addDlqCommands } from './dlq/dlq-commands.ts'
 import { addDoctorCommand } from './doctor/doctor-command.ts'
 import { addGroupCommands } from './group/group-commands.ts'
+import { addJobCommands } from './job/job-commands.ts'
+import { addQueueCommands } from './job/queue-commands.ts'
 import { addLimitCommands } from './limit/limit-commands.ts'
 import { addLockCommands } from './lock/lock-commands.ts'
 import { addLogCommands } from './log/log-commands.ts'
@@ -54,6 +56,8 @@ const COMMAND_GROUPS: Readonly<Record<string, readonly AddCommands[]>> = {
   'Services:': [
     addLimitCommands,
     addCounterCommands,
+    addQueueCommands,
+    addJobCommands,
     addScheduleCommands,
     addDelayedCommands,
     addLockCommands,

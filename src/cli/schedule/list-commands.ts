@@ -3,6 +3,7 @@ import type { Run, Schedule } from '../../sdk/http/generated/paths.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
+import { formatFields } from '../common/io/output.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { formatNextRun } from './time-format.ts'
 
@@ -41,10 +42,7 @@ async function scheduleGet({ output, http }: HttpContext, ids: readonly string[]
 }
 
 function formatSchedule({ id, state, ...definition }: Schedule): string {
-  const lines = Object.entries({ ...definition, ...state }).map(
-    ([name, value]) => `  ${name} ${typeof value === 'string' ? value : JSON.stringify(value)}`,
-  )
-  return [id, ...lines].join('\n')
+  return formatFields(id, { ...definition, ...state })
 }
 
 /** Implements `schedule next`: prints a schedule's upcoming run times. */

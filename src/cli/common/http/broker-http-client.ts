@@ -240,14 +240,15 @@ export class BrokerHttpClient implements HttpClient {
 
   /** Reads a response in full and returns a copy. Throws unless the status is 2xx and the body is JSON. */
   async #checkJson(response: Response): Promise<Response> {
+    const copy = response.clone()
     const body: unknown = await response.json().catch(() => null)
     if (typeof body !== 'object' || body === null)
       throw new CliError(
         `the HTTP server at ${this.address} did not return JSON: check that it is a Millrace broker`,
       )
-    const { ok, status, headers } = response
+    const { ok, status } = response
     if (!ok) throw new BrokerHttpError(status, { ...body }, this.#transport.hasCredentials)
-    return Response.json(body, { status, headers })
+    return copy
   }
 }
 

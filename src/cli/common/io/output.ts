@@ -69,3 +69,11 @@ export class Output {
     return this.#io.stdoutColour ? `\x1b[1m${text}\x1b[22m` : text
   }
 }
+
+/** Returns a heading followed by one indented line per field. Values other than strings appear as JSON. */
+export function formatFields(heading: string, fields: object): string {
+  const lines = Object.entries(fields).map(
+    ([name, value]) => `  ${name} ${typeof value === 'string' ? value : JSON.stringify(value)}`,
+  )
+  return [heading, ...lines].join('\n')
+}

@@ -1,0 +1,97 @@
+import { isJson } from '../../base/json-syntax.ts'
+import { usageError } from '../common/cli-error.ts'
+import type { HttpContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { splitLines } from '../common/io/split-lines.ts'
+import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
+
+interface EnqueueOptions {
+  readonly text?: boolean
+  readonly delay?: number
+  readonly priority?: number
+  readonly deduplicationId?: string
+}
+
+const BATCH_JOBS_MAX = 1_000
+const NOT_JSON = 'is not valid JSON (use --text to enqueue it as a string)'
+
+/** Returns a job as JSON text that contains the payload unchanged, or null if the payload is not JSON. */
+function formatJob(
+  payload: Buffer,
+  { text, delay = 0, priority, deduplicationId }: EnqueueOptions,
+): string | null {
+  if (!text && !isJson(payload)) return null
+  const settings = JSON.stringify({ delay_ms: delay, priority, deduplication_id: deduplicationId })
+  return `{"payload":${text ? JSON.stringify(String(payload)) : payload},${settings.slice(1)}`
+}
+
+async function enqueueBatch(
+  { output, http }: HttpContext,
+  queue: string,
+  jobs: readonly string[],
+): Promise<void> {
+  if (jobs.length === 0) return
+  const { data } = await http.POST('/v1/queues/{queue}/job-batches', {
+    params: { path: { queue } },
+    body: { jobs: [] },
+    bodySerializer: () => `{"jobs":[${jobs.join()}]}`,
+  })
+  for (const job of data.jobs) {
+    if (job.duplicate) output.info(`no job was added, because job ${job.id} has the same deduplication ID`)
+    await output.data(job, job.id)
+  }
+}
+
+/** Enqueues one job per line of stdin. Each chunk of input is sent at once, so a slow pipe delays no job. */
+async function enqueueLines(context: HttpContext, queue: string, options: EnqueueOptions): Promise<void> {
+  const { io } = context
+  if (options.deduplicationId !== undefined)
+    throw usageError('--deduplication-id identifies one job: pass its payload as an argument')
+  if (io.isInteractive) io.log('enter one payload per line, and press Ctrl-D to finish')
+  const pending: string[] = []
+  const flush = () => enqueueBatch(context, queue, pending.splice(0))
+  async function* chunks(): AsyncGenerator<Buffer> {
+    for await (const chunk of io.input()) {
+      yield chunk
+      await flush()
+    }
+  }
+  let lineNumber = 0
+  for await (const line of splitLines(chunks())) {
+    lineNumber++
+    if (String(line).trim() === '') continue
+    const job = formatJob(line, options)
+    if (job === null || pending.length === BATCH_JOBS_MAX) await flush()
+    if (job === null) throw usageError(`line ${lineNumber} ${NOT_JSON}; any earlier lines were enqueued`)
+    pending.push(job)
+  }
+  await flush()
+}
+
+async function jobEnqueue(
+  context: HttpContext,
+  queue: string,
+  payload: string | undefined,
+  options: EnqueueOptions,
+): Promise<void> {
+  if (payload === undefined) return enqueueLines(context, queue, options)
+  const job = formatJob(Buffer.from(payload), options)
+  if (job === null) throw usageError(`the payload ${NOT_JSON}`)
+  await enqueueBatch(context, queue, [job])
+}
+
+/** Defines the options, help and action of `job enqueue` on a subcommand that the caller created. */
+export function defineJobEnqueueCommand(command: CliCommand): void {
+  command
+    .description('add jobs to a queue and print their IDs')
+    .option('--text', 'treat each payload as a string instead of JSON')
+    .option('--delay <duration>', 'time before a worker can take the job', parseDurationMs)
+    .option('--priority <number>', 'priority from 0 to 9; higher runs first (default: 0)', parseCount)
+    .option('--deduplication-id <id>', 'add no job if an unfinished or recent job has this ID')
+    .httpAction(jobEnqueue)
+    .details('The payload is any JSON value. If you omit it, each line of stdin becomes one job.')
+    .examples(
+      `millrace job enqueue emails '{"to":"ann@example.com"}' --delay 10m`,
+      'ls | millrace job enqueue thumbnails --text',
+    )
+}
