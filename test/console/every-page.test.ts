@@ -21,6 +21,8 @@ const PAGES = {
   'delayed/orders.delay': 'reminder',
   webhooks: 'crm',
   'webhooks/crm': 'The connection was refused',
+  queues: 'emails',
+  'queues/emails': 'waiting for a worker',
   schedules: 'report',
   'schedules/report': 'Waiting for a worker',
   limits: 'login',
@@ -38,12 +40,14 @@ const PAGES = {
 }
 const RULES = [
   { principal: 'User:alice', operation: 'read', type: 'topic', name: 'orders' },
-  ...['cluster', 'topic', 'group', 'webhook', 'schedule', 'limit', 'counter', 'lock'].map((type) => ({
-    principal: 'Role:viewer',
-    operation: 'describe',
-    type,
-    name: type === 'cluster' ? 'kafka-cluster' : '*',
-  })),
+  ...['cluster', 'topic', 'group', 'webhook', 'schedule', 'queue', 'limit', 'counter', 'lock'].map(
+    (type) => ({
+      principal: 'Role:viewer',
+      operation: 'describe',
+      type,
+      name: type === 'cluster' ? 'kafka-cluster' : '*',
+    }),
+  ),
 ]
 const SETUP: readonly (readonly [method: string, path: string, body?: object])[] = [
   ['PUT', 'access/roles/viewer'],
@@ -55,6 +59,8 @@ const SETUP: readonly (readonly [method: string, path: string, body?: object])[]
   ['POST', 'topics/orders.delay/records', { value: 'reminder', headers: { 'deliver-after': '1h' } }],
   ['POST', 'topics/orders.dlq/records', { value: 'declined' }],
   ['PUT', 'webhooks/crm', { url: 'http://127.0.0.1:1/', topics: ['orders'], starts_at: 'earliest' }],
+  ['PUT', 'queues/emails', {}],
+  ['POST', 'queues/emails/jobs', { payload: 'welcome' }],
   ['PUT', 'schedules/report', { pattern: '@yearly', target: { worker: 'reports' } }],
   ['POST', 'schedules/report/trigger'],
   ['PUT', 'limits/login', { limit: 5, window: '1h' }],

@@ -8,6 +8,7 @@ import { GROUPS_SECTION } from '../pages/groups/section.tsx'
 import { LIMITS_SECTION } from '../pages/limits/section.tsx'
 import { LOCKS_SECTION } from '../pages/locks/section.tsx'
 import { OVERVIEW_SECTION } from '../pages/overview/section.tsx'
+import { QUEUES_SECTION } from '../pages/queues/section.tsx'
 import { SCHEDULES_SECTION } from '../pages/schedules/section.tsx'
 import { TOPICS_SECTION } from '../pages/topics/section.tsx'
 import { WEBHOOKS_SECTION } from '../pages/webhooks/section.tsx'
@@ -18,7 +19,14 @@ export const NAVIGATION = [
   { heading: 'Streaming', sections: [TOPICS_SECTION, GROUPS_SECTION, DEAD_LETTERS_SECTION, DELAYED_SECTION] },
   {
     heading: 'Services',
-    sections: [WEBHOOKS_SECTION, SCHEDULES_SECTION, LIMITS_SECTION, COUNTERS_SECTION, LOCKS_SECTION],
+    sections: [
+      WEBHOOKS_SECTION,
+      QUEUES_SECTION,
+      SCHEDULES_SECTION,
+      LIMITS_SECTION,
+      COUNTERS_SECTION,
+      LOCKS_SECTION,
+    ],
   },
   { heading: 'Administration', sections: [CLUSTER_SECTION, ACCESS_SECTION] },
 ]

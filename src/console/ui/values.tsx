@@ -91,6 +91,21 @@ export function Code({ text, label, isJson = false }: CodeProps) {
   )
 }
 
+/** Returns the JSON text of one member of a valid JSON object. Numbers keep all digits. */
+export function memberJson(text: string, name: string): string {
+  let depth = 0
+  let member: string[] = []
+  for (const token of text.match(JSON_TOKEN)!.slice(1)) {
+    if (depth === 0 && (token === ',' || token === '}')) {
+      if (member[0] === JSON.stringify(name)) break
+      member = []
+    } else member.push(token)
+    if (token === '{' || token === '[') depth++
+    else if (token === '}' || token === ']') depth--
+  }
+  return member.slice(2).join('')
+}
+
 /** Splits JSON into tokens with indentation, or returns null if it is invalid. Numbers keep all digits. */
 function indentJson(text: string): string[] | null {
   try {

@@ -1,0 +1,28 @@
+import type { JobSummary } from '../../../sdk/http/generated/paths.ts'
+import { Badge } from '../../ui/status.tsx'
+
+export const STATE_LABELS = {
+  waiting: 'Waiting',
+  delayed: 'Delayed',
+  running: 'Running',
+  completed: 'Completed',
+  failed: 'Failed',
+  cancelled: 'Cancelled',
+}
+export const JOB_STATES = Object.keys(STATE_LABELS) as JobSummary['state'][]
+
+const TONES = {
+  waiting: 'neutral',
+  delayed: 'neutral',
+  running: 'info',
+  completed: 'good',
+  failed: 'bad',
+  cancelled: 'neutral',
+} as const
+
+/** The state of a job, as a badge. */
+export function JobStatus({ job: { state, attempt, stopping } }: { readonly job: JobSummary }) {
+  if (stopping) return <Badge tone="warning">Stopping</Badge>
+  if (state === 'delayed' && attempt > 0) return <Badge tone="warning">Retrying</Badge>
+  return <Badge tone={TONES[state]}>{STATE_LABELS[state]}</Badge>
+}
