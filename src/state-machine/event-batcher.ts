@@ -11,7 +11,7 @@ export interface ProducerIdentity {
 
 /** Callbacks that receive the events and transaction markers decoded from a state machine's log. */
 export interface EventBatchVisitor<Event> {
-  event(event: Event): void
+  event(event: Event, offset: number): void
   /** Receives an event that takes effect only if the producer's transaction commits. */
   eventInTransaction(event: Event, producerId: number): void
   marker(producerId: number, isCommit: boolean): void
@@ -168,6 +168,6 @@ export function visitEventBatch<Event>(
     const event = codec.decode(key, value, headers)
     if (event === null) continue
     if (isTransactional) visitor.eventInTransaction(event, producerId)
-    else visitor.event(event)
+    else visitor.event(event, offset)
   }
 }

@@ -39,6 +39,8 @@ export interface MachineLog {
   readonly endOffset: number
   /** All records below this offset are committed and survive the failure of a minority of replicas. */
   readonly highWatermark: number
+  /** Whether the disk is nearly full. Appends still succeed. */
+  readonly isLowOnSpace: boolean
   /** Returns why an append would currently be rejected, or null if the log is writable. */
   rejection(): Rejection | null
   /**
@@ -59,6 +61,11 @@ export interface MachineLog {
   advanceStart(offset: number): void
   /** Sets the single callback that runs when the high watermark or the result of `rejection()` changes. */
   onCommit(callback: () => void): void
+  /**
+   * Reads about `bytesMax` of verified batches, starting with the one that contains `offset`. Resolves to no
+   * batches if that one is deleted, unreadable or not written yet. The log reports its own errors.
+   */
+  read(offset: number, bytesMax: number): Promise<readonly Buffer[]>
   /**
    * Passes every batch in the log to `onBatch` in order, including uncommitted batches. A buffer is valid
    * only during the callback. Rejects with a TransientLogError if a retry may succeed.

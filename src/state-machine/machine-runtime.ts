@@ -1,5 +1,5 @@
 import { AssertionError } from '../base/assert.ts'
-import { type Environment, expiryMs } from '../base/environment.ts'
+import { type Environment, expiryMs, type Timer } from '../base/environment.ts'
 import { errorFields, type Logger } from '../base/logger.ts'
 import type { RoundRobin } from '../base/round-robin.ts'
 import { uuidFromRandom, uuidToString } from '../base/uuid.ts'
@@ -77,6 +77,8 @@ export interface HostedMachine<Command, Event, Reply, Effect = never, Query = ne
     requestId: number,
     context: DecisionContext,
   ): HostedDecision<Command, Event, Reply, Effect>
+  /** Applies an event. `offset` is the offset of its record in the log. */
+  apply(event: Event, offset?: number): void
   resume(context: DecisionContext): HostedDecision<Command, Event, Reply, Effect>
   /**
    * Returns true if the state machine has no capacity for the command. A request is then rejected as
@@ -103,6 +105,11 @@ export interface HostedMachine<Command, Event, Reply, Effect = never, Query = ne
   /** Called after a replay from `startOffset`. Returns false if state from before that offset is missing. */
   isComplete?(startOffset: number): boolean
   readonly checkpointSizes?: CheckpointSizes | undefined
+  /**
+   * The size of the live values that the state machine keeps only in its log, if it stores values. Such a log
+   * can be large, so its checkpoints continue while there are no commands.
+   */
+  readonly storedValueBytes?: number | undefined
   /**
    * Applies an event of an open transaction, which `endTransaction` later commits or aborts. Needed only for
    * logs with transactional writes.
@@ -168,6 +175,7 @@ export class ReplayError extends Error {
 
 const PENDING_REQUESTS_MAX = 100_000
 const COMMIT_TIMEOUT_MS = 5_000
+const CHECKPOINT_STEP_MS = 20
 const RETRY_MS = 100
 const TIMER_REQUEST_ID = -1
 
@@ -209,6 +217,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
   #subscription: CommitQueue<readonly Event[]> | null = null
   /** The first offset whose replayed events are also passed to the `subscribeCommitted` listener. */
   #subscribedFromOffset = Number.POSITIVE_INFINITY
+  #checkpointTimer: Timer | null = null
   readonly #visitor: EventBatchVisitor<Event>
 
   constructor(options: MachineRuntimeOptions<Command, Event, Reply, Effect, Query>) {
@@ -235,10 +244,10 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
       options.logger.error('failed to checkpoint coordinator or service state', errorFields(error))
     const checkpoint = machine.checkpoint?.bind(machine)
     this.#checkpoints = checkpoint
-      ? new RollingCheckpoint(checkpoint, onError, machine.checkpointSizes)
+      ? new RollingCheckpoint(checkpoint, onError, machine.checkpointSizes, () => machine.storedValueBytes)
       : null
     this.#visitor = {
-      event: (event) => machine.apply(event),
+      event: (event, offset) => machine.apply(event, offset),
       eventInTransaction: (event, producerId) => machine.applyInTransaction?.(event, producerId),
       marker: (producerId, isCommit) => machine.endTransaction?.(producerId, isCommit),
     }
@@ -426,6 +435,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     this.#isClosed = true
     this.#rejection = rejection
     this.#timers.close()
+    this.#checkpointTimer?.cancel()
     this.#effects.clear()
     this.#subscription?.clear()
     this.#requests.rejectAll(rejection)
@@ -473,10 +483,12 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
   #execute(decision: HostedDecision<Command, Event, Reply, Effect>): void {
     const wallMs = this.#environment.wallMs()
     let steps: HostedDecision<Command, Event, Reply, Effect>[] = []
+    let unstagedCount = 0
     for (let step = decision; ; ) {
       // Apply before appending: an event that throws must not reach the log, or every replay would fail on
       // it.
-      this.#apply(step)
+      this.#apply(step, this.#stateEndOffset + unstagedCount)
+      unstagedCount += step.events.length
       steps.push(step)
       const byteLength = step.producer === undefined ? this.#batcher.write(step.events, wallMs) : 0
       const { next, endsAtomicGroup = next === undefined } = step
@@ -484,15 +496,17 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
         if (!this.#stageEvents(steps)) return
         for (const staged of steps) this.#dispatch(staged)
         steps = []
+        unstagedCount = 0
       }
       if (next === undefined || this.#isClosed) return
       step = next(endsAtomicGroup ? 0 : byteLength)
     }
   }
 
-  #apply({ events, producer }: HostedDecision<Command, Event, Reply, Effect>): void {
+  #apply({ events, producer }: HostedDecision<Command, Event, Reply, Effect>, baseOffset: number): void {
+    let offset = baseOffset
     for (const event of events) {
-      if (producer === undefined) this.#machine.apply(event)
+      if (producer === undefined) this.#machine.apply(event, offset++)
       else this.#machine.applyInTransaction?.(event, producer.id)
     }
   }
@@ -545,14 +559,15 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
    * Appends the buffered events, with the next checkpoint slice if one is due. Returns false if the state
    * machine was unloaded.
    */
-  #flush(): boolean {
-    if (this.#isClosed || this.#batcher.isEmpty) return !this.#isClosed
+  #flush(isCheckpointStep = false): boolean {
+    if (this.#isClosed || (this.#batcher.isEmpty && !isCheckpointStep)) return !this.#isClosed
     if (this.#checkpoints !== null) {
       const wallMs = this.#environment.wallMs()
       const sliceEnd = this.#checkpoints.appendSlice(this.#batcher, this.#stateEndOffset, wallMs)
       // A checkpoint changes no state, but the listener must learn where the log ends.
       if (sliceEnd > this.#stateEndOffset) this.#subscription?.add([], sliceEnd)
       this.#stateEndOffset = sliceEnd
+      if (this.#checkpoints.needsIdleSlices) this.#scheduleCheckpointStep()
     }
     const expected = this.#stateEndOffset
     const endOffset = this.#append(this.#batcher.drain())
@@ -571,6 +586,13 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
     }
     this.#releaseCommitted()
     return !this.#isClosed
+  }
+
+  #scheduleCheckpointStep(): void {
+    this.#checkpointTimer ??= this.#environment.setTimer(CHECKPOINT_STEP_MS, () => {
+      this.#checkpointTimer = null
+      if (this.#checkAvailability() === null) this.#flush(true)
+    })
   }
 
   /**

@@ -35,12 +35,14 @@ const PAUSE_BYTES = 8 * 1024
  * apply on top.
  *
  * A checkpoint starts when the bytes written since the previous one exceed the size of the state. This keeps
- * the log within 3.5 times the size of the state.
+ * the log within 3.5 times the size of the state. Stored values count as state while they are live, so a
+ * growing backlog is not copied.
  */
 export class RollingCheckpoint<Event> {
   readonly #iterateState: (startOffset: number) => Iterator<Event | null, void>
   readonly #onError: (error: unknown) => void
   readonly #sizes: CheckpointSizes
+  readonly #storedValueBytes: () => number | undefined
   /**
    * Set if a checkpoint threw an error. This state machine instance then writes no more checkpoints and never
    * trims its log.
@@ -55,6 +57,8 @@ export class RollingCheckpoint<Event> {
   /** The size of the last complete checkpoint. */
   #stateBytes = 0
   #bytesSinceCheckpoint = 0
+  /** The part of `#bytesSinceCheckpoint` that precedes the checkpoint in progress. */
+  #bytesBeforeStart = 0
 
   /**
    * Creates a writer of incremental state machine snapshots.
@@ -65,10 +69,17 @@ export class RollingCheckpoint<Event> {
     iterateState: (startOffset: number) => Iterator<Event | null, void>,
     onError: (error: unknown) => void,
     sizes: CheckpointSizes = DEFAULT_SIZES,
+    storedValueBytes: () => number | undefined = () => undefined,
   ) {
+    this.#storedValueBytes = storedValueBytes
     this.#iterateState = iterateState
     this.#onError = onError
     this.#sizes = sizes
+  }
+
+  /** Whether `appendSlice` should be called even if there are no new events. */
+  get needsIdleSlices(): boolean {
+    return this.#events !== null && this.#storedValueBytes() !== undefined
   }
 
   /**
@@ -86,16 +97,20 @@ export class RollingCheckpoint<Event> {
     const decidedBytes = batches.takeAddedBytes()
     this.#bytesSinceCheckpoint += decidedBytes
     if (this.#endOffset !== null || this.#hasFailed) return endOffset
-    const isDue = this.#bytesSinceCheckpoint > Math.max(this.#sizes.intervalBytesMin, this.#stateBytes)
+    const valueBytes = this.#storedValueBytes() ?? 0
+    const garbageBytes = this.#bytesSinceCheckpoint - valueBytes
+    const isDue = garbageBytes > Math.max(this.#sizes.intervalBytesMin, this.#stateBytes + valueBytes)
     if (this.#events === null && !isDue) return endOffset
     const { sliceBytesMin } = this.#sizes
-    const sliceBytes = Math.min(SLICE_BYTES_MAX, Math.max(sliceBytesMin, decidedBytes * SLICE_FACTOR))
+    const pacedBytes = batches.isEmpty ? SLICE_BYTES_MAX : decidedBytes * SLICE_FACTOR
+    const sliceBytes = Math.min(SLICE_BYTES_MAX, Math.max(sliceBytesMin, pacedBytes))
     let newEndOffset = endOffset
     try {
       if (this.#events === null) {
         this.#events = this.#iterateState(endOffset)
         this.#startOffset = endOffset
         this.#writtenBytes = 0
+        this.#bytesBeforeStart = this.#bytesSinceCheckpoint
       }
       for (let bytes = 0; bytes < sliceBytes; ) {
         const { done, value } = this.#events.next()
@@ -132,7 +147,9 @@ export class RollingCheckpoint<Event> {
     if (this.#endOffset === null || highWatermark < this.#endOffset) return null
     this.#endOffset = null
     this.#stateBytes = this.#writtenBytes
-    this.#bytesSinceCheckpoint = 0
+    // The values that were relocated during the checkpoint remain in the log.
+    if (this.#storedValueBytes() === undefined) this.#bytesSinceCheckpoint = 0
+    else this.#bytesSinceCheckpoint -= this.#bytesBeforeStart
     return this.#startOffset
   }
 }

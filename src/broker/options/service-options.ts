@@ -39,6 +39,11 @@ export const serviceOptions = {
     'Memory for the state of all built-in services (rate limits, counters, schedules, delayed records, webhooks and locks) in the whole cluster. One broker holds all of it after a failover, so use the same value on every broker. When it is used up, new state is rejected; existing state still loads and can be deleted. The default fits a broker with 1 GiB of memory.',
     { isMillraceOnly: true, min: 1_048_576, dynamic: true },
   ),
+  'service.storage.bytes': long(
+    '4294967296',
+    'Disk space for the values that a built-in service keeps out of memory: the payloads, results and errors of jobs. Users share it by the same percentages as memory. When 90% is used, new jobs are rejected. The log can take about three times this size on each replica, and a new leader reads all of it.',
+    { isMillraceOnly: true, min: 1_048_576, dynamic: true },
+  ),
   'service.memory.weights': list(
     DEFAULT_WEIGHTS.map(({ name, weight }) => `${name}:${weight}`).join(','),
     `Divides service.memory.bytes between the services, as a list of service:weight with weights from 1 to 100. A service that is not listed has the weight ${SERVICE_WEIGHT_DEFAULT}.`,

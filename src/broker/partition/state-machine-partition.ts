@@ -1,9 +1,15 @@
 import { rethrowAssertion } from '../../base/assert.ts'
+import { readByteSource } from '../../base/byte-source.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import { batchBytes } from '../../protocol/record-batch.ts'
+import { BATCH_HEADER_BYTES, batchBytes, isBatchCrcValid } from '../../protocol/record-batch.ts'
 import { LeadershipLostError, type MachineLog, TransientLogError } from '../../state-machine/machine-log.ts'
 import type { Rejection } from '../../state-machine/state-machine.ts'
-import { isCorruptOrUnreadable, isResourceExhaustion } from '../../storage/files/storage-error.ts'
+import {
+  asStorageError,
+  isCorruptOrUnreadable,
+  isResourceExhaustion,
+  StorageError,
+} from '../../storage/files/storage-error.ts'
 import { createVerifiedWalk } from '../../storage/log/batch-header-scan.ts'
 import type { Partition } from './partition.ts'
 import { NO_EPOCH } from './replica.ts'
@@ -45,6 +51,10 @@ export class StateMachinePartition implements MachineLog {
     return this.#partition.replica.highWatermark
   }
 
+  get isLowOnSpace(): boolean {
+    return this.#partition.log.isLowOnSpace
+  }
+
   rejection(): Rejection | null {
     const partition = this.#partition
     if (partition.replica.leaderEpoch !== this.leaderEpoch || partition.replica.checkLeader(NO_EPOCH) !== 0)
@@ -73,6 +83,26 @@ export class StateMachinePartition implements MachineLog {
 
   onCommit(callback: () => void): void {
     this.#commitCallback = callback
+  }
+
+  async read(offset: number, bytesMax: number): Promise<readonly Buffer[]> {
+    const { log } = this.#partition
+    const batches: Buffer[] = []
+    try {
+      const read = await log.read(offset, bytesMax, log.endOffset, true, () => false)
+      if ('outOfRange' in read) return []
+      for (let rest = await readByteSource(read.source); rest.length > 0; ) {
+        const byteLength = rest.length < BATCH_HEADER_BYTES ? 0 : batchBytes(rest, 0)
+        if (byteLength < BATCH_HEADER_BYTES || byteLength > rest.length || !isBatchCrcValid(rest, 0))
+          throw new StorageError('corrupt', log.segmentPathOf(offset), 'the batch fails its CRC check')
+        batches.push(rest.subarray(0, byteLength))
+        rest = rest.subarray(byteLength)
+      }
+    } catch (error) {
+      rethrowAssertion(error)
+      if (this.rejection() !== 'not-leader') this.#partition.reportReadError(asStorageError(error, log.path))
+    }
+    return batches
   }
 
   async replay(onBatch: (batch: Buffer) => void, sliceBytes?: number): Promise<void> {

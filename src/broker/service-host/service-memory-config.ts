@@ -16,6 +16,7 @@ export function createServiceMemoryConfig(
 ): MemoryConfig {
   return {
     totalBytes: dynamicOption('service.memory.bytes', options, metadata),
+    storageBytes: dynamicOption('service.storage.bytes', options, metadata),
     fraction: memoize(dynamicOption('service.memory.weights', options, metadata), (entries) => {
       const weights = parseNumbersByName(entries)
       const weightOf = (name: string) => weights.get(name) ?? SERVICE_WEIGHT_DEFAULT

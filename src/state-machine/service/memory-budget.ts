@@ -1,3 +1,4 @@
+import type { MachineLog } from '../machine-log.ts'
 import { type MemoryLevel, MemoryPool, NO_USER, type PoolLimits } from './memory-account.ts'
 
 /** The `service.memory.*` configs, as they apply to one service. */
@@ -11,6 +12,8 @@ export interface MemoryConfig {
   /** Whether the user's percentage comes from `service.memory.per.user.overrides`. */
   hasOverride?(user: string): boolean
   resourcePercent(): number
+  /** The value of `service.storage.bytes`. Default: unlimited. */
+  storageBytes?(): number
 }
 
 /**
@@ -29,10 +32,12 @@ export interface MemorySplit {
   readonly cache: number
 }
 
+type DiskState = Pick<MachineLog, 'isLowOnSpace'>
+
 type PoolName = 'state' | keyof MemorySplit
 
-/** The memory pools of one service partition, by purpose. */
-export type PartitionMemory = Readonly<Record<PoolName, MemoryPool>>
+/** The memory pools of one service partition, by purpose. `disk` counts stored values instead of memory. */
+export type PartitionMemory = Readonly<Record<PoolName | 'disk', MemoryPool>>
 
 /** The usage and capacity of one memory pool, for metrics. */
 export interface MemoryUsage {
@@ -81,7 +86,7 @@ export class MemoryBudget {
   }
 
   /** Creates empty pools for a new state machine instance. They need no cleanup. */
-  open(): PartitionMemory {
+  open(log: DiskState = { isLowOnSpace: false }): PartitionMemory {
     return {
       state: new MemoryPool(this.#limitsOf('state'), STATE_RESERVE_PERCENT),
       responses: new MemoryPool(this.#limitsOf('responses')),
@@ -89,6 +94,7 @@ export class MemoryBudget {
       outbox: new MemoryPool(this.#limitsOf('outbox')),
       settings: new MemoryPool(this.#limitsOf('settings')),
       cache: new MemoryPool(this.#limitsOf('cache')),
+      disk: new MemoryPool(this.#diskLimits(log), STATE_RESERVE_PERCENT),
     }
   }
 
@@ -108,12 +114,28 @@ export class MemoryBudget {
     }
   }
 
+  #diskLimits(log: DiskState): PoolLimits {
+    const { storageBytes = UNLIMITED.totalBytes } = this.#config
+    return {
+      ...this.#limitsOf('state'),
+      capacityBytes: () => (log.isLowOnSpace ? 0 : Math.floor(storageBytes() / this.#partitionCount)),
+      reject: (level, user, resource) =>
+        log.isLowOnSpace
+          ? `the broker that leads the ${this.#service} service is low on disk space`
+          : this.#describe(level, user, resource, 'disk space', `service.storage.bytes=${storageBytes()}`),
+    }
+  }
+
   #reject(level: MemoryLevel, user: string, resource: string): string {
     this.rejections[level]++
+    const budget = `${LIMIT_CONFIGS.budget}=${this.#config.totalBytes()}`
+    return this.#describe(level, user, resource, 'memory', budget)
+  }
+
+  #describe(level: MemoryLevel, user: string, resource: string, medium: string, budget: string): string {
     const config = this.#config
-    const budget = `${LIMIT_CONFIGS.budget}=${config.totalBytes()}`
     if (level === 'budget')
-      return `a partition of the ${this.#service} service has used its memory (${budget})`
+      return `a partition of the ${this.#service} service has used its ${medium} (${budget})`
     const percent = level === 'user' ? config.userPercent(user) : config.resourcePercent()
     const subject =
       level === 'resource' ? resource : user === NO_USER ? 'state without an owner' : `user ${user}`
@@ -121,7 +143,7 @@ export class MemoryBudget {
       level === 'user' && config.hasOverride?.(user)
         ? `service.memory.per.user.overrides=${user}:${percent}`
         : `${LIMIT_CONFIGS[level]}=${percent}`
-    return `${subject} has used its share of the ${this.#service} service's memory (${setting}, ${budget})`
+    return `${subject} has used its share of the ${this.#service} service's ${medium} (${setting}, ${budget})`
   }
 }
 

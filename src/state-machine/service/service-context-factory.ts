@@ -3,7 +3,14 @@ import type { DecisionContext } from '../state-machine.ts'
 import type { Inbox } from './input-positions.ts'
 import type { OutboxQuotas } from './outbox-quotas.ts'
 import type { ServiceAccess } from './service-access.ts'
-import type { Effect, EffectRecord, EffectRouter, PartitionId, ServiceContext } from './service-machine.ts'
+import type {
+  Effect,
+  EffectRecord,
+  EffectRouter,
+  PartitionId,
+  ServiceContext,
+  ValueReader,
+} from './service-machine.ts'
 
 /** A keyed record, which every topic can route. Used to look up a topic's ID. */
 const PROBE_RECORD: EffectRecord = { key: Buffer.alloc(0), value: null }
@@ -17,6 +24,7 @@ interface ServiceContextFactoryOptions {
   readonly routeOf: EffectRouter
   readonly access: ServiceAccess
   readonly inbox: Inbox
+  readonly values: ValueReader
   readonly quotas: OutboxQuotas
   readonly storesReply: ServiceContext['storesReply']
 }
@@ -58,7 +66,7 @@ export class ServiceContextFactory {
     { wallMs, monotonicMs, uniqueId, random }: DecisionContext,
     principal: string | null = null,
   ): ServiceContext {
-    const { access, inbox, storesReply, routeOf, quotas } = this.#options
+    const { access, inbox, storesReply, routeOf, quotas, values } = this.#options
     return {
       wallMs,
       monotonicMs,
@@ -66,6 +74,8 @@ export class ServiceContextFactory {
       random,
       principal,
       storesReply,
+      readValue: values.readValue,
+      tryReadValues: values.tryReadValues,
       denialOf: access.denialOf,
       sourceOwner: this.#sourceOwner,
       isBlocked: (target, user) =>

@@ -48,6 +48,7 @@ import { ServiceWrapper } from './service-wrapper.ts'
 import type { ConsumeResult, SourceConsumers } from './source-reader.ts'
 import type { RecordLookups, SourceTopics } from './source-topics.ts'
 import { createMissingTopics, TimerDispatcher } from './timer-dispatcher.ts'
+import { ValueStore, type ValueStoreOptions } from './value-store.ts'
 
 /** Opens a timer queue for each state machine instance. Implemented by `TimerService`. */
 export interface TimerQueueFactory {
@@ -120,6 +121,7 @@ const DELETION_RETRY_MS = 5_000
  */
 const FIRST_LEADER_TIMEOUT_MS = 5_000
 const LEADER_POLL_MS = 20
+const VALUE_CACHE_BYTES = 8 * 1024 * 1024
 
 type Wrapper<Command, Event, Reply, Query> = ServiceWrapper<Command, Event, Reply, Query>
 
@@ -182,9 +184,18 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
       onDue: (ids) => dispatcher.dispatch(ids),
       onLost: () => runtime.restart(),
     })
-    const memory = this.budget.open()
+    const memory = this.budget.open(log)
     // Each token takes at least one record, so this also exceeds the tokens in records that were lost.
     const machine = createMachine(timerQueue, idFloorForTerm(log.leaderEpoch) + log.endOffset, memory)
+    const reschedule = (id: number, delayMs = TIMER_RETRY_MS) =>
+      timerQueue.add(environment.wallMs() + delayMs, id)
+    const values = this.#createValueStore(machine, {
+      log,
+      disk: memory.disk,
+      reschedule,
+      write: (copies) => trySubmit({ kind: 'relocate', values: copies }),
+      fire: (id): boolean => dispatcher.dispatch([id]),
+    })
     let worker: ServiceWorker | undefined
     const wrapper: Wrapper<Command, Event, Reply, Query> = new ServiceWrapper(
       machine,
@@ -194,6 +205,7 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
       sizes,
       memory,
       access,
+      values,
     )
     this.#partitionByWrapper.set(wrapper, partition)
     if (this.#options.isLossAccepted?.(partition, log.startOffset))
@@ -202,8 +214,8 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
       wrapper,
       lookups,
       access,
-      submit: (command) => trySubmit(command),
-      reschedule: (id, delayMs = TIMER_RETRY_MS) => timerQueue.add(environment.wallMs() + delayMs, id),
+      submit: trySubmit,
+      reschedule,
       environment,
     })
     const sender = this.#createSender(wrapper, trySubmit)
@@ -220,8 +232,24 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
         timerQueue.close()
         dispatcher.close()
         sender.close()
+        values?.close()
       },
     }
+  }
+
+  #createValueStore(
+    machine: ServiceMachine<Command, Event, Reply, Query>,
+    options: Omit<ValueStoreOptions, 'environment' | 'cacheBytes' | 'offsetOf'>,
+  ): ValueStore | null {
+    if (machine.valueOffset === undefined) return null
+    const { environment, sizes } = this.#options
+    const cacheBytes = sizes?.valueCacheBytes ?? VALUE_CACHE_BYTES
+    return new ValueStore({
+      ...options,
+      environment,
+      cacheBytes,
+      offsetOf: machine.valueOffset.bind(machine),
+    })
   }
 
   #createSender(
@@ -439,7 +467,7 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
     for (const wrapper of this.machines())
       for (const [pool, { usedBytes, limits }] of Object.entries(wrapper.memory)) {
         const capacityBytes = limits.capacityBytes()
-        if (capacityBytes > 0)
+        if (capacityBytes > 0 && pool !== 'disk')
           yield { partition: this.#partitionByWrapper.get(wrapper)!, pool, usedBytes, capacityBytes }
       }
   }

@@ -73,11 +73,42 @@ export interface Effect {
   readonly records: readonly EffectRecord[]
 }
 
+/** A value to store on disk. `key` is a safe integer that the state machine chooses. */
+export interface ValueWrite {
+  readonly key: number
+  readonly text: string
+}
+
+/** A stored value in a reply. `text` is null if the key has no value. */
+export interface StoredValue {
+  readonly text: string | null
+}
+
+/** Reads the values that earlier decisions stored on disk with `ServiceDecision.values`. */
+export interface ValueReader {
+  /**
+   * Returns a placeholder to put in a reply of the current decision. The host fills it in before it sends the
+   * reply, or rejects the request as 'unavailable'. Do not use it in a reply for which `storesReply` is true.
+   */
+  readValue(key: number): StoredValue
+  /**
+   * Returns the values of `keys`, with null for a key that has none. Returns undefined if they must be read
+   * from disk; the host then loads them and calls `due` with `timerId`.
+   */
+  tryReadValues(keys: readonly number[], timerId: number): readonly (string | null)[] | undefined
+}
+
+/** The value reader of a state machine that stores no values. */
+export const NO_VALUES: ValueReader = {
+  readValue: () => ({ text: null }),
+  tryReadValues: (keys) => keys.map(() => null),
+}
+
 /**
  * The inputs of a service's state machine besides its own state: time, randomness, record routing,
  * authorization and consumed offsets.
  */
-export interface ServiceContext extends DecisionContext {
+export interface ServiceContext extends DecisionContext, ValueReader {
   /**
    * The user name of the client that sent the command, even if another broker forwarded it. For a
    * pre-aggregated summary of input records, this is the owner of their topic. Null for other work.
@@ -130,6 +161,11 @@ export interface ServiceDecision<Command, Event, Reply>
    * exactly once, even across failures.
    */
   readonly effects?: readonly Effect[]
+  /**
+   * Values to keep on disk instead of in memory. They are committed atomically with the events, and passed to
+   * `setValueOffset` after the events are applied.
+   */
+  readonly values?: readonly ValueWrite[]
   /**
    * A topic that the state machine must write to and that does not exist. The host tries to create it. Only
    * `due` and `undeliverable` may set this field. For `undeliverable`, the rest of the decision is ignored
@@ -210,6 +246,16 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
    * `StateMap.checkpointEntries`). When skipping many keys, yield null occasionally to let other work run.
    */
   checkpoint(): Iterator<Event | null, void>
+  /**
+   * Records the log offset of a key's stored value, when it is written, replayed or relocated. Must ignore an
+   * unknown key. The offset is durable state, so checkpoints must include it.
+   */
+  setValueOffset?(key: number, offset: number): void
+  /**
+   * Returns the offset last passed to `setValueOffset`, or undefined if the value is no longer needed. Both
+   * methods are required if decisions have `values`.
+   */
+  valueOffset?(key: number): number | undefined
   /** Computes the reply to a query without changing the state. Required if the service has queries. */
   query?(query: Query, context: ServiceContext): Reply
   /** Called once after the log is replayed, to set the timers that the loaded state needs. */

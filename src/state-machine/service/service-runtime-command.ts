@@ -5,7 +5,7 @@ import { EMPTY_DECISION, END_OF_ITERATION, type TimerChange } from '../state-mac
 import type { FenceRejection, ResolvedFence } from './fencing-token-store.ts'
 import type { IdempotencyRejection } from './idempotency-store.ts'
 import type { SourceLimit, SourcePosition, SourceSlice } from './input-positions.ts'
-import type { FoundRecord, PartitionId } from './service-machine.ts'
+import type { FoundRecord, PartitionId, ValueWrite } from './service-machine.ts'
 import type { InternalEvent, WrapperEvent } from './service-runtime-event.ts'
 
 /**
@@ -62,6 +62,8 @@ export type WrapperCommand<Command> =
   | ({ readonly kind: 'limit' } & SourceLimit)
   | { readonly kind: 'producer'; readonly producerId: number }
   | { readonly kind: 'commit-progress' }
+  /** Writes stored values again, so that the log can be trimmed. */
+  | { readonly kind: 'relocate'; readonly values: readonly ValueWrite[] }
 
 /**
  * The reply to an internal command. `position` is the consumed position for 'consume' and 'position'

@@ -2,9 +2,10 @@ import { Packr } from 'msgpackr'
 import { type Uuid, uuidFromBytes } from '../../base/uuid.ts'
 import type { Fence } from '../../broker/model/fencing-token.ts'
 import type { IdempotencyKey } from '../../extensions/api/idempotency-key.ts'
-import type { RecordHeader } from '../../protocol/records.ts'
+import type { DecodedRecord, RecordHeader } from '../../protocol/records.ts'
 import type { EventCodec } from '../state-machine.ts'
 import type { EffectRecord, PartitionId } from './service-machine.ts'
+import type { ValueBlock } from './value-block.ts'
 
 /**
  * Adds records for one target partition to the outbox. Their sequences are permanent, start at 0 for each
@@ -66,6 +67,7 @@ export interface FencingTokenEvent extends Fence {
 export type InternalEvent =
   | EffectsEvent
   | ReplyEvent
+  | ValueBlock
   | FencingTokenEvent
   /**
    * An event recording that the target partition has committed all outbox records up to and including
@@ -108,6 +110,8 @@ export type WrapperEvent<Event> =
  */
 const INTERNAL_HEADERS: readonly RecordHeader[] = [{ key: 'wrapper', value: null }]
 
+const VALUE_BLOCK_TYPE = 21
+
 const packr = new Packr({ useRecords: false })
 
 /** Extends a service's event codec so that it also encodes and decodes internal bookkeeping events. */
@@ -130,6 +134,13 @@ export function wrapperCodec<Event>(codec: EventCodec<Event>): EventCodec<Wrappe
       return internal === null ? null : { internal, event: null }
     },
   }
+}
+
+/** Decodes a record of a service's log if it holds stored values. Returns null for any other record. */
+export function decodeValueBlock({ value, headers }: DecodedRecord): ValueBlock | null {
+  // The type number follows the one-byte header of the MessagePack array.
+  if (headers[0]?.key !== INTERNAL_HEADERS[0]!.key || value?.[1] !== VALUE_BLOCK_TYPE) return null
+  return decodeFields(packr.unpack(value) as unknown[]) as ValueBlock
 }
 
 function encodeFields(event: InternalEvent): unknown[] {
@@ -159,6 +170,8 @@ function encodeFields(event: InternalEvent): unknown[] {
       return [6, event.key, event.requestHash, event.atMs, event.reply, event.user]
     case 'token':
       return [7, event.lock, event.token, event.evictedLock, event.user]
+    case 'values':
+      return [VALUE_BLOCK_TYPE, event.keys, event.ends, event.bytes]
     case 'checkpoint':
       return [20, event.startOffset]
     case 'limit':
@@ -205,6 +218,10 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
     }
     case 8:
       return { kind: 'limit', source: id(), untilOffset: fields[3] as number | null }
+    case VALUE_BLOCK_TYPE: {
+      const [, keys, ends, bytes] = fields as [number, number[], number[], Buffer]
+      return { kind: 'values', keys, ends, bytes }
+    }
     case 20:
       return { kind: 'checkpoint', startOffset: numberAt(1) }
     default:

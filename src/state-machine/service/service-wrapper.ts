@@ -23,6 +23,7 @@ import {
   type Effect,
   type EffectRouter,
   NO_CHANGE,
+  NO_VALUES,
   type RecordReference,
   type ServiceContext,
   type ServiceDecision,
@@ -42,6 +43,8 @@ import {
 } from './service-runtime-command.ts'
 import type { InternalEvent, WrapperEvent } from './service-runtime-event.ts'
 import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-size-limits.ts'
+import { toValueBlocks } from './value-block.ts'
+import type { ValueStore } from './value-store.ts'
 
 type ClientCommand<Command> = Extract<WrapperCommand<Command>, { kind: 'command' }>
 
@@ -97,6 +100,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
   readonly #fencingTokens: FencingTokenStore
   readonly #machine: ServiceMachine<Command, Event, Reply, Query>
   readonly #contextFactory: ServiceContextFactory
+  readonly #values: ValueStore | null
   readonly #batchBytesMax: number
   readonly #sizes: ServiceSizes
   readonly #poisonPills: PoisonPills
@@ -114,7 +118,9 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     sizes: ServiceSizes = DEFAULT_SERVICE_SIZES,
     memory = unlimitedMemory(),
     access: ServiceAccess = UNRESTRICTED_ACCESS,
+    values: ValueStore | null = null,
   ) {
+    this.#values = values
     this.#poisonPills = poisonPills
     this.#machine = machine
     this.#batchBytesMax = batchBytesMax
@@ -126,12 +132,23 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     this.#fencingTokens = new FencingTokenStore(memory.fences)
     const { inbox, quotas } = this
     const { storesReply } = this.#idempotency
-    this.#contextFactory = new ServiceContextFactory({ routeOf, access, inbox, quotas, storesReply })
+    this.#contextFactory = new ServiceContextFactory({
+      routeOf,
+      access,
+      inbox,
+      quotas,
+      storesReply,
+      values: values ?? NO_VALUES,
+    })
     this.checkpointSizes = sizes.checkpoint
   }
 
   get serviceMachine(): ServiceMachine<Command, Event, Reply, Query> {
     return this.#machine
+  }
+
+  get storedValueBytes(): number | undefined {
+    return this.#values === null ? undefined : this.memory.disk.usedBytes
   }
 
   isOverloaded(command: WrapperCommand<Command>): boolean {
@@ -152,6 +169,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
   ): WrapperDecision<Command, Event, Reply> {
     this.#currentInput = null
     this.#contextFactory.reset()
+    this.#values?.beginCommand()
     if (command.kind === 'command') {
       const outcome = this.#decideFenced(command, requestId, context)
       command.onDecided?.(outcome.replies.find((entry) => entry.requestId === requestId)?.reply)
@@ -247,6 +265,8 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
           : EMPTY_DECISION
       case 'limit':
         return internalDecision(this.inbox.limitEvents(command))
+      case 'relocate':
+        return internalDecision(toValueBlocks(command.values))
       case 'producer':
         return internalDecision(this.outbox.producerId === null ? [command] : [])
       case 'commit-progress':
@@ -305,10 +325,13 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     return { ...serviceDecision(events), replies: [{ requestId, reply: { neededFrom, isPartial } }] }
   }
 
-  apply({ internal, event }: WrapperEvent<Event>): void {
+  apply({ internal, event }: WrapperEvent<Event>, offset = 0): void {
     if (internal === null) {
       if (this.#currentInput === null) this.#machine.apply(event)
       else this.#withInput(this.#currentInput, () => this.#machine.apply(event))
+    } else if (internal.kind === 'values') {
+      for (const key of internal.keys) this.#machine.setValueOffset?.(key, offset)
+      this.#values?.add(internal, offset)
     } else {
       this.outbox.apply(internal)
       this.inbox.apply(internal)
@@ -339,7 +362,16 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
         version: this.inbox.limitsVersion(context.uniqueId),
       }
     if (query.kind === 'position') return { position: this.inbox.positionOf(query.source) }
-    return this.#machine.query!(query.query, this.#contextFactory.create(context))
+    this.#values?.beginCommand()
+    return this.#withValues(this.#machine.query!(query.query, this.#contextFactory.create(context)))
+  }
+
+  /**
+   * Replaces a reply with a promise if stored values must be read first. The runtime resolves the caller's
+   * promise with the reply, so the caller waits for both the commit and the read.
+   */
+  #withValues(reply: Reply): Reply {
+    return this.#values?.hasMisses ? (this.#values.whenLoaded(reply) as Reply) : reply
   }
 
   /**
@@ -375,6 +407,8 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     const events = this.#machine.checkpoint()
     for (let next = events.next(); next.done !== true; next = events.next())
       yield next.value === null ? null : { internal: null, event: next.value }
+    // A replay ignores the values of unknown keys, so the copies must follow the state.
+    if (this.#values !== null) yield* this.#values.relocateBefore(startOffset)
     if (startOffset > 0) yield { internal: { kind: 'checkpoint', startOffset }, event: null }
   }
 
@@ -573,10 +607,12 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
   }
 
   #toWrapperDecision(
-    { events, replies = [], timers = [], effects }: ServiceDecision<Command, Event, Reply>,
+    { events, replies = [], timers = [], effects, values }: ServiceDecision<Command, Event, Reply>,
     context: DecisionContext,
   ): WrapperDecision<Command, Event, Reply> {
     const wrapperEvents: WrapperEvent<Event>[] = events.map((event) => ({ internal: null, event }))
+    if (values !== undefined)
+      for (const internal of toValueBlocks(values)) wrapperEvents.push({ internal, event: null })
     const outcome = {
       events: wrapperEvents,
       replies: this.#idempotency.hasPending
@@ -584,6 +620,8 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
         : replies,
       timers: timers.length === 0 ? [] : timers.map(toWrapperTimer),
     }
+    if (this.#values?.hasMisses)
+      outcome.replies = outcome.replies.map((entry) => ({ ...entry, reply: this.#withValues(entry.reply) }))
     if (effects === undefined || effects.length === 0) return outcome
     this.#contextFactory.verify(effects)
     const outgoing: OutgoingEffects[] = []

@@ -72,6 +72,7 @@ export class MachinePartition {
 /** One leader's view of a state machine partition. */
 export class LeaderLog implements MachineLog {
   readonly leaderEpoch = 0
+  isLowOnSpace = false
   readonly batches: Buffer[]
   highWatermark: number
   endOffset: number
@@ -130,6 +131,11 @@ export class LeaderLog implements MachineLog {
     if (this.#partition.isSingleReplica) return null
     const isLeader = this.#isLeader
     return this.#partition.network.call(async () => isLeader, false)
+  }
+
+  async read(offset: number): Promise<readonly Buffer[]> {
+    const batch = this.batches.find((candidate) => batchNextOffset(candidate, 0) > offset)
+    return batch === undefined || offset < this.startOffset ? [] : [batch]
   }
 
   advanceStart(offset: number): void {

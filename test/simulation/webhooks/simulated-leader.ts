@@ -17,6 +17,7 @@ import type {
   EffectRoute,
   ServiceContext,
 } from '../../../src/state-machine/service/service-machine.ts'
+import { NO_VALUES } from '../../../src/state-machine/service/service-machine.ts'
 import type { Rejection } from '../../../src/state-machine/state-machine.ts'
 import type { Random } from '../../fuzz/random.ts'
 import { type SimulatedClock, SimulatedProcess } from '../cluster/clock.ts'
@@ -192,6 +193,7 @@ export class SimulatedLeader {
       principal: null,
       denialOf: () => null,
       sourceOwner: () => undefined,
+      ...NO_VALUES,
       storesReply: () => false,
       isBlocked: () => false,
       isOutboxFull: () => false,

@@ -6,6 +6,7 @@ import type { Rejection } from '../../../src/state-machine/state-machine.ts'
 export class MemoryMachineLog implements MachineLog {
   readonly batches: Buffer[] = []
   readonly leaderEpoch = 0
+  isLowOnSpace = false
   highWatermark = 0
   startOffset = 0
   /** The result of `confirmLeadership`, or null if there are no other replicas to confirm with. */
@@ -45,6 +46,11 @@ export class MemoryMachineLog implements MachineLog {
 
   confirmLeadership(): Promise<boolean> | null {
     return this.confirmation
+  }
+
+  async read(offset: number): Promise<readonly Buffer[]> {
+    const batch = this.batches.find((candidate) => batchNextOffset(candidate, 0) > offset)
+    return batch === undefined || offset < this.startOffset ? [] : [batch]
   }
 
   advanceStart(offset: number): void {

@@ -1,4 +1,8 @@
-import type { PartitionId, ServiceContext } from '../../../src/state-machine/service/service-machine.ts'
+import {
+  NO_VALUES,
+  type PartitionId,
+  type ServiceContext,
+} from '../../../src/state-machine/service/service-machine.ts'
 
 /**
  * Builds the context for a service's `decide`. Every record is routed to `target`; null means that the topic
@@ -6,6 +10,7 @@ import type { PartitionId, ServiceContext } from '../../../src/state-machine/ser
  */
 export function fakeServiceContext(wallMs = 0, target: PartitionId | null = null): ServiceContext {
   return {
+    ...NO_VALUES,
     wallMs,
     monotonicMs: 0,
     uniqueId: () => 'unique',

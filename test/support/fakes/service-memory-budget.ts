@@ -16,7 +16,15 @@ export function limitedMemory(bytes: number, userPercent = 100, resourcePercent 
   }
   const { limits } = new MemoryBudget('test', 1, config).open().state
   const pool = () => new MemoryPool({ ...limits, capacityBytes: () => bytes })
-  return { state: pool(), responses: pool(), fences: pool(), outbox: pool(), settings: pool(), cache: pool() }
+  return {
+    state: pool(),
+    responses: pool(),
+    fences: pool(),
+    outbox: pool(),
+    settings: pool(),
+    cache: pool(),
+    disk: pool(),
+  }
 }
 
 /**
