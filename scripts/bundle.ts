@@ -38,8 +38,23 @@ const client = await build({
   banner: { js: `/* Holds openapi-fetch:\n${license}*/` },
   logLevel: 'warning',
 })
+// A separate build, so that the SDK shares no chunk with the broker.
+const nodeClient = await build({
+  entryPoints: [join(dist, 'src/sdk/http/node-client.js')],
+  outdir: join(dist, 'bundle'),
+  bundle: true,
+  write: false,
+  platform: 'node',
+  target: 'node20',
+  format: 'esm',
+  packages: 'external',
+  logLevel: 'warning',
+})
 const bundle = new Map(
-  [...outputFiles, ...client.outputFiles].map(({ path, text }) => [path, restrictToLatin1(text)]),
+  [...outputFiles, ...client.outputFiles, ...nodeClient.outputFiles].map(({ path, text }) => [
+    path,
+    restrictToLatin1(text),
+  ]),
 )
 // Swagger UI for /docs. Copying these files (2 MB) spares users the whole package (13 MB) and its telemetry
 // dependency.
@@ -59,7 +74,7 @@ for (const [name, contents] of await bundleConsole(join(dist, '..')))
 await replaceFolder(join(dist, 'bundle'), bundle)
 await replaceFolder(
   join(dist, 'types'),
-  await collectDeclarations('index.d.ts', 'sdk/consumer/consumer.d.ts', 'sdk/http/client.d.ts'),
+  await collectDeclarations('index.d.ts', 'sdk/consumer/consumer.d.ts', 'sdk/http/node-client.d.ts'),
 )
 
 /**

@@ -242,7 +242,12 @@ export function isTest(path: string): boolean {
 export const TEST_SUPPORT = 'test/support/'
 
 /** The entry points of the npm package. */
-export const ENTRIES = ['src/index.ts', 'src/sdk/consumer/consumer.ts', 'src/sdk/http/client.ts']
+export const ENTRIES = [
+  'src/index.ts',
+  'src/sdk/consumer/consumer.ts',
+  'src/sdk/http/client.ts',
+  'src/sdk/http/node-client.ts',
+]
 
 /** Files that are offered to service authors, even if no built-in service uses them. */
 export const FOR_SERVICES = ['src/state-machine/service/message-pack-codec.ts']
@@ -325,8 +330,14 @@ export const EDGES: readonly Edge[] = [
     files: ['src/sdk/embedded/embedded-broker.ts'],
     modules: ['node:fs/promises', 'node:os', 'node:path'],
   },
-  { files: ['src/sdk/http/with-lock.ts'], modules: [], calls: ['clock', 'timer'] },
-  { files: ['src/sdk/limiter/limit-connection.ts'], modules: ['node:http', 'node:https', 'node:url'] },
+  { files: ['src/sdk/http/time.ts'], modules: [], calls: ['clock', 'random', 'timer'] },
+  {
+    files: ['src/sdk/http/transport/'],
+    modules: ['node:crypto', 'node:events', 'node:os', 'node:querystring', 'node:tls'],
+    calls: ['console', 'process', 'random', 'timer'],
+  },
+  { files: ['src/sdk/http/services/job-attempt.ts'], modules: ['node:util'] },
+  { files: ['src/sdk/http/middleware/request-limiter.ts'], modules: ['node:crypto'] },
   {
     files: [
       'src/gateway/http/origin-guard.ts',

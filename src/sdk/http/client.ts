@@ -1,24 +1,15 @@
-/**
- * A typed client for the Millrace HTTP API, for Node.js and browsers: `import { createClient } from
- * 'millrace/client'`.
- */
+/** The entry point of `millrace/client` in browsers. On Node.js, node-client.ts adds to it. */
 import createFetchClient, { type ClientOptions } from 'openapi-fetch'
+import { authorizationHeader, type HttpCredentials } from './credentials.ts'
 import type { Paths, Problem } from './generated/paths.ts'
 import type { HttpClient } from './http-client.ts'
 import { HttpProblemError } from './http-problem-error.ts'
 
 export type * from './generated/paths.ts'
 export type { HttpClient } from './http-client.ts'
-export { type ClientTime, type LockHandle, type LockOptions, withLock } from './with-lock.ts'
+export type { ClientTime } from './time.ts'
+export { type LockHandle, type LockOptions, withLock } from './with-lock.ts'
 export { HttpProblemError }
-
-/**
- * Credentials: a username and password, or a bearer token (a JWT or an API key). A token function is called
- * before each request.
- */
-type HttpCredentials =
-  | { readonly username: string; readonly password: string }
-  | { readonly token: string | (() => string | Promise<string>) }
 
 /**
  * Creates a typed client for the HTTP API of the broker at `baseUrl`. Pass `''` in a page that the broker
@@ -49,13 +40,6 @@ export function createClient(
     },
   })
   return client as unknown as HttpClient
-}
-
-/** Returns the Authorization header value: Basic with UTF-8 (RFC 7617) or Bearer (RFC 6750). */
-async function authorizationHeader(login: HttpCredentials): Promise<string> {
-  if ('token' in login) return `Bearer ${typeof login.token === 'string' ? login.token : await login.token()}`
-  const bytes = new TextEncoder().encode(`${login.username}:${login.password}`)
-  return `Basic ${btoa(String.fromCharCode(...bytes))}`
 }
 
 /**

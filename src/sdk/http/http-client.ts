@@ -1,8 +1,9 @@
 import type { FetchResponse, MaybeOptionalInit, ParseAs } from 'openapi-fetch'
 import type { Paths } from './generated/paths.ts'
 
-type Method = 'get' | 'put' | 'post' | 'delete'
-type PathWith<Verb extends Method> = {
+export type Method = 'get' | 'put' | 'post' | 'delete'
+/** The paths of the HTTP API that support a method. */
+export type PathWith<Verb extends Method> = {
   [Path in keyof Paths]: Paths[Path] extends { readonly [Name in Verb]: object } ? Path : never
 }[keyof Paths]
 

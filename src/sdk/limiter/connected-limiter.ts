@@ -7,7 +7,11 @@ import {
   isLimitName,
   LIMIT_NAME_REQUIREMENT,
 } from '../../extensions/rate-limiter/rules/limit-rule.ts'
-import { LimitConnection, type RemoteCheckResponse } from './limit-connection.ts'
+import { InvalidRequestError } from '../http/errors.ts'
+import type { BatchCheckResult } from '../http/generated/paths.ts'
+import { CHECK_TIMEOUT_MS, checkBatcher, DEFAULT_DOMAIN } from '../http/services/limits.ts'
+import { AttemptTimeout } from '../http/transport/endpoint.ts'
+import { Transport } from '../http/transport/transport.ts'
 import { validateCost } from './limiter.ts'
 
 /** Options for `connectLimiter`. */
@@ -40,6 +44,12 @@ export interface ConnectedLimitResult extends LimitResult {
   readonly error?: string
 }
 
+/** Sends the JSON-encoded checks of one domain. Several limiters can share it. */
+interface CheckSender {
+  send(json: string): Promise<BatchCheckResult>
+  close(): void
+}
+
 /**
  * The placeholder lease for a caller that was allowed without a slot, because the rate limiter was
  * unavailable.
@@ -51,14 +61,14 @@ const NO_LEASE = 'none'
  * Keys are strings of at most 256 characters, and costs are integers.
  */
 export class ConnectedLimiter {
-  readonly #connection: LimitConnection
+  readonly #sender: CheckSender
   readonly #name: string
   readonly #isFailOpen: boolean
 
-  constructor(connection: LimitConnection, name: string, isFailOpen: boolean) {
+  constructor(sender: CheckSender, name: string, isFailOpen: boolean) {
     if (!isLimitName(name))
       throw new OptionsError([`invalid rate limit name '${name}': the name must ${LIMIT_NAME_REQUIREMENT}`])
-    this.#connection = connection
+    this.#sender = sender
     this.#name = name
     this.#isFailOpen = isFailOpen
   }
@@ -67,25 +77,23 @@ export class ConnectedLimiter {
    * Returns a client for another limit in the same domain. Both share connections, so `close` closes both.
    */
   named(name: string): ConnectedLimiter {
-    return new ConnectedLimiter(this.#connection, name, this.#isFailOpen)
+    return new ConnectedLimiter(this.#sender, name, this.#isFailOpen)
   }
 
   /**
    * Consumes `cost` units if the key has enough quota. A cost of 0 reads the quota without using it.
    * The promise rejects if the limit does not exist.
    */
-  check(key: string, cost = 1): Promise<ConnectedLimitResult> {
-    return this.#check(key, cost, this.#toResult)
+  async check(key: string, cost = 1): Promise<ConnectedLimitResult> {
+    return toResult(await this.#send(this.#encodeCheck(key, cost)))
   }
 
   /**
    * Takes a slot in a `concurrency` limit. Resolves to the lease for `release`, or null if no slot is free.
    */
-  acquire(key: string): Promise<string | null> {
-    return this.#check(key, 1, (response) => {
-      if (!this.#toResult(response).allowed) return null
-      return typeof response === 'string' ? NO_LEASE : (response.lease ?? NO_LEASE)
-    })
+  async acquire(key: string): Promise<string | null> {
+    const { allowed, lease = NO_LEASE } = await this.#send(this.#encodeCheck(key, 1))
+    return allowed ? lease : null
   }
 
   /** Frees a slot. Resolves to false if the rate limiter is unavailable. */
@@ -121,58 +129,48 @@ export class ConnectedLimiter {
 
   /** Closes the connections. Pending checks resolve according to `onError`. */
   close(): void {
-    this.#connection.close()
+    this.#sender.close()
   }
 
-  /** Sends a rate limit check. This is a hot path, so the JSON is built by hand. */
-  #check<Result>(
-    key: string,
-    cost: number,
-    mapResponse: (response: RemoteCheckResponse | string) => Result,
-  ): Promise<Result> {
-    return new Promise((resolve, reject) => {
-      if (!isLimitKey(key))
-        throw new RangeError('the rate limit key must be a string of at most 256 characters')
-      const costField = validateCost(cost) === 1 ? '' : `,"cost":${cost}`
-      const text = `{"name":"${this.#name}","key":${JSON.stringify(key)}${costField}}`
-      this.#send(text, (response) => resolve(mapResponse(response)), reject)
-    })
+  /** Serializes a rate limit check. This is a hot path, so the JSON is built by hand. */
+  #encodeCheck(key: string, cost: number): string {
+    if (!isLimitKey(key))
+      throw new RangeError('the rate limit key must be a string of at most 256 characters')
+    const costField = validateCost(cost) === 1 ? '' : `,"cost":${cost}`
+    return `{"name":"${this.#name}","key":${JSON.stringify(key)}${costField}}`
   }
 
-  #sendAction(key: string, fields: object): Promise<boolean> {
-    return new Promise((resolve, reject) => {
-      const check = { name: this.#name, key, ...fields }
-      // Validate locally, because one invalid check would make the broker reject the whole batch.
-      const parsed = parseLimitCheck(check)
-      if (typeof parsed === 'string') throw new RangeError(parsed)
-      const onResponse = (response: RemoteCheckResponse | string) =>
-        resolve(typeof response !== 'string' && response.error === undefined)
-      this.#send(JSON.stringify(check), onResponse, reject)
-    })
+  async #sendAction(key: string, fields: object): Promise<boolean> {
+    const check = { name: this.#name, key, ...fields }
+    // Validate locally, so that an invalid argument throws instead of counting as an outage.
+    const parsed = parseLimitCheck(check)
+    if (typeof parsed === 'string') throw new RangeError(parsed)
+    return (await this.#send(JSON.stringify(check))).error === undefined
   }
 
-  #send(
-    check: string,
-    onResponse: (response: RemoteCheckResponse | string) => void,
-    onRejected: (error: Error) => void,
-  ): void {
-    this.#connection.send(check, (response) => {
-      if (typeof response === 'string' || response.allowed !== undefined) onResponse(response)
-      else onRejected(new RangeError(response.error))
-    })
+  #send(json: string): Promise<BatchCheckResult> {
+    return this.#sender.send(json).then(rejectUnknownLimit, this.#fallBack)
   }
 
-  readonly #toResult = (response: RemoteCheckResponse | string): ConnectedLimitResult => {
-    if (typeof response === 'string')
-      return { allowed: this.#isFailOpen, remaining: 0, resetMs: 0, retryAfterMs: 0, error: response }
-    const { allowed = false, error } = response
-    if (error !== undefined) return { allowed, remaining: 0, resetMs: 0, retryAfterMs: 0, error }
-    return {
-      allowed,
-      remaining: response.remaining ?? Number.POSITIVE_INFINITY,
-      resetMs: response.reset_ms ?? 0,
-      retryAfterMs: response.retry_after_ms ?? Number.POSITIVE_INFINITY,
-    }
+  readonly #fallBack = ({ cause, message }: Error): BatchCheckResult => ({
+    allowed: this.#isFailOpen,
+    error: cause instanceof AttemptTimeout ? cause.message : message,
+  })
+}
+
+function rejectUnknownLimit(response: BatchCheckResult): BatchCheckResult {
+  if (response.allowed === undefined) throw new RangeError(response.error)
+  return response
+}
+
+function toResult(response: BatchCheckResult): ConnectedLimitResult {
+  const { allowed = false, error } = response
+  if (error !== undefined) return { allowed, remaining: 0, resetMs: 0, retryAfterMs: 0, error }
+  return {
+    allowed,
+    remaining: response.remaining ?? Number.POSITIVE_INFINITY,
+    resetMs: response.reset_ms ?? 0,
+    retryAfterMs: response.retry_after_ms ?? Number.POSITIVE_INFINITY,
   }
 }
 
@@ -184,20 +182,29 @@ export function connectLimiter(
   options: ConnectedLimiterOptions,
   environment: Environment = systemEnvironment,
 ): ConnectedLimiter {
-  const { url, name, domain, timeoutMs = 1000, onError = 'allow', ca, token } = options
+  const {
+    url,
+    name,
+    domain = DEFAULT_DOMAIN,
+    timeoutMs = CHECK_TIMEOUT_MS,
+    onError = 'allow',
+    ca,
+    token,
+  } = options
   if (!(timeoutMs > 0))
     throw new OptionsError([`the rate limiter option timeoutMs must be greater than 0; got ${timeoutMs}`])
-  const urls = [url].flat().map((brokerUrl) => {
-    if (!URL.canParse(brokerUrl) || !/^https?:$/.test(new URL(brokerUrl).protocol))
-      throw new OptionsError([
-        `the rate limiter option url must be an HTTP or HTTPS URL, such as http://127.0.0.1:9644; got ${brokerUrl}`,
-      ])
-    const checksUrl = new URL('/v1/limit-checks', brokerUrl)
-    if (domain !== undefined) checksUrl.searchParams.set('domain', domain)
-    return checksUrl
-  })
-  if (urls.length === 0)
-    throw new OptionsError(['the rate limiter option url must contain at least one broker URL'])
-  const connection = new LimitConnection({ urls, timeoutMs, environment, ca, token })
-  return new ConnectedLimiter(connection, name, onError === 'allow')
+  try {
+    const transport = new Transport(
+      { url, token, tls: { ca }, requestTimeoutMs: Math.ceil(timeoutMs) },
+      environment,
+    )
+    const checks = checkBatcher(transport, timeoutMs)
+    const sender: CheckSender = {
+      send: (json) => checks.add(domain, { json }),
+      close: () => transport.close('the rate limiter was closed'),
+    }
+    return new ConnectedLimiter(sender, name, onError === 'allow')
+  } catch (error) {
+    throw error instanceof InvalidRequestError ? new OptionsError([error.message]) : error
+  }
 }

@@ -51,12 +51,11 @@ const checkLimits = defineRoute('POST', '/v1/limit-checks', {
       return fallbackResponse(parsed, limiterUnavailableMessage(reply), allowed)
     }
     const { results, nowMs } = reply
+    const { headers: style } = request.query
     if (format === 'single')
-      return singleCheckResponse(results[0]!, checks[0]!.action.kind, request.query.headers, nowMs)
+      return singleCheckResponse(results[0]!, checks[0]!.action.kind, style ?? 'ratelimit', nowMs)
     if (format === 'gubernator') return gubernatorBatchResponse(results, errors, nowMs)
-    return jsonResponse(200, {
-      results: results.map((result) => ('error' in result ? result : checkResultBody(result))),
-    })
+    return jsonResponse(200, { results: results.map((result) => batchResultBody(result, style, nowMs)) })
   },
 })
 
@@ -114,6 +113,13 @@ function checkResultBody(result: Exclude<CheckResult, { error: string }>) {
     rejected_by: rejectedBy.length === 0 ? undefined : rejectedBy,
     lease: leases.length === 0 ? undefined : formatLeases(leases),
   }
+}
+
+function batchResultBody(result: CheckResult, style: RateLimitHeaderStyle | undefined, nowMs: number) {
+  if ('error' in result) return result
+  const body = checkResultBody(result)
+  if (style === undefined || result.rule === null) return body
+  return Object.assign(body, { headers: rateLimitHeaders(result, result.rule, style, nowMs) })
 }
 
 function finiteOrNull(value: number): number | null {

@@ -62,8 +62,7 @@ export const LIMIT_CHECK_QUERY = {
   ...LIMIT_DOMAIN_QUERY,
   headers: enumOf(
     RATE_LIMIT_HEADER_STYLES,
-    'The style of the rate limit headers in the response to a single check.',
-    { default: RATE_LIMIT_HEADER_STYLES[0] },
+    'The style of the rate limit headers. The default for a single check is `ratelimit`. The results of a batch include headers only if you set this parameter.',
   ),
 } as const
 
@@ -344,7 +343,15 @@ const RESULT = object('CheckResult', {
 const BATCH_RESULT = object('BatchCheckResult', {
   description:
     'The result of one rate limit check in a batch. If the limit does not exist, only `error` is present.',
-  properties: RESULT_PROPERTIES,
+  properties: {
+    ...RESULT_PROPERTIES,
+    headers: {
+      type: 'object',
+      additionalProperties: STRING,
+      description:
+        'The rate limit headers for your own response, if the request has the `headers` query parameter.',
+    },
+  },
   required: [],
 })
 

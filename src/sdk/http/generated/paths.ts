@@ -1856,6 +1856,10 @@ export type BatchCheckResult = {
   "lease"?: string
   /** Why the rate limit check could not be evaluated. If `allowed` is present, it is the fallback from the limit's `on_error` setting. */
   "error"?: string
+  /** The rate limit headers for your own response, if the request has the `headers` query parameter. */
+  "headers"?: {
+    [name: string]: string
+  }
 }
 
 /** The results of a batch of rate limit checks, in request order. */
@@ -4997,7 +5001,7 @@ export interface Paths {
       parameters: { query?: {
         /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
         "domain"?: string
-        /** The style of the rate limit headers in the response to a single check. */
+        /** The style of the rate limit headers. The default for a single check is `ratelimit`. The results of a batch include headers only if you set this parameter. */
         "headers"?: "ratelimit" | "draft-6" | "x-ratelimit"
       }; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */

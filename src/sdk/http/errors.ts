@@ -1,0 +1,97 @@
+interface MillraceErrorOptions {
+  readonly problem?: Pick<MillraceError, 'status' | 'type' | 'detail'> | undefined
+  readonly cause?: unknown
+}
+
+/** The base class of the errors that a `Millrace` client throws. */
+export class MillraceError extends Error {
+  override readonly name: string = 'MillraceError'
+  /** The HTTP status, if a broker returned the error. */
+  readonly status: number | undefined
+  /** The problem type, such as `urn:millrace:problem:queue-not-found`, if a broker returned the error. */
+  readonly type: string | undefined
+  /** The broker's explanation, or else the message. */
+  readonly detail: string
+
+  constructor(message: string, options: MillraceErrorOptions = {}) {
+    super(message, options)
+    this.status = options.problem?.status
+    this.type = options.problem?.type
+    this.detail = options.problem?.detail ?? message
+  }
+}
+
+/** The credentials are missing, wrong or expired. */
+export class AuthenticationError extends MillraceError {
+  override readonly name: string = 'AuthenticationError'
+}
+
+/** The user or API key lacks a permission. */
+export class PermissionDeniedError extends MillraceError {
+  override readonly name: string = 'PermissionDeniedError'
+}
+
+/** An argument or option is invalid. Repeating the call cannot succeed. */
+export class InvalidRequestError extends MillraceError {
+  override readonly name: string = 'InvalidRequestError'
+}
+
+/** A job's payload or result exceeds 256 KiB as JSON, or a request exceeds 1 MiB. */
+export class PayloadTooLargeError extends InvalidRequestError {
+  override readonly name: string = 'PayloadTooLargeError'
+}
+
+/** The limit, counter, job, schedule or webhook does not exist. */
+export class NotFoundError extends MillraceError {
+  override readonly name: string = 'NotFoundError'
+}
+
+/** The worker queue does not exist. Create it with `queues.set`. */
+export class QueueNotFoundError extends NotFoundError {
+  override readonly name: string = 'QueueNotFoundError'
+}
+
+/** The current state does not allow the change, such as retrying a completed job. */
+export class ConflictError extends MillraceError {
+  override readonly name: string = 'ConflictError'
+}
+
+/** A cap or the user's share of a memory budget is used up. */
+export class QuotaExceededError extends MillraceError {
+  override readonly name: string = 'QuotaExceededError'
+}
+
+/** No broker completed the request in time. A change may or may not have been applied. */
+export class UnavailableError extends MillraceError {
+  override readonly name: string = 'UnavailableError'
+}
+
+/** The TLS handshake failed, for example on an untrusted certificate. The client does not retry. */
+export class CertificateError extends UnavailableError {
+  override readonly name: string = 'CertificateError'
+}
+
+/** Another client held the lock for the whole wait. */
+export class LockTimeoutError extends MillraceError {
+  override readonly name: string = 'LockTimeoutError'
+}
+
+/** A held lock was lost, so another client may hold it now. */
+export class LockLostError extends MillraceError {
+  override readonly name: string = 'LockLostError'
+}
+
+/** A worker must stop a job: its lease was lost, the job was cancelled, or the worker's stop timed out. */
+export class LeaseLostError extends MillraceError {
+  override readonly name: string = 'LeaseLostError'
+}
+
+/** A job did not finish within the timeout of `jobs.waitFor`. The job is not affected. */
+export class WaitTimeoutError extends MillraceError {
+  override readonly name: string = 'WaitTimeoutError'
+}
+
+/** Throw this from a job handler to fail the job without further attempts. */
+export class NonRetryableError extends Error {
+  override readonly name: string = 'NonRetryableError'
+}

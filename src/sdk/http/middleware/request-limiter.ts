@@ -1,0 +1,134 @@
+import { createHash } from 'node:crypto'
+import { UnavailableError } from '../errors.ts'
+import type { Millrace } from '../millrace.ts'
+import type { LimitCheckResult } from '../services/limits.ts'
+import { logError, NODE_RUNTIME } from '../transport/node-runtime.ts'
+import { validInteger } from '../transport/options.ts'
+
+type Key = string | readonly string[] | number | null | undefined
+
+/** The options of the rate limit middleware. `Request` is the framework's request or context. */
+export interface RateLimitOptions<Request> {
+  /** The name of an existing rate limit. Create it with `limits.set`. */
+  readonly limit: string
+  /** The domain of the rate limit. Default: `default`. */
+  readonly domain?: string | undefined
+  /** Returns the key whose quota a request uses. Default, also if it returns nothing: the client's address. */
+  readonly key?: ((request: Request) => Key | Promise<Key>) | undefined
+  /** The number of units that a request consumes. Default: 1. */
+  readonly cost?: number | ((request: Request) => number | Promise<number>) | undefined
+  /** If true, a request that cannot be checked gets status 503. Default: false, which lets it through. */
+  readonly failClosed?: boolean | undefined
+  /** Receives the error of each request that cannot be checked. Default: log one to stderr every 10 s. */
+  readonly onError?: ((error: unknown, request: Request) => void) | undefined
+}
+
+/** What the middleware does with one request. */
+interface Decision {
+  readonly headers: Readonly<Record<string, string>>
+  /** The response to send instead of calling the application. */
+  readonly rejection?: { readonly status: 429 | 503; readonly body: string }
+  /** Frees the request's slot of a `concurrency` limit. */
+  readonly release?: () => void
+}
+
+export const KEY_LENGTH_MAX = 256
+export const COST_MAX = 1_000_000_000
+const LOG_INTERVAL_MS = 10_000
+
+/** The part of the rate limit middleware that is the same for all frameworks. */
+export class RequestLimiter<Request> {
+  readonly #limits: Millrace['limits']
+  readonly #options: RateLimitOptions<Request>
+  readonly #addressOf: (request: Request) => string | undefined
+  /** The error of the latest check, if it reached no broker. */
+  #outage: UnavailableError | null = null
+  /** Whether the first check after the start of the outage failed too, so that failover did not help. */
+  #isCircuitOpen = false
+  #pendingCheckCount = 0
+  #nextLogMs = 0
+
+  constructor(
+    client: Millrace,
+    options: RateLimitOptions<Request>,
+    addressOf: (request: Request) => string | undefined,
+  ) {
+    if (typeof options.limit !== 'string')
+      throw new TypeError('the option limit must be the name of a rate limit; create one with limits.set')
+    this.#limits = client.limits
+    this.#options = options
+    this.#addressOf = addressOf
+  }
+
+  /** Checks a request. Rejects if it has no valid key or cost, because failing open would bypass the limit. */
+  async decide(request: Request): Promise<Decision> {
+    const { limit, domain, key: keyOf, cost: costOf = 1 } = this.#options
+    const key = shortened(String((keyOf && (await keyOf(request))) ?? this.#addressOf(request) ?? ''))
+    const cost = validInteger(
+      'cost',
+      typeof costOf === 'function' ? await costOf(request) : costOf,
+      0,
+      COST_MAX,
+    )
+    let result: LimitCheckResult
+    try {
+      result = await this.#check(key, cost)
+    } catch (error) {
+      return this.#fallBack(error, request, true)
+    }
+    const { allowed, headers = {}, lease, error } = result
+    if (error !== undefined) return this.#fallBack(new UnavailableError(error), request, allowed)
+    if (!allowed) return reject(429, 'Too Many Requests', headers)
+    if (lease === undefined) return { headers }
+    const release = () =>
+      void this.#limits.release(limit, key, lease, { domain }).catch((cause) => this.#report(cause, request))
+    return { headers, release }
+  }
+
+  /** Checks the limit through a circuit breaker: in an outage, one request at a time waits for the brokers. */
+  async #check(key: string, cost: number): Promise<LimitCheckResult> {
+    if (this.#isCircuitOpen && this.#pendingCheckCount > 0) throw this.#outage
+    const { limit, domain } = this.#options
+    const wasInOutage = this.#outage !== null
+    let outage: UnavailableError | null = null
+    this.#pendingCheckCount++
+    try {
+      return await this.#limits.check(limit, key, { cost, domain })
+    } catch (error) {
+      if (error instanceof UnavailableError) outage = error
+      throw error
+    } finally {
+      this.#pendingCheckCount--
+      this.#outage = outage
+      this.#isCircuitOpen = wasInOutage && outage !== null
+    }
+  }
+
+  /** Decides a request that could not be checked. `mayAllow` is false if the limit has `on_error: deny`. */
+  #fallBack(error: unknown, request: Request, mayAllow: boolean): Decision {
+    this.#report(error, request)
+    if (mayAllow && !this.#options.failClosed) return { headers: {} }
+    return reject(503, 'Service Unavailable', { 'Retry-After': '1' })
+  }
+
+  #report(error: unknown, request: Request): void {
+    const { onError, limit } = this.#options
+    const nowMs = NODE_RUNTIME.monotonicMs()
+    if (onError !== undefined) onError(error, request)
+    else if (nowMs >= this.#nextLogMs) {
+      this.#nextLogMs = nowMs + LOG_INTERVAL_MS
+      logError(`failed to check rate limit ${limit}`, error)
+    }
+  }
+}
+
+function shortened(key: string): string {
+  return key.length <= KEY_LENGTH_MAX ? key : createHash('sha256').update(key).digest('hex')
+}
+
+function reject(status: 429 | 503, title: string, headers: Decision['headers']): Decision {
+  return {
+    headers: { ...headers, 'Content-Type': 'application/problem+json' },
+    rejection: { status, body: JSON.stringify({ title, status }) },
+  }
+}

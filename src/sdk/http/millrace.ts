@@ -1,0 +1,59 @@
+import { Counters } from './services/counters.ts'
+import { Jobs } from './services/jobs.ts'
+import { Limits } from './services/limits.ts'
+import { Locks } from './services/locks.ts'
+import { Queues } from './services/queues.ts'
+import { Schedules } from './services/schedules.ts'
+import { Webhooks } from './services/webhooks.ts'
+import type { Worker } from './services/worker.ts'
+import { type ClientRuntime, NODE_RUNTIME } from './transport/node-runtime.ts'
+import type { MillraceOptions } from './transport/options.ts'
+import { Transport } from './transport/transport.ts'
+
+/**
+ * A client for the built-in services of a Millrace cluster. Create one per process; it connects on first use.
+ * Calls fail over between brokers, retry with idempotency keys, and reject with a `MillraceError`.
+ */
+export class Millrace {
+  readonly limits: Limits
+  readonly counters: Counters
+  readonly locks: Locks
+  readonly queues: Queues
+  readonly jobs: Jobs
+  readonly schedules: Schedules
+  readonly webhooks: Webhooks
+  readonly #transport: Transport
+  readonly #workers = new Set<Worker>()
+
+  /** @throws InvalidRequestError if an option is invalid */
+  constructor(
+    options: MillraceOptions | string | readonly string[] = {},
+    runtime: ClientRuntime = NODE_RUNTIME,
+  ) {
+    const transport = new Transport(
+      typeof options === 'string' || 'length' in options ? { url: options } : options,
+      runtime,
+    )
+    this.#transport = transport
+    this.limits = new Limits(transport)
+    this.counters = new Counters(transport)
+    this.locks = new Locks(transport)
+    this.queues = new Queues(transport)
+    this.jobs = new Jobs(transport, this.#workers)
+    this.schedules = new Schedules(transport)
+    this.webhooks = new Webhooks(transport)
+  }
+
+  /**
+   * Stops this client's workers gracefully, and then closes its connections. Pending calls reject. Locks that
+   * are still held count as lost, and expire after their TTL.
+   */
+  async close(): Promise<void> {
+    await Promise.all([...this.#workers].map((worker) => worker.stop()))
+    this.#transport.close()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+}

@@ -1,0 +1,32 @@
+import type { Queue, QueueSettings } from '../generated/paths.ts'
+import type { RequestInput } from '../http-client.ts'
+import type { ListFilter, Transport } from '../transport/transport.ts'
+
+/** Manages worker queues. `get` and `delete` throw `QueueNotFoundError` for an unknown queue. */
+export class Queues {
+  readonly #transport: Transport
+
+  constructor(transport: Transport) {
+    this.#transport = transport
+  }
+
+  /** Creates a queue, or replaces its settings and keeps its jobs. */
+  set(queue: string, settings: RequestInput<QueueSettings> = {}): Promise<Queue> {
+    return this.#transport.call('put', '/v1/queues/{queue}', { path: { queue }, body: settings })
+  }
+
+  /** Returns a queue's settings and its job counts by state. */
+  get(queue: string): Promise<Queue> {
+    return this.#transport.call('get', '/v1/queues/{queue}', { path: { queue } })
+  }
+
+  /** Yields the queues that you may describe. */
+  list(filter: ListFilter<'/v1/queues'> = {}): AsyncGenerator<Queue> {
+    return this.#transport.list('/v1/queues', 'queues', { query: filter })
+  }
+
+  /** Deletes a queue with all of its jobs. */
+  async delete(queue: string): Promise<void> {
+    await this.#transport.call('delete', '/v1/queues/{queue}', { path: { queue } })
+  }
+}

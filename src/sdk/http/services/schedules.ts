@@ -1,0 +1,50 @@
+import type { NewSchedule, Run, Schedule, TriggeredRun } from '../generated/paths.ts'
+import type { RequestInput } from '../http-client.ts'
+import type { ListFilter, Transport } from '../transport/transport.ts'
+
+/** Manages cron schedules. Calls for an unknown schedule throw `NotFoundError`. */
+export class Schedules {
+  readonly #transport: Transport
+
+  constructor(transport: Transport) {
+    this.#transport = transport
+  }
+
+  /** Creates or replaces a schedule. With `target.worker`, the workers of that queue receive its runs. */
+  set(id: string, schedule: RequestInput<NewSchedule>): Promise<Schedule> {
+    return this.#transport.call('put', '/v1/schedules/{id}', { path: { id }, body: schedule })
+  }
+
+  /** Returns a schedule with its state, such as the time of its next run. */
+  get(id: string): Promise<Schedule> {
+    return this.#transport.call('get', '/v1/schedules/{id}', { path: { id } })
+  }
+
+  /** Yields the schedules that you may describe. */
+  list(filter: ListFilter<'/v1/schedules'> = {}): AsyncGenerator<Schedule> {
+    return this.#transport.list('/v1/schedules', 'schedules', { query: filter })
+  }
+
+  async delete(id: string): Promise<void> {
+    await this.#transport.call('delete', '/v1/schedules/{id}', { path: { id } })
+  }
+
+  /** Stops a schedule from starting runs until you resume it. */
+  pause(id: string): Promise<Schedule> {
+    return this.#transport.call('post', '/v1/schedules/{id}/pause', { path: { id } })
+  }
+
+  resume(id: string): Promise<Schedule> {
+    return this.#transport.call('post', '/v1/schedules/{id}/resume', { path: { id } })
+  }
+
+  /** Starts an extra run of a schedule now. */
+  trigger(id: string): Promise<TriggeredRun> {
+    return this.#transport.call('post', '/v1/schedules/{id}/trigger', { path: { id } })
+  }
+
+  /** Yields the current and recent runs of a schedule. */
+  runs(id: string, filter: Omit<ListFilter<'/v1/runs'>, 'schedule'> = {}): AsyncGenerator<Run> {
+    return this.#transport.list('/v1/runs', 'runs', { query: { ...filter, schedule: id } })
+  }
+}

@@ -1,0 +1,222 @@
+import type { JobReportResult, LeasedJob, LeasedJobs, NextJobsRequest } from '../generated/paths.ts'
+import { DEFAULT_LEASE_MS, leaseTiming } from '../lease.ts'
+import { backoffMs, sleep } from '../time.ts'
+import { BATCH_ITEMS_MAX, Batcher } from '../transport/batcher.ts'
+import { logError, processName, uniqueId } from '../transport/node-runtime.ts'
+import { validInteger } from '../transport/options.ts'
+import { isPermanent, LONG_POLL_MS_MAX, type Transport } from '../transport/transport.ts'
+import { type AttemptContext, type EncodedReport, JobAttempt } from './job-attempt.ts'
+
+/**
+ * Processes one job or schedule run. The return value is the job's result, and a throw fails the attempt.
+ * `signal` aborts with a `LeaseLostError` when the work must stop.
+ */
+export type JobHandler<Payload = unknown> = (
+  job: LeasedJob & { payload: Payload },
+  signal: AbortSignal,
+) => unknown
+
+/** The options of a job worker. */
+export interface WorkerOptions {
+  /** The maximum number of jobs that run at the same time. Default: 1. */
+  readonly concurrency?: number | undefined
+  /** How long a job stays leased to a crashed worker, from 1 s to 1 day. Default: 30 s. */
+  readonly leaseMs?: number | undefined
+  /** The name that is shown with this worker's jobs. Default: the host name and process ID. */
+  readonly owner?: string | undefined
+  /** Receives the first error of each outage. The worker keeps retrying. Default: log it to stderr. */
+  readonly onError?: ((error: unknown) => void) | undefined
+}
+
+const DEFAULT_STOP_TIMEOUT_MS = 30_000
+const DAY_MS = 86_400_000
+
+/** A running job worker. It renews the leases of its jobs, and retries through outages of any length. */
+export class Worker {
+  /**
+   * Resolves when the worker has stopped. Rejects if a wrong credential, a missing permission or an unknown queue
+   * stopped it. If you do not handle that rejection, Node.js ends the process.
+   */
+  readonly done: Promise<void>
+  readonly #transport: Transport
+  readonly #path: { readonly queue: string }
+  readonly #handler: JobHandler
+  readonly #owner: string
+  readonly #onError: (error: unknown) => void
+  readonly #context: AttemptContext
+  readonly #timing: ReturnType<typeof leaseTiming>
+  readonly #attempts = new Set<JobAttempt>()
+  /** Aborts when the worker must take no more jobs. */
+  readonly #stopping = new AbortController()
+  /** Aborts when the worker no longer waits for handlers or retries reports. */
+  readonly #abandoned = new AbortController()
+  /** The slots that neither hold a job nor are reserved by a request for jobs. */
+  #freeSlotCount: number
+  #wake = (): void => {}
+  #isInOutage = false
+  #fatalError: unknown
+
+  constructor(
+    transport: Transport,
+    queue: string,
+    handler: JobHandler,
+    options: WorkerOptions,
+    onStopped: () => void,
+  ) {
+    if (typeof handler !== 'function') throw new TypeError("a worker's handler must be a function")
+    const { runtime } = transport
+    const leaseMs = validInteger('leaseMs', options.leaseMs ?? DEFAULT_LEASE_MS, 1_000, DAY_MS)
+    const reports = new Batcher<JobReportResult, EncodedReport>({
+      runtime,
+      inFlightMax: 2,
+      send: (_, json, items) => this.#sendReports(json, items),
+    })
+    this.#transport = transport
+    this.#path = { queue }
+    this.#handler = handler
+    this.#owner = options.owner ?? processName()
+    this.#onError =
+      options.onError ?? ((error) => logError(`the worker for queue ${queue} will retry`, error))
+    this.#context = { time: runtime, leaseMs, report: (report) => reports.add(queue, report) }
+    this.#timing = leaseTiming(leaseMs)
+    this.#freeSlotCount = validInteger('concurrency', options.concurrency ?? 1, 1)
+    this.done = this.#run().finally(onStopped)
+  }
+
+  /**
+   * Stops taking jobs, and waits for the running ones. After `timeoutMs` (default: 30 s), aborts their signals and
+   * returns them to the queue without using an attempt. Never rejects.
+   */
+  async stop({
+    timeoutMs = DEFAULT_STOP_TIMEOUT_MS,
+  }: {
+    readonly timeoutMs?: number | undefined
+  } = {}): Promise<void> {
+    this.#stopTaking()
+    const timer = this.#transport.runtime.setTimer(timeoutMs, () => this.#abandon())
+    await this.done.catch(() => {})
+    timer.cancel()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#stopping.signal.aborted) {
+      if (this.#freeSlotCount > 0) await this.#poll()
+      else
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve
+        })
+    }
+    // The iterator also visits the jobs that requests in flight still add.
+    for (const attempt of this.#attempts) await attempt.reported
+    if (this.#fatalError !== undefined) throw this.#fatalError
+  }
+
+  /** Long-polls for jobs to fill the free slots. A busy worker gets its jobs through `#sendReports` instead. */
+  async #poll(): Promise<void> {
+    const slotCount = Math.min(this.#freeSlotCount, BATCH_ITEMS_MAX)
+    this.#freeSlotCount -= slotCount
+    const request = this.#takeRequest(slotCount)
+    const take = (waitMs: number, signal?: AbortSignal) => {
+      const input = { path: this.#path, body: { ...request, wait_ms: waitMs } }
+      return this.#transport.call('post', '/v1/queues/{queue}/take', input, {
+        ...this.#policy(),
+        waitMs,
+        signal,
+      })
+    }
+    // A lease counts from the start of the poll, so a longer wait could deliver one that is nearly lost.
+    const waitMs = Math.floor(Math.min(this.#timing.renewAfterMs, LONG_POLL_MS_MAX))
+    const { signal } = this.#stopping
+    // An aborted poll may have leased jobs. Repeating it returns them, so that they can be released.
+    const recover = (error: unknown) => (error === signal.reason ? take(0) : Promise.reject(error))
+    await this.#fillSlots(slotCount, signal, () => take(waitMs, signal).catch(recover))
+  }
+
+  /** Sends reports, and takes a job for each slot that they free. */
+  async #sendReports(json: string, reports: readonly EncodedReport[]): Promise<readonly JobReportResult[]> {
+    const slotCount = reports.filter(({ freesSlot }) => freesSlot).length
+    const mustTake = slotCount > 0 && !this.#stopping.signal.aborted
+    const take = mustTake ? `,"take":${JSON.stringify(this.#takeRequest(slotCount))}` : ''
+    const input = { path: this.#path, body: `{"reports":${json}${take}}` }
+    const response = await this.#fillSlots(slotCount, this.#abandoned.signal, () =>
+      this.#transport.call('post', '/v1/queues/{queue}/reports', input, this.#policy()),
+    )
+    return response?.results ?? reports.map(() => ({ status: 'lease-lost' }))
+  }
+
+  /**
+   * Repeats a request until it succeeds, starts the jobs in its response, and frees the rest of its reserved
+   * slots. Returns null if the request fails after `giveUp` has aborted.
+   */
+  async #fillSlots<Response extends LeasedJobs>(
+    slotCount: number,
+    giveUp: AbortSignal,
+    send: () => Promise<Response>,
+  ): Promise<Response | null> {
+    const { time, leaseMs } = this.#context
+    for (let retryCount = 0; ; retryCount++) {
+      const sentMs = time.monotonicMs()
+      try {
+        const response = await send()
+        this.#isInOutage = false
+        // After a failover or a pause, too little of the leases may be left. Repeating the request renews them.
+        if (response.jobs.length > 0 && time.monotonicMs() - sentMs > leaseMs / 2 && !giveUp.aborted) continue
+        for (const job of response.jobs) this.#start(job, sentMs)
+        this.#freeSlotCount += slotCount - response.jobs.length
+        this.#wake()
+        return response
+      } catch (error) {
+        this.#handleFailure(error)
+        if (giveUp.aborted) return null
+        await sleep(time, backoffMs(retryCount, this.#timing.retryDelayMs), giveUp)
+      }
+    }
+  }
+
+  #start(job: LeasedJob, leaseStartMs: number): void {
+    const attempt = new JobAttempt(this.#context, job, leaseStartMs)
+    this.#attempts.add(attempt)
+    void attempt.reported.then(() => this.#attempts.delete(attempt))
+    if (this.#stopping.signal.aborted) attempt.release()
+    else void attempt.run(this.#handler)
+  }
+
+  #handleFailure(error: unknown): void {
+    if (isPermanent(error)) {
+      this.#fatalError ??= error
+      this.#abandon()
+    } else if (!this.#isInOutage) {
+      this.#isInOutage = true
+      // Deferred, so that a callback that throws cannot break the retry loop.
+      queueMicrotask(() => this.#onError(error))
+    }
+  }
+
+  #stopTaking(): void {
+    this.#stopping.abort()
+    this.#wake()
+  }
+
+  #abandon(): void {
+    this.#stopTaking()
+    this.#abandoned.abort()
+    for (const attempt of this.#attempts) attempt.release()
+  }
+
+  #takeRequest(slotCount: number): NextJobsRequest {
+    return {
+      request_id: uniqueId(),
+      owner: this.#owner,
+      lease_ms: this.#context.leaseMs,
+      max_jobs: slotCount,
+    }
+  }
+
+  #policy() {
+    return { resend: 'as-is', isUrgent: true, attemptTimeoutMs: this.#timing.attemptTimeoutMs } as const
+  }
+}

@@ -1,0 +1,92 @@
+import {
+  AuthenticationError,
+  ConflictError,
+  InvalidRequestError,
+  MillraceError,
+  NotFoundError,
+  PayloadTooLargeError,
+  PermissionDeniedError,
+  QueueNotFoundError,
+  QuotaExceededError,
+} from '../errors.ts'
+import type { Problem } from '../generated/paths.ts'
+
+export const BODY_BYTES_MAX = 1024 * 1024
+/** The size limit of a job's payload or result, as JSON. */
+export const PAYLOAD_BYTES_MAX = 256 * 1024
+
+/** Returns the path and query of a request. Omits undefined query parameters. */
+export function formatTarget(template: string, path: object = {}, query: object = {}): string {
+  const pathname = template.replace(/{(\w+)}/g, (_, name: string) => {
+    const value: unknown = Reflect.get(path, name)
+    // Dot segments would select another route even if escaped. Lone surrogates cannot be escaped.
+    if (typeof value !== 'string' || /^\.{0,2}$|\p{Surrogate}/u.test(value))
+      throw new InvalidRequestError(`the ${name} '${value}' cannot be part of a URL: use another name`)
+    return encodeURIComponent(value)
+  })
+  const parameters = Object.entries(query).filter(([, value]) => value !== undefined)
+  return parameters.length === 0 ? pathname : `${pathname}?${new URLSearchParams(parameters)}`
+}
+
+/**
+ * Serializes `value`, which errors call `subject`. `undefined` becomes `null`.
+ * @throws InvalidRequestError if JSON cannot represent the value
+ */
+export function toJson(subject: string, value: unknown): string {
+  try {
+    const json = JSON.stringify(value ?? null)
+    if (json === undefined) throw new TypeError(`it is a ${typeof value}`)
+    return json
+  } catch (cause) {
+    throw new InvalidRequestError(`${subject} cannot be serialized as JSON: ${cause}`, { cause })
+  }
+}
+
+/** Returns `json`, or throws a `PayloadTooLargeError` if it exceeds `bytesMax`. */
+export function withinSize(subject: string, json: string, bytesMax: number): string {
+  const bytes = Buffer.byteLength(json)
+  if (bytes <= bytesMax) return json
+  throw new PayloadTooLargeError(
+    `${subject} is too large: it has ${bytes} bytes as JSON, and the maximum is ${bytesMax}`,
+  )
+}
+
+/** Serializes `fields` together with a job's payload or result, whose size it checks without a second pass. */
+export function toJsonWith(name: 'payload' | 'result', value: unknown, fields: object): string {
+  const subject = `the job's ${name}`
+  const json = withinSize(subject, toJson(subject, value), PAYLOAD_BYTES_MAX)
+  const others = toJson('the job', fields)
+  return `{"${name}":${json}${others === '{}' ? '' : ','}${others.slice(1)}`
+}
+
+/** Parses a response body. Returns null unless it is a JSON object. */
+export function parseObject(text: string): object | null {
+  try {
+    const value: unknown = JSON.parse(text)
+    return typeof value === 'object' ? value : null
+  } catch {
+    return null
+  }
+}
+
+const ERROR_BY_STATUS: Readonly<Record<number, typeof MillraceError>> = {
+  400: InvalidRequestError,
+  401: AuthenticationError,
+  403: PermissionDeniedError,
+  404: NotFoundError,
+  409: ConflictError,
+  412: ConflictError,
+  413: PayloadTooLargeError,
+  414: InvalidRequestError,
+  422: InvalidRequestError,
+  429: QuotaExceededError,
+  431: InvalidRequestError,
+}
+
+/** Returns the typed error for an RFC 9457 problem. */
+export function errorOf(problem: Problem): MillraceError {
+  const { type, status, detail } = problem
+  if (/too-many/.test(type)) return new QuotaExceededError(detail, { problem })
+  if (/:queue-not-found$/.test(type)) return new QueueNotFoundError(detail, { problem })
+  return new (ERROR_BY_STATUS[status] ?? MillraceError)(detail, { problem })
+}

@@ -1,0 +1,129 @@
+import { unescape as percentDecode } from 'node:querystring'
+import { createSecureContext, type SecureContextOptions } from 'node:tls'
+import type { Client } from 'undici'
+import { authorizationHeader, type HttpCredentials } from '../credentials.ts'
+import { AuthenticationError, CertificateError } from '../errors.ts'
+import { type ClientTime, onAbort } from '../time.ts'
+import type { MillraceOptions } from './options.ts'
+
+/** An encoded request, which is the same for all attempts. */
+export interface WireRequest {
+  readonly method: string
+  readonly target: string
+  readonly body: string | null
+  readonly idempotencyKey?: string | undefined
+  /** Each of these signals cancels the request. */
+  readonly signals: readonly (AbortSignal | undefined)[]
+}
+
+/** The response to one attempt, or the reason why there was none. */
+export type Outcome =
+  | { readonly status: number; readonly text: string; readonly retryAfterMs: number }
+  | { readonly error: Error; readonly wasSent: boolean }
+
+/** Matches the Node.js and OpenSSL error codes of TLS failures that a retry cannot fix. */
+const TLS_ERROR_CODE = /CERT|^ERR_SSL_|^UNABLE_TO_|^INVALID_(CA|PURPOSE)$/
+
+/** The keep-alive connections to one broker. A connection carries one request at a time. */
+export class Endpoint {
+  /** The broker's URL without credentials, for error messages. */
+  readonly origin: string
+  /** Why the latest failed attempt on this broker failed. */
+  lastFailure = 'not tried'
+  readonly #pathPrefix: string
+  readonly #credentials: HttpCredentials | null
+  readonly #time: ClientTime
+  readonly #clientOptions: Client.Options
+  readonly #idle: Client[] = []
+
+  constructor(url: URL, options: MillraceOptions, time: ClientTime) {
+    const {
+      token,
+      tls,
+      username = percentDecode(url.username),
+      password = percentDecode(url.password),
+    } = options
+    this.origin = url.origin
+    this.#pathPrefix = url.pathname.replace(/\/$/, '')
+    this.#credentials = token ? { token } : username ? { username, password } : null
+    this.#time = time
+    const connect =
+      url.protocol === 'https:' ? { secureContext: createSecureContext(tls as SecureContextOptions) } : {}
+    // Each attempt has one overall timeout instead.
+    this.#clientOptions = { headersTimeout: 0, bodyTimeout: 0, connect }
+  }
+
+  /**
+   * Sends one attempt. A timeout or an abort closes the connection, which withdraws a long poll.
+   * @throws CertificateError if the TLS handshake fails
+   */
+  async send(request: WireRequest, timeoutMs: number): Promise<Outcome> {
+    const headers = await this.#headersOf(request)
+    const client = this.#idle.pop() ?? (await this.#createClient())
+    const timer = this.#time.setTimer(
+      timeoutMs,
+      () => void client.destroy(new AttemptTimeout('the request to the broker timed out')),
+    )
+    const unsubscribe = onAbort(request.signals, () => void client.destroy())
+    const { method, target, body } = request
+    const outcome = await dispatch(client, { method, path: this.#pathPrefix + target, headers, body })
+    timer.cancel()
+    unsubscribe()
+    if ('status' in outcome && !client.destroyed) this.#idle.push(client)
+    else void client.destroy()
+    if ('error' in outcome && TLS_ERROR_CODE.test(Reflect.get(outcome.error, 'code')))
+      throw new CertificateError(
+        `cannot reach the broker at ${this.origin}: the TLS handshake failed (${outcome.error.message.trim()}); check the URL, the CA certificate and the client certificate`,
+        { cause: outcome.error },
+      )
+    return outcome
+  }
+
+  /** Closes the idle connections. The others close when their request's signal aborts. */
+  close(): void {
+    for (const client of this.#idle.splice(0)) void client.destroy()
+  }
+
+  async #createClient(): Promise<Client> {
+    // Loaded on first use, because the embedded broker's entry point imports this file (ADR 55).
+    const { default: UndiciClient } = await import('undici/lib/dispatcher/client.js')
+    return new UndiciClient(this.origin, this.#clientOptions)
+  }
+
+  async #headersOf({ body, idempotencyKey }: WireRequest): Promise<string[]> {
+    const headers = body === null ? [] : ['content-type', 'application/json']
+    if (idempotencyKey !== undefined) headers.push('idempotency-key', idempotencyKey)
+    if (this.#credentials === null) return headers
+    const authorization = (await authorizationHeader(this.#credentials)).trimEnd()
+    if (/[^ -~]/.test(authorization))
+      throw new AuthenticationError('the token must contain only printable ASCII characters')
+    return [...headers, 'authorization', authorization]
+  }
+}
+
+/** The failure of an attempt that received no complete response in time. */
+export class AttemptTimeout extends Error {}
+
+/** Sends a request through undici's dispatcher API, which creates no streams and follows no redirects. */
+function dispatch(client: Client, options: Parameters<Client['dispatch']>[0]): Promise<Outcome> {
+  return new Promise((resolve) => {
+    const chunks: Buffer[] = []
+    let wasSent = false
+    let status = 0
+    let retryAfterMs = 0
+    client.dispatch(options, {
+      onRequestStart() {
+        wasSent = true
+      },
+      onResponseStart(_, statusCode, headers) {
+        status = statusCode
+        retryAfterMs = Number(headers['retry-after']) * 1000 || 0
+      },
+      onResponseData: (_, chunk) => void chunks.push(chunk),
+      onResponseEnd: () => resolve({ status, retryAfterMs, text: Buffer.concat(chunks).toString() }),
+      // A host name with several addresses fails with an AggregateError that has no message.
+      onResponseError: (_, error) =>
+        resolve({ error: error instanceof AggregateError ? error.errors[0] : error, wasSent }),
+    })
+  })
+}

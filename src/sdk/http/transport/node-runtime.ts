@@ -1,0 +1,28 @@
+import { randomUUID } from 'node:crypto'
+import { hostname } from 'node:os'
+import { type ClientTime, SYSTEM_TIME } from '../time.ts'
+
+/** The clock, timers and event loop of a `Millrace` client. Replace them in tests. */
+export interface ClientRuntime extends ClientTime {
+  /** Runs `callback` after the I/O events of the current event loop iteration. */
+  defer(callback: () => void): void
+}
+
+export const NODE_RUNTIME: ClientRuntime = {
+  ...SYSTEM_TIME,
+  defer: (callback) => void setImmediate(callback),
+}
+
+export function uniqueId(): string {
+  return randomUUID()
+}
+
+/** Returns the default owner of this process's locks and job leases. */
+export function processName(): string {
+  return `${hostname()}:${process.pid}`
+}
+
+/** Logs an error that no caller can catch, if the application has set no `onError` callback. */
+export function logError(context: string, error: unknown): void {
+  console.error(`millrace: ${context}:`, error)
+}

@@ -1,0 +1,49 @@
+import { InvalidRequestError } from '../errors.ts'
+
+/** The connection settings of a `Millrace` client. */
+export interface MillraceOptions {
+  /**
+   * The HTTP URL of a broker. For failover, pass several in an array or separated by commas. Default: the
+   * environment variable `MILLRACE_URL`, or `http://127.0.0.1:9644`.
+   */
+  readonly url?: string | readonly string[] | undefined
+  /** An API key or a JWT. A function is called before each request, so it can refresh the token. */
+  readonly token?: string | (() => string | Promise<string>) | undefined
+  /** The user to authenticate as with `password`, if there is no `token`. */
+  readonly username?: string | undefined
+  readonly password?: string | undefined
+  /** Certificates for `https` URLs, as the contents of PEM files. */
+  readonly tls?: TlsOptions | undefined
+  /** How long to wait for one broker before failing over, plus the wait of a long poll. Default: 5 s. */
+  readonly requestTimeoutMs?: number | undefined
+  /** How long a call keeps retrying before it throws `UnavailableError`. Default: 15 s. */
+  readonly retryTimeoutMs?: number | undefined
+}
+
+interface TlsOptions {
+  /** The CA certificates to trust. Default: Node's trusted CAs. */
+  readonly ca?: string | Uint8Array | undefined
+  /** The client certificate, for mutual TLS. */
+  readonly cert?: string | Uint8Array | undefined
+  /** The private key of the client certificate. */
+  readonly key?: string | Uint8Array | undefined
+}
+
+const DEFAULT_URL = 'http://127.0.0.1:9644'
+
+/** Parses the `url` option. Its errors omit the value, which may contain a password. */
+export function parseUrls(
+  option: MillraceOptions['url'] = process.env['MILLRACE_URL'] || DEFAULT_URL,
+): URL[] {
+  const urls = typeof option === 'string' ? option.split(/,\s*(?=https?:)/) : option
+  if (urls.length === 0) throw new InvalidRequestError('the option url must contain at least one broker URL')
+  if (!urls.every((url) => /^https?:/i.test(url) && URL.canParse(url)))
+    throw new InvalidRequestError(`the option url must be an HTTP or HTTPS URL, such as ${DEFAULT_URL}`)
+  return urls.map((url) => new URL(url))
+}
+
+/** Returns `value`, or throws an `InvalidRequestError` if it is not an integer in the range. */
+export function validInteger(name: string, value: number, min: number, max = 0x7fff_ffff): number {
+  if (Number.isInteger(value) && value >= min && value <= max) return value
+  throw new InvalidRequestError(`${name} must be an integer from ${min} to ${max}; got ${value}`)
+}

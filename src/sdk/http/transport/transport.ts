@@ -1,0 +1,229 @@
+import { setMaxListeners } from 'node:events'
+import { CertificateError, MillraceError, QuotaExceededError, UnavailableError } from '../errors.ts'
+import type { Paths, Problem } from '../generated/paths.ts'
+import type { Method, PathWith, RequestInput } from '../http-client.ts'
+import { backoffMs, sleep } from '../time.ts'
+import { BODY_BYTES_MAX, errorOf, formatTarget, parseObject, toJson, withinSize } from './encoding.ts'
+import { Endpoint, type Outcome, type WireRequest } from './endpoint.ts'
+import { type ClientRuntime, uniqueId } from './node-runtime.ts'
+import { type MillraceOptions, parseUrls, validInteger } from './options.ts'
+
+type Json<Body> = { content: { 'application/json': Body } }
+type ResponseOf<Operation> = Operation extends { responses: { 200: Json<infer Body> } } ? Body : never
+type ParametersOf<Operation> = Operation extends { parameters: infer Parameters }
+  ? RequestInput<Parameters>
+  : never
+/** A string is a body that is already serialized. */
+type BodyOf<Operation> = Operation extends { requestBody?: Json<infer Body> }
+  ? RequestInput<Body> | string
+  : never
+type ItemOf<List> = List extends readonly (infer Item)[] ? Item : never
+
+/** The filters of a list operation: its query parameters without those for paging. */
+export type ListFilter<Path extends PathWith<'get'>> = Paths[Path]['get'] extends {
+  parameters: { query?: infer Query }
+}
+  ? RequestInput<Omit<Query, 'cursor' | 'limit'>>
+  : never
+
+/** How one call is retried. */
+interface RetryPolicy {
+  /**
+   * Whether a request that may have reached a broker is sent again: with an Idempotency-Key (the default for
+   * changes), as it is (the default for GET), or never.
+   */
+  readonly resend?: 'with-key' | 'as-is' | 'never'
+  /**
+   * If true, the call neither queues behind others nor backs off. It tries each broker, and then the first
+   * again in case its keep-alive connection was stale.
+   */
+  readonly isUrgent?: boolean
+  /** Shortens the client's request timeout. */
+  readonly attemptTimeoutMs?: number
+  /** Replaces the client's retry timeout. */
+  readonly retryTimeoutMs?: number
+  /** How long the broker may hold the request. Extends both timeouts. */
+  readonly waitMs?: number
+  readonly signal?: AbortSignal | undefined
+}
+
+/** A failed attempt that another attempt may fix. */
+interface Failure {
+  readonly cause: Error
+  readonly problem?: Problem
+  readonly wasSent: boolean
+  readonly retryAfterMs: number
+}
+
+/** The longest wait in one long poll, which bounds the time to detect a frozen broker. */
+export const LONG_POLL_MS_MAX = 10_000
+/** Bounds a client's connections and idempotency slots. Further calls wait, unless they are urgent. */
+const ACTIVE_CALLS_MAX = 64
+/** A shorter attempt would only replace the real cause of a failure with a timeout. */
+const ATTEMPT_MS_MIN = 20
+const RETRYABLE_STATUSES = [502, 503, 504]
+
+/** Sends typed requests to a cluster, with failover, retries and idempotency keys. */
+export class Transport {
+  readonly runtime: ClientRuntime
+  readonly #endpoints: readonly Endpoint[]
+  readonly #requestTimeoutMs: number
+  readonly #retryTimeoutMs: number
+  readonly #closed = new AbortController()
+  /** Unused idempotency slots. A broker stores one response per slot, so the latest one is reused first. */
+  readonly #slots: { readonly id: string; sequence: number }[] = []
+  readonly #waitingCalls: (() => void)[] = []
+  #activeCallCount = 0
+  #currentIndex = 0
+  #lastResponseMs = 0
+
+  constructor(options: MillraceOptions, runtime: ClientRuntime) {
+    this.runtime = runtime
+    this.#endpoints = parseUrls(options.url).map((url) => new Endpoint(url, options, runtime))
+    this.#requestTimeoutMs = validInteger('requestTimeoutMs', options.requestTimeoutMs ?? 5_000, 1)
+    this.#retryTimeoutMs = validInteger('retryTimeoutMs', options.retryTimeoutMs ?? 15_000, 0)
+    setMaxListeners(0, this.closed)
+  }
+
+  /** Aborts when the transport is closed. */
+  get closed(): AbortSignal {
+    return this.#closed.signal
+  }
+
+  /** Calls an operation of the OpenAPI document and returns its response body. */
+  call<Verb extends Method, Path extends PathWith<Verb>>(
+    method: Verb,
+    template: Path,
+    input: ParametersOf<Paths[Path][Verb]> & { readonly body?: BodyOf<Paths[Path][Verb]> },
+    policy?: RetryPolicy,
+  ): Promise<ResponseOf<Paths[Path][Verb]>>
+  async call(
+    method: Method,
+    template: string,
+    input: { path?: object; query?: object; body?: unknown },
+    policy: RetryPolicy = {},
+  ): Promise<unknown> {
+    const { path, query, body } = input
+    const { resend = method === 'get' ? 'as-is' : 'with-key', isUrgent, signal } = policy
+    const json = body === undefined || typeof body === 'string' ? body : toJson('the request', body)
+    const request = {
+      method: method.toUpperCase(),
+      target: formatTarget(template, path, query),
+      body: json === undefined ? null : withinSize('the request', json, BODY_BYTES_MAX),
+      signals: [signal, this.closed],
+    }
+    const send = (startMs: number) =>
+      resend === 'with-key'
+        ? this.#withKey((idempotencyKey) => this.#send({ ...request, idempotencyKey }, policy, startMs))
+        : this.#send(request, policy, startMs)
+    return isUrgent ? send(this.runtime.monotonicMs()) : this.#whenAdmitted(send)
+  }
+
+  /** Yields the items in `field` of every page of a list operation. */
+  list<Path extends PathWith<'get'>, Field extends keyof ResponseOf<Paths[Path]['get']>>(
+    template: Path,
+    field: Field,
+    input: ParametersOf<Paths[Path]['get']>,
+  ): AsyncGenerator<ItemOf<ResponseOf<Paths[Path]['get']>[Field]>>
+  async *list(template: PathWith<'get'>, field: string, input: { query?: object }): AsyncGenerator<unknown> {
+    let cursor: unknown
+    do {
+      const pageInput = { ...input, query: { ...input.query, cursor } }
+      const page: Record<string, unknown> = await this.call('get', template, pageInput as never)
+      yield* page[field] as unknown[]
+      cursor = page['next']
+    } while (typeof cursor === 'string')
+  }
+
+  /** Closes the connections. Pending and later calls reject with `message`. */
+  close(message = 'the client was closed'): void {
+    this.#closed.abort(new MillraceError(message))
+    for (const endpoint of this.#endpoints) endpoint.close()
+  }
+
+  /** Limits concurrent calls. Waiting counts against the retry timeout only while no broker responds. */
+  async #whenAdmitted(send: (startMs: number) => Promise<object>): Promise<object> {
+    const calledMs = this.runtime.monotonicMs()
+    const mustWait = ++this.#activeCallCount > ACTIVE_CALLS_MAX
+    try {
+      if (mustWait) await new Promise<void>((resolve) => this.#waitingCalls.push(resolve))
+      const startMs = Math.max(calledMs, this.#lastResponseMs)
+      const timeoutMs = Math.max(this.#retryTimeoutMs, this.#requestTimeoutMs)
+      if (this.runtime.monotonicMs() - startMs >= timeoutMs) throw this.#unavailable()
+      return await send(startMs)
+    } finally {
+      this.#activeCallCount--
+      this.#waitingCalls.shift()?.()
+    }
+  }
+
+  #withKey(send: (idempotencyKey: string) => Promise<object>): Promise<object> {
+    const slot = this.#slots.pop() ?? { id: uniqueId(), sequence: 0 }
+    return send(`millrace-slot:${slot.id}:${++slot.sequence}`).finally(() => this.#slots.push(slot))
+  }
+
+  /** Tries the brokers in turn, starting with the last one that worked, and backs off after each round. */
+  async #send(request: WireRequest, policy: RetryPolicy, startMs: number): Promise<object> {
+    const { resend, isUrgent, waitMs = 0, retryTimeoutMs = this.#retryTimeoutMs } = policy
+    const { length: brokerCount } = this.#endpoints
+    const deadlineMs = startMs + retryTimeoutMs + waitMs
+    let timeoutMs =
+      Math.min(policy.attemptTimeoutMs ?? Number.POSITIVE_INFINITY, this.#requestTimeoutMs) + waitMs
+    for (let attempt = 1, index = this.#currentIndex; ; attempt++, index = (index + 1) % brokerCount) {
+      const result = await this.#attempt(index, request, timeoutMs)
+      if ('body' in result) return result.body
+      const mustBackOff = !isUrgent && attempt % brokerCount === 0
+      const delayMs = mustBackOff ? result.retryAfterMs + backoffMs(attempt / brokerCount - 1) : 0
+      timeoutMs = Math.min(timeoutMs, deadlineMs - this.runtime.monotonicMs() - delayMs)
+      const isLast = timeoutMs < ATTEMPT_MS_MIN || (isUrgent && attempt > brokerCount)
+      if (isLast || (resend === 'never' && result.wasSent))
+        throw result.cause instanceof QuotaExceededError ? result.cause : this.#unavailable(result)
+      if (mustBackOff) await sleep(this.runtime, delayMs, ...request.signals)
+    }
+  }
+
+  /** Sends a request to one broker. Throws the errors that a retry cannot fix. */
+  async #attempt(
+    index: number,
+    request: WireRequest,
+    timeoutMs: number,
+  ): Promise<{ body: object } | Failure> {
+    const endpoint = this.#endpoints[index]!
+    const outcome = await endpoint.send(request, timeoutMs)
+    if ('error' in outcome) for (const signal of request.signals) signal?.throwIfAborted()
+    const result = interpret(outcome, endpoint.origin)
+    if (result instanceof MillraceError || 'body' in result) {
+      this.#lastResponseMs = this.runtime.monotonicMs()
+      if (result instanceof MillraceError) throw result
+    } else {
+      endpoint.lastFailure = result.cause.message
+      // A concurrent call may already have moved on.
+      if (this.#currentIndex === index) this.#currentIndex = (index + 1) % this.#endpoints.length
+    }
+    return result
+  }
+
+  #unavailable(failure?: Failure): UnavailableError {
+    const causes = this.#endpoints.map(({ origin, lastFailure }) => `${origin} (${lastFailure})`)
+    return new UnavailableError(`no broker is available: ${causes.join(', ')}`, failure)
+  }
+}
+
+/** Returns whether an error ends a worker or an election. They retry after all other errors. */
+export function isPermanent(error: unknown): boolean {
+  if (error instanceof UnavailableError) return error instanceof CertificateError
+  return error instanceof MillraceError && !(error instanceof QuotaExceededError) && (error.status ?? 0) < 500
+}
+
+/** Classifies the outcome of an attempt as a success, a failure to retry, or a final error. */
+function interpret(outcome: Outcome, origin: string): { body: object } | Failure | MillraceError {
+  if ('error' in outcome) return { cause: outcome.error, wasSent: outcome.wasSent, retryAfterMs: 0 }
+  const { status, text, retryAfterMs } = outcome
+  const body = parseObject(text)
+  if (status < 300 && body !== null) return { body }
+  const detail = `${origin} returned HTTP status ${status} without a Millrace response`
+  const problem = { type: 'about:blank', title: '', detail, ...body, status }
+  const cause = errorOf(problem)
+  const canRetry = RETRYABLE_STATUSES.includes(status) || /:idempotency-key-in-progress$/.test(problem.type)
+  return canRetry ? { cause, problem, wasSent: true, retryAfterMs } : cause
+}
