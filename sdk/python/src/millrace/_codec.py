@@ -1,0 +1,82 @@
+"""Conversion between Python values and the JSON of the HTTP API."""
+
+import json
+from dataclasses import fields, is_dataclass
+from datetime import datetime
+from decimal import Decimal
+from types import UnionType
+from typing import Any, TypeVar, get_args, get_origin
+
+from .errors import InvalidRequestError, PayloadTooLargeError
+
+PAYLOAD_BYTES_MAX = 256 * 1024
+BODY_BYTES_MAX = 1024 * 1024
+
+T = TypeVar("T")
+JsonObject = dict[str, Any]
+
+
+def encode(value: object, role: str, bytes_max: int) -> bytes:
+    """Serializes a value as JSON. `role` names the value in errors."""
+    try:
+        text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+    except (TypeError, ValueError, RecursionError) as error:
+        raise InvalidRequestError(f"the {role} cannot be serialized as JSON: {error}") from error
+    # A lone surrogate has no UTF-8 form. Python's escape for it is also valid JSON.
+    data = text.encode(errors="backslashreplace")
+    if len(data) > bytes_max:
+        detail = f"the {role} has {len(data)} bytes as JSON, but the limit is {bytes_max} bytes"
+        raise PayloadTooLargeError(detail, 413, "payload-too-large")
+    return data
+
+
+def parse(data: bytes) -> Any:
+    return json.loads(data, parse_int=_parse_integer)
+
+
+def _parse_integer(digits: str) -> int | Decimal:
+    try:
+        return int(digits)
+    except ValueError:
+        # Python limits an int to 4,300 digits. One such payload must not fail a whole batch of jobs.
+        return Decimal(digits)
+
+
+def decode(model: type[T], body: JsonObject) -> T:
+    """Builds a dataclass from a response. Unknown fields are ignored, and absent ones become None.
+
+    A field named `settings` collects the top-level fields that its TypedDict declares.
+    """
+    assert is_dataclass(model)
+    values = {}
+    for field in fields(model):
+        if field.name == "settings":
+            values[field.name] = {name: body[name] for name in field.type.__annotations__ if name in body}
+        else:
+            values[field.name] = _convert(field.type, body.get(field.name))
+    return model(**values)
+
+
+def _convert(annotation: Any, value: Any) -> Any:
+    if value is None:
+        return None
+    if get_origin(annotation) is UnionType:
+        return _convert(get_args(annotation)[0], value)
+    if get_origin(annotation) is list:
+        return [_convert(get_args(annotation)[0], item) for item in value]
+    if annotation is datetime:
+        return datetime.fromisoformat(value.replace("Z", "+00:00"))
+    if annotation is int:
+        return int(value)  # The broker sends 64-bit counter values as strings.
+    if isinstance(annotation, type) and is_dataclass(annotation):
+        return decode(annotation, value)
+    return value
+
+
+def present(**values: object) -> JsonObject:
+    """Returns the arguments that are not None."""
+    return {name: value for name, value in values.items() if value is not None}
+
+
+def milliseconds(seconds: float) -> int:
+    return round(seconds * 1000)

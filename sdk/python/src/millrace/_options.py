@@ -1,0 +1,74 @@
+"""The connection options that both clients accept."""
+
+import base64
+import os
+import re
+import ssl
+from collections.abc import Sequence
+from typing import TypedDict
+
+import httpx
+
+from .errors import InvalidRequestError
+
+
+class ClientOptions(TypedDict, total=False):
+    token: str | None
+    """An API key or a JWT."""
+    username: str | None
+    password: str | None
+    ca_file: str | os.PathLike[str] | None
+    """A PEM file with the certificate authorities to trust. Default: those of the system."""
+    cert_file: str | os.PathLike[str] | None
+    """A PEM file with the client certificate, for mutual TLS."""
+    key_file: str | os.PathLike[str] | None
+    """A PEM file with the client certificate's key, unless `cert_file` contains it."""
+    request_timeout: float
+    """The timeout of one attempt, in seconds. Default: 5."""
+    retry_timeout: float
+    """How long to retry a call, in seconds. Default: 15."""
+
+
+def broker_urls(urls: str | Sequence[str] | None) -> list[str]:
+    """Validates the URLs. Errors do not quote them, because a malformed URL can contain a password."""
+    if urls is None:
+        urls = os.environ.get("MILLRACE_URL") or "http://127.0.0.1:9644"
+    result = [url.strip().rstrip("/") for url in (urls.split(",") if isinstance(urls, str) else urls)]
+    if any("@" in url for url in result):
+        raise InvalidRequestError("a broker URL contains credentials: pass username and password instead")
+    if not result or not all(map(_is_base_url, result)):
+        raise InvalidRequestError("invalid broker URL: use the form http://HOST:PORT or https://HOST:PORT")
+    return result
+
+
+def _is_base_url(text: str) -> bool:
+    try:
+        url = httpx.URL(text)
+    except httpx.InvalidURL:
+        return False
+    has_address = url.host != "" and 0 < (url.port or 80) < 65536
+    return url.scheme in ("http", "https") and has_address and not url.query and not url.fragment
+
+
+def authorization_headers(options: ClientOptions) -> dict[str, str]:
+    token, username, password = options.get("token"), options.get("username"), options.get("password")
+    if (username is None) != (password is None) or (token is not None and username is not None):
+        raise InvalidRequestError("pass either token, or both username and password")
+    if username is not None:
+        return {"authorization": "Basic " + base64.b64encode(f"{username}:{password}".encode()).decode()}
+    if token is None:
+        return {}
+    # httpx would quote an invalid header in its error.
+    if not re.fullmatch(r"[!-~]+", token.strip()):
+        raise InvalidRequestError("the token is empty or contains characters that are not printable ASCII")
+    return {"authorization": f"Bearer {token.strip()}"}
+
+
+def tls_context(options: ClientOptions) -> ssl.SSLContext:
+    try:
+        context = ssl.create_default_context(cafile=options.get("ca_file"))
+        if cert_file := options.get("cert_file"):
+            context.load_cert_chain(cert_file, options.get("key_file"))
+    except OSError as error:
+        raise InvalidRequestError(f"cannot load ca_file, cert_file or key_file: {error}") from error
+    return context

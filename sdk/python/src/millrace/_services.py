@@ -1,0 +1,300 @@
+"""The calls of each service, for asyncio. `_sync.py` derives the blocking forms from these."""
+
+import asyncio
+import math
+import time
+from collections.abc import AsyncIterator, Sequence
+
+from typing_extensions import Unpack
+
+from ._codec import PAYLOAD_BYTES_MAX, JsonObject, decode, encode, milliseconds, present
+from ._request import Policy, backoff, path
+from ._transport import Transport
+from ._worker import AsyncHandler, AsyncWorker
+from .models import (
+    Counter,
+    EnqueuedJob,
+    Job,
+    JobState,
+    JobSummary,
+    Limit,
+    LimitCheck,
+    NewJob,
+    Queue,
+    Run,
+    RunState,
+    Schedule,
+    Webhook,
+    WebhookAttempt,
+    WebhookTest,
+)
+from .settings import LimitSettings, QueueSettings, ReplaySelection, ScheduleSettings, WebhookSettings
+
+# An idempotency key would make each check wait for a disk write.
+_CHECK_POLICY = Policy("if-unsent", "checks", attempt_timeout=1, retry_timeout=1)
+_RATE_LIMIT_HEADERS = ("RateLimit", "RateLimit-Policy", "Retry-After")
+_WEBHOOK_TIMEOUT_SECONDS_MAX = 30
+
+
+class Service:
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._call = transport.call
+
+
+class AsyncLimits(Service):
+    """Rate limits. A `domain` is a namespace of limits. Default: "default"."""
+
+    async def set(self, name: str, *, domain: str | None = None, **settings: Unpack[LimitSettings]) -> Limit:
+        """Creates or replaces a rate limit, as in `set("login", limit=3, window="1m")`."""
+        return decode(Limit, await self._call("PUT", path("/v1/limits/{}", name, domain=domain), settings))
+
+    async def get(self, name: str, *, domain: str | None = None) -> Limit:
+        """Returns a rate limit, or raises `NotFoundError`."""
+        return decode(Limit, await self._call("GET", path("/v1/limits/{}", name, domain=domain)))
+
+    def list(self, *, domain: str | None = None) -> AsyncIterator[Limit]:
+        """Iterates over the rate limits of a domain."""
+        return self._transport.paginate(Limit, "limits", "/v1/limits", domain=domain)
+
+    async def delete(self, name: str, *, domain: str | None = None) -> None:
+        """Deletes a rate limit, or raises `NotFoundError`."""
+        await self._call("DELETE", path("/v1/limits/{}", name, domain=domain))
+
+    async def check(
+        self,
+        name: str,
+        key: str | None = None,
+        *,
+        cost: int = 1,
+        priority: str | None = None,
+        domain: str | None = None,
+    ) -> LimitCheck:
+        """Consumes `cost` units of a key's quota if available. A rejection is a result, not an error.
+
+        Raises `NotFoundError` for an unknown limit, and `UnavailableError` after 1 s without a response.
+        """
+        body = present(name=name, key=key, cost=cost, priority=priority)
+        target = path("/v1/limit-checks", domain=domain)
+        reply = await self._transport.request("POST", target, body, _CHECK_POLICY)
+        headers = {header: reply.headers[header] for header in _RATE_LIMIT_HEADERS if header in reply.headers}
+        return decode(LimitCheck, {**reply.body, "headers": headers})
+
+    async def release(
+        self, name: str, key: str | None = None, *, lease: str, domain: str | None = None
+    ) -> None:
+        """Frees a slot of a concurrency limit. `lease` comes from the check that took the slot."""
+        body = present(name=name, key=key, action="release", lease=lease)
+        await self._call("POST", path("/v1/limit-checks", domain=domain), body)
+
+
+class AsyncCounters(Service):
+    """Durable signed 64-bit counters."""
+
+    async def increment(self, namespace: str, name: str, by: int = 1) -> int:
+        """Adds to a counter, creating it if needed, and returns the new value. Retries never count twice."""
+        body = {"name": name, "by": str(by), "get": True}
+        return await self._value("POST", path("/v1/counters/{}", namespace), body)
+
+    async def get(self, namespace: str, name: str) -> int:
+        """Returns a counter's value, or raises `NotFoundError`."""
+        return await self._value("GET", path("/v1/counters/{}/{}", namespace, name))
+
+    def list(self, namespace: str, *, prefix: str | None = None) -> AsyncIterator[Counter]:
+        """Iterates over the counters of a namespace."""
+        return self._transport.paginate(Counter, "counters", "/v1/counters/{}", namespace, prefix=prefix)
+
+    async def reset(self, namespace: str, name: str) -> int:
+        """Atomically sets a counter to 0 and returns its previous value, or raises `NotFoundError`."""
+        return await self._value("POST", path("/v1/counters/{}/{}/reset", namespace, name))
+
+    async def delete(self, namespace: str, name: str) -> int:
+        """Deletes a counter and returns its last value, or raises `NotFoundError`."""
+        return await self._value("DELETE", path("/v1/counters/{}/{}", namespace, name))
+
+    async def _value(self, method: str, target: str, body: object = None) -> int:
+        return decode(Counter, await self._call(method, target, body)).value
+
+
+class AsyncQueues(Service):
+    """Job queues."""
+
+    async def set(self, name: str, **settings: Unpack[QueueSettings]) -> Queue:
+        """Creates a queue or replaces its settings. Existing jobs are kept."""
+        return decode(Queue, await self._call("PUT", path("/v1/queues/{}", name), settings))
+
+    async def get(self, name: str) -> Queue:
+        """Returns a queue with its job counts, or raises `QueueNotFoundError`."""
+        return decode(Queue, await self._call("GET", path("/v1/queues/{}", name)))
+
+    def list(self, *, prefix: str | None = None) -> AsyncIterator[Queue]:
+        """Iterates over the queues."""
+        return self._transport.paginate(Queue, "queues", "/v1/queues", prefix=prefix)
+
+    async def delete(self, name: str) -> None:
+        """Deletes a queue and all its jobs, or raises `QueueNotFoundError`."""
+        await self._call("DELETE", path("/v1/queues/{}", name))
+
+
+class AsyncJobs(Service):
+    """One-off jobs and the workers that run them."""
+
+    async def enqueue(
+        self,
+        queue: str,
+        payload: object,
+        *,
+        delay: float = 0,
+        priority: int = 0,
+        deduplication_id: str | None = None,
+    ) -> EnqueuedJob:
+        """Stores a job that is due after `delay` seconds. A higher `priority` (0 to 9) runs first.
+
+        If an unfinished or recent job has the same `deduplication_id`, that job is returned instead.
+        Raises `QueueNotFoundError`, or `PayloadTooLargeError` if the payload exceeds 256 KiB as JSON.
+        """
+        body = _job_body(NewJob(payload, delay, priority, deduplication_id))
+        return decode(EnqueuedJob, await self._call("POST", path("/v1/queues/{}/jobs", queue), body))
+
+    async def enqueue_many(self, queue: str, jobs: Sequence[NewJob]) -> list[EnqueuedJob]:
+        """Atomically stores up to 1,000 jobs, of 1 MiB in total. Raises the same errors as `enqueue`."""
+        if not jobs:
+            return []
+        body = {"jobs": [_job_body(job) for job in jobs]}
+        response = await self._call("POST", path("/v1/queues/{}/job-batches", queue), body)
+        return [decode(EnqueuedJob, job) for job in response["jobs"]]
+
+    async def get(self, queue: str, id: str) -> Job:
+        """Returns a job with its result. Raises `NotFoundError` if it is unknown or past its retention."""
+        return decode(Job, await self._call("GET", path("/v1/queues/{}/jobs/{}", queue, id)))
+
+    def list(self, queue: str, *, state: JobState | None = None) -> AsyncIterator[JobSummary]:
+        """Iterates over a queue's jobs, without their payloads."""
+        return self._transport.paginate(JobSummary, "jobs", "/v1/queues/{}/jobs", queue, state=state)
+
+    async def cancel(self, queue: str, id: str) -> JobSummary:
+        """Cancels an unfinished job. If it is running, its worker cancels the handler at the next renewal."""
+        return decode(JobSummary, await self._call("POST", path("/v1/queues/{}/jobs/{}/cancel", queue, id)))
+
+    async def retry(self, queue: str, id: str) -> JobSummary:
+        """Queues a failed or cancelled job again. Raises `ConflictError` in any other state."""
+        return decode(JobSummary, await self._call("POST", path("/v1/queues/{}/jobs/{}/retry", queue, id)))
+
+    async def wait_for(self, queue: str, id: str, *, timeout: float | None = None) -> Job:
+        """Polls a job until its `state` is completed, failed or cancelled, and returns it.
+
+        Raises the built-in `TimeoutError` if it is unfinished after `timeout` seconds. Default: no limit.
+        """
+        deadline = time.monotonic() + (math.inf if timeout is None else timeout)
+        delays = backoff()
+        while (job := await self.get(queue, id)).state not in ("completed", "failed", "cancelled"):
+            if (remaining := deadline - time.monotonic()) <= 0:
+                raise TimeoutError(f"job {id} was still {job.state} after {timeout} s")
+            await asyncio.sleep(min(next(delays), remaining))
+        return job
+
+    def worker(
+        self,
+        queue: str,
+        handler: AsyncHandler,
+        *,
+        concurrency: int = 1,
+        lease: float = 30,
+        stop_timeout: float = 30,
+        owner: str | None = None,
+    ) -> AsyncWorker:
+        """Creates a worker for a queue's jobs and schedule runs. Start it with `run` or `async with`.
+
+        The handler's return value is the job's result, and an exception fails the attempt. The handler is
+        cancelled if its lease is lost, if its job is cancelled, or `stop_timeout` seconds after a stop.
+        `lease` is the time in seconds after which the broker retries the jobs of a crashed worker.
+        """
+        return AsyncWorker(self._transport, queue, handler, concurrency, lease, stop_timeout, owner)
+
+
+def _job_body(job: NewJob) -> JsonObject:
+    encode(job.payload, "payload", PAYLOAD_BYTES_MAX)
+    body = {"payload": job.payload, "delay_ms": milliseconds(job.delay), "priority": job.priority}
+    return body | present(deduplication_id=job.deduplication_id)
+
+
+class AsyncSchedules(Service):
+    """Cron schedules."""
+
+    async def set(self, name: str, **settings: Unpack[ScheduleSettings]) -> Schedule:
+        """Creates or replaces a schedule, such as `pattern="@daily", target={"worker": "mail"}`."""
+        return decode(Schedule, await self._call("PUT", path("/v1/schedules/{}", name), settings))
+
+    async def get(self, name: str) -> Schedule:
+        """Returns a schedule, or raises `NotFoundError`."""
+        return decode(Schedule, await self._call("GET", path("/v1/schedules/{}", name)))
+
+    def list(self, *, prefix: str | None = None) -> AsyncIterator[Schedule]:
+        """Iterates over the schedules."""
+        return self._transport.paginate(Schedule, "schedules", "/v1/schedules", prefix=prefix)
+
+    async def delete(self, name: str) -> None:
+        """Deletes a schedule. Raises `NotFoundError`, or `ConflictError` if other schedules depend on it."""
+        await self._call("DELETE", path("/v1/schedules/{}", name))
+
+    async def pause(self, name: str) -> Schedule:
+        """Pauses a schedule. Runs that are due while it is paused are skipped."""
+        return decode(Schedule, await self._call("POST", path("/v1/schedules/{}/pause", name)))
+
+    async def resume(self, name: str) -> Schedule:
+        """Resumes a paused schedule."""
+        return decode(Schedule, await self._call("POST", path("/v1/schedules/{}/resume", name)))
+
+    async def trigger(self, name: str) -> str:
+        """Starts a run now and returns its ID. Raises `ConflictError` if the overlap policy forbids it."""
+        return str((await self._call("POST", path("/v1/schedules/{}/trigger", name)))["run_id"])
+
+    def runs(self, name: str | None = None, *, state: RunState | None = None) -> AsyncIterator[Run]:
+        """Iterates over the unfinished and recent runs of one schedule, or of all schedules."""
+        return self._transport.paginate(Run, "runs", "/v1/runs", schedule=name, state=state)
+
+
+class AsyncWebhooks(Service):
+    """Webhooks, which deliver the records of topics over HTTP."""
+
+    async def set(self, name: str, **settings: Unpack[WebhookSettings]) -> Webhook:
+        """Creates or replaces a webhook. Store the `secret` of a new webhook: it is returned only once."""
+        return decode(Webhook, await self._call("PUT", path("/v1/webhooks/{}", name), settings))
+
+    async def get(self, name: str) -> Webhook:
+        """Returns a webhook, or raises `NotFoundError`."""
+        return decode(Webhook, await self._call("GET", path("/v1/webhooks/{}", name)))
+
+    def list(self, *, prefix: str | None = None) -> AsyncIterator[Webhook]:
+        """Iterates over the webhooks."""
+        return self._transport.paginate(Webhook, "webhooks", "/v1/webhooks", prefix=prefix)
+
+    async def delete(self, name: str) -> None:
+        """Deletes a webhook, or raises `NotFoundError`."""
+        await self._call("DELETE", path("/v1/webhooks/{}", name))
+
+    async def pause(self, name: str) -> Webhook:
+        """Pauses a webhook's deliveries."""
+        return decode(Webhook, await self._call("POST", path("/v1/webhooks/{}/pause", name)))
+
+    async def resume(self, name: str) -> Webhook:
+        """Resumes a paused or disabled webhook."""
+        return decode(Webhook, await self._call("POST", path("/v1/webhooks/{}/resume", name)))
+
+    async def test(self, name: str, *, event_type: str | None = None, body: object = None) -> WebhookTest:
+        """Sends one test request to a webhook's receiver. A failed delivery is a result, not an error."""
+        request = present(event_type=event_type, body=body)
+        policy = Policy("if-unsent", wait=_WEBHOOK_TIMEOUT_SECONDS_MAX)
+        return decode(
+            WebhookTest, await self._call("POST", path("/v1/webhooks/{}/test", name), request, policy)
+        )
+
+    def attempts(self, name: str, *, state: str | None = None) -> AsyncIterator[WebhookAttempt]:
+        """Iterates over a webhook's delivery log. `state` is a filter, such as "failed"."""
+        return self._transport.paginate(
+            WebhookAttempt, "attempts", "/v1/webhooks/{}/attempts", name, state=state
+        )
+
+    async def replay(self, name: str, **selection: Unpack[ReplaySelection]) -> int:
+        """Delivers past records to a webhook again, and returns the number of offsets selected."""
+        return int((await self._call("POST", path("/v1/webhooks/{}/replay", name), selection))["offsets"])

@@ -1,0 +1,235 @@
+"""The blocking form of each service. Signatures and docstrings come from the asyncio form."""
+
+import os
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from functools import wraps
+from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
+
+from typing_extensions import Self, Unpack
+
+from ._bridge import block_on, in_thread
+from ._lease import HeldLock, LeasedJob
+from ._locks import Acquisition, AsyncLocks, LockOptions, lost_before_release
+from ._runner import AsyncRunner, stop_on_signals
+from ._services import AsyncCounters, AsyncJobs, AsyncLimits, AsyncQueues, AsyncSchedules, AsyncWebhooks
+from .errors import LockTimeoutError
+
+P = ParamSpec("P")
+T = TypeVar("T")
+Inner = TypeVar("Inner")
+
+
+class _Blocking(Generic[Inner]):
+    def __init__(self, inner: Inner) -> None:
+        self._inner = inner
+
+
+def _blocking(
+    method: Callable[Concatenate[Inner, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[_Blocking[Inner], P], T]:
+    @wraps(method)
+    def call(self: _Blocking[Inner], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return block_on(method(self._inner, *args, **kwargs))
+
+    return call
+
+
+def _iterating(
+    method: Callable[Concatenate[Inner, P], AsyncIterator[T]],
+) -> Callable[Concatenate[_Blocking[Inner], P], Iterator[T]]:
+    async def next_item(items: AsyncIterator[T]) -> T | None:
+        return await anext(items, None)
+
+    @wraps(method)
+    def iterate(self: _Blocking[Inner], /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
+        items = method(self._inner, *args, **kwargs)
+        while (item := block_on(next_item(items))) is not None:
+            yield item
+
+    return iterate
+
+
+class _Runner(_Blocking[AsyncRunner]):
+    def run(self) -> None:
+        """Blocks until stopped. Raises errors that a retry cannot fix, such as `AuthenticationError`.
+
+        In the main thread, SIGTERM and Ctrl-C call `stop`, unless your application handles SIGTERM.
+        A second signal skips the stop timeout.
+        """
+        with stop_on_signals(self._inner):
+            self._wait(self._inner.run())
+
+    def stop(self, timeout: float | None = None) -> None:
+        """Starts a graceful stop and returns. You can call it from any thread or signal handler.
+
+        Work is cancelled after `timeout` seconds. Default: a worker's `stop_timeout`; 0 for an election.
+        """
+        self._inner.stop(timeout)
+
+    def __enter__(self) -> Self:
+        self._process = os.getpid()
+        block_on(self._inner.__aenter__())
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if os.getpid() == self._process:
+            self._wait(self._inner.__aexit__())
+
+    def _wait(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        try:
+            block_on(coroutine)
+        except (KeyboardInterrupt, SystemExit):
+            block_on(self._inner.__aexit__())  # Releases the leases before the process exits.
+            raise
+
+
+class Worker(_Runner):
+    """Runs a queue's jobs in threads. Create it with `jobs.worker`."""
+
+
+class Election(_Runner):
+    """A candidate in a leader election. Create it with `locks.elect`."""
+
+
+class Limits(_Blocking[AsyncLimits]):
+    """Rate limits. A `domain` is a namespace of limits. Default: "default"."""
+
+    set = _blocking(AsyncLimits.set)
+    get = _blocking(AsyncLimits.get)
+    list = _iterating(AsyncLimits.list)
+    delete = _blocking(AsyncLimits.delete)
+    check = _blocking(AsyncLimits.check)
+    release = _blocking(AsyncLimits.release)
+
+
+class Counters(_Blocking[AsyncCounters]):
+    """Durable signed 64-bit counters."""
+
+    increment = _blocking(AsyncCounters.increment)
+    get = _blocking(AsyncCounters.get)
+    list = _iterating(AsyncCounters.list)
+    reset = _blocking(AsyncCounters.reset)
+    delete = _blocking(AsyncCounters.delete)
+
+
+class Queues(_Blocking[AsyncQueues]):
+    """Job queues."""
+
+    set = _blocking(AsyncQueues.set)
+    get = _blocking(AsyncQueues.get)
+    list = _iterating(AsyncQueues.list)
+    delete = _blocking(AsyncQueues.delete)
+
+
+class Schedules(_Blocking[AsyncSchedules]):
+    """Cron schedules."""
+
+    set = _blocking(AsyncSchedules.set)
+    get = _blocking(AsyncSchedules.get)
+    list = _iterating(AsyncSchedules.list)
+    delete = _blocking(AsyncSchedules.delete)
+    pause = _blocking(AsyncSchedules.pause)
+    resume = _blocking(AsyncSchedules.resume)
+    trigger = _blocking(AsyncSchedules.trigger)
+    runs = _iterating(AsyncSchedules.runs)
+
+
+class Webhooks(_Blocking[AsyncWebhooks]):
+    """Webhooks, which deliver the records of topics over HTTP."""
+
+    set = _blocking(AsyncWebhooks.set)
+    get = _blocking(AsyncWebhooks.get)
+    list = _iterating(AsyncWebhooks.list)
+    delete = _blocking(AsyncWebhooks.delete)
+    pause = _blocking(AsyncWebhooks.pause)
+    resume = _blocking(AsyncWebhooks.resume)
+    test = _blocking(AsyncWebhooks.test)
+    attempts = _iterating(AsyncWebhooks.attempts)
+    replay = _blocking(AsyncWebhooks.replay)
+
+
+class Jobs(_Blocking[AsyncJobs]):
+    """One-off jobs and the workers that run them."""
+
+    enqueue = _blocking(AsyncJobs.enqueue)
+    enqueue_many = _blocking(AsyncJobs.enqueue_many)
+    get = _blocking(AsyncJobs.get)
+    list = _iterating(AsyncJobs.list)
+    cancel = _blocking(AsyncJobs.cancel)
+    retry = _blocking(AsyncJobs.retry)
+    wait_for = _blocking(AsyncJobs.wait_for)
+
+    def worker(
+        self,
+        queue: str,
+        handler: Callable[[LeasedJob], object],
+        *,
+        concurrency: int = 1,
+        lease: float = 30,
+        stop_timeout: float = 30,
+        owner: str | None = None,
+    ) -> Worker:
+        """Creates a worker for a queue's jobs and schedule runs. Start it with `run` or `with`.
+
+        The handler runs in a thread. It returns the job's result, and an exception fails the attempt.
+        A long handler should call `job.check()` regularly. That raises if the lease is lost, if the job is
+        cancelled, or `stop_timeout` seconds after a stop. `lease` is the time in seconds after which the
+        broker retries the jobs of a crashed worker.
+        """
+        worker = self._inner.worker(
+            queue,
+            in_thread(handler),
+            concurrency=concurrency,
+            lease=lease,
+            stop_timeout=stop_timeout,
+            owner=owner,
+        )
+        return Worker(worker)
+
+
+class Locks(_Blocking[AsyncLocks]):
+    """Distributed locks with leases and fencing tokens. Locks are not reentrant."""
+
+    get = _blocking(AsyncLocks.get)
+    list = _iterating(AsyncLocks.list)
+
+    @contextmanager
+    def acquire(
+        self, name: str, *, timeout: float | None = None, **options: Unpack[LockOptions]
+    ) -> Iterator[HeldLock]:
+        """Waits for a lock, renews it during a `with` block, and then releases it.
+
+        Raises `LockTimeoutError` after `timeout` seconds (default: no limit). If the lock is lost,
+        `lock.cancelled` is set, and both `lock.check()` and the end of the block raise `LockLostError`.
+        """
+        acquisition = Acquisition(self._inner._transport, name, **options)
+        process = os.getpid()
+        try:
+            lock = block_on(acquisition.acquire(timeout))
+            yield lock
+            lock.check()
+        finally:
+            # A forked child that leaves the block must not release its parent's lock.
+            was_held = os.getpid() != process or block_on(acquisition.release())
+        if not was_held:
+            raise lost_before_release(name)
+
+    @contextmanager
+    def try_acquire(self, name: str, **options: Unpack[LockOptions]) -> Iterator[HeldLock | None]:
+        """Like `acquire`, but does not wait: if another client holds the lock, the block receives None."""
+        with ExitStack() as stack:
+            lock = None
+            with suppress(LockTimeoutError):
+                lock = stack.enter_context(self.acquire(name, timeout=0, **options))
+            yield lock
+
+    def elect(
+        self, name: str, lead: Callable[[HeldLock], object], **options: Unpack[LockOptions]
+    ) -> Election:
+        """Creates a leader election. Start it with `run` or `with`.
+
+        `lead` runs in a thread while this process holds the lock, and must end when `lock.cancelled` is set.
+        If the lock was lost, the process then becomes a candidate again. Otherwise, the election ends.
+        """
+        return Election(self._inner.elect(name, in_thread(lead), **options))

@@ -1,0 +1,188 @@
+"""Failover between brokers, with retries and idempotency keys."""
+
+import asyncio
+import math
+import os
+import ssl
+import time
+from collections.abc import AsyncIterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import TypeVar
+
+import httpx
+
+from ._codec import BODY_BYTES_MAX, JsonObject, decode, encode, parse
+from ._options import ClientOptions, authorization_headers, broker_urls, tls_context
+from ._request import Policy, backoff, error_for, path
+from ._session import Session
+from .errors import InvalidRequestError, MillraceError, UnavailableError
+
+T = TypeVar("T")
+_DEFAULT_POLICY = Policy()
+
+
+@dataclass
+class Reply:
+    body: JsonObject
+    headers: httpx.Headers
+
+
+@dataclass
+class _Failure:
+    """An attempt that might succeed later or on another broker."""
+
+    error: MillraceError
+    was_sent: bool = True
+    retry_after: float = 0
+
+
+class Transport:
+    """Sends requests to one broker until an attempt fails, and then to the next."""
+
+    def __init__(self, urls: str | Sequence[str] | None, options: ClientOptions) -> None:
+        if unknown := options.keys() - ClientOptions.__annotations__.keys():
+            raise TypeError(f"unknown option {min(unknown)}: use {', '.join(ClientOptions.__annotations__)}")
+        self._urls = broker_urls(urls)
+        self._headers = httpx.Headers(authorization_headers(options))
+        self._tls = tls_context(options)
+        self._request_timeout = options.get("request_timeout", 5)
+        self._retry_timeout = options.get("retry_timeout", 15)
+        if not (self._request_timeout > 0 and self._retry_timeout >= 0):
+            raise InvalidRequestError("request_timeout must be positive, and retry_timeout at least 0")
+        self._current = 0
+        self._causes: dict[str, str] = {}
+        self._responded_at = -math.inf
+        self._sessions: dict[tuple[int, asyncio.AbstractEventLoop], Session] = {}
+        self._is_closed = False
+
+    @property
+    def session(self) -> Session:
+        """The session of the running event loop. A forked child never uses or closes its parent's."""
+        key = (os.getpid(), asyncio.get_running_loop())
+        if key not in self._sessions:
+            for process, loop in list(self._sessions):
+                if loop.is_closed():
+                    self._sessions.pop((process, loop), None)
+            self._sessions[key] = Session(self._tls)
+        return self._sessions[key]
+
+    async def close(self) -> None:
+        try:
+            await self.session.stop_runners()
+        finally:
+            self._is_closed = True
+            await self.session.close()
+
+    async def call(
+        self, method: str, target: str, body: object = None, policy: Policy = _DEFAULT_POLICY
+    ) -> JsonObject:
+        return (await self.request(method, target, body, policy)).body
+
+    async def paginate(
+        self, model: type[T], field: str, template: str, *names: str, **query: object
+    ) -> AsyncIterator[T]:
+        """Yields the items in `field` of every page."""
+        cursor = None
+        while True:
+            page = await self.call("GET", path(template, *names, **query, cursor=cursor))
+            for item in page[field]:
+                yield decode(model, item)
+            if (cursor := page.get("next")) is None:
+                return
+
+    async def request(self, method: str, target: str, body: object, policy: Policy) -> Reply:
+        headers = self._headers.copy()
+        content = None
+        if body is not None:
+            content = encode(body, "request", BODY_BYTES_MAX)
+            headers["content-type"] = "application/json"
+        budget = self._retry_timeout if policy.retry_timeout is None else policy.retry_timeout
+        called_at = time.monotonic()
+        async with self.session.lanes[policy.lane]:
+            # Waiting in the lane counts only since the last response. Otherwise, a burst of requests would
+            # look like an outage, and the middleware would fail open.
+            deadline = max(called_at, self._responded_at) + budget
+            if budget > 0 and self._causes and time.monotonic() >= deadline:
+                raise UnavailableError(self._describe_outage())
+            with self.session.idempotency_key() as key:
+                if method != "GET" and policy.repeat == "with-key":
+                    headers["idempotency-key"] = key
+                try:
+                    request = httpx.Request(method, target, headers=headers, content=content)
+                except httpx.InvalidURL as error:
+                    raise InvalidRequestError(f"invalid name or ID: {error}") from None
+                return await self._retry(request, policy, deadline)
+
+    async def _retry(self, request: httpx.Request, policy: Policy, deadline: float) -> Reply:
+        timeout = min(self._request_timeout, policy.attempt_timeout or math.inf) + policy.wait
+        delays = backoff()
+        index = self._current
+        attempt = 0
+        while True:
+            attempt += 1
+            url = self._urls[index]
+            outcome = await self._attempt(url, request, timeout)
+            if isinstance(outcome, Reply):
+                self._current = index
+                self._causes.pop(url, None)
+                self._responded_at = time.monotonic()
+                return outcome
+            self._causes[url] = outcome.error.detail
+            if self._current == index:
+                self._current = (index + 1) % len(self._urls)
+            index = (index + 1) % len(self._urls)
+            # Back off only after every broker has failed.
+            delay = 0 if attempt % len(self._urls) else max(next(delays), outcome.retry_after)
+            timeout = min(timeout, deadline - time.monotonic() - delay)
+            if timeout <= 0 or (outcome.was_sent and policy.repeat == "if-unsent"):
+                raise UnavailableError(self._describe_outage(), outcome.error.status, outcome.error.type)
+            await asyncio.sleep(delay)
+
+    async def _attempt(self, url: str, template: httpx.Request, timeout: float) -> Reply | _Failure:
+        if self._is_closed:
+            raise MillraceError("the client is closed")
+        request = httpx.Request(
+            template.method, f"{url}{template.url}", headers=template.headers, content=template.content
+        )
+        try:
+            return _read(await self.session.send(request, timeout))
+        except (httpx.RequestError, OSError) as error:
+            cause = _system_error(error)
+            if isinstance(cause, ssl.SSLError) and any(
+                word in str(cause) for word in ("CERTIFICATE", "UNKNOWN_CA")
+            ):
+                raise MillraceError(
+                    f"TLS certificate error with {url}: {cause}; check ca_file and cert_file"
+                ) from error
+            was_sent = not isinstance(error, httpx.ConnectError | httpx.ConnectTimeout)
+            return _Failure(UnavailableError(f"{type(cause).__name__}: {cause}".removesuffix(": ")), was_sent)
+
+    def _describe_outage(self) -> str:
+        causes = "; ".join(f"{url} ({self._causes.get(url, 'not tried')})" for url in self._urls)
+        return f"no broker completed the request: {causes}"
+
+
+def _read(response: httpx.Response) -> Reply | _Failure:
+    body: JsonObject = {}
+    with suppress(ValueError):  # A proxy's error page is not JSON.
+        if isinstance(parsed := parse(response.content), dict):
+            body = parsed
+    is_limit_rejection = response.status_code == 429 and "allowed" in body
+    if (response.is_success and body) or is_limit_rejection:
+        return Reply(body, response.headers)
+    error = error_for(response.status_code, body)
+    if not isinstance(error, UnavailableError):
+        raise error
+    retry_after = response.headers.get("retry-after", "")
+    return _Failure(error, retry_after=float(retry_after) if retry_after.isdecimal() else 0)
+
+
+def _system_error(error: BaseException) -> BaseException:
+    """Returns the socket or TLS error that an httpx error wraps, because httpx's message is often empty."""
+    cause: BaseException | None = error
+    while cause is not None and not isinstance(cause, httpx.TimeoutException):
+        if isinstance(cause, OSError) and cause.errno is not None:
+            return cause
+        cause = cause.__cause__ or cause.__context__
+    return error

@@ -1,0 +1,149 @@
+"""Rate limit middleware for ASGI applications, such as those of FastAPI and Starlette."""
+
+import asyncio
+import hashlib
+import json
+import math
+import time
+from collections.abc import Awaitable, Callable, Mapping, MutableMapping
+from http import HTTPStatus
+from typing import Any
+
+from ._client import AsyncMillrace
+from ._runner import logger
+from .errors import InvalidRequestError, MillraceError, UnavailableError
+from .models import LimitCheck
+
+__all__ = ["RateLimitMiddleware", "client_address"]
+
+Scope = MutableMapping[str, Any]
+Message = MutableMapping[str, Any]
+Receive = Callable[[], Awaitable[Message]]
+Send = Callable[[Message], Awaitable[None]]
+
+_KEY_BYTES_MAX = 256
+_OUTAGE_PAUSE_SECONDS = 1
+_LOG_INTERVAL_SECONDS = 10
+
+
+def client_address(scope: Scope) -> str:
+    """Returns the client's IP address. Behind a proxy, let your server trust the proxy's headers."""
+    return str(scope["client"][0]) if scope.get("client") else ""
+
+
+class RateLimitMiddleware:
+    """Checks each HTTP request against a rate limit, adds RateLimit headers, and rejects with status 429.
+
+    Args:
+        limit: The name of an existing limit. A concurrency limit's slot is freed after the response.
+        key: Returns the key to charge. If it returns None or "", the key is the client's address.
+        cost: The units to consume, or a function that returns them.
+        skip: Returns True for requests that are not limited, such as health checks.
+        fail_closed: If a check fails, respond with status 503 instead of allowing the request.
+        on_error: Called for each failed check. Default: log an error, at most every 10 s.
+    """
+
+    def __init__(
+        self,
+        app: Callable[[Scope, Receive, Send], Awaitable[None]],
+        *,
+        client: AsyncMillrace,
+        limit: str,
+        domain: str | None = None,
+        key: Callable[[Scope], str | None] = client_address,
+        cost: int | Callable[[Scope], int] = 1,
+        skip: Callable[[Scope], bool] = lambda _: False,
+        fail_closed: bool = False,
+        on_error: Callable[[MillraceError], None] | None = None,
+    ) -> None:
+        if not isinstance(client, AsyncMillrace):
+            raise TypeError("RateLimitMiddleware needs an AsyncMillrace client")
+        self.app = app
+        self._client = client
+        self._limit = limit
+        self._domain = domain
+        self._key = key
+        self._cost = cost
+        self._skip = skip
+        self._fail_closed = fail_closed
+        self._on_error = on_error or self._log
+        self._outage: str | None = None
+        self._probe_at = -math.inf
+        self._log_at = -math.inf
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http" or self._skip(scope):
+            return await self.app(scope, receive, send)
+        key = _shorten(self._key(scope) or client_address(scope))
+        check = await self._try_check(key, self._cost(scope) if callable(self._cost) else self._cost)
+        if check is None:
+            if self._fail_closed:
+                return await _reject(send, HTTPStatus.SERVICE_UNAVAILABLE, {"Retry-After": "1"})
+            return await self.app(scope, receive, send)
+        if not check.allowed:
+            return await _reject(send, HTTPStatus.TOO_MANY_REQUESTS, check.headers)
+        try:
+            await self.app(scope, receive, _with_headers(send, check.headers))
+        finally:
+            if check.lease:
+                await asyncio.wait([self._client._transport.session.spawn(self._release(key, check.lease))])
+
+    async def _try_check(self, key: str, cost: int) -> LimitCheck | None:
+        try:
+            check = await self._check(key, cost)
+            if check.error:
+                raise UnavailableError(check.error)
+        except InvalidRequestError:
+            raise  # A client that can cause an invalid cost must not bypass the limit.
+        except MillraceError as error:
+            self._on_error(error)
+            return None
+        return check
+
+    async def _check(self, key: str, cost: int) -> LimitCheck:
+        """Checks behind a circuit breaker: during an outage, few requests wait for a broker."""
+        if self._outage:
+            if time.monotonic() < self._probe_at:
+                raise UnavailableError(self._outage)
+            self._probe_at = time.monotonic() + _OUTAGE_PAUSE_SECONDS
+        try:
+            check = await self._client.limits.check(self._limit, key, cost=cost, domain=self._domain)
+        except MillraceError as error:
+            self._outage = error.detail if isinstance(error, UnavailableError) else None
+            self._probe_at = time.monotonic() + _OUTAGE_PAUSE_SECONDS
+            raise
+        self._outage = None
+        return check
+
+    async def _release(self, key: str, lease: str) -> None:
+        try:
+            await self._client.limits.release(self._limit, key, lease=lease, domain=self._domain)
+        except MillraceError as error:
+            self._on_error(error)
+
+    def _log(self, error: MillraceError) -> None:
+        if time.monotonic() >= self._log_at:
+            self._log_at = time.monotonic() + _LOG_INTERVAL_SECONDS
+            logger.error("failed to apply rate limit %s: %s", self._limit, error)
+
+
+def _shorten(key: str) -> str:
+    data = key.encode(errors="backslashreplace")
+    return data.decode() if len(data) <= _KEY_BYTES_MAX else hashlib.sha256(data).hexdigest()
+
+
+def _with_headers(send: Send, headers: Mapping[str, str]) -> Send:
+    async def send_with_headers(message: Message) -> None:
+        if message["type"] == "http.response.start":
+            added = [(name.lower().encode(), value.encode()) for name, value in headers.items()]
+            message = {**message, "headers": [*message.get("headers", ()), *added]}
+        await send(message)
+
+    return send_with_headers
+
+
+async def _reject(send: Send, status: HTTPStatus, headers: Mapping[str, str]) -> None:
+    body = json.dumps({"title": status.phrase, "status": status.value}).encode()
+    headers = {**headers, "Content-Type": "application/problem+json", "Content-Length": str(len(body))}
+    await _with_headers(send, headers)({"type": "http.response.start", "status": status.value})
+    await send({"type": "http.response.body", "body": body})

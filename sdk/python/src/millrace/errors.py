@@ -1,0 +1,66 @@
+"""The errors that the client raises. You can also import them from `millrace`."""
+
+
+class MillraceError(Exception):
+    """The base class of every error that the client raises."""
+
+    def __init__(self, detail: str, status: int | None = None, type: str | None = None) -> None:
+        super().__init__(detail)
+        self.detail = detail
+        """What failed, and how to fix it."""
+        self.status = status
+        """The HTTP status, or None if no broker responded."""
+        self.type = type
+        """The stable problem type, such as `queue-not-found`, if the broker returned one."""
+
+
+class AuthenticationError(MillraceError):
+    """The credentials are missing, wrong or expired."""
+
+
+class PermissionDeniedError(MillraceError):
+    """An ACL or the broker's configuration forbids the request."""
+
+
+class InvalidRequestError(MillraceError):
+    """An argument is invalid. Repeating the request cannot succeed."""
+
+
+class PayloadTooLargeError(InvalidRequestError):
+    """A payload exceeds 256 KiB as JSON, or a whole request exceeds 1 MiB."""
+
+
+class NotFoundError(MillraceError):
+    """The resource does not exist."""
+
+
+class QueueNotFoundError(NotFoundError):
+    """The queue does not exist. Create it with `queues.set`."""
+
+
+class ConflictError(MillraceError):
+    """The request is not possible in the resource's current state."""
+
+
+class QuotaExceededError(MillraceError):
+    """The request exceeds a cap, or your share of the broker's memory budget."""
+
+
+class UnavailableError(MillraceError):
+    """No broker completed the request in time. A change may still have been applied."""
+
+
+class LockTimeoutError(MillraceError):
+    """Another client still held the lock when the timeout ended."""
+
+
+class LockLostError(MillraceError):
+    """The lock was lost before its scope ended, so another client may hold it."""
+
+
+class LeaseLostError(MillraceError):
+    """A handler must stop: the lease was lost, the job was cancelled, or the worker is stopping."""
+
+
+class NonRetryableError(Exception):
+    """Raise this in a job handler to fail the job permanently, even if attempts remain."""

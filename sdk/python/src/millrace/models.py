@@ -1,0 +1,286 @@
+"""The results of the client's calls. Field names and units are those of the HTTP API."""
+
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Literal
+
+from .settings import LimitSettings, QueueSettings, ScheduleSettings, WebhookSettings
+
+JobState = Literal["waiting", "delayed", "running", "completed", "failed", "cancelled"]
+RunState = Literal["buffered", "available", "running", "retrying", "completed", "failed", "cancelled"]
+
+
+@dataclass(frozen=True)
+class LimitCounts:
+    """The number of a rate limit's checks by outcome, and of its keys."""
+
+    allowed: int
+    near: int
+    rejected: int
+    shadow: int
+    keys: int
+    evicted: int
+
+
+@dataclass(frozen=True)
+class Limit:
+    """A rate limit. `counts` is None in the result of `limits.set`."""
+
+    name: str
+    limit: int
+    window: str | None
+    counts: LimitCounts | None
+    owner: str | None
+    blocked_reason: str | None
+    settings: LimitSettings = field(repr=False)
+    """The whole definition, in the form that `set` accepts."""
+
+
+@dataclass(frozen=True)
+class LimitCheck:
+    """The result of a rate limit check. It is true if the request is allowed."""
+
+    allowed: bool
+    name: str | None
+    limit: int | None
+    remaining: int | None
+    reset_ms: float | None
+    retry_after_ms: float | None
+    """The time until the same check can succeed, or None if its cost can never fit."""
+    rejected_by: list[str] | None
+    lease: str | None
+    """The slot taken from a concurrency limit. Pass it to `limits.release`."""
+    error: str | None
+    """Why the broker could not evaluate the limit, if it failed open."""
+    headers: dict[str, str]
+    """The RateLimit, RateLimit-Policy and Retry-After headers for your own response."""
+
+    def __bool__(self) -> bool:
+        return self.allowed
+
+
+@dataclass(frozen=True)
+class Counter:
+    """A counter and its signed 64-bit value."""
+
+    name: str
+    value: int
+
+
+@dataclass(frozen=True)
+class LockHolder:
+    """A client that holds a lock."""
+
+    token: int
+    owner: str
+    data: str
+    limit: int
+    ttl_ms: int
+    delay_ms: int
+    expires_in_ms: int
+
+
+@dataclass(frozen=True)
+class LockWaiter:
+    """A client that waits for a lock."""
+
+    owner: str
+    data: str
+
+
+@dataclass(frozen=True)
+class Lock:
+    """The state of a lock. A free lock has no holders."""
+
+    name: str
+    holders: list[LockHolder]
+    waiting: int
+    waiters: list[LockWaiter] | None
+
+
+@dataclass(frozen=True)
+class JobCounts:
+    """The number of a queue's jobs in each state. A job that waits for a retry is delayed."""
+
+    waiting: int
+    delayed: int
+    running: int
+    completed: int
+    failed: int
+    cancelled: int
+
+
+@dataclass(frozen=True)
+class Queue:
+    """A job queue."""
+
+    name: str
+    counts: JobCounts
+    owner: str | None
+    blocked_reason: str | None
+    settings: QueueSettings = field(repr=False)
+    """The whole definition, in the form that `set` accepts."""
+
+
+@dataclass(frozen=True)
+class NewJob:
+    """A job for `jobs.enqueue_many`. The fields are the arguments of `jobs.enqueue`."""
+
+    payload: Any
+    delay: float = 0
+    priority: int = 0
+    deduplication_id: str | None = None
+
+
+@dataclass(frozen=True)
+class EnqueuedJob:
+    """A stored job. `duplicate` is true if `id` is an existing job with the same deduplication ID."""
+
+    id: str
+    duplicate: bool
+
+
+@dataclass(frozen=True)
+class JobSummary:
+    """A job without its payload, result and error."""
+
+    id: str
+    queue: str
+    state: JobState
+    priority: int
+    attempt: int
+    enqueued_at: datetime
+    due_at: datetime | None
+    ended_at: datetime | None
+    owner: str | None
+    stopping: bool
+
+
+@dataclass(frozen=True)
+class Job(JobSummary):
+    """A job with its payload, its handler's result and the error of its latest failed attempt."""
+
+    payload: Any
+    result: Any
+    error: str | None
+
+
+@dataclass(frozen=True)
+class Run:
+    """One run of a schedule."""
+
+    run_id: str
+    schedule_id: str
+    state: RunState
+    scheduled_for: datetime
+    fired_at: datetime
+    ended_at: datetime | None
+    attempt: int
+    owner: str
+    error: str | None
+    stopping: bool
+
+
+@dataclass(frozen=True)
+class ScheduleState:
+    """The progress of a schedule."""
+
+    paused: bool
+    next: datetime | None
+    due: datetime | None
+    last: datetime | None
+    backfill: datetime | None
+    runs: int
+    missed: int
+    last_run: Run | None
+    owner: str | None
+    blocked_reason: str | None
+
+
+@dataclass(frozen=True)
+class Schedule:
+    """A cron schedule."""
+
+    id: str
+    pattern: str
+    state: ScheduleState
+    settings: ScheduleSettings = field(repr=False)
+    """The whole definition, in the form that `set` accepts."""
+
+
+@dataclass(frozen=True)
+class WebhookState:
+    """The delivery progress of a webhook."""
+
+    status: Literal["active", "paused", "disabled"]
+    reason: str | None
+    since: datetime | None
+    failing_since: datetime | None
+    missing_topics: list[str]
+    lag: int | None
+    breaker: str | None
+    in_flight: int
+    waiting: int
+    delivered: int
+    failed: int
+    dead: int
+    owner: str | None
+    blocked_reason: str | None
+
+
+@dataclass(frozen=True)
+class WebhookSecret:
+    """A description of a webhook's signing secret, without the secret itself."""
+
+    ends_with: str
+    until: datetime | None
+    public_key: str | None
+
+
+@dataclass(frozen=True)
+class Webhook:
+    """A webhook."""
+
+    id: str
+    url: str
+    topics: list[str]
+    state: WebhookState
+    secrets: list[WebhookSecret]
+    secret: str | None = field(repr=False)
+    """The signing secret. The broker returns it only when it is new."""
+    settings: WebhookSettings = field(repr=False)
+    """The whole definition, in the form that `set` accepts."""
+
+
+@dataclass(frozen=True)
+class WebhookTest:
+    """The outcome of a webhook's test request. `status` and `response` are the receiver's."""
+
+    message: str
+    state: Literal["delivered", "failed", "throttled", "gone"]
+    status: int | None
+    response: str | None
+    error: str | None
+    duration_ms: float
+
+
+@dataclass(frozen=True)
+class WebhookAttempt:
+    """An entry in a webhook's delivery log. `type` determines which fields are set."""
+
+    type: Literal["attempt", "missed", "breaker", "disabled"]
+    webhook: str
+    at: datetime
+    message: str | None
+    topic: str | None
+    partition: int | None
+    offset: int | None
+    attempt: int | None
+    state: str | None
+    status: int | None
+    response: str | None
+    error: str | None
+    duration_ms: float | None
+    next: datetime | None
+    count: int | None
+    reason: str | None

@@ -1,0 +1,152 @@
+"""The keyword arguments that define resources. Names and units are those of the HTTP API.
+
+A broker's `/docs` page describes each field.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Literal
+
+from typing_extensions import Required, TypedDict
+
+Algorithm = Literal[
+    "token_bucket",
+    "leaky_bucket",
+    "gcra",
+    "fixed_window",
+    "sliding_window",
+    "sliding_counter",
+    "sliding_log",
+    "concurrency",
+]
+
+
+class LimitSettings(TypedDict, total=False):
+    """A rate limit. `window`, `lease` and `sync` are durations such as "1m"."""
+
+    limit: Required[int]
+    window: str
+    algorithm: Algorithm
+    zone: str
+    burst: int
+    parts: int
+    rounding: Literal["interpolate", "conservative"]
+    lease: str
+    match: Mapping[str, str]
+    replaces: Sequence[str]
+    shares: Mapping[str, float]
+    shadow: bool
+    events: str
+    on_error: Literal["allow", "deny"]
+    mode: Literal["strict", "leased", "eventual"]
+    sync: str
+    envoy: Mapping[str, Any]
+    keys: int
+
+
+class Retry(TypedDict, total=False):
+    """The retry policy of jobs or schedule runs. The delay doubles after each attempt."""
+
+    attempts: int
+    delay_ms: int
+    delay_max_ms: int
+
+
+class QueueSettings(TypedDict, total=False):
+    """A job queue. Retention applies to finished jobs, and `dead_letter` is a topic."""
+
+    retry: Retry
+    dead_letter: str
+    retention_ms: int
+    retention_jobs: int
+    deduplication_window_ms: int
+
+
+class ScheduleTarget(TypedDict, total=False):
+    """The receiver of a schedule's runs: one of `topic`, `webhook` and `worker` (a queue)."""
+
+    topic: str
+    webhook: str
+    worker: str
+    lease_ms: int
+    key: str | None
+    value: str | None
+    headers: Mapping[str, str]
+
+
+class Misfire(TypedDict, total=False):
+    """Which missed runs a schedule fires after downtime."""
+
+    policy: Literal["fire_once", "fire_all", "skip", "window"]
+    window_ms: int
+    max: int
+
+
+class ScheduleSettings(TypedDict, total=False):
+    """A cron schedule. `start` and `end` are RFC 3339 timestamps."""
+
+    pattern: Required[str]
+    target: Required[ScheduleTarget]
+    dialect: Literal["millrace", "unix", "kubernetes", "quartz"]
+    zone: str
+    dst: Literal["vixie", "skip", "literal"]
+    jitter_ms: int
+    exclude: Sequence[str]
+    start: str
+    end: str
+    limit: int
+    misfire: Misfire
+    overlap: Literal["skip", "buffer_one", "buffer_all", "cancel_other", "terminate_other", "allow_all"]
+    priority: int
+    retry: Retry
+    deadline_ms: int
+    depends_on: Mapping[str, Any]
+    dead_letter: str
+
+
+class WebhookRetry(TypedDict, total=False):
+    """The delays between a webhook's delivery attempts."""
+
+    schedule_ms: Sequence[int]
+    profile: Literal["standard", "short", "long"]
+    jitter: float
+
+
+class WebhookSettings(TypedDict, total=False):
+    """A webhook, which delivers the records of `topics` to `url`."""
+
+    url: Required[str]
+    topics: Required[Sequence[str]]
+    description: str
+    starts_at: Literal["latest", "earliest"]
+    event_types: Sequence[str]
+    filter: Sequence[Mapping[str, Any]]
+    projection: Mapping[str, str]
+    mode: Literal["standard", "github", "stripe", "cloudevents_binary", "cloudevents_structured", "raw"]
+    body: Literal["json", "as_is", "envelope"]
+    headers: Mapping[str, str]
+    handshake: bool
+    ordering: Literal["none", "key", "partition"]
+    concurrency: int
+    rate_limit: Mapping[str, Any]
+    timeout_ms: int
+    retry: WebhookRetry
+    breaker: Mapping[str, Any] | None
+    max_parked: int
+    when_parked_full: Literal["shorten_retries", "wait", "dead_letter"]
+    dead_letter: str
+    disable_after_ms: int | None
+    tls: Mapping[str, Any]
+    secret: str
+
+
+class ReplaySelection(TypedDict, total=False):
+    """The records that a webhook delivers again. `since` and `until` are RFC 3339 timestamps."""
+
+    topic: str
+    partition: int
+    since: str
+    until: str
+    from_offset: int
+    until_offset: int
+    status: Literal["failed"]
+    messages: Sequence[str]

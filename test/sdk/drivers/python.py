@@ -1,0 +1,204 @@
+"""The scenario driver for both Python clients. See README.md."""
+
+import asyncio
+import dataclasses
+import inspect
+import itertools
+import json
+import os
+import socket
+import sys
+import threading
+from collections.abc import AsyncIterator, Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from functools import partial
+from typing import Any
+
+from millrace import AsyncMillrace, HeldLock, LeasedJob, Millrace, NewJob, NonRetryableError
+
+Json = dict[str, Any]
+
+IS_SYNC = sys.argv[1] == "sync"
+# The request fields that the SDK takes in seconds, and their names in the SDK.
+DURATIONS = {
+    "request_timeout_ms": "request_timeout",
+    "retry_timeout_ms": "retry_timeout",
+    "stop_timeout_ms": "stop_timeout",
+    "delay_ms": "delay",
+    "lease_ms": "lease",
+    "ttl_ms": "ttl",
+    "wait_ms": "timeout",
+}
+
+created: dict[int, Any] = {}
+finishes: dict[int, Future[Json]] = {}
+work_numbers = itertools.count(1)
+tasks: list[asyncio.Task[None]] = []
+output_lock = threading.Lock()
+
+
+def emit(id: int, **message: object) -> None:
+    line = json.dumps(
+        {"id": id, **message},
+        default=lambda value: vars(value) if dataclasses.is_dataclass(value) else str(value),
+    )
+    with output_lock:
+        print(line, flush=True)
+
+
+def describe(error: BaseException) -> Json:
+    details = {name: getattr(error, name, None) for name in ("status", "type")}
+    return {"kind": type(error).__name__.removesuffix("Error"), "message": str(error), **details}
+
+
+def start_work(id: int, handle: HeldLock | LeasedJob) -> int:
+    number = next(work_numbers)
+    finishes[number] = Future()
+    job = {}
+    if isinstance(handle, LeasedJob):
+        job = {
+            "job": handle.id,
+            "attempt": handle.attempt,
+            "payload": handle.payload,
+            "schedule_id": handle.schedule_id,
+        }
+    emit(id, event="started", work=number, token=handle.token, **job)
+    return number
+
+
+def finish_work(finish: Json) -> object:
+    if "throw" in finish:
+        raise RuntimeError("boom") if finish["throw"] == "retryable" else NonRetryableError("boom")
+    return object() if finish.get("unserializable") else finish.get("result")
+
+
+def sync_work(id: int, handle: HeldLock | LeasedJob) -> object:
+    number = start_work(id, handle)
+    while not finishes[number].done():
+        if handle.cancelled.wait(0.01):
+            emit(id, event="cancelled", work=number)
+            handle.check()
+    return finish_work(finishes[number].result())
+
+
+async def async_work(id: int, handle: HeldLock | LeasedJob) -> object:
+    number = start_work(id, handle)
+    try:
+        return finish_work(await asyncio.wrap_future(finishes[number]))
+    except asyncio.CancelledError:
+        emit(id, event="cancelled", work=number)
+        raise
+
+
+async def call(method: Callable[..., Any], **arguments: object) -> Any:
+    """Calls a method of either client, and collects the items if it returns an iterator."""
+    if IS_SYNC:
+        result = await asyncio.to_thread(method, **arguments)
+        return await asyncio.to_thread(lambda: list(result)) if isinstance(result, Iterator) else result
+    result = method(**arguments)
+    return [item async for item in result] if isinstance(result, AsyncIterator) else await result
+
+
+async def within(scope: Any, work: Callable[[Any], Any]) -> object:
+    def run_blocking() -> object:
+        with scope as lock:
+            return work(lock)
+
+    if IS_SYNC:
+        return await asyncio.to_thread(run_blocking)
+    async with scope as lock:
+        result = work(lock)
+        return await result if inspect.isawaitable(result) else result
+
+
+def serve(id: int, client: AsyncMillrace, key_header: str | None = None, **options: Any) -> Json:
+    # These imports are slow, and few scenarios need them.
+    import uvicorn
+    from starlette.applications import Starlette
+    from starlette.datastructures import Headers
+    from starlette.responses import PlainTextResponse
+    from starlette.routing import Route
+
+    from millrace.asgi import RateLimitMiddleware
+
+    if key_header:
+        options["key"] = lambda scope: Headers(scope=scope).get(key_header)
+    options["on_error"] = lambda error: emit(id, event="error", **describe(error))
+    app = Starlette(routes=[Route("/", PlainTextResponse("ok"))])
+    app.add_middleware(RateLimitMiddleware, client=client, **options)
+    listener = socket.create_server(("127.0.0.1", 0))
+    server = uvicorn.Server(uvicorn.Config(app, log_level="warning"))
+    tasks.append(asyncio.create_task(server.serve([listener])))
+    return {"port": listener.getsockname()[1]}
+
+
+def sdk_arguments(op: str, fields: Json) -> Json:
+    arguments = {
+        DURATIONS.get(name, name): value / 1000 if name in DURATIONS else value
+        for name, value in fields.items()
+    }
+    if "job" in arguments:
+        arguments["id"] = arguments.pop("job")
+    match op:
+        case "limits.set" if "window_ms" in arguments:
+            arguments["window"] = f"{arguments.pop('window_ms')}ms"
+        case "counters.increment":
+            arguments["by"] = int(arguments["by"])
+        case "queues.set":
+            for name in arguments.keys() & {"attempts", "retry_delay_ms"}:
+                arguments.setdefault("retry", {})[name.removeprefix("retry_")] = arguments.pop(name)
+        case "jobs.enqueue_many":
+            arguments["jobs"] = [NewJob(payload) for payload in arguments.pop("payloads")]
+        case "schedules.set":
+            arguments["target"] = {"worker": arguments.pop("queue"), "value": arguments.pop("value")}
+        case "webhooks.replay":
+            arguments["since"] = "1970-01-01T00:00:00Z"
+    return arguments
+
+
+async def execute(id: int, op: str, client: Any, arguments: Json) -> object:
+    work = partial(sync_work if IS_SYNC else async_work, id)
+    match op:
+        case "connect":
+            created[id] = (Millrace if IS_SYNC else AsyncMillrace)(**arguments)
+        case "close":
+            await call(client.close)
+        case "jobs.work":
+            created[id] = client.jobs.worker(handler=work, **arguments)
+            await call(created[id].run)
+        case "locks.elect":
+            created[id] = client.locks.elect(lead=work, **arguments)
+            await call(created[id].run)
+        case "locks.hold":
+            return await within(client.locks.acquire(**arguments), work)
+        case "locks.try":
+            return await within(client.locks.try_acquire(**arguments), bool)
+        case "stop":
+            created[arguments["target"]].stop()
+        case "finish":
+            if not (finish := finishes[arguments["work"]]).done():
+                finish.set_result(arguments)
+        case "serve":
+            return serve(id, client, **arguments)
+        case _:
+            service, method = op.split(".")
+            result = await call(getattr(getattr(client, service), method), **arguments)
+            return str(result) if isinstance(result, int) else result
+    return None
+
+
+async def respond(id: int, op: str, client: int = -1, **fields: object) -> None:
+    try:
+        emit(id, result=await execute(id, op, created.get(client), sdk_arguments(op, fields)))
+    except Exception as error:
+        emit(id, error=describe(error))
+
+
+async def main() -> None:
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(2000))
+    while line := await asyncio.to_thread(sys.stdin.buffer.readline):
+        tasks.append(asyncio.create_task(respond(**json.loads(line))))
+    os._exit(0)  # Work may still be waiting for a `finish` request.
+
+
+asyncio.run(main())
