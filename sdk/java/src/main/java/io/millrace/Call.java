@@ -1,0 +1,118 @@
+package io.millrace;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.net.URLEncoder;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.stream.Stream;
+
+/** One API call: a request, and the rules for repeating it. */
+final class Call {
+  /** What makes it safe to repeat a request that may have reached a broker. */
+  enum Safety {
+    IDEMPOTENT,
+    IDEMPOTENCY_KEY,
+    NONE
+  }
+
+  private final Transport transport;
+  private final String path;
+  private final Map<String, String> query = new LinkedHashMap<>();
+  final String method;
+  String body;
+  Safety safety;
+  Duration attemptTimeout;
+  Duration retryTimeout;
+  Duration pollWait = Duration.ZERO;
+  boolean isSinglePass;
+
+  /** Creates a call. Each {@code %s} in the path is replaced with an escaped name. */
+  Call(Transport transport, String method, String path, String... names) {
+    for (String name : names) {
+      Arguments.require(
+          name != null && !List.of("", ".", "..").contains(name),
+          "a name must not be null, empty, '.' or '..'");
+    }
+    this.transport = transport;
+    this.method = method;
+    this.path = path.formatted(Arrays.stream(names).map(Call::escape).toArray());
+    safety = method.equals("GET") ? Safety.IDEMPOTENT : Safety.IDEMPOTENCY_KEY;
+    attemptTimeout = transport.requestTimeout;
+    retryTimeout = transport.retryTimeout;
+  }
+
+  /** Sets a query parameter, unless the value is null. */
+  Call query(String name, Object value) {
+    if (value != null) {
+      query.put(name, name + "=" + escape(Fields.toApiValue(value).toString()));
+    }
+    return this;
+  }
+
+  Call body(Map<String, ?> fields) {
+    body = Codec.writeBody(fields);
+    return this;
+  }
+
+  Call safety(Safety safety) {
+    this.safety = safety;
+    return this;
+  }
+
+  /** Extends both timeouts by the time for which the broker may delay its response. */
+  Call longPoll(Duration wait) {
+    pollWait = wait;
+    return this;
+  }
+
+  Call attemptWithin(Duration timeout) {
+    attemptTimeout = Deadline.min(attemptTimeout, timeout);
+    return this;
+  }
+
+  Call retryFor(Duration timeout) {
+    retryTimeout = timeout;
+    return this;
+  }
+
+  /** Tries each broker at most once. */
+  Call singlePass() {
+    isSinglePass = true;
+    return this;
+  }
+
+  String target() {
+    return query.isEmpty() ? path : path + "?" + String.join("&", query.values());
+  }
+
+  Transport.Response send() {
+    return transport.send(this);
+  }
+
+  <T> T read(Class<T> type) {
+    return send().as(type);
+  }
+
+  /** Requests the first page now, and each further page when the stream reaches it. */
+  <T> Stream<T> list(String field, Class<T> type) {
+    return Stream.iterate(read(JsonNode.class), Objects::nonNull, this::pageAfter)
+        .flatMap(page -> page.path(field).valueStream())
+        .map(item -> Codec.API.convertValue(item, type));
+  }
+
+  private JsonNode pageAfter(JsonNode page) {
+    return page.hasNonNull("next")
+        ? query("cursor", page.get("next").asText()).read(JsonNode.class)
+        : null;
+  }
+
+  private static String escape(String text) {
+    return URLEncoder.encode(text, UTF_8).replace("+", "%20");
+  }
+}

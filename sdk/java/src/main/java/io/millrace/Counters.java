@@ -1,0 +1,58 @@
+package io.millrace;
+
+import java.util.Map;
+import java.util.stream.Stream;
+
+/** Durable 64-bit counters. A retried change is applied once. */
+public final class Counters {
+  private final Transport transport;
+
+  Counters(Transport transport) {
+    this.transport = transport;
+  }
+
+  /** Adds 1 and returns the new value. The first increment creates the counter. */
+  public long increment(String namespace, String name) {
+    return increment(namespace, name, 1);
+  }
+
+  /**
+   * Adds an amount, which can be negative, and returns the new value.
+   *
+   * @throws ConflictException if the counter would overflow
+   */
+  public long increment(String namespace, String name, long amount) {
+    return valueOf(
+        transport
+            .call("POST", "/v1/counters/%s", namespace)
+            .body(Map.of("name", name, "by", Long.toString(amount), "get", true)));
+  }
+
+  /**
+   * Returns the value of a counter.
+   *
+   * @throws NotFoundException if the counter does not exist
+   */
+  public long get(String namespace, String name) {
+    return valueOf(transport.call("GET", "/v1/counters/%s/%s", namespace, name));
+  }
+
+  /** Returns the counters of a namespace, sorted by name. */
+  public Stream<Counter> list(String namespace) {
+    return transport.call("GET", "/v1/counters/%s", namespace).list("counters", Counter.class);
+  }
+
+  /** Atomically sets a counter to 0 and returns its previous value. */
+  public long reset(String namespace, String name) {
+    return valueOf(transport.call("POST", "/v1/counters/%s/%s/reset", namespace, name));
+  }
+
+  /** Deletes a counter and returns its last value. */
+  public long delete(String namespace, String name) {
+    return valueOf(transport.call("DELETE", "/v1/counters/%s/%s", namespace, name));
+  }
+
+  private static long valueOf(Call call) {
+    return call.read(Counter.class).value();
+  }
+}

@@ -1,0 +1,57 @@
+package io.millrace;
+
+import java.time.Duration;
+import java.time.Instant;
+import java.time.ZoneId;
+import java.util.LinkedHashMap;
+import java.util.Locale;
+import java.util.Map;
+import java.util.function.Function;
+
+/**
+ * The base of the immutable builders for request bodies. Each setter returns a changed copy, so you
+ * can share a builder between calls and threads. The broker validates the values.
+ *
+ * @param <T> the type of the builder
+ */
+public abstract class Fields<T> {
+  final Map<String, Object> values;
+  private final Function<Map<String, Object>, T> constructor;
+
+  Fields(Map<String, Object> values, Function<Map<String, Object>, T> constructor) {
+    this.values = values;
+    this.constructor = constructor;
+  }
+
+  /**
+   * Returns a copy with any field of the HTTP API set, for the fields that have no setter.
+   *
+   * @param field the name in the HTTP reference, such as {@code misfire}
+   * @param value a string, number, boolean, list, map or null. A duration is sent as milliseconds.
+   */
+  public final T with(String field, Object value) {
+    return constructor.apply(copyWith(values, field, value));
+  }
+
+  /** Returns a copy with one field of a nested object set. */
+  final T withNested(String parent, String field, Object value) {
+    return with(parent, copyWith((Map<?, ?>) values.getOrDefault(parent, Map.of()), field, value));
+  }
+
+  static Object toApiValue(Object value) {
+    if (value instanceof Duration duration) {
+      return Deadline.min(duration, Deadline.FOREVER).toMillis();
+    }
+    if (value instanceof Enum<?> constant) {
+      return constant.name().toLowerCase(Locale.ROOT);
+    }
+    return value instanceof Instant || value instanceof ZoneId ? value.toString() : value;
+  }
+
+  private static Map<String, Object> copyWith(Map<?, ?> original, String field, Object value) {
+    Map<String, Object> copy = new LinkedHashMap<>();
+    original.forEach((name, existing) -> copy.put(name.toString(), existing));
+    copy.put(field, toApiValue(value));
+    return copy;
+  }
+}

@@ -1,0 +1,19 @@
+package io.millrace;
+
+/**
+ * Runs one attempt at a job. A job can run more than once, so make its effects idempotent.
+ *
+ * @param <P> the type of the payload
+ */
+@FunctionalInterface
+public interface JobHandler<P> {
+  /**
+   * Does the work. The thread is interrupted if the lease is lost, the job is cancelled, or the
+   * worker's stop timeout ends.
+   *
+   * @return the job's result: null, or a value of up to 256 KiB as JSON
+   * @throws NonRetryableException to fail the job permanently
+   * @throws Exception to fail this attempt
+   */
+  Object handle(RunningJob<P> job) throws Exception;
+}

@@ -1,0 +1,14 @@
+package io.millrace;
+
+import java.time.Instant;
+
+/** A {@link Job} without its payload, result and error. */
+public record JobSummary(
+    String id,
+    String queue,
+    JobState state,
+    int priority,
+    int attempt,
+    Instant enqueuedAt,
+    Instant dueAt,
+    Instant endedAt) {}

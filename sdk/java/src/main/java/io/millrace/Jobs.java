@@ -1,0 +1,128 @@
+package io.millrace;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.stream.Stream;
+
+/**
+ * One-off jobs. A call throws {@link QueueNotFoundException} for an unknown queue, and {@link
+ * NotFoundException} for a job that is unknown or no longer retained.
+ */
+public final class Jobs {
+  private record Batch(List<EnqueuedJob> jobs) {}
+
+  private final Transport transport;
+
+  Jobs(Transport transport) {
+    this.transport = transport;
+  }
+
+  /**
+   * Stores a job durably. A retried call adds the job once.
+   *
+   * @param job a payload that Jackson can serialize, or a {@link NewJob} with a payload and options
+   * @throws PayloadTooLargeException if the payload exceeds 256 KiB as JSON
+   */
+  public EnqueuedJob enqueue(String queue, Object job) {
+    return transport
+        .call("POST", "/v1/queues/%s/jobs", queue)
+        .body(fieldsOf(job))
+        .read(EnqueuedJob.class);
+  }
+
+  /**
+   * Stores up to 1,000 jobs atomically, and returns them in the same order.
+   *
+   * @param jobs payloads, or {@link NewJob} values
+   * @throws PayloadTooLargeException if a payload exceeds 256 KiB, or the batch 1 MiB
+   */
+  public List<EnqueuedJob> enqueueMany(String queue, List<?> jobs) {
+    if (jobs.isEmpty()) {
+      return List.of();
+    }
+    return transport
+        .call("POST", "/v1/queues/%s/job-batches", queue)
+        .body(Map.of("jobs", jobs.stream().map(this::fieldsOf).toList()))
+        .read(Batch.class)
+        .jobs();
+  }
+
+  /** Returns a job with its payload and outcome. */
+  public Job get(String queue, String id) {
+    return transport.call("GET", "/v1/queues/%s/jobs/%s", queue, id).read(Job.class);
+  }
+
+  /** Returns all jobs of a queue. */
+  public Stream<JobSummary> list(String queue) {
+    return list(queue, null);
+  }
+
+  /** Returns the jobs of a queue that are in one state. */
+  public Stream<JobSummary> list(String queue, JobState state) {
+    return transport
+        .call("GET", "/v1/queues/%s/jobs", queue)
+        .query("state", state)
+        .list("jobs", JobSummary.class);
+  }
+
+  /**
+   * Cancels a job. A running handler is interrupted at its next lease renewal.
+   *
+   * @throws ConflictException if the job has finished
+   */
+  public JobSummary cancel(String queue, String id) {
+    return transport.call("POST", "/v1/queues/%s/jobs/%s/cancel", queue, id).read(JobSummary.class);
+  }
+
+  /**
+   * Returns a failed or cancelled job to its queue.
+   *
+   * @throws ConflictException if the job is in another state
+   */
+  public JobSummary retry(String queue, String id) {
+    return transport.call("POST", "/v1/queues/%s/jobs/%s/retry", queue, id).read(JobSummary.class);
+  }
+
+  /**
+   * Polls a job until it has completed, failed or been cancelled, and returns it.
+   *
+   * @throws WaitTimeoutException if the job is unfinished after the timeout
+   */
+  public Job waitFor(String queue, String id, Duration timeout) {
+    var deadline = Deadline.after(timeout);
+    var backoff = new Backoff();
+    while (true) {
+      Job job = get(queue, id);
+      if (job.state() != null && job.state().isFinished()) {
+        return job;
+      }
+      if (deadline.hasPassed()) {
+        throw new WaitTimeoutException(
+            "job %s is still %s after %d ms".formatted(id, job.state(), timeout.toMillis()));
+      }
+      Threads.sleep(Deadline.min(backoff.next(), deadline.remaining()));
+    }
+  }
+
+  /**
+   * Configures a worker for the jobs and schedule runs of a queue. Call {@link
+   * Worker.Builder#start} to run it.
+   *
+   * @param payloadType the class of the payloads, or {@link Json} to convert them yourself. A
+   *     payload that does not fit fails its attempt.
+   */
+  public <P> Worker.Builder worker(String queue, Class<P> payloadType, JobHandler<P> handler) {
+    return new Worker.Builder(
+        transport,
+        queue,
+        (job, lease) ->
+            handler.handle(new RunningJob<>(job, job.payload().as(payloadType), lease)));
+  }
+
+  private Map<String, Object> fieldsOf(Object value) {
+    NewJob job = value instanceof NewJob withOptions ? withOptions : NewJob.of(value);
+    return job.with("payload", transport.codec.writeValue("payload", job.values.get("payload")))
+        .values;
+  }
+}

@@ -1,0 +1,84 @@
+package io.millrace;
+
+import java.time.Duration;
+import java.util.Map;
+import java.util.stream.Stream;
+
+/**
+ * The rate limits of one domain. A call that names an unknown limit throws {@link
+ * NotFoundException}.
+ */
+public final class Limits {
+  private static final Duration CHECK_TIMEOUT = Duration.ofSeconds(1);
+
+  private final Transport transport;
+  private final String domain;
+
+  Limits(Transport transport, String domain) {
+    this.transport = transport;
+    this.domain = domain;
+  }
+
+  /** Creates or replaces a limit. The quota that each key has used still counts. */
+  public Limit set(String name, LimitDefinition definition) {
+    return call("PUT", "/v1/limits/%s", name).body(definition.values).read(Limit.class);
+  }
+
+  /** Returns a limit with its statistics. */
+  public Limit get(String name) {
+    return call("GET", "/v1/limits/%s", name).read(Limit.class);
+  }
+
+  /** Returns all limits of the domain. */
+  public Stream<Limit> list() {
+    return call("GET", "/v1/limits").list("limits", Limit.class);
+  }
+
+  /** Deletes a limit and its recorded usage. */
+  public void delete(String name) {
+    call("DELETE", "/v1/limits/%s", name).send();
+  }
+
+  /**
+   * Uses one unit of a key's quota, if the limit allows it. A denial is a result, not an exception.
+   *
+   * @throws UnavailableException if no broker responded within 1 s
+   */
+  public LimitResult check(String name, String key) {
+    return check(name, key, 1);
+  }
+
+  /**
+   * Uses {@code cost} units of a key's quota, if the limit allows it. A cost of 0 reads the quota.
+   *
+   * @param key what to limit by, such as a user ID, of up to 256 characters
+   * @throws UnavailableException if no broker responded within 1 s
+   */
+  public LimitResult check(String name, String key, int cost) {
+    return sendCheck(name, key, cost).as(LimitResult.class);
+  }
+
+  /** Frees the slot of a concurrency limit that {@link LimitResult#lease} identifies. */
+  public void release(String name, String key, String lease) {
+    submit(Map.of("name", name, "key", key, "action", "release", "lease", lease));
+  }
+
+  Transport.Response sendCheck(String name, String key, int cost) {
+    return submit(Map.of("name", name, "key", key, "cost", cost));
+  }
+
+  /** Sends no idempotency key, because a key would make each check wait for the disk. */
+  private Transport.Response submit(Map<String, ?> check) {
+    return call("POST", "/v1/limit-checks")
+        .body(check)
+        .safety(Call.Safety.NONE)
+        .attemptWithin(CHECK_TIMEOUT)
+        .retryFor(CHECK_TIMEOUT)
+        .singlePass()
+        .send();
+  }
+
+  private Call call(String method, String path, String... names) {
+    return transport.call(method, path, names).query("domain", domain);
+  }
+}

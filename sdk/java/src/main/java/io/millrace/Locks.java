@@ -1,0 +1,127 @@
+package io.millrace;
+
+import java.time.Duration;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.stream.Stream;
+
+/**
+ * Distributed locks with fencing tokens. You do not create a lock first. Locks are not reentrant.
+ */
+public final class Locks {
+  /** The longest wait that the broker accepts with an idempotency key. */
+  private static final Duration POLL_WAIT_MAX = Duration.ofSeconds(10);
+
+  /** Work that runs under a lock, returns a {@code T} and may throw an {@code E}. */
+  @FunctionalInterface
+  public interface Work<T, E extends Exception> {
+    /** Does the work. The thread is interrupted if the lock is lost. */
+    T run(HeldLock lock) throws E;
+  }
+
+  private record Grant(long token) {}
+
+  private final Transport transport;
+
+  Locks(Transport transport) {
+    this.transport = transport;
+  }
+
+  /** Waits for a lock without a timeout. Use the result in a try-with-resources statement. */
+  public HeldLock acquire(String name) {
+    return acquire(name, LockOptions.defaults());
+  }
+
+  /**
+   * Waits for a lock. It is renewed until you close it, and its loss interrupts this thread.
+   *
+   * @throws LockTimeoutException if the lock is still held after the wait timeout
+   */
+  public HeldLock acquire(String name, LockOptions options) {
+    var deadline = Deadline.after(options.waitTimeout());
+    do {
+      Duration wait = Deadline.min(deadline.remaining().plusNanos(999_999), POLL_WAIT_MAX);
+      var request =
+          CompletableFuture.supplyAsync(
+              () -> request(name, options.waitTimeout(wait)), Threads.BACKGROUND);
+      try {
+        Optional<HeldLock> lock = Threads.await(request);
+        if (lock.isPresent()) {
+          return lock.get().hold();
+        }
+      } catch (CallInterruptedException interrupt) {
+        // The broker does not withdraw a request that has an idempotency key.
+        request.thenAcceptAsync(lock -> lock.ifPresent(HeldLock::release), Threads.BACKGROUND);
+        throw interrupt;
+      }
+    } while (!deadline.hasPassed());
+    throw new LockTimeoutException(
+        "lock %s is still held after %d ms".formatted(name, options.waitTimeout().toMillis()));
+  }
+
+  /** Acquires a lock only if it is free now. */
+  public Optional<HeldLock> tryAcquire(String name) {
+    return tryAcquire(name, LockOptions.defaults());
+  }
+
+  /** Acquires a lock only if it is free now. The wait timeout of the options is ignored. */
+  public Optional<HeldLock> tryAcquire(String name, LockOptions options) {
+    try {
+      return Optional.of(acquire(name, options.waitTimeout(Duration.ZERO)));
+    } catch (LockTimeoutException held) {
+      return Optional.empty();
+    }
+  }
+
+  /**
+   * Acquires a lock, runs work on this thread, releases the lock and returns the work's result.
+   *
+   * @throws LockTimeoutException if the lock is still held after the wait timeout
+   * @throws LockLostException if the lock was lost. An exception from the work becomes its cause.
+   */
+  public <T, E extends Exception> T withLock(String name, LockOptions options, Work<T, E> work)
+      throws E {
+    return acquire(name, options).runAndClose(work);
+  }
+
+  /**
+   * Campaigns for a lock in the background, and calls {@code leader} each time this process wins
+   * it. The election ends when you close it, or when the callback ends while it still leads.
+   */
+  public Election elect(String name, LockOptions options, Election.Leader leader) {
+    var election = new Election(transport, name, options, leader);
+    election.start();
+    return election;
+  }
+
+  /** Returns the holders of a lock. A free lock has none. */
+  public LockState get(String name) {
+    return transport.call("GET", "/v1/locks/%s", name).read(LockState.class);
+  }
+
+  /** Returns the held locks that you may describe, sorted by name. */
+  public Stream<LockState> list() {
+    return transport.call("GET", "/v1/locks").list("locks", LockState.class);
+  }
+
+  private Optional<HeldLock> request(String name, LockOptions options) {
+    // A retry can return a stored response, so the lease counts from the first attempt.
+    long sentNanos = System.nanoTime();
+    try {
+      long token =
+          transport
+              .call("PUT", "/v1/locks/%s", name)
+              .body(options.values)
+              .longPoll(options.waitTimeout())
+              .read(Grant.class)
+              .token();
+      if (System.nanoTime() - sentNanos > options.ttl().toNanos() / 10) {
+        // After a wait, only a renewal gives the lease a known start.
+        sentNanos = HeldLock.renewal(transport, name, token, options.ttl()).send().sentNanos();
+      }
+      return Optional.of(new HeldLock(transport, name, token, options.ttl(), sentNanos));
+    } catch (ConflictException heldByAnother) {
+      return Optional.empty();
+    }
+  }
+}

@@ -1,0 +1,35 @@
+package io.millrace;
+
+import java.time.Duration;
+import java.util.Collections;
+import java.util.Map;
+
+/** A payload with options, for {@link Jobs#enqueue}. Immutable: each setter returns a copy. */
+public final class NewJob extends Fields<NewJob> {
+  private NewJob(Map<String, Object> values) {
+    super(values, NewJob::new);
+  }
+
+  /** Creates a job from a value that Jackson can serialize, of up to 256 KiB as JSON. */
+  public static NewJob of(Object payload) {
+    return new NewJob(Collections.singletonMap("payload", payload));
+  }
+
+  /** Sets how long the job waits before a worker can take it. Default: zero. */
+  public NewJob delay(Duration delay) {
+    return with("delay_ms", delay);
+  }
+
+  /** Sets the priority, from 0 to 9. Workers take higher priorities first. Default: 0. */
+  public NewJob priority(int priority) {
+    return with("priority", priority);
+  }
+
+  /**
+   * Sets an ID that prevents duplicates. If a job with this ID is unfinished, or was enqueued
+   * within the queue's deduplication window, enqueueing returns that job.
+   */
+  public NewJob deduplicationId(String id) {
+    return with("deduplication_id", id);
+  }
+}

@@ -1,0 +1,16 @@
+package io.millrace;
+
+/** Thrown by a job handler to fail its job permanently, even if attempts remain. */
+public class NonRetryableException extends RuntimeException {
+  private static final long serialVersionUID = 1;
+
+  /** Creates an exception whose message is stored in the job's error. */
+  public NonRetryableException(String message) {
+    super(message);
+  }
+
+  /** Creates an exception with a cause. Only the message is stored in the job's error. */
+  public NonRetryableException(String message, Throwable cause) {
+    super(message, cause);
+  }
+}

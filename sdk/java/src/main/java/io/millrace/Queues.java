@@ -1,0 +1,37 @@
+package io.millrace;
+
+import java.util.stream.Stream;
+
+/** Job queues. A call that names an unknown queue throws {@link QueueNotFoundException}. */
+public final class Queues {
+  private final Transport transport;
+
+  Queues(Transport transport) {
+    this.transport = transport;
+  }
+
+  /** Creates a queue with default settings, or resets the settings of an existing queue. */
+  public JobQueue set(String name) {
+    return set(name, QueueSettings.defaults());
+  }
+
+  /** Creates a queue or replaces its settings. Existing jobs are kept. */
+  public JobQueue set(String name, QueueSettings settings) {
+    return transport.call("PUT", "/v1/queues/%s", name).body(settings.values).read(JobQueue.class);
+  }
+
+  /** Returns a queue with its job counts. */
+  public JobQueue get(String name) {
+    return transport.call("GET", "/v1/queues/%s", name).read(JobQueue.class);
+  }
+
+  /** Returns the queues that you may describe, sorted by name. */
+  public Stream<JobQueue> list() {
+    return transport.call("GET", "/v1/queues").list("queues", JobQueue.class);
+  }
+
+  /** Deletes a queue and all its jobs. */
+  public void delete(String name) {
+    transport.call("DELETE", "/v1/queues/%s", name).send();
+  }
+}

@@ -1,0 +1,263 @@
+package io.millrace;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import jakarta.servlet.AsyncEvent;
+import jakarta.servlet.AsyncListener;
+import jakarta.servlet.Filter;
+import jakarta.servlet.FilterChain;
+import jakarta.servlet.ServletException;
+import jakarta.servlet.ServletRequest;
+import jakarta.servlet.ServletResponse;
+import jakarta.servlet.http.HttpServletRequest;
+import jakarta.servlet.http.HttpServletResponse;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.security.MessageDigest;
+import java.security.NoSuchAlgorithmException;
+import java.time.Duration;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.function.Consumer;
+import java.util.function.Function;
+import java.util.function.ToIntFunction;
+
+/**
+ * A servlet filter that checks each request against a rate limit. It adds the {@code RateLimit} and
+ * {@code RateLimit-Policy} headers, and responds to a denied request with 429 and {@code
+ * Retry-After}. It frees the slot of a concurrency limit when the request ends.
+ */
+public final class RateLimitFilter implements Filter {
+  private static final List<String> HEADERS =
+      List.of("RateLimit", "RateLimit-Policy", "Retry-After");
+  private static final int KEY_LENGTH_MAX = 256;
+
+  private final Limits limits;
+  private final String name;
+  private final Function<HttpServletRequest, String> keyOf;
+  private final ToIntFunction<HttpServletRequest> costOf;
+  private final boolean failsClosed;
+  private final Consumer<MillraceException> onError;
+  private final Throttle probes = new Throttle(Duration.ofSeconds(1));
+  private final Throttle logs = new Throttle(Duration.ofSeconds(10));
+  private volatile UnavailableException outage;
+
+  private RateLimitFilter(Builder settings) {
+    limits = settings.limits;
+    name = settings.name;
+    keyOf = settings.keyOf;
+    costOf = settings.costOf;
+    failsClosed = settings.failsClosed;
+    onError = Objects.requireNonNullElse(settings.onError, this::log);
+  }
+
+  /** Returns a builder for a filter that applies the named limit. Create the limit first. */
+  public static Builder builder(Limits limits, String name) {
+    return new Builder(limits, name);
+  }
+
+  @Override
+  public void doFilter(ServletRequest request, ServletResponse response, FilterChain chain)
+      throws IOException, ServletException {
+    filter((HttpServletRequest) request, (HttpServletResponse) response, chain);
+  }
+
+  private void filter(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
+      throws IOException, ServletException {
+    String key =
+        shorten(Objects.requireNonNullElseGet(keyOf.apply(request), request::getRemoteAddr));
+    LimitResult result;
+    try {
+      result = check(key, costOf.applyAsInt(request), response);
+    } catch (MillraceException failure) {
+      onError.accept(failure);
+      // A caller who can cause an invalid cost must not bypass the limit.
+      if (failsClosed || failure instanceof InvalidRequestException) {
+        response.setHeader("Retry-After", "1");
+        reject(response, 503, "Rate limiter unavailable");
+      } else {
+        chain.doFilter(request, response);
+      }
+      return;
+    }
+    if (!result.allowed()) {
+      reject(response, 429, "Rate limit exceeded");
+      return;
+    }
+    try {
+      chain.doFilter(request, response);
+    } finally {
+      if (result.lease() != null) {
+        afterRequest(request, () -> release(key, result.lease()));
+      }
+    }
+  }
+
+  /** Checks the limit and copies its headers. In an outage, only occasional probes wait for it. */
+  private LimitResult check(String key, int cost, HttpServletResponse response) {
+    UnavailableException ongoing = outage;
+    if (ongoing != null && !probes.tryPass()) {
+      throw ongoing;
+    }
+    Transport.Response checked;
+    try {
+      checked = limits.sendCheck(name, key, cost);
+      outage = null;
+    } catch (UnavailableException failure) {
+      // The first failure may concern only one broker, so the next request probes at once.
+      if (ongoing != null) {
+        probes.restart();
+      }
+      outage = failure;
+      throw failure;
+    }
+    LimitResult result = checked.as(LimitResult.class);
+    if (result.error() != null) {
+      throw new UnavailableException(Problem.local(result.error()));
+    }
+    for (String header : HEADERS) {
+      checked
+          .http()
+          .headers()
+          .firstValue(header)
+          .ifPresent(value -> response.addHeader(header, value));
+    }
+    return result;
+  }
+
+  private void release(String key, String lease) {
+    try {
+      limits.release(name, key, lease);
+    } catch (MillraceException failure) {
+      onError.accept(failure);
+    }
+  }
+
+  private void log(MillraceException failure) {
+    if (logs.tryPass()) {
+      Millrace.LOG.log(Level.ERROR, "failed to apply rate limit {0}: {1}", name, failure);
+    }
+  }
+
+  private static void afterRequest(ServletRequest request, Runnable action) {
+    if (request.isAsyncStarted()) {
+      request.getAsyncContext().addListener(new CompletionListener(action));
+    } else {
+      action.run();
+    }
+  }
+
+  private static void reject(HttpServletResponse response, int status, String title)
+      throws IOException {
+    response.setStatus(status);
+    response.setContentType("application/problem+json");
+    response.getOutputStream().print(Codec.writeBody(Map.of("title", title, "status", status)));
+  }
+
+  private static String shorten(String key) {
+    if (key.length() <= KEY_LENGTH_MAX) {
+      return key;
+    }
+    try {
+      return HexFormat.of()
+          .formatHex(MessageDigest.getInstance("SHA-256").digest(key.getBytes(UTF_8)));
+    } catch (NoSuchAlgorithmException impossible) {
+      throw new AssertionError("every JVM has SHA-256", impossible);
+    }
+  }
+
+  /** Lets one caller pass per interval. */
+  private static final class Throttle {
+    private final Duration interval;
+    private Deadline next = Deadline.after(Duration.ZERO);
+
+    Throttle(Duration interval) {
+      this.interval = interval;
+    }
+
+    synchronized boolean tryPass() {
+      boolean isDue = next.hasPassed();
+      if (isDue) {
+        restart();
+      }
+      return isDue;
+    }
+
+    synchronized void restart() {
+      next = Deadline.after(interval);
+    }
+  }
+
+  /** Runs an action when an asynchronous request completes, also after a timeout or an error. */
+  private record CompletionListener(Runnable action) implements AsyncListener {
+    @Override
+    public void onComplete(AsyncEvent event) {
+      action.run();
+    }
+
+    @Override
+    public void onStartAsync(AsyncEvent event) {
+      event.getAsyncContext().addListener(this);
+    }
+
+    @Override
+    public void onTimeout(AsyncEvent event) {}
+
+    @Override
+    public void onError(AsyncEvent event) {}
+  }
+
+  /** The settings of a rate limit filter. */
+  public static final class Builder {
+    private final Limits limits;
+    private final String name;
+    private Function<HttpServletRequest, String> keyOf = HttpServletRequest::getRemoteAddr;
+    private ToIntFunction<HttpServletRequest> costOf = request -> 1;
+    private boolean failsClosed;
+    private Consumer<MillraceException> onError;
+
+    private Builder(Limits limits, String name) {
+      this.limits = limits;
+      this.name = name;
+    }
+
+    /**
+     * Sets what to limit by. Long keys are hashed. Default, and for a null key: the client's
+     * address.
+     */
+    public Builder key(Function<HttpServletRequest, String> keyOf) {
+      this.keyOf = keyOf;
+      return this;
+    }
+
+    /** Sets the units of quota that a request uses. Default: 1. */
+    public Builder cost(ToIntFunction<HttpServletRequest> costOf) {
+      this.costOf = costOf;
+      return this;
+    }
+
+    /**
+     * Sets whether a failed check responds with 503. Default: false, which lets the request pass.
+     */
+    public Builder failClosed(boolean failsClosed) {
+      this.failsClosed = failsClosed;
+      return this;
+    }
+
+    /**
+     * Sets the callback for each failed check, such as in an outage or for an unknown limit.
+     * Default: log an error, at most every 10 s.
+     */
+    public Builder onError(Consumer<MillraceException> callback) {
+      onError = callback;
+      return this;
+    }
+
+    /** Creates the filter. Register it with your servlet container. */
+    public RateLimitFilter build() {
+      return new RateLimitFilter(this);
+    }
+  }
+}

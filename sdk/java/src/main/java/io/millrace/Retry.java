@@ -1,0 +1,15 @@
+package io.millrace;
+
+import com.fasterxml.jackson.annotation.JsonProperty;
+import java.time.Duration;
+
+/**
+ * The retry policy of a queue or schedule. A setting that has its default is null.
+ *
+ * @param attempts the maximum number of attempts, including the first
+ * @param delay the delay before the first retry, which doubles up to {@code delayMax}
+ */
+public record Retry(
+    Integer attempts,
+    @JsonProperty("delay_ms") Duration delay,
+    @JsonProperty("delay_max_ms") Duration delayMax) {}

@@ -1,0 +1,199 @@
+package io.millrace;
+
+import java.io.IOException;
+import java.net.ConnectException;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpConnectTimeoutException;
+import java.net.http.HttpHeaders;
+import java.net.http.HttpRequest;
+import java.net.http.HttpRequest.BodyPublishers;
+import java.net.http.HttpResponse;
+import java.net.http.HttpTimeoutException;
+import java.nio.channels.UnresolvedAddressException;
+import java.time.Duration;
+import java.util.Deque;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Set;
+import java.util.StringJoiner;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentLinkedDeque;
+import java.util.concurrent.atomic.AtomicInteger;
+
+/** Sends calls to a cluster, with failover, retries and idempotency keys. */
+final class Transport {
+  /** A response, and the {@link System#nanoTime} at which its attempt was sent. */
+  record Response(HttpResponse<String> http, long sentNanos, Codec codec) {
+    <T> T as(Class<T> type) {
+      return codec.read(http.body(), type);
+    }
+  }
+
+  /** A reusable idempotency key. The broker stores only the latest response of each slot. */
+  private record Slot(UUID id, long sequence) {}
+
+  final Duration requestTimeout;
+  final Duration retryTimeout;
+  final Codec codec;
+
+  /** The workers and elections that must stop before the transport closes. */
+  final Set<BackgroundTask> tasks = ConcurrentHashMap.newKeySet();
+
+  /** The leases of held locks, which are lost when the transport closes. */
+  final Set<Lease> leases = ConcurrentHashMap.newKeySet();
+
+  private final List<String> urls;
+  private final String authorization;
+  private final AtomicInteger preferredIndex = new AtomicInteger();
+  private final Deque<Slot> idleSlots = new ConcurrentLinkedDeque<>();
+  private volatile HttpClient http;
+
+  Transport(
+      HttpClient http,
+      List<String> urls,
+      String authorization,
+      Duration requestTimeout,
+      Duration retryTimeout,
+      Codec codec) {
+    this.http = http;
+    this.urls = urls;
+    this.authorization = authorization;
+    this.requestTimeout = requestTimeout;
+    this.retryTimeout = retryTimeout;
+    this.codec = codec;
+  }
+
+  Call call(String method, String path, String... names) {
+    return new Call(this, method, path, names);
+  }
+
+  Response send(Call call) {
+    HttpRequest.Builder request = HttpRequest.newBuilder();
+    if (call.body == null) {
+      request.method(call.method, BodyPublishers.noBody());
+    } else {
+      request.method(call.method, BodyPublishers.ofString(call.body));
+      request.header("Content-Type", "application/json");
+    }
+    if (authorization != null) {
+      request.header("Authorization", authorization);
+    }
+    if (call.safety != Call.Safety.IDEMPOTENCY_KEY) {
+      return sendWithFailover(call, request);
+    }
+    Slot slot =
+        Objects.requireNonNullElseGet(idleSlots.poll(), () -> new Slot(UUID.randomUUID(), 1));
+    request.header("Idempotency-Key", "millrace-slot:" + slot.id() + ":" + slot.sequence());
+    try {
+      return sendWithFailover(call, request);
+    } finally {
+      idleSlots.push(new Slot(slot.id(), slot.sequence() + 1));
+    }
+  }
+
+  void close() {
+    tasks.forEach(BackgroundTask::stop);
+    tasks.forEach(BackgroundTask::close);
+    leases.forEach(lease -> lease.lose("the client was closed"));
+    // Java 17 cannot close an HttpClient. Its connections and threads end once it is unreachable.
+    http = null;
+  }
+
+  private Response sendWithFailover(Call call, HttpRequest.Builder request) {
+    var deadline = Deadline.after(call.retryTimeout.plus(call.pollWait));
+    var backoff = new Backoff();
+    Map<String, Problem> failures = new LinkedHashMap<>();
+    Duration timeout = call.attemptTimeout.plus(call.pollWait);
+    Deadline retryAt = Deadline.after(Duration.ZERO);
+    int firstIndex = preferredIndex.get();
+    for (int attempt = 0; ; attempt++) {
+      int index = (firstIndex + attempt) % urls.size();
+      String url = urls.get(index);
+      boolean mayRepeat = call.safety != Call.Safety.NONE;
+      try {
+        Response response = exchange(request.uri(URI.create(url + call.target())), timeout);
+        int status = response.http().statusCode();
+        Problem problem = status < 300 ? null : Problem.parse(status, response.http().body());
+        if (problem == null || Problem.RATE_LIMITED.equals(problem.type())) {
+          return response;
+        }
+        if (!problem.isRetriable()) {
+          throw problem.toException();
+        }
+        failures.put(url, problem);
+        retryAt = Deadline.after(retryAfter(response.http().headers()));
+      } catch (IOException failure) {
+        Tls.throwIfCertificateError(url, failure);
+        // An attempt that the deadline cut short must not hide an earlier, real cause.
+        failures.merge(
+            url,
+            Problem.local(describe(failure, timeout)),
+            (earlier, latest) -> deadline.hasPassed() ? earlier : latest);
+        mayRepeat |=
+            failure instanceof ConnectException || failure instanceof HttpConnectTimeoutException;
+      }
+      preferredIndex.compareAndSet(index, (index + 1) % urls.size());
+      boolean hasTriedAll = (attempt + 1) % urls.size() == 0;
+      if (!mayRepeat || (hasTriedAll && call.isSinglePass)) {
+        throw giveUp(failures, failures.get(url));
+      }
+      if (hasTriedAll) {
+        Threads.sleep(Deadline.min(retryAt.remaining().plus(backoff.next()), deadline.remaining()));
+      }
+      timeout = Deadline.min(timeout, deadline.remaining());
+      if (timeout.isZero()) {
+        throw giveUp(failures, failures.get(url));
+      }
+    }
+  }
+
+  private Response exchange(HttpRequest.Builder request, Duration timeout) throws IOException {
+    HttpClient client = http;
+    if (client == null) {
+      throw new MillraceException(Problem.local("the client is closed"));
+    }
+    long sentNanos = System.nanoTime();
+    var deadline = Deadline.after(timeout);
+    try {
+      return new Response(
+          client.send(request.timeout(timeout).build(), head -> new TimedBody(deadline)),
+          sentNanos,
+          codec);
+    } catch (InterruptedException interrupt) {
+      throw Threads.interrupted(interrupt);
+    }
+  }
+
+  private static Duration retryAfter(HttpHeaders headers) {
+    String seconds = headers.firstValue("Retry-After").orElse("");
+    return Duration.ofSeconds(seconds.matches("\\d{1,9}") ? Long.parseLong(seconds) : 0);
+  }
+
+  /** Describes an I/O failure. HttpClient's connection errors have no message of their own. */
+  private static String describe(IOException failure, Duration timeout) {
+    if (failure instanceof HttpTimeoutException) {
+      return "timed out after " + timeout.toMillis() + " ms";
+    }
+    for (Throwable cause = failure; cause != null; cause = cause.getCause()) {
+      if (cause instanceof UnresolvedAddressException) {
+        return "unknown host";
+      }
+    }
+    return failure instanceof ConnectException
+        ? Objects.requireNonNullElse(failure.getMessage(), "connection refused")
+        : failure.toString();
+  }
+
+  private static MillraceException giveUp(Map<String, Problem> failures, Problem last) {
+    if (last.isQuota()) {
+      return last.toException();
+    }
+    var detail = new StringJoiner("; ", "no broker is available: ", "");
+    failures.forEach((url, problem) -> detail.add(url + " (" + problem.detail() + ")"));
+    return new UnavailableException(new Problem(last.status(), last.type(), detail.toString()));
+  }
+}

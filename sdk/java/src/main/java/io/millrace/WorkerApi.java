@@ -1,0 +1,112 @@
+package io.millrace;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.fasterxml.jackson.annotation.JsonRawValue;
+import com.fasterxml.jackson.annotation.JsonValue;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+
+/** The requests of one worker. Sending the same call again is safe, and returns the same leases. */
+record WorkerApi(Transport transport, String queue, String owner, Duration lease) {
+  static final int BATCH_JOBS_MAX = 1_000;
+  private static final int ERROR_LENGTH_MAX = 4_000;
+  private static final Duration POLL_WAIT_MAX = Duration.ofSeconds(10);
+
+  record LeasedJob(
+      String id,
+      long token,
+      int attempt,
+      Json payload,
+      String scheduleId,
+      Instant scheduledFor,
+      Map<String, String> headers) {}
+
+  record Result(String status) {}
+
+  /** The response to a take, which has no results, or to reports. */
+  record Reply(List<Result> results, List<LeasedJob> jobs) {}
+
+  /** A serialized report on one job. */
+  record Report(@JsonValue @JsonRawValue String json) {
+    static Report renew(LeasedJob job) {
+      return of(job, Map.of("action", "renew"));
+    }
+
+    static Report release(LeasedJob job) {
+      return of(job, Map.of("action", "release"));
+    }
+
+    static Report complete(LeasedJob job, Json result) {
+      return of(job, Map.of("action", "complete", "result", result));
+    }
+
+    static Report fail(LeasedJob job, String error, boolean isRetryable) {
+      String truncated = error.substring(0, Math.min(error.length(), ERROR_LENGTH_MAX));
+      return of(job, Map.of("action", "fail", "error", truncated, "retryable", isRetryable));
+    }
+
+    private static Report of(LeasedJob job, Map<String, ?> outcome) {
+      Map<String, Object> fields = new HashMap<>(outcome);
+      fields.put("id", job.id());
+      fields.put("token", job.token());
+      return new Report(Codec.writeBody(fields));
+    }
+
+    int bytes() {
+      return json.getBytes(UTF_8).length;
+    }
+  }
+
+  /**
+   * Waits for jobs. Leases count from the start of the wait, so it ends before a renewal is due.
+   */
+  Call poll(UUID requestId, int jobCount) {
+    return take(requestId, jobCount, Deadline.min(lease.dividedBy(4), POLL_WAIT_MAX));
+  }
+
+  Call take(UUID requestId, int jobCount, Duration wait) {
+    Map<String, Object> body = new HashMap<>(takeFields(requestId, jobCount));
+    body.put("wait_ms", wait.toMillis());
+    return post("/v1/queues/%s/take", body).longPoll(wait);
+  }
+
+  /** Sends reports, and takes up to {@code jobCount} more jobs. */
+  Call report(List<Report> reports, int jobCount) {
+    return post(
+        "/v1/queues/%s/reports",
+        jobCount == 0
+            ? Map.of("reports", reports)
+            : Map.of("reports", reports, "take", takeFields(UUID.randomUUID(), jobCount)));
+  }
+
+  Call renew(List<LeasedJob> jobs) {
+    return report(jobs.stream().map(Report::renew).toList(), 0)
+        .attemptWithin(Lease.renewalTimeout(lease))
+        .singlePass();
+  }
+
+  private Map<String, Object> takeFields(UUID requestId, int jobCount) {
+    return Map.of(
+        "request_id",
+        requestId,
+        "owner",
+        owner,
+        "lease_ms",
+        lease.toMillis(),
+        "max_jobs",
+        jobCount);
+  }
+
+  private Call post(String path, Map<String, ?> body) {
+    return transport
+        .call("POST", path, queue)
+        .body(body)
+        .safety(Call.Safety.IDEMPOTENT)
+        .attemptWithin(lease.dividedBy(3));
+  }
+}
