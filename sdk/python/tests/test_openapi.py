@@ -41,7 +41,7 @@ SCHEMA_NAMES = {
     models.WebhookAttempt: "WebhookAttempt",
     models.WebhookTest: "WebhookTestResult",
     settings.LimitSettings: "LimitDefinition",
-    settings.QueueSettings: "NewQueue",
+    settings.QueueSettings: "QueueSettings",
     settings.ReplaySelection: "WebhookReplay",
     settings.ScheduleSettings: "NewSchedule",
     settings.WebhookSettings: "NewWebhook",

@@ -8,14 +8,18 @@ from fake_broker import HANG, FakeBroker
 from millrace import AsyncMillrace, LeasedJob
 
 
-async def test_reports_are_batched_and_leases_never_exceed_slots(
-    client: AsyncMillrace, broker: FakeBroker
-) -> None:
+async def test_leases_never_exceed_slots(client: AsyncMillrace, broker: FakeBroker) -> None:
     broker.waiting = [str(number) for number in range(100)]
     async with client.jobs.worker("mail", lambda job: asyncio.sleep(int(job.id) % 2), concurrency=10):
         await asyncio.sleep(20)
     assert (len(broker.outcomes), broker.leased_max) == (100, 10)
-    assert len(broker.received["reportJobs"]) < 50
+
+
+async def test_jobs_that_end_together_share_one_request(client: AsyncMillrace, broker: FakeBroker) -> None:
+    broker.waiting = [str(number) for number in range(100)]
+    async with client.jobs.worker("mail", lambda _: asyncio.sleep(0), concurrency=10):
+        await asyncio.sleep(1)
+    assert [len(each.body["reports"]) for each in broker.received["reportJobs"]] == [10] * 10
 
 
 async def test_large_results_are_split_between_requests(client: AsyncMillrace, broker: FakeBroker) -> None:

@@ -93,7 +93,8 @@ class AsyncCounters(Service):
 
     async def increment(self, namespace: str, name: str, by: int = 1) -> int:
         """Adds to a counter, creating it if needed, and returns the new value. Retries never count twice."""
-        body = {"name": name, "by": str(by), "get": True}
+        # The broker requires a string for numbers that a double might round.
+        body = {"name": name, "by": by if abs(by) < 10**15 else str(by), "get": True}
         return await self._value("POST", path("/v1/counters/{}", namespace), body)
 
     async def get(self, namespace: str, name: str) -> int:

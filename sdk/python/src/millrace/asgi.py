@@ -67,8 +67,8 @@ class RateLimitMiddleware:
         self._skip = skip
         self._fail_closed = fail_closed
         self._on_error = on_error or self._log
-        self._outage: str | None = None
-        self._probe_at = -math.inf
+        self._failure: str | None = None
+        self._probe_at: float | None = None
         self._log_at = -math.inf
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -102,17 +102,19 @@ class RateLimitMiddleware:
 
     async def _check(self, key: str, cost: int) -> LimitCheck:
         """Checks behind a circuit breaker: during an outage, few requests wait for a broker."""
-        if self._outage:
+        earlier_failure = self._failure
+        if earlier_failure and self._probe_at is not None:
             if time.monotonic() < self._probe_at:
-                raise UnavailableError(self._outage)
+                raise UnavailableError(earlier_failure)
             self._probe_at = time.monotonic() + _OUTAGE_PAUSE_SECONDS
         try:
             check = await self._client.limits.check(self._limit, key, cost=cost, domain=self._domain)
         except MillraceError as error:
-            self._outage = error.detail if isinstance(error, UnavailableError) else None
-            self._probe_at = time.monotonic() + _OUTAGE_PAUSE_SECONDS
+            self._failure = error.detail if isinstance(error, UnavailableError) else None
+            # One failure does not open the breaker, because the next check goes to another broker.
+            self._probe_at = time.monotonic() + _OUTAGE_PAUSE_SECONDS if earlier_failure else None
             raise
-        self._outage = None
+        self._failure = None
         return check
 
     async def _release(self, key: str, lease: str) -> None:
