@@ -111,6 +111,8 @@ def sample(schema: Any) -> Any:
         return schema["enum"][-1]
     if "items" in schema:
         return [sample(schema["items"])]
+    if schema.get("type") == "boolean":
+        return True
     return "2026-01-01T00:00:00.000Z" if "string" in schema.get("type", "") else 1
 
 

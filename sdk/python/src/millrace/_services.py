@@ -30,8 +30,8 @@ from .models import (
 )
 from .settings import LimitSettings, QueueSettings, ReplaySelection, ScheduleSettings, WebhookSettings
 
-# An idempotency key would make each check wait for a disk write.
-_CHECK_POLICY = Policy("if-unsent", "checks", attempt_timeout=1, retry_timeout=1)
+# An idempotency key would make each check wait for a disk write, so a retried check can count twice.
+_CHECK_POLICY = Policy("freely", "checks", attempt_timeout=1, retry_timeout=1)
 _RATE_LIMIT_HEADERS = ("RateLimit", "RateLimit-Policy", "Retry-After")
 _WEBHOOK_TIMEOUT_SECONDS_MAX = 30
 

@@ -20,6 +20,8 @@ from .errors import InvalidRequestError, MillraceError, UnavailableError
 
 T = TypeVar("T")
 _DEFAULT_POLICY = Policy()
+# A shorter last attempt would only replace the real cause of the failure with a timeout.
+_RETRY_SECONDS_MIN = 0.1
 
 
 @dataclass
@@ -134,8 +136,9 @@ class Transport:
             index = (index + 1) % len(self._urls)
             # Back off only after every broker has failed.
             delay = 0 if attempt % len(self._urls) else max(next(delays), outcome.retry_after)
-            timeout = min(timeout, deadline - time.monotonic() - delay)
-            if timeout <= 0 or (outcome.was_sent and policy.repeat == "if-unsent"):
+            remaining = deadline - time.monotonic() - delay
+            timeout = min(timeout, remaining)
+            if remaining < _RETRY_SECONDS_MIN or (outcome.was_sent and policy.repeat == "if-unsent"):
                 raise UnavailableError(self._describe_outage(), outcome.error.status, outcome.error.type)
             await asyncio.sleep(delay)
 
