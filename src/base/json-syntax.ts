@@ -21,25 +21,11 @@ export function isJson(bytes: Buffer): boolean {
 }
 
 /** A valid JSON value as source text. Parsing it would round 64-bit integers and turn `1.0` into `1`. */
-export class RawJson {
+export interface RawJson {
+  /** The UTF-8 text, as a view of the document that contains the value. */
+  readonly bytes: Buffer
   /** How deeply arrays and objects are nested in the value. 0 for a scalar. */
   readonly depth: number
-  readonly #bytes: Buffer
-
-  constructor(bytes: Buffer, depth: number) {
-    this.#bytes = bytes
-    this.depth = depth
-  }
-
-  /** The UTF-8 text, as a view of the document that contains the value. */
-  get bytes(): Buffer {
-    return this.#bytes
-  }
-
-  /** Represents the value in the hash of a request. */
-  toJSON(): string {
-    return this.#bytes.toString('base64')
-  }
 }
 
 /** The limits on the parsed part of an envelope. They keep parsing within a few milliseconds. */
@@ -69,7 +55,7 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
     const start = skipWhitespace(bytes, at)
     const { end, depth } = scanValue(bytes, start) ?? fail()
     at = end
-    return new RawJson(bytes.subarray(start, end), depth)
+    return { bytes: bytes.subarray(start, end), depth }
   }
   function scalar(): unknown {
     const start = skipWhitespace(bytes, at)
@@ -110,13 +96,16 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
 
 /** Returns the end and nesting depth of the JSON value that starts at `from`, or null if it is invalid. */
 function scanValue(bytes: Buffer, from: number): { readonly end: number; readonly depth: number } | null {
-  const closers: number[] = []
+  let closers = new Uint8Array(16)
+  let openCount = 0
   let depth = 0
   for (let at = from; at !== INVALID; ) {
     at = skipWhitespace(bytes, at)
     const first = bytes[at]
     if (first === OPENING_BRACE || first === OPENING_BRACKET) {
-      depth = Math.max(depth, closers.push(first + CLOSER_OFFSET))
+      if (openCount === closers.length) closers = doubled(closers)
+      closers[openCount++] = first + CLOSER_OFFSET
+      depth = Math.max(depth, openCount)
       at = skipWhitespace(bytes, at + 1)
       if (bytes[at] !== first + CLOSER_OFFSET) {
         if (first === OPENING_BRACE) at = skipName(bytes, at)
@@ -124,16 +113,22 @@ function scanValue(bytes: Buffer, from: number): { readonly end: number; readonl
       }
     } else at = skipScalar(bytes, at)
     if (at === INVALID) return null
-    for (; closers.length > 0; closers.pop(), at++) {
+    for (; openCount > 0; openCount--, at++) {
       at = skipWhitespace(bytes, at)
-      if (bytes[at] !== closers[closers.length - 1]) break
+      if (bytes[at] !== closers[openCount - 1]) break
     }
-    if (closers.length === 0) return { end: at, depth }
+    if (openCount === 0) return { end: at, depth }
     if (bytes[at++] !== COMMA) return null
-    if (closers[closers.length - 1] === OPENING_BRACE + CLOSER_OFFSET)
+    if (closers[openCount - 1] === OPENING_BRACE + CLOSER_OFFSET)
       at = skipName(bytes, skipWhitespace(bytes, at))
   }
   return null
+}
+
+function doubled(stack: Uint8Array) {
+  const larger = new Uint8Array(2 * stack.length)
+  larger.set(stack)
+  return larger
 }
 
 /** Skips a JSON object key and its colon. Returns the position after the colon, or `INVALID`. */

@@ -54,6 +54,8 @@ export interface FastifyRouter {
 
 /** A response up to this size is written to the socket immediately, and is not charged as request memory. */
 const SMALL_RESPONSE_BYTES = 1_024
+/** From this size, parsing a request body and running its handler take separate time slices. */
+const LARGE_BODY_BYTES = 256 * 1_024
 const EXCHANGE = Symbol('exchange')
 
 type RequestWithExchange = IncomingMessage & { [EXCHANGE]?: HttpExchange }
@@ -175,12 +177,9 @@ function parseJsonInSlices(app: FastifyInstance): void {
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('application/json', { parseAs: 'buffer' }, (request, body: Buffer, done) => {
     const exchange = exchangeOf(request)
-    const { connection, bodyBytes, chargedBytes } = exchange
+    const { connection, bodyBytes } = exchange
     const { slot } = connection
-    const { queue } = slot.account
-    slot.pin(chargedBytes)
     const run = (): void => {
-      slot.unpin(chargedBytes)
       // Earlier bodies may have grown beyond their reservation.
       const { memory } = slot.account
       if (memory.usedBytes > memory.capacityBytes) {
@@ -189,11 +188,25 @@ function parseJsonInSlices(app: FastifyInstance): void {
       } else
         parse(request, body, (error, value: unknown) => {
           connection.chargeMemory(exchange, estimateJsonHeapBytes(value))
-          done(error, value)
+          if (body.length < LARGE_BODY_BYTES) done(error, value)
+          else runInLaterSlice(exchange, body.length, () => done(error, value))
         })
     }
-    if (queue.isRunning && bodyBytes > 0) run()
-    else queue.submit(1 + body.length / UNIT_BYTES, run)
+    if (slot.account.queue.isRunning && bodyBytes > 0) run()
+    else runInLaterSlice(exchange, body.length, run)
+  })
+}
+
+/** Queues work on `bytes` of a request. The request's memory stays charged even if its client disconnects. */
+function runInLaterSlice(
+  { connection: { slot }, chargedBytes }: HttpExchange,
+  bytes: number,
+  run: () => void,
+): void {
+  slot.pin(chargedBytes)
+  slot.account.queue.submit(1 + bytes / UNIT_BYTES, () => {
+    slot.unpin(chargedBytes)
+    run()
   })
 }
 
@@ -215,7 +228,10 @@ function createJsonParser(app: FastifyInstance) {
       return
     }
     if (rawJsonFields === undefined) void parseAll(request, body.toString(), done)
-    else done(null, value)
+    else {
+      exchangeOf(request).rawBody = body
+      done(null, value)
+    }
   }
 }
 
@@ -325,7 +341,8 @@ function invokeRoute(
     principal: authentication.principalOf(request.raw),
     clientHost: normalizeAddress(request.socket.remoteAddress),
   }
-  const idempotency = parseIdempotencyKey(route, request, caller.principal)
+  const sent = { url: request.url, headers: request.headers, body: exchange.rawBody ?? request.body }
+  const idempotency = parseIdempotencyKey(route, sent, caller.principal)
   const fence = parseFencingHeaders(route, request.headers)
   const { authorizer } = authentication.security
   const routeRequest = withLazySignal({

@@ -25,6 +25,8 @@ export interface HttpExchange {
   /** The Content-Length, capped at the maximum body size. 0 for a chunked body. */
   readonly bodyBytes: number
   chargedBytes: number
+  /** The request body, if its route has `rawJsonFields`. */
+  rawBody?: Buffer
   /** False if the request exceeded the memory limit. Its body is then discarded. */
   readonly isAdmitted: boolean
 }

@@ -18,6 +18,7 @@ export const IDEMPOTENCY_KEY_SCHEMA: JsonSchema = {
 /** The parts of an HTTP request needed to read its Idempotency-Key and compute its hash. */
 interface KeyedRequest {
   readonly url: string
+  /** The parsed body, or its bytes if it contains raw JSON. */
   readonly body: unknown
   readonly headers: Readonly<Record<string, unknown>>
 }
@@ -44,6 +45,10 @@ export function parseIdempotencyKey(
   // The hash includes the user, because a stored response may contain secrets and must not be replayed to
   // another user.
   const sender = principal === ANONYMOUS ? [] : [principal.name]
-  const request = JSON.stringify([route.method, url, body, ...sender])
-  return { key, requestHash: createHash('sha256').update(request).digest('base64url') }
+  const isRaw = body instanceof Uint8Array
+  const hash = createHash('sha256').update(
+    JSON.stringify([route.method, url, isRaw ? null : body, ...sender]),
+  )
+  if (isRaw) hash.update(body)
+  return { key, requestHash: hash.digest('base64url') }
 }

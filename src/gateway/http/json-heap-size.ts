@@ -11,7 +11,7 @@ export function estimateJsonHeapBytes(root: unknown): number {
   const pending = [root]
   while (pending.length > 0) {
     const value = pending.pop()
-    if (typeof value !== 'object' || value === null) continue
+    if (typeof value !== 'object' || value === null || value instanceof Uint8Array) continue
     const entries: readonly unknown[] = Array.isArray(value) ? value : Object.values(value)
     bytes += CONTAINER_BYTES + ENTRY_BYTES * entries.length
     for (const entry of entries) if (typeof entry === 'object') pending.push(entry)
