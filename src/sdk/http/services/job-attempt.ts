@@ -19,6 +19,9 @@ export interface AttemptContext {
   report(report: EncodedReport): Promise<JobReportResult>
 }
 
+/** How an attempt at a job ended. `lost` means that the broker did not confirm the worker's report. */
+export type AttemptOutcome = 'completed' | 'failed' | 'cancelled' | 'released' | 'lost'
+
 /** Keeps a report small. The broker truncates the error further. */
 const ERROR_CHARACTERS_MAX = 10_000
 
@@ -28,9 +31,10 @@ export class JobAttempt {
   readonly #job: LeasedJob
   readonly #lease: Lease
   readonly #cancellation = new AbortController()
-  #end: (report: string) => void = () => {}
+  #isStopping = false
+  #end: (outcome: AttemptOutcome, report: string) => void = () => {}
   /** Resolves when the outcome has been reported. */
-  readonly reported: Promise<void>
+  readonly reported: Promise<AttemptOutcome>
 
   constructor(context: AttemptContext, job: LeasedJob, leaseStartMs: number) {
     this.#context = context
@@ -42,9 +46,9 @@ export class JobAttempt {
       renew: () => this.#renew(),
       onLost: (cause) => this.#cancel(`lost the lease on job ${job.id}: ${cause}`),
     })
-    this.reported = new Promise<string>((resolve) => {
-      this.#end = resolve
-    }).then((report) => this.#reportOutcome(report))
+    this.reported = new Promise<[AttemptOutcome, string]>((resolve) => {
+      this.#end = (...ending) => resolve(ending)
+    }).then((ending) => this.#reportOutcome(...ending))
   }
 
   async run(handler: (job: LeasedJob, signal: AbortSignal) => unknown): Promise<void> {
@@ -54,15 +58,21 @@ export class JobAttempt {
       const result = await handler({ ...this.#job }, signal)
       // A cancelled handler may have returned early, so its result does not count.
       signal.throwIfAborted()
-      this.#end(toJsonWith('result', result, { id, token, action: 'complete' } satisfies JobReport))
+      this.#end(
+        'completed',
+        toJsonWith('result', result, { id, token, action: 'complete' } satisfies JobReport),
+      )
     } catch (error) {
-      this.#end(this.#encodeFailure(signal.aborted ? signal.reason : error))
+      this.#end(
+        this.#isStopping ? 'cancelled' : 'failed',
+        this.#encodeFailure(signal.aborted ? signal.reason : error),
+      )
     }
   }
 
   /** Cancels the handler without waiting for it, and returns the job to its queue. */
   release(): void {
-    this.#end(this.#encode({ action: 'release' }))
+    this.#end('released', this.#encode({ action: 'release' }))
     this.#cancel(`job ${this.#job.id} was released, because its worker stopped`)
   }
 
@@ -71,16 +81,18 @@ export class JobAttempt {
       json: this.#encode({ action: 'renew' }),
       freesSlot: false,
     })
-    if (status === 'stopping') this.#cancel(`job ${this.#job.id} was cancelled`)
+    this.#isStopping ||= status === 'stopping'
+    if (this.#isStopping) this.#cancel(`job ${this.#job.id} was cancelled`)
     return status !== 'lease-lost'
   }
 
-  async #reportOutcome(json: string): Promise<void> {
+  async #reportOutcome(outcome: AttemptOutcome, json: string): Promise<AttemptOutcome> {
     this.#lease.close()
     const { status } = await this.#context.report({ json, freesSlot: true })
-    if (status !== 'result-too-large') return
+    if (status !== 'result-too-large') return status === 'lease-lost' ? 'lost' : outcome
     const failure = this.#encodeFailure("the job's result is too large or nested too deeply")
     await this.#context.report({ json: failure, freesSlot: false })
+    return 'failed'
   }
 
   #cancel(message: string): void {

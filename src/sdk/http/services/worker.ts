@@ -5,7 +5,7 @@ import { BATCH_ITEMS_MAX, Batcher } from '../transport/batcher.ts'
 import { logError, processName, uniqueId } from '../transport/node-runtime.ts'
 import { validInteger } from '../transport/options.ts'
 import { isPermanent, LONG_POLL_MS_MAX, type Transport } from '../transport/transport.ts'
-import { type AttemptContext, type EncodedReport, JobAttempt } from './job-attempt.ts'
+import { type AttemptContext, type AttemptOutcome, type EncodedReport, JobAttempt } from './job-attempt.ts'
 
 /**
  * Processes one job or schedule run. The return value is the job's result, and a throw fails the attempt.
@@ -26,6 +26,8 @@ export interface WorkerOptions {
   readonly owner?: string | undefined
   /** Receives the first error of each outage. The worker keeps retrying. Default: log it to stderr. */
   readonly onError?: ((error: unknown) => void) | undefined
+  /** Called after each attempt has ended and been reported, for example to log it. */
+  readonly onOutcome?: ((job: LeasedJob, outcome: AttemptOutcome) => void) | undefined
 }
 
 const DEFAULT_STOP_TIMEOUT_MS = 30_000
@@ -43,6 +45,7 @@ export class Worker {
   readonly #handler: JobHandler
   readonly #owner: string
   readonly #onError: (error: unknown) => void
+  readonly #onOutcome: WorkerOptions['onOutcome']
   readonly #context: AttemptContext
   readonly #timing: ReturnType<typeof leaseTiming>
   readonly #attempts = new Set<JobAttempt>()
@@ -77,6 +80,7 @@ export class Worker {
     this.#owner = options.owner ?? processName()
     this.#onError =
       options.onError ?? ((error) => logError(`the worker for queue ${queue} will retry`, error))
+    this.#onOutcome = options.onOutcome
     this.#context = { time: runtime, leaseMs, report: (report) => reports.add(queue, report) }
     this.#timing = leaseTiming(leaseMs)
     this.#freeSlotCount = validInteger('concurrency', options.concurrency ?? 1, 1)
@@ -180,7 +184,10 @@ export class Worker {
   #start(job: LeasedJob, leaseStartMs: number): void {
     const attempt = new JobAttempt(this.#context, job, leaseStartMs)
     this.#attempts.add(attempt)
-    void attempt.reported.then(() => this.#attempts.delete(attempt))
+    void attempt.reported.then((outcome) => {
+      this.#attempts.delete(attempt)
+      this.#onOutcome?.(job, outcome)
+    })
     if (this.#stopping.signal.aborted) attempt.release()
     else void attempt.run(this.#handler)
   }

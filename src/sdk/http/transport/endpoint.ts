@@ -48,7 +48,9 @@ export class Endpoint {
     this.#credentials = token ? { token } : username ? { username, password } : null
     this.#time = time
     const connect =
-      url.protocol === 'https:' ? { secureContext: createSecureContext(tls as SecureContextOptions) } : {}
+      url.protocol === 'https:'
+        ? { ...tls, secureContext: createSecureContext(tls as SecureContextOptions) }
+        : {}
     // Each attempt has one overall timeout instead.
     this.#clientOptions = { headersTimeout: 0, bodyTimeout: 0, connect }
   }

@@ -67,6 +67,7 @@ const RETRYABLE_STATUSES = [502, 503, 504]
 export class Transport {
   readonly runtime: ClientRuntime
   readonly #endpoints: readonly Endpoint[]
+  readonly #parse: typeof parseObject
   readonly #requestTimeoutMs: number
   readonly #retryTimeoutMs: number
   readonly #closed = new AbortController()
@@ -77,7 +78,9 @@ export class Transport {
   #currentIndex = 0
   #lastResponseMs = 0
 
-  constructor(options: MillraceOptions, runtime: ClientRuntime) {
+  /** `parse` converts the text of a response to an object, or to null if it is not a JSON object. */
+  constructor(options: MillraceOptions, runtime: ClientRuntime, parse = parseObject) {
+    this.#parse = parse
     this.runtime = runtime
     this.#endpoints = parseUrls(options.url).map((url) => new Endpoint(url, options, runtime))
     this.#requestTimeoutMs = validInteger('requestTimeoutMs', options.requestTimeoutMs ?? 5_000, 1)
@@ -191,7 +194,7 @@ export class Transport {
     const endpoint = this.#endpoints[index]!
     const outcome = await endpoint.send(request, timeoutMs)
     if ('error' in outcome) for (const signal of request.signals) signal?.throwIfAborted()
-    const result = interpret(outcome, endpoint.origin)
+    const result = interpret(outcome, endpoint.origin, this.#parse)
     if (result instanceof MillraceError || 'body' in result) {
       this.#lastResponseMs = this.runtime.monotonicMs()
       if (result instanceof MillraceError) throw result
@@ -216,10 +219,14 @@ export function isPermanent(error: unknown): boolean {
 }
 
 /** Classifies the outcome of an attempt as a success, a failure to retry, or a final error. */
-function interpret(outcome: Outcome, origin: string): { body: object } | Failure | MillraceError {
+function interpret(
+  outcome: Outcome,
+  origin: string,
+  parse: typeof parseObject,
+): { body: object } | Failure | MillraceError {
   if ('error' in outcome) return { cause: outcome.error, wasSent: outcome.wasSent, retryAfterMs: 0 }
   const { status, text, retryAfterMs } = outcome
-  const body = parseObject(text)
+  const body = parse(text)
   if (status < 300 && body !== null) return { body }
   const detail = `${origin} returned HTTP status ${status} without a Millrace response`
   const problem = { type: 'about:blank', title: '', detail, ...body, status }
