@@ -26,6 +26,7 @@ import { groupsSuite } from './suites/groups.ts'
 import { limitSuite } from './suites/hardware-ceiling.ts'
 import { latencySuite } from './suites/latency.ts'
 import { locksSuite } from './suites/locks.ts'
+import { middlewareSuite } from './suites/middleware.ts'
 import { produceSuite } from './suites/produce.ts'
 import { quotasSuite } from './suites/quotas.ts'
 import { rateLimitsSuite } from './suites/rate-limits.ts'
@@ -64,6 +65,7 @@ const SUITES: readonly Suite[] = [
   rateLimitsSuite,
   countersSuite,
   locksSuite,
+  middlewareSuite,
   quotasSuite,
   delayedSuite,
   webhooksSuite,

@@ -7,8 +7,8 @@ import { packageRoot } from '../test/support/runtime/package-root.ts'
 
 /**
  * Smoke-tests the npm tarball on each supported Node version. Installs it in an empty project, then checks
- * engine compatibility, produce and consume, the embedded broker and the HTTP client. Needs a registry and
- * takes minutes.
+ * engine compatibility, produce and consume, the embedded broker, the HTTP client and the SDK. Needs a
+ * registry and takes minutes.
  *
  *     npm run build && node dist/scripts/pack-check.js [20 22 24 26]
  */
@@ -39,6 +39,20 @@ const asset = await fetch(broker.httpUrl + '/docs/swagger-ui.css')
 if (!(await asset.text()).includes('.swagger-ui')) throw new Error('/docs cannot load Swagger UI')
 await broker.close()
 console.log(data.remaining)
+`
+
+const SDK_SCRIPT = `
+import { Broker } from 'millrace'
+import { Millrace } from 'millrace/client'
+const broker = await Broker.start({ settings: { 'http.listener': '127.0.0.1:0' } })
+const millrace = new Millrace(broker.httpUrl)
+await millrace.queues.set('squares')
+millrace.jobs.worker('squares', ({ payload }) => payload ** 2)
+const { id } = await millrace.jobs.enqueue('squares', 7)
+const { result } = await millrace.locks.withLock('reader', () => millrace.jobs.waitFor('squares', id))
+await millrace.close()
+await broker.close()
+if (result !== 49) throw new Error('unexpected job result: ' + result)
 `
 
 const versions = process.argv.length > 2 ? process.argv.slice(2) : VERSIONS
@@ -82,6 +96,9 @@ async function check(version: string, tarball: string, directory: string): Promi
   await writeFile(join(app, 'asked.js'), HTTP_CLIENT_SCRIPT)
   const { stdout: remaining } = await run('node', ['asked.js'], options)
   if (remaining.trim() !== '0') throw new Error(`unexpected HTTP client result: ${JSON.stringify(remaining)}`)
+  await writeFile(join(app, 'sdk.js'), SDK_SCRIPT)
+  await run('node', ['sdk.js'], options)
+  await run('node', ['--no-addons', '--input-type=module', '--eval', "import 'millrace/client'"], options)
   return `${nodeVersion.trim()} ${served}; embedded broker up in ${startMs.trim()} ms`
 }
 

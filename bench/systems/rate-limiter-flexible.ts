@@ -26,16 +26,16 @@ export async function hasRedis(): Promise<boolean> {
 
 /**
  * Starts Redis with AOF persistence. `everysec` matches the durability of Millrace rate limits, and `always`
- * that of counters.
+ * that of counters. `off` disables persistence.
  */
 export async function startRedis(
   dataDirectory: string,
-  fsync: 'everysec' | 'always' = 'everysec',
+  fsync: 'everysec' | 'always' | 'off' = 'everysec',
 ): Promise<Pick<Peer, 'port' | 'stop'>> {
   await mkdir(dataDirectory, { recursive: true })
   const [port = 0] = await freePorts(1)
   const address = ['--port', String(port), '--bind', '127.0.0.1', '--dir', dataDirectory]
-  const durable = ['--appendonly', 'yes', '--appendfsync', fsync, '--save', '']
+  const durable = ['--save', '', ...(fsync === 'off' ? [] : ['--appendonly', 'yes', '--appendfsync', fsync])]
   const ready = { pattern: /Ready to accept connections/, withinMs: START_MS }
   const { child } = await startChild('redis-server', [...address, ...durable], ready)
   return { port, stop: () => child.kill('SIGKILL') }

@@ -8,7 +8,7 @@ export class MillraceError extends Error {
   override readonly name: string = 'MillraceError'
   /** The HTTP status, if a broker returned the error. */
   readonly status: number | undefined
-  /** The problem type, such as `urn:millrace:problem:queue-not-found`, if a broker returned the error. */
+  /** The problem type, such as `queue-not-found`, if a broker returned the error. */
   readonly type: string | undefined
   /** The broker's explanation, or else the message. */
   readonly detail: string
@@ -16,7 +16,7 @@ export class MillraceError extends Error {
   constructor(message: string, options: MillraceErrorOptions = {}) {
     super(message, options)
     this.status = options.problem?.status
-    this.type = options.problem?.type
+    this.type = options.problem && String(options.problem.type).replace('urn:millrace:problem:', '')
     this.detail = options.problem?.detail ?? message
   }
 }
@@ -64,11 +64,6 @@ export class QuotaExceededError extends MillraceError {
 /** No broker completed the request in time. A change may or may not have been applied. */
 export class UnavailableError extends MillraceError {
   override readonly name: string = 'UnavailableError'
-}
-
-/** The TLS handshake failed, for example on an untrusted certificate. The client does not retry. */
-export class CertificateError extends UnavailableError {
-  override readonly name: string = 'CertificateError'
 }
 
 /** Another client held the lock for the whole wait. */

@@ -25,9 +25,13 @@ function problemOf(error: unknown): Partial<Pick<MillraceError, 'status' | 'type
   return error ?? {}
 }
 
+function hasType(error: unknown, name: string): boolean {
+  return String(problemOf(error).type).endsWith(name)
+}
+
 /** Returns whether a lock request failed because another client holds the lock. */
 export function isLockHeld(error: unknown): boolean {
-  return problemOf(error).type === 'urn:millrace:problem:lock-held'
+  return hasType(error, 'lock-held')
 }
 
 /**
@@ -102,8 +106,7 @@ export function holdLock(
     lease.checkExpiry()
     lease.close()
     await requests.release(token).catch((error) => {
-      if (problemOf(error).type === 'urn:millrace:problem:lock-lost')
-        onLost('it had expired or was released by another client')
+      if (hasType(error, 'lock-lost')) onLost('it had expired or was released by another client')
     })
     lost.signal.throwIfAborted()
   }

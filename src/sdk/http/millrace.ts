@@ -45,11 +45,11 @@ export class Millrace {
   }
 
   /**
-   * Stops this client's workers gracefully, and then closes its connections. Pending calls reject. Locks that
-   * are still held count as lost, and expire after their TTL.
+   * Stops this client's workers, returns their jobs to the queue, and closes the connections. To let running jobs
+   * finish, call `worker.stop` first. Pending calls reject. Held locks count as lost, and expire after their TTL.
    */
   async close(): Promise<void> {
-    await Promise.all([...this.#workers].map((worker) => worker.stop()))
+    await Promise.all([...this.#workers].map((worker) => worker.stop({ timeoutMs: 0 })))
     this.#transport.close()
   }
 

@@ -1,6 +1,6 @@
-import { readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { lockService } from '../../../src/extensions/locks/service.ts'
 import { rateLimiterService } from '../../../src/extensions/rate-limiter/service.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
@@ -12,6 +12,29 @@ test('the client bundle is a single file that a browser can load directly', () =
   const bundle = readFileSync(join(packageRoot, 'dist/bundle/client.js'), 'utf8')
   expect(bundle).not.toMatch(/^import |\bfrom ["']|\bimport\(|require\(/m)
   expect(bundle).toContain('Copyright (c) 2023 Drew Powers')
+})
+
+test('the SDK runs without the broker code and without native modules, and lets the process exit', async () => {
+  const app = testDirectory()
+  for (const path of [
+    'package.json',
+    'dist/bundle/node-client.js',
+    'node_modules/undici',
+    'node_modules/openapi-fetch',
+  ])
+    cpSync(join(packageRoot, path), join(app, path), { recursive: true, dereference: true })
+  const bundle = readFileSync(join(app, 'dist/bundle/node-client.js'), 'utf8')
+  // esbuild names each bundled module in a comment.
+  expect(new Set(bundle.match(/(?<=^\/\/ \S*)src\/[^/]+\/[^/\n]+/gm))).toEqual(new Set(['src/sdk/http']))
+
+  const broker = await MemoryBroker.withServices(lockService.clone())
+  onTestFinished(() => broker.stop())
+  const program = `import { Millrace } from 'millrace/client'
+    await new Millrace().locks.withLock('report', () => console.log('held'))`
+  writeFileSync(join(app, 'app.js'), program)
+  const environment = { MILLRACE_URL: `http://127.0.0.1:1,${broker.httpUrl}` }
+  const { stdout } = await run(process.execPath, ['--no-addons', 'app.js'], { directory: app, environment })
+  expect(stdout).toBe('held\n')
 })
 
 test.each([

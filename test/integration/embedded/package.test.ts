@@ -36,12 +36,13 @@ test('the npm package contains only runtime files, public types and docs', async
       'README.md',
     ]),
   )
-  expect(paths.filter((path) => path.startsWith('dist/types/')).length).toBeLessThan(32)
+  // The SDK in sdk/http cannot import broker code, so only the other declarations can expose internals.
+  expect(paths.filter((path) => /^dist\/types\/(?!sdk\/http\/)/.test(path)).length).toBeLessThan(26)
 })
 
 const PROGRAM = `
 import { Broker, type BrokerOptions, MemoryFileSystem, silentLogger, type TopicSpecification } from 'millrace'
-import { createClient } from 'millrace/client'
+import { createClient, Millrace } from 'millrace/client'
 import { Consumer, type Handler } from 'millrace/consumer'
 const topic: TopicSpecification = { name: 'parts', partitions: 3 }
 const options: BrokerOptions = { disk: new MemoryFileSystem(), topics: ['orders', topic] }
@@ -55,6 +56,11 @@ const { data } = await client.GET('/v1/limits/{name}', { params: { path: { name:
 export const limit: number = data.limit
 // @ts-expect-error: name is required
 await client.GET('/v1/limits/{name}')
+await using millrace = new Millrace(broker.httpUrl!)
+await using lock = await millrace.locks.acquire('report')
+millrace.jobs.worker<{ to: string }>('mail', ({ payload }, signal) => fetch(payload.to, { signal }))
+// @ts-expect-error: target is required
+await millrace.schedules.set('nightly', { pattern: '@daily' })
 const handler: Handler = ({ value }, { attempt }) => console.log(String(value), attempt)
 await using consumer = await Consumer.start({ brokers: broker.bootstrap, group: 'readers', topics: ['orders'], handler })
 // @ts-expect-error: handler is required

@@ -4,6 +4,7 @@ import type { Millrace } from '../millrace.ts'
 import type { LimitCheckResult } from '../services/limits.ts'
 import { logError, NODE_RUNTIME } from '../transport/node-runtime.ts'
 import { validInteger } from '../transport/options.ts'
+import { CircuitBreaker } from './circuit-breaker.ts'
 
 type Key = string | readonly string[] | number | null | undefined
 
@@ -41,11 +42,7 @@ export class RequestLimiter<Request> {
   readonly #limits: Millrace['limits']
   readonly #options: RateLimitOptions<Request>
   readonly #addressOf: (request: Request) => string | undefined
-  /** The error of the latest check, if it reached no broker. */
-  #outage: UnavailableError | null = null
-  /** Whether the first check after the start of the outage failed too, so that failover did not help. */
-  #isCircuitOpen = false
-  #pendingCheckCount = 0
+  readonly #breaker = new CircuitBreaker(NODE_RUNTIME)
   #nextLogMs = 0
 
   constructor(
@@ -72,7 +69,7 @@ export class RequestLimiter<Request> {
     )
     let result: LimitCheckResult
     try {
-      result = await this.#check(key, cost)
+      result = await this.#breaker.run(() => this.#limits.check(limit, key, { cost, domain }))
     } catch (error) {
       return this.#fallBack(error, request, true)
     }
@@ -83,25 +80,6 @@ export class RequestLimiter<Request> {
     const release = () =>
       void this.#limits.release(limit, key, lease, { domain }).catch((cause) => this.#report(cause, request))
     return { headers, release }
-  }
-
-  /** Checks the limit through a circuit breaker: in an outage, one request at a time waits for the brokers. */
-  async #check(key: string, cost: number): Promise<LimitCheckResult> {
-    if (this.#isCircuitOpen && this.#pendingCheckCount > 0) throw this.#outage
-    const { limit, domain } = this.#options
-    const wasInOutage = this.#outage !== null
-    let outage: UnavailableError | null = null
-    this.#pendingCheckCount++
-    try {
-      return await this.#limits.check(limit, key, { cost, domain })
-    } catch (error) {
-      if (error instanceof UnavailableError) outage = error
-      throw error
-    } finally {
-      this.#pendingCheckCount--
-      this.#outage = outage
-      this.#isCircuitOpen = wasInOutage && outage !== null
-    }
   }
 
   /** Decides a request that could not be checked. `mayAllow` is false if the limit has `on_error: deny`. */

@@ -11,7 +11,8 @@ export class Counters {
 
   /** Adds the integer `by` to a counter exactly once, and returns the new value. Creates a missing counter. */
   async increment(namespace: string, name: string, by: number | bigint = 1): Promise<bigint> {
-    const body = { name, by: Number(by), get: true }
+    // The broker accepts the amount as a string too, which keeps all 64 bits.
+    const body = JSON.stringify({ name, by: typeof by === 'bigint' ? String(by) : by, get: true })
     const result = await this.#transport.call('post', '/v1/counters/{namespace}', {
       path: { namespace },
       body,

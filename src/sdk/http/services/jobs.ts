@@ -39,7 +39,15 @@ export class Jobs {
     this.#enqueues = new Batcher({
       runtime: transport.runtime,
       inFlightMax: 1,
-      send: (queue, jobs) => this.#sendBatch(queue, jobs),
+      send: async (queue, jobs, items) =>
+        items.length === 1
+          ? [
+              await transport.call('post', '/v1/queues/{queue}/jobs', {
+                path: { queue },
+                body: items[0]!.json,
+              }),
+            ]
+          : this.#sendBatch(queue, jobs),
     })
   }
 

@@ -1,4 +1,4 @@
-import { UnavailableError } from '../errors.ts'
+import { NotFoundError, UnavailableError } from '../errors.ts'
 import type {
   BatchCheckResponse,
   BatchCheckResult,
@@ -9,7 +9,7 @@ import type {
 } from '../generated/paths.ts'
 import type { RequestInput } from '../http-client.ts'
 import { Batcher } from '../transport/batcher.ts'
-import { errorOf, toJson } from '../transport/encoding.ts'
+import { toJson } from '../transport/encoding.ts'
 import type { Transport } from '../transport/transport.ts'
 
 /** The result of a rate limit check. `headers` has the RateLimit headers for your own response. */
@@ -110,6 +110,7 @@ export class Limits {
   async #send(check: RequestInput<Check>, domain = DEFAULT_DOMAIN): Promise<LimitCheckResult> {
     const result = await this.#checks.add(domain, { json: toJson('the rate limit check', check) })
     if (result.allowed !== undefined) return result as LimitCheckResult
-    throw errorOf({ type: 'urn:millrace:problem:not-found', title: '', status: 404, detail: result.error! })
+    const detail = result.error!
+    throw new NotFoundError(detail, { problem: { type: 'not-found', status: 404, detail } })
   }
 }

@@ -2,7 +2,7 @@ import { unescape as percentDecode } from 'node:querystring'
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import type { Client } from 'undici'
 import { authorizationHeader, type HttpCredentials } from '../credentials.ts'
-import { AuthenticationError, CertificateError } from '../errors.ts'
+import { AuthenticationError, MillraceError } from '../errors.ts'
 import { type ClientTime, onAbort } from '../time.ts'
 import type { MillraceOptions } from './options.ts'
 
@@ -57,7 +57,7 @@ export class Endpoint {
 
   /**
    * Sends one attempt. A timeout or an abort closes the connection, which withdraws a long poll.
-   * @throws CertificateError if the TLS handshake fails
+   * @throws MillraceError if the TLS handshake fails
    */
   async send(request: WireRequest, timeoutMs: number): Promise<Outcome> {
     const headers = await this.#headersOf(request)
@@ -74,7 +74,7 @@ export class Endpoint {
     if ('status' in outcome && !client.destroyed) this.#idle.push(client)
     else void client.destroy()
     if ('error' in outcome && TLS_ERROR_CODE.test(Reflect.get(outcome.error, 'code')))
-      throw new CertificateError(
+      throw new MillraceError(
         `cannot reach the broker at ${this.origin}: the TLS handshake failed (${outcome.error.message.trim()}); check the URL, the CA certificate and the client certificate`,
         { cause: outcome.error },
       )

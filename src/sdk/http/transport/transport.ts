@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events'
-import { CertificateError, MillraceError, QuotaExceededError, UnavailableError } from '../errors.ts'
+import { MillraceError, QuotaExceededError, UnavailableError } from '../errors.ts'
 import type { Paths, Problem } from '../generated/paths.ts'
 import type { Method, PathWith, RequestInput } from '../http-client.ts'
 import { backoffMs, sleep } from '../time.ts'
@@ -214,8 +214,8 @@ export class Transport {
 
 /** Returns whether an error ends a worker or an election. They retry after all other errors. */
 export function isPermanent(error: unknown): boolean {
-  if (error instanceof UnavailableError) return error instanceof CertificateError
-  return error instanceof MillraceError && !(error instanceof QuotaExceededError) && (error.status ?? 0) < 500
+  if (error instanceof UnavailableError || error instanceof QuotaExceededError) return false
+  return error instanceof MillraceError && (error.status ?? 0) < 500
 }
 
 /** Classifies the outcome of an attempt as a success, a failure to retry, or a final error. */

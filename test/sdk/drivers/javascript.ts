@@ -1,0 +1,178 @@
+/** The scenario driver of the JavaScript SDK. README.md describes its protocol. */
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { createInterface } from 'node:readline'
+import express from 'express'
+import {
+  expressRateLimit,
+  type Job,
+  Millrace,
+  type MillraceError,
+  NonRetryableError,
+} from '../../../src/sdk/http/node-client.ts'
+
+type Fields<Names extends string, Value> = Readonly<Record<Names, Value>>
+/** The arguments of all operations. Each request has only some of them. */
+type Request = Fields<'id' | 'client' | 'target' | 'work' | 'limit' | 'attempts', number> &
+  Fields<'cost' | 'priority' | 'concurrency' | `${string}_ms`, number> &
+  Fields<'op' | 'name' | 'namespace' | 'key' | 'lease' | 'by' | 'queue' | 'job' | 'owner', string> &
+  Fields<'pattern' | 'value' | 'url' | 'deduplication_id' | 'key_header' | 'throw', string> &
+  Fields<'token' | 'username' | 'password' | `${string}_file`, string> &
+  Fields<'urls' | 'topics' | 'payloads', string[]> &
+  Fields<'payload' | 'result', unknown> &
+  Fields<'fail_closed' | 'unserializable', boolean> &
+  Fields<'state', Job['state']>
+
+const clients = new Map<number, Millrace>()
+const stoppers = new Map<number, () => void>()
+const finishers: ((request: Request) => void)[] = []
+
+function emit(message: object): void {
+  console.log(JSON.stringify(message, (_, value) => (typeof value === 'bigint' ? String(value) : value)))
+}
+
+function describeError(error: unknown) {
+  const { name, message, status, type } = error as MillraceError
+  return { kind: name.replace(/Error$/, ''), message, status, type }
+}
+
+async function all(items: AsyncIterable<unknown>): Promise<unknown[]> {
+  const list = []
+  for await (const item of items) list.push(item)
+  return list
+}
+
+async function runWork(id: number, details: object, signal: AbortSignal): Promise<unknown> {
+  const work = finishers.length
+  emit({ ...details, id, event: 'started', work })
+  const finish = await new Promise<Request | null>((resolve) => {
+    finishers.push(resolve)
+    signal.addEventListener('abort', () => resolve(null))
+  })
+  if (finish === null) {
+    emit({ id, event: 'cancelled', work })
+    throw signal.reason
+  }
+  if (finish.throw) throw finish.throw === 'retryable' ? new Error('boom') : new NonRetryableError('boom')
+  return finish.unserializable ? 1n : finish.result
+}
+
+const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown> = {
+  connect(_, request) {
+    const { id, urls: url, token, username, password } = request
+    const [ca, cert, key] = [request.ca_file, request.cert_file, request.key_file].map(
+      (file) => file && readFileSync(file),
+    )
+    const timeouts = {
+      requestTimeoutMs: request.request_timeout_ms,
+      retryTimeoutMs: request.retry_timeout_ms,
+    }
+    clients.set(id, new Millrace({ url, token, username, password, tls: { ca, cert, key }, ...timeouts }))
+  },
+  close: (client) => client.close(),
+  stop: (_, { target }) => stoppers.get(target)!(),
+  finish: (_, request) => finishers[request.work]!(request),
+  async serve(client, { id, limit, cost, fail_closed: failClosed, key_header: header }) {
+    const middleware = expressRateLimit(client, {
+      limit: String(limit),
+      cost,
+      failClosed,
+      key: header ? (request) => request.get(header) : undefined,
+      onError: (error) => emit({ id, event: 'error', ...describeError(error) }),
+    })
+    const server = express()
+      .use(middleware)
+      .get('/', (_, response) => response.end())
+      .listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    return server.address()
+  },
+
+  'limits.set': ({ limits }, { name, limit, window_ms }) =>
+    limits.set(name, window_ms ? { limit, window: `${window_ms}ms` } : { limit, algorithm: 'concurrency' }),
+  'limits.get': ({ limits }, { name }) => limits.get(name),
+  'limits.list': ({ limits }) => all(limits.list()),
+  'limits.delete': ({ limits }, { name }) => limits.delete(name),
+  'limits.check': ({ limits }, { name, key, cost }) => limits.check(name, key, { cost }),
+  'limits.release': ({ limits }, { name, key, lease }) => limits.release(name, key, lease),
+
+  'counters.increment': ({ counters }, { namespace, name, by }) =>
+    counters.increment(namespace, name, BigInt(by)),
+  'counters.get': ({ counters }, { namespace, name }) => counters.get(namespace, name),
+  'counters.list': ({ counters }, { namespace }) => all(counters.list(namespace)),
+  'counters.reset': ({ counters }, { namespace, name }) => counters.reset(namespace, name),
+  'counters.delete': ({ counters }, { namespace, name }) => counters.delete(namespace, name),
+
+  'locks.get': ({ locks }, { name }) => locks.get(name),
+  'locks.list': ({ locks }) => all(locks.list()),
+  async 'locks.try'({ locks }, { name }) {
+    const lock = await locks.tryAcquire(name)
+    await lock?.release()
+    return lock !== null
+  },
+  'locks.hold': ({ locks }, { id, name, owner, ttl_ms: ttlMs, wait_ms: waitMs }) =>
+    locks.withLock(name, ({ token, signal }) => runWork(id, { token }, signal), { owner, ttlMs, waitMs }),
+  'locks.elect'({ locks }, { id, name, owner, ttl_ms: ttlMs }) {
+    const stop = new AbortController()
+    stoppers.set(id, () => stop.abort())
+    const options = { owner, ttlMs, signal: stop.signal }
+    return locks.elect(name, ({ token, signal }) => runWork(id, { token }, signal), options)
+  },
+
+  'queues.set': ({ queues }, { name, attempts, retry_delay_ms }) =>
+    queues.set(name, { retry: { attempts, delay_ms: retry_delay_ms } }),
+  'queues.get': ({ queues }, { name }) => queues.get(name),
+  'queues.list': ({ queues }) => all(queues.list()),
+  'queues.delete': ({ queues }, { name }) => queues.delete(name),
+
+  'jobs.enqueue': ({ jobs }, { queue, payload, delay_ms, priority, deduplication_id }) =>
+    jobs.enqueue(queue, payload, { delayMs: delay_ms, priority, deduplicationId: deduplication_id }),
+  'jobs.enqueue_many': ({ jobs }, { queue, payloads }) =>
+    jobs.enqueueMany(
+      queue,
+      payloads.map((payload) => ({ payload })),
+    ),
+  'jobs.get': ({ jobs }, { queue, job }) => jobs.get(queue, job),
+  'jobs.list': ({ jobs }, { queue, state }) => all(jobs.list(queue, { state })),
+  'jobs.wait_for': ({ jobs }, { queue, job }) => jobs.waitFor(queue, job),
+  'jobs.cancel': ({ jobs }, { queue, job }) => jobs.cancel(queue, job),
+  'jobs.retry': ({ jobs }, { queue, job }) => jobs.retry(queue, job),
+  'jobs.work'({ jobs }, { id, queue, concurrency, lease_ms: leaseMs, stop_timeout_ms: timeoutMs }) {
+    const options = { concurrency, leaseMs }
+    const worker = jobs.worker(queue, (job, signal) => runWork(id, { ...job, job: job.id }, signal), options)
+    stoppers.set(id, () => void worker.stop({ timeoutMs }))
+    return worker.done
+  },
+
+  'schedules.set': ({ schedules }, { name, pattern, queue, value }) =>
+    schedules.set(name, { pattern, target: { worker: queue, value } }),
+  'schedules.get': ({ schedules }, { name }) => schedules.get(name),
+  'schedules.list': ({ schedules }) => all(schedules.list()),
+  'schedules.delete': ({ schedules }, { name }) => schedules.delete(name),
+  'schedules.pause': ({ schedules }, { name }) => schedules.pause(name),
+  'schedules.resume': ({ schedules }, { name }) => schedules.resume(name),
+  'schedules.trigger': ({ schedules }, { name }) => schedules.trigger(name),
+  'schedules.runs': ({ schedules }, { name }) => all(schedules.runs(name)),
+
+  'webhooks.set': ({ webhooks }, { name, url, topics }) => webhooks.set(name, { url, topics }),
+  'webhooks.get': ({ webhooks }, { name }) => webhooks.get(name),
+  'webhooks.list': ({ webhooks }) => all(webhooks.list()),
+  'webhooks.delete': ({ webhooks }, { name }) => webhooks.delete(name),
+  'webhooks.pause': ({ webhooks }, { name }) => webhooks.pause(name),
+  'webhooks.resume': ({ webhooks }, { name }) => webhooks.resume(name),
+  'webhooks.test': ({ webhooks }, { name }) => webhooks.test(name),
+  'webhooks.attempts': ({ webhooks }, { name }) => all(webhooks.attempts(name)),
+  'webhooks.replay': ({ webhooks }, { name }) => webhooks.replay(name, { since: new Date(0).toISOString() }),
+}
+
+async function respond(request: Request): Promise<void> {
+  const { id, op, client } = request
+  try {
+    emit({ id, result: (await OPERATIONS[op]!(clients.get(client)!, request)) ?? null })
+  } catch (error) {
+    emit({ id, error: describeError(error) })
+  }
+}
+
+for await (const line of createInterface(process.stdin)) void respond(JSON.parse(line))
+process.exit()
