@@ -11,7 +11,7 @@ import { ManualEnvironment } from '../../base/environment.ts'
 import { counterService } from '../../extensions/counters/service.ts'
 import { lockService } from '../../extensions/locks/service.ts'
 import { rateLimiterService } from '../../extensions/rate-limiter/service.ts'
-import {} from '../../extensions/scheduler/service.ts'
+import { scheduler } from '../../extensions/scheduler/service.ts'
 import { COST_MAX, KEY_LENGTH_MAX } from './middleware/request-limiter.ts'
 import { LockLostError, Millrace, WaitTimeoutError } from './node-client.ts'
 import { BATCH_ITEMS_MAX } from './transport/batcher.ts'
@@ -22,7 +22,7 @@ import { LONG_POLL_MS_MAX } from './transport/transport.ts'
 
 let broker: MemoryBroker
 beforeAll(async () => {
-  const services = [counterService, lockService, rateLimiterService]
+  const services = [counterService, lockService, rateLimiterService, scheduler]
   broker = await MemoryBroker.withServices(...services.map((service) => service.clone()))
 })
 afterAll(() => broker.stop())

@@ -24,7 +24,7 @@ export interface RateLimitOptions<Request> {
   readonly onError?: ((error: unknown, request: Request) => void) | undefined
 }
 
-/** What the middleware does with one request. */
+/** The middleware's decision on one request. */
 interface Decision {
   readonly headers: Readonly<Record<string, string>>
   /** The response to send instead of calling the application. */
