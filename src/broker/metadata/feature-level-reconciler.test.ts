@@ -95,7 +95,7 @@ describe('FeatureLevelReconciler', () => {
     await advance(DELAY_MS - 10_000)
     expect(isFinalized()).toBe(false)
     expect(lines.join()).toMatch(
-      /roll back to the previous release until they are finalized.*millrace.version=2/,
+      /roll back to the previous release until they are finalized.*millrace.version=3/,
     )
     // A broker restart resets the delay.
     await registerSecond('another run')

@@ -85,7 +85,7 @@ describe('a feature level', () => {
     ] as const)
       expect(finalize(cluster, level, name).errorCode).toBe(ERROR_CODES.INVALID_UPDATE_VERSION)
     const { length } = cluster.events
-    expect(finalize(cluster, 2).errorCode).toBe(0)
+    expect(finalize(cluster, 3).errorCode).toBe(0)
     expect(cluster.events).toHaveLength(length)
   })
 
@@ -106,7 +106,7 @@ describe('a feature level', () => {
     const read = () => metadataEventCodec.decode(null, value)
     expect(read).toThrow(ReleaseTooOldError)
     expect(read).toThrow(
-      /finalized millrace.version at level 9, but this release supports only levels 0 to 2: run the release/,
+      /finalized millrace.version at level 9, but this release supports only levels 0 to 3: run the release/,
     )
   })
 })

@@ -18,10 +18,12 @@ interface Feature {
 
 /** The feature that versions Millrace's own storage formats and peer messages. */
 export const RELEASE_FEATURE = 'millrace.version'
-const RELEASE_LEVEL_MAX = 2
+const RELEASE_LEVEL_MAX = 3
 
 /** The level of `millrace.version` that enables consumer, share and streams groups. */
 export const GROUP_PROTOCOLS_LEVEL = 2
+/** The level of `millrace.version` that enables job queues. */
+export const JOBS_LEVEL = 3
 
 /**
  * The fixed level of Kafka's `metadata.version`, 4.0-IV3. It selects nothing in Millrace, but consoles derive
@@ -43,6 +45,7 @@ export const FEATURES: readonly Feature[] = [
   },
   // Level 1: feature levels are stored in the cluster metadata.
   // Level 2: the records and peer requests of consumer, share and streams groups.
+  // Level 3: the scheduler's events and commands for job queues.
   { name: RELEASE_FEATURE, min: 0, max: RELEASE_LEVEL_MAX, defaultLevel: 0 },
   // Level 1: offset and transaction records support tagged fields (KIP-915).
   // Level 2: each transaction gets a new producer epoch, and partitions are added on first write (KIP-890).

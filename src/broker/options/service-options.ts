@@ -35,7 +35,7 @@ export const serviceOptions = {
     { isMillraceOnly: true, dynamic: true },
   ),
   'service.memory.bytes': long(
-    '419430400',
+    '566231040',
     'Memory for the state of all built-in services (rate limits, counters, schedules, delayed records, webhooks and locks) in the whole cluster. One broker holds all of it after a failover, so use the same value on every broker. When it is used up, new state is rejected; existing state still loads and can be deleted. The default fits a broker with 1 GiB of memory.',
     { isMillraceOnly: true, min: 1_048_576, dynamic: true },
   ),

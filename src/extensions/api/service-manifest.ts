@@ -28,7 +28,7 @@ export interface ServiceManifest {
   readonly resourceTypes?: readonly ListEntry<ResourceType>[]
   /** The OpenAPI tags of the service's routes. */
   readonly openApiTags?: readonly ListEntry[]
-  /** The section of the metrics reference for the names that start with `millrace_` and `prefix`. */
+  /** The section of the metrics reference for names that start with `millrace_` and the pattern `prefix`. */
   readonly metricsSection?: { readonly title: string; readonly prefix: string; readonly intro: string }
 }
 

@@ -1,13 +1,13 @@
 import type { HostingManifest } from '../../state-machine/service/define-service.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../formats/scheduled-webhook-records.ts'
-import { SCHEDULER_METRICS } from './metrics.ts'
+import { JOBS_METRIC, SCHEDULER_METRICS } from './metrics.ts'
 import { RUNS_TOPIC } from './runs-topic.ts'
 
 /** The cron scheduler. All schedules are stored in one partition. */
 export const schedulerManifest = {
   name: 'scheduler',
   partitionCount: 1,
-  memoryWeight: 15,
+  memoryWeight: 50,
   historyTopic: RUNS_TOPIC,
   callsTopic: WEBHOOK_CALLS_TOPIC,
   resourceTypes: [
@@ -27,12 +27,12 @@ export const schedulerManifest = {
     },
   ],
   metricsSection: {
-    title: 'Schedules',
-    prefix: 'schedule',
+    title: 'Schedules and jobs',
+    prefix: '(schedule|jobs)',
     intro: 'The broker that leads the scheduler reports these metrics.',
   },
-  memorySplit: { responses: 8, fences: 1 },
-  metrics: SCHEDULER_METRICS,
+  memorySplit: { backlog: 70, outbox: 4.5, responses: 2.4, fences: 0.3 },
+  metrics: [...SCHEDULER_METRICS, JOBS_METRIC],
 } satisfies HostingManifest
 
 declare module '../../security/model/access-control.ts' {

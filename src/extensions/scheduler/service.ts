@@ -15,11 +15,13 @@ import { SchedulerMachine } from './state/scheduler-machine.ts'
 export const scheduler = defineService<SchedulerCommand, SchedulerEvent, SchedulerReply, SchedulerQuery>({
   ...schedulerManifest,
   codec: messagePackCodec(),
-  createMachine: (timerQueue, tokenMin, { state }) => new SchedulerMachine(timerQueue, tokenMin, state),
+  createMachine: (timerQueue, tokenFloor, memory) => new SchedulerMachine(timerQueue, tokenFloor, memory),
   cancellationOf(command) {
+    const withdraw = (worker: string, leaseRequestId: string) =>
+      ({ kind: 'work', work: { kind: 'withdraw', worker, leaseRequestId } }) as const
+    if (command.kind === 'poll' && command.take !== undefined) return withdraw(command.queue, command.take.id)
     if (command.kind !== 'work' || command.work.kind !== 'take') return null
-    const { worker, id } = command.work.request
-    return { kind: 'work', work: { kind: 'withdraw', worker, leaseRequestId: id } }
+    return withdraw(command.work.request.worker, command.work.request.id)
   },
   routes(port) {
     const schedules = new SchedulerFacade(port)

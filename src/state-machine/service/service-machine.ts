@@ -172,6 +172,11 @@ export interface ServiceDecision<Command, Event, Reply>
    * and the record is offered again later.
    */
   readonly missingTopic?: MissingTopic
+  /**
+   * Computes a further step after this decision's events are applied. All steps are committed atomically. Only
+   * `decide` may set this field.
+   */
+  readonly next?: () => ServiceDecision<Command, Event, Reply>
 }
 
 /** The decision that does nothing. */

@@ -607,7 +607,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
   }
 
   #toWrapperDecision(
-    { events, replies = [], timers = [], effects, values }: ServiceDecision<Command, Event, Reply>,
+    { events, replies = [], timers = [], effects, values, next }: ServiceDecision<Command, Event, Reply>,
     context: DecisionContext,
   ): WrapperDecision<Command, Event, Reply> {
     const wrapperEvents: WrapperEvent<Event>[] = events.map((event) => ({ internal: null, event }))
@@ -619,6 +619,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
         ? this.#idempotency.storeReplies(replies, wrapperEvents, context.wallMs)
         : replies,
       timers: timers.length === 0 ? [] : timers.map(toWrapperTimer),
+      ...(next && { next: () => this.#toWrapperDecision(next(), context) }),
     }
     if (this.#values?.hasMisses)
       outcome.replies = outcome.replies.map((entry) => ({ ...entry, reply: this.#withValues(entry.reply) }))

@@ -2,7 +2,7 @@ import type { Identity } from '../../integration/authorization/endpoints/access-
 import type { EndpointFixture } from '../../integration/authorization/endpoints/endpoint-fixture.ts'
 import { invariant } from '../target.ts'
 
-const MEMORY_BYTES = 16 * 1024 * 1024
+const MEMORY_BYTES = 22 * 1024 * 1024
 const BATCHES_MAX = 1_000
 const BATCH = Array.from({ length: 100 }, (_, index) => ({ name: `${index}`.padEnd(200, 'x') }))
 

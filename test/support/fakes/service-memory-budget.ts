@@ -23,6 +23,7 @@ export function limitedMemory(bytes: number, userPercent = 100, resourcePercent 
     outbox: pool(),
     settings: pool(),
     cache: pool(),
+    backlog: pool(),
     disk: pool(),
   }
 }

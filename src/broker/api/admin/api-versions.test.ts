@@ -34,7 +34,7 @@ describe('ApiVersions', () => {
       supportedFeatures: [supportedMetadata],
       finalizedFeatures: [
         finalizedMetadata,
-        { name: 'millrace.version', maxVersionLevel: 2, minVersionLevel: 2 },
+        { name: 'millrace.version', maxVersionLevel: 3, minVersionLevel: 3 },
       ],
       finalizedFeaturesEpoch: 1,
       zkMigrationReady: false,
@@ -59,7 +59,7 @@ describe('ApiVersions', () => {
     expect(advertisedFeaturesOf(advertised, 4, NO_LEVELS)).toMatchObject({
       supportedFeatures: [
         supportedMetadata,
-        { name: 'millrace.version', minVersion: 0, maxVersion: 2 },
+        { name: 'millrace.version', minVersion: 0, maxVersion: 3 },
         { name: 'transaction.version', minVersion: 0, maxVersion: 2 },
       ],
       finalizedFeatures,

@@ -15,6 +15,7 @@ function locksOf(
   return new LockRouter({
     environment,
     submit,
+    isAtLevel: () => true,
     isUnused: async () => false,
     authorize: () => undefined,
     sourceTopics: null,

@@ -27,7 +27,7 @@ export function leasedJobsText(jobs: readonly LeasedJob[]): string {
       scheduled_for: formatRunTime(schedule.scheduledMs),
       headers: schedule.headers,
     }
-    return objectText({ id, token, attempt, ...run }, { payload })
+    return objectText({ id, token, attempt, ...run }, { payload: payload.text })
   })
   return `[${texts.join()}]`
 }

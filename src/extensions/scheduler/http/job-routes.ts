@@ -124,7 +124,10 @@ const getJob = defineRoute('GET', '/v1/queues/:queue/jobs/:id', {
       'job',
       request,
     )
-    return rawJsonResponse({ ...jobSummaryJson(queue, job), error }, { payload, result })
+    return rawJsonResponse(
+      { ...jobSummaryJson(queue, job), error: error.text },
+      { payload: payload.text, result: result.text },
+    )
   },
 })
 

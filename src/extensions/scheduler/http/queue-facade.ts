@@ -5,10 +5,11 @@ import { failWith } from '../../api/http-problem.ts'
 import type { HttpRequest } from '../../api/http-route.ts'
 import type { SchedulerCommand, SchedulerQuery, SchedulerReply } from '../state/commands.ts'
 import type { JobCommand, JobQuery, JobReply } from '../state/jobs/job-commands.ts'
+import { queueNotFound } from '../state/jobs/job-queues.ts'
 import { schedulerProblem, unwrap } from './problems.ts'
 import { MACHINE_KEY, type SchedulerFacade } from './scheduler-facade.ts'
 
-type Port = RoutePort<SchedulerCommand | JobCommand, SchedulerReply | JobReply, SchedulerQuery | JobQuery>
+type Port = RoutePort<SchedulerCommand, SchedulerReply, SchedulerQuery>
 type ReplyOf<Kind> = Extract<JobReply, { readonly kind: Kind }>
 
 /**
@@ -48,11 +49,10 @@ export class QueueFacade {
 /** Returns the reply of a scheduler that has no queues. */
 function emptyReply(request: JobCommand | JobQuery): JobReply {
   if (request.kind === 'list-queues') return { kind: 'queues', states: [], hasMore: false }
-  const detail = `queue ${request.queue} does not exist: create it first`
-  return { kind: 'job-rejected', reason: 'queue-not-found', detail }
+  return queueNotFound(request.queue)
 }
 
-function expectReply<Kind>(result: SchedulerReply | JobReply | Rejected, expected: Kind): ReplyOf<Kind> {
+function expectReply<Kind>(result: SchedulerReply | Rejected, expected: Kind): ReplyOf<Kind> {
   const reply = unwrap(result)
   if (reply.kind === 'version-conflict') failWith(preconditionFailedResponse(reply.error))
   if (reply.kind === 'job-rejected') failWith(schedulerProblem(reply.reason, reply.detail))

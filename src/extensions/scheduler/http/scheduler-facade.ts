@@ -6,7 +6,7 @@ import type { HttpRequest } from '../../api/http-route.ts'
 import { TimeZoneCache } from '../cron/time-zone-cache.ts'
 import type { NamedSchedule } from '../definition.ts'
 import { scheduleOwnerPermissions } from '../permissions.ts'
-import type { SchedulerCommand, SchedulerQuery, SchedulerReply } from '../state/commands.ts'
+import type { ScheduleQuery, SchedulerCommand, SchedulerQuery, SchedulerReply } from '../state/commands.ts'
 
 /**
  * The routing key of all scheduler commands. One state machine holds all schedules, because they can depend
@@ -15,7 +15,7 @@ import type { SchedulerCommand, SchedulerQuery, SchedulerReply } from '../state/
 export const MACHINE_KEY = 'schedules'
 
 /** The replies to queries while the scheduler has never been used. */
-const EMPTY_REPLIES: Readonly<Record<SchedulerQuery['kind'], SchedulerReply>> = {
+const EMPTY_REPLIES: Readonly<Record<ScheduleQuery['kind'], SchedulerReply>> = {
   show: { kind: 'unknown' },
   list: { kind: 'schedules', states: [], hasMore: false },
   runs: { kind: 'runs', runs: [], next: null },
@@ -56,7 +56,7 @@ export class SchedulerFacade {
     return this.#port.submit(MACHINE_KEY, command, request)
   }
 
-  async query(query: SchedulerQuery, request: HttpRequest): Promise<SchedulerReply | Rejected> {
+  async query(query: ScheduleQuery, request: HttpRequest): Promise<SchedulerReply | Rejected> {
     if (!(await this.#port.isUnused())) return this.#port.query(MACHINE_KEY, query, request)
     const isSingleSchedule = query.kind === 'runs' && query.schedule !== null
     return EMPTY_REPLIES[isSingleSchedule ? 'show' : query.kind]

@@ -2,6 +2,8 @@ import type { PageRequest } from '../../../base/page-collector.ts'
 import type { Owner } from '../../../security/model/owner.ts'
 import type { VersionCondition } from '../../api/version-condition.ts'
 import type { NamedSchedule, ScheduleTarget } from '../definition.ts'
+import type { JobCommand, JobQuery, JobReply, ReportStatus } from './jobs/job-commands.ts'
+import type { QueueEvent } from './jobs/queue-store.ts'
 import type { Run, RunEvent, RunState, WorkerRun } from './runs/run-store.ts'
 import type { ScheduleEvent, StoredSchedule } from './schedules/schedule-store.ts'
 
@@ -14,11 +16,16 @@ export interface RunHistoryEvent {
 }
 
 /** An event in the log of the scheduler's state machine. */
-export type SchedulerEvent = ScheduleEvent | RunEvent | RunHistoryEvent
+export type SchedulerEvent = ScheduleEvent | RunEvent | RunHistoryEvent | QueueEvent
 
 /** A command to the scheduler's state machine, from a client or a timer. */
 export type SchedulerCommand =
+  | ScheduleCommand
+  | JobCommand
+  | DispatchCommand
   | { readonly kind: 'work'; readonly work: WorkCommand }
+
+export type ScheduleCommand =
   /** Checks whether the wall clock was set back. */
   | { readonly kind: 'check-clock' }
   /**
@@ -43,7 +50,9 @@ export type SchedulerCommand =
   /** Runs a schedule for its past times from `firstMs` up to but excluding `endMs`. */
   | { readonly kind: 'backfill'; readonly id: string; readonly firstMs: number; readonly endMs: number }
 
-export type SchedulerQuery =
+export type SchedulerQuery = ScheduleQuery | JobQuery
+
+export type ScheduleQuery =
   | { readonly kind: 'show'; readonly id: string }
   | { readonly kind: 'list'; readonly page: PageRequest; readonly only?: 'failing' | 'linked' }
   /**
@@ -78,6 +87,7 @@ export interface ScheduledRun {
 
 export type SchedulerReply =
   | WorkReply
+  | JobReply
   /** The reply to `put`: how many schedules were created, and the state of every schedule in the command. */
   | { readonly kind: 'put'; readonly newCount: number; readonly states: readonly ScheduleState[] }
   /**
@@ -124,7 +134,7 @@ export type SchedulerReply =
   | { readonly kind: 'runs'; readonly runs: readonly ScheduledRun[]; readonly next: string | null }
 
 /** A worker's request to lease a schedule run. */
-export interface RunLeaseRequest {
+interface RunLeaseRequest {
   /** A unique ID, by which the request can be withdrawn. */
   readonly id: string
   readonly worker: string
@@ -136,19 +146,32 @@ export interface RunLeaseRequest {
 /** A scheduler command that acquires, renews or ends a worker's lease on a run. */
 export type WorkCommand =
   | { readonly kind: 'take'; readonly request: RunLeaseRequest; readonly waitMs: number }
-  /** Withdraws a lease request. If the request was already granted, the run becomes available again. */
+  /** Withdraws a lease request. If the request was already granted, its work becomes available again. */
   | { readonly kind: 'withdraw'; readonly worker: string; readonly leaseRequestId: string }
   | { readonly kind: 'renew' | 'complete'; readonly runId: string; readonly token: number }
   | { readonly kind: 'fail'; readonly runId: string; readonly token: number; readonly error: string }
-  /**
-   * Fails an attempt because its lease expired, or because its record could not be written. `error` is set in
-   * the second case.
-   */
-  | { readonly kind: 'expire'; readonly runId: string; readonly token: number; readonly error?: string }
+  /** Fails an attempt because its record could not be written. */
+  | { readonly kind: 'abort'; readonly runId: string; readonly token: number; readonly error: string }
+
+/** A command from one of the timers of a worker queue. */
+export type DispatchCommand =
+  /** Fails the attempt at a job or run because its lease expired. */
+  | { readonly kind: 'expire'; readonly worker: string; readonly id: string; readonly token: number }
   /** Ends a worker's long poll after its wait time. */
-  | { readonly kind: 'wait-timeout'; readonly worker: string; readonly leaseRequestId: string }
-  /** Assigns any available runs to the waiting workers of a group. */
+  | { readonly kind: 'wait-timeout'; readonly worker: string; readonly request: string }
+  /** Leases any available work to the waiting workers. */
   | { readonly kind: 'offer'; readonly worker: string }
+  /** Continues a `poll` after the reports that already have `statuses`. */
+  | {
+      readonly kind: 'continue-poll'
+      readonly poll: Extract<JobCommand, { kind: 'poll' }>
+      readonly requestId: number
+      readonly user: string | null
+      readonly statuses: readonly ReportStatus[]
+    }
+  /** See `QueueMaintenance`. */
+  | { readonly kind: 'sweep'; readonly queue: string }
+  | { readonly kind: 'recover'; readonly queue: string; readonly after: number }
 
 export type WorkReply =
   /** The reply to a worker's request for a schedule run (`take`), if a run was leased to it. */

@@ -367,7 +367,7 @@ it('restores the same schedules from a checkpoint taken at any point', () => {
 })
 
 it('rejects new schedules when the memory budget is exhausted', () => {
-  const machine = new SchedulerMachine({ add: () => {} }, 0, limitedMemory(15_000).state)
+  const machine = new SchedulerMachine({ add: () => {} }, 0, limitedMemory(15_000))
   const context = fakeServiceContext(NOON, { topicId: 'the topic of runs' as Uuid, partition: 0 })
   const definition = { pattern: '@manually', target: { topic: 'runs' } }
   const put = (...ids: readonly string[]) => {

@@ -1,13 +1,12 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import { isSameOwner } from '../../../security/model/owner.ts'
-import { MemoryPool } from '../../../state-machine/service/memory-account.ts'
+import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
   type Effect,
   NO_CHANGE,
   replyWith,
   type ServiceContext,
-  type ServiceDecision,
   type ServiceMachine,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
@@ -16,23 +15,31 @@ import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import { validateVersionCondition } from '../../api/version-condition.ts'
 import { dueTime, nextRun } from '../cron/next-run.ts'
 import { isSameTiming, type NamedSchedule, type OverlapPolicy, requiresLease } from '../definition.ts'
-import { SCHEDULER_METRICS } from '../metrics.ts'
+import { JOBS_METRIC, SCHEDULER_METRICS } from '../metrics.ts'
 import { blockingDependent } from '../permissions.ts'
 import type {
+  ScheduleCommand,
   ScheduledRun,
   SchedulerCommand,
   SchedulerEvent,
   SchedulerQuery,
   SchedulerReply,
   ScheduleState,
-  WorkCommand,
-  WorkReply,
 } from './commands.ts'
 import { applyUpstreamRun, validateDependencyGraph } from './dag/dependencies.ts'
 import { DependencyChecker } from './dag/dependency-checker.ts'
+import { queueDenialReason } from './jobs/job-dead-letters.ts'
+import { JobLeases } from './jobs/job-leases.ts'
+import { JobQueues } from './jobs/job-queues.ts'
+import { DEAD_LETTER_TIMER_PREFIX, QueueMaintenance } from './jobs/queue-maintenance.ts'
+import { QueueStore } from './jobs/queue-store.ts'
+import { BLOCKED_RETRY_MS } from './leases/attempts.ts'
+import { LeaseIndex } from './leases/lease-index.ts'
+import { WaitingWorkers } from './leases/waiting-workers.ts'
+import { WorkDispatcher } from './leases/work-dispatcher.ts'
 import { NamedTimers } from './named-timers.ts'
 import { RunHistory } from './runs/run-history.ts'
-import { BLOCKED_RETRY_MS, RunLeases } from './runs/run-leases.ts'
+import { RunLeases } from './runs/run-leases.ts'
 import {
   checkTargetTopics,
   describeSchedule,
@@ -42,7 +49,7 @@ import {
   scheduleDenialReason,
 } from './runs/run-output.ts'
 import { createCachedTimeFormatter, formatRunTime, runIdOf, runRecord } from './runs/run-record.ts'
-import { isActiveRun, type Run, type RunEvent, RunStore, scheduleIdOfRun } from './runs/run-store.ts'
+import { isActiveRun, type Run, RunStore, scheduleIdOfRun } from './runs/run-store.ts'
 import { handleUndeliverableRecord } from './runs/undeliverable-records.ts'
 import { nextUnfiredRun, withFiredTime } from './schedules/fired-ranges.ts'
 import {
@@ -66,6 +73,7 @@ import {
   progressEvent,
   recomputeTimesTimer,
   type SchedulerDecision,
+  type Steps,
   withProgress,
 } from './state-transition-result.ts'
 
@@ -77,7 +85,7 @@ const RECOMPUTE_BATCH_SIZE = 50
 /**
  * The state machine that stores a cluster's schedules and fires their runs. A run and the schedule's next run
  * time are logged atomically, so each scheduled time produces only one run, even across crashes and
- * failovers.
+ * failovers. It also holds the job queues, whose workers receive jobs and runs alike.
  */
 export class SchedulerMachine
   implements ServiceMachine<SchedulerCommand, SchedulerEvent, SchedulerReply, SchedulerQuery>
@@ -86,6 +94,11 @@ export class SchedulerMachine
   readonly #schedules: ScheduleStore
   readonly #runs: RunStore
   readonly #leases: RunLeases
+  readonly #queues: QueueStore
+  readonly #jobs: JobQueues
+  readonly #jobLeases: JobLeases
+  readonly #maintenance: QueueMaintenance
+  readonly #dispatcher: WorkDispatcher
   readonly #history: RunHistory
   readonly #dependencyChecker: DependencyChecker
   readonly #parsedSchedules = new ParsedScheduleCache()
@@ -99,27 +112,60 @@ export class SchedulerMachine
    */
   #rewindToMs: number | null = null
 
-  constructor(timerQueue: TimerQueue, tokenMin = 0, memory = new MemoryPool()) {
+  constructor(timerQueue: TimerQueue, tokenFloor = 0, memory = unlimitedMemory()) {
+    const [index, waiting] = [new LeaseIndex(tokenFloor), new WaitingWorkers()]
     this.#timers = new NamedTimers(timerQueue)
-    this.#schedules = new ScheduleStore(this.#timers, memory)
-    this.#runs = new RunStore(this.#timers, tokenMin)
-    this.#leases = new RunLeases(this.#schedules, this.#runs, this.#timers)
+    this.#schedules = new ScheduleStore(this.#timers, memory.state)
+    this.#runs = new RunStore(this.#timers, index)
+    this.#leases = new RunLeases(this.#schedules, this.#runs, this.#timers, index, waiting)
+    this.#queues = new QueueStore(memory, index)
+    this.#maintenance = new QueueMaintenance(this.#queues, this.#timers)
+    this.#jobs = new JobQueues(this.#queues, this.#maintenance)
+    this.#jobLeases = new JobLeases(this.#queues, index)
+    this.#dispatcher = new WorkDispatcher({
+      runs: this.#leases,
+      jobs: this.#jobLeases,
+      maintenance: this.#maintenance,
+      waiting,
+      index,
+    })
     this.#dependencyChecker = new DependencyChecker(this.#schedules, this.#parsedSchedules)
     this.#history = new RunHistory(this.#runs, this.#formatTime)
   }
 
   decide(command: SchedulerCommand, requestId: number, context: ServiceContext): SchedulerDecision {
     this.#observeClock(context)
-    return this.#history.recordTransitions(this.#decide(command, requestId, context), context)
+    switch (command.kind) {
+      case 'work':
+        return this.#inSteps(this.#dispatcher.decide(command.work, requestId, context), context)
+      case 'poll':
+      case 'continue-poll':
+      case 'wait-timeout':
+      case 'expire':
+      case 'offer':
+      case 'sweep':
+      case 'recover':
+        return this.#inSteps(this.#dispatcher.decide(command, requestId, context), context)
+    }
+    if (!('queue' in command))
+      return this.#history.recordTransitions(this.#decide(command, requestId, context), context)
+    // An idle worker's lease is committed together with the new job.
+    const next = () => this.#inSteps(this.#dispatcher.offer(command.queue, context), context)
+    return { ...this.#jobs.decide(command, requestId, context), next }
   }
 
-  #decide(command: SchedulerCommand, requestId: number, context: ServiceContext): SchedulerDecision {
+  #inSteps(steps: Steps, context: ServiceContext): SchedulerDecision {
+    const step = steps.next()
+    if (step.done === true) return NO_CHANGE
+    const decision = this.#history.recordTransitions(this.#withNotifications(step.value), context)
+    return { ...decision, next: () => this.#inSteps(steps, context) }
+  }
+
+  #decide(command: ScheduleCommand, requestId: number, context: ServiceContext): SchedulerDecision {
     if (command.kind === 'put') return this.#put(command, requestId, context)
     if (command.kind === 'check-clock') return this.#checkClock()
     if (command.kind === 'recompute-times')
       return this.#recomputeTimes(command.after, command.fromMs, context)
-    if (command.kind === 'work')
-      return this.#fromWorkDecision(this.#leases.decide(command.work, requestId, context))
     const existing = this.#schedules.get(command.id)
     if (command.kind === 'delete' && command.condition !== undefined) {
       const error = validateVersionCondition(command.condition, existing?.version ?? null)
@@ -151,6 +197,7 @@ export class SchedulerMachine
   }
 
   query(query: SchedulerQuery, context: ServiceContext): SchedulerReply {
+    if ('queue' in query || query.kind === 'list-queues') return this.#jobs.query(query, context)
     if (query.kind === 'show') {
       const schedule = this.#schedules.get(query.id)
       return schedule === undefined
@@ -179,10 +226,10 @@ export class SchedulerMachine
    * from the previous leader's.
    */
   resume(context: ServiceContext): SchedulerDecision {
-    const { events, timers = [] } = this.#fromWorkDecision(this.#leases.resume())
+    const timers = [...this.#leases.resume(), ...this.#maintenance.resume()]
     this.#observeClock(context)
-    if (this.#schedules.count === 0) return { events, timers }
-    return { events, timers: [...timers, recomputeTimesTimer('', null), CLOCK_CHECK_TIMER] }
+    if (this.#schedules.count > 0) timers.push(recomputeTimesTimer('', null), CLOCK_CHECK_TIMER)
+    return { events: [], timers }
   }
 
   #observeClock(context: ServiceContext): void {
@@ -225,6 +272,7 @@ export class SchedulerMachine
     if (event.kind === 'run-updated' || event.kind === 'runs' || event.kind === 'token')
       this.#runs.apply(event)
     else if (event.kind === 'history') this.#history.apply(event)
+    else if ('queue' in event || event.kind === 'job-range') this.#queues.apply(event)
     else this.#schedules.apply(event)
     if (event.kind === 'schedule-deleted') this.#runs.deleteRunsOf(event.id)
     if (event.kind === 'schedule-saved')
@@ -242,6 +290,15 @@ export class SchedulerMachine
     yield* this.#schedules.checkpoint()
     yield* this.#runs.checkpoint()
     yield this.#history.checkpoint()
+    yield* this.#queues.checkpoint()
+  }
+
+  valueOffset(key: number): number | undefined {
+    return this.#queues.tableOfValue(key)?.valueOffset(key)
+  }
+
+  setValueOffset(key: number, offset: number): void {
+    this.#queues.tableOfValue(key)?.setValueOffset(key, offset)
   }
 
   /**
@@ -250,7 +307,7 @@ export class SchedulerMachine
    */
   timerName(timerId: number): string | undefined {
     const name = this.#timers.nameOf(timerId)
-    if (name === undefined) return undefined
+    if (name === undefined || name.startsWith(DEAD_LETTER_TIMER_PREFIX)) return name
     const stored = this.#schedules.get(name)
     if (stored !== undefined) {
       const { backfill, pendingRuns } = stored.progress
@@ -269,11 +326,13 @@ export class SchedulerMachine
   #handleTimer(timerId: number, context: ServiceContext): SchedulerDecision {
     const name = this.#timers.nameOf(timerId)
     if (name === undefined) return NO_CHANGE
+    if (name.startsWith(DEAD_LETTER_TIMER_PREFIX))
+      return this.#maintenance.handleTimer(name, timerId, context)
     const stored = this.#schedules.get(name)
     if (stored === undefined) {
       const run = this.#runs.get(name)!
       return run.lastNotified === undefined
-        ? this.#fromWorkDecision(this.#leases.handleTimer(name, timerId, context))
+        ? this.#withNotifications(this.#leases.handleTimer(name, timerId, context))
         : this.#notifyNextDependent(run, timerId, context)
     }
     const { progress } = stored
@@ -355,7 +414,7 @@ export class SchedulerMachine
       if (targetError !== null) return targetError
       if (isDeadLetterOutboxFull(stored, context)) return OUTBOX_FULL_REASON
       const decision = this.#leases.startRun(stored, run, context, overlap)
-      return decision === null ? null : this.#fromWorkDecision(decision)
+      return decision === null ? null : this.#withNotifications(decision)
     }
     const effect = runEffect(stored, runRecord(target, stored.id, run, {}, this.#formatTime), context)
     if (typeof effect === 'string') return effect
@@ -396,22 +455,14 @@ export class SchedulerMachine
   }
 
   /** If the event finishes a run, marks the run so that dependent schedules are notified. */
-  #markForNotification(event: RunEvent): RunEvent {
+  #markForNotification(event: SchedulerEvent): SchedulerEvent {
     if (event.kind !== 'run-updated' || isActiveRun(event.run)) return event
     if (!this.#schedules.dependents.has(event.schedule)) return event
     return { ...event, run: { ...event.run, lastNotified: '' } }
   }
 
-  /**
-   * Converts the events, replies and timers from leasing schedule runs to workers (`RunLeases`) into a result
-   * of the scheduler's state machine.
-   */
-  #fromWorkDecision(work: ServiceDecision<WorkCommand, RunEvent, WorkReply>): SchedulerDecision {
-    const { timers = [], events, ...decision } = work
-    const wrapped = timers.map((timer) =>
-      timer.delayMs === null ? timer : { ...timer, command: { kind: 'work', work: timer.command } as const },
-    )
-    return { ...decision, events: events.map((event) => this.#markForNotification(event)), timers: wrapped }
+  #withNotifications(decision: SchedulerDecision): SchedulerDecision {
+    return { ...decision, events: decision.events.map((event) => this.#markForNotification(event)) }
   }
 
   #countRun(progress: ScheduleProgress, started: SchedulerDecision | null): ScheduleProgress {
@@ -424,7 +475,12 @@ export class SchedulerMachine
   }
 
   undeliverable(effect: Effect, context: ServiceContext): SchedulerDecision {
-    const stores = { schedules: this.#schedules, runs: this.#runs, history: this.#history }
+    const stores = {
+      schedules: this.#schedules,
+      runs: this.#runs,
+      history: this.#history,
+      queues: this.#queues,
+    }
     return handleUndeliverableRecord(effect, stores, context)
   }
 
@@ -434,10 +490,17 @@ export class SchedulerMachine
 
   *statuses({ denialOf }: DenialChecks): Iterable<DefinitionStatus> {
     for (const stored of this.#schedules.all()) yield [stored.id, scheduleDenialReason(stored, denialOf)]
+    for (const { stored } of [...this.#queues.from()])
+      yield [`queue ${stored.name}`, queueDenialReason(stored, denialOf)]
   }
 
   *samples(metric: string): Generator<ServiceSample, void, undefined> {
-    const { latenessMs, ...counters } = this.#counts
+    if (metric === JOBS_METRIC.name) return yield* this.#jobs.samples()
+    const { latenessMs, ...counters } = {
+      ...this.#counts,
+      ...this.#jobLeases.counts,
+      enqueuedJobs: this.#jobs.enqueuedCount,
+    }
     const failed = this.#history.failedCount
     const counts = { ...counters, failed, schedules: this.#schedules.count, lateness: latenessMs / 1_000 }
     yield { labels: {}, value: counts[SCHEDULER_METRICS.find(({ name }) => name === metric)!.field] }

@@ -9,6 +9,11 @@ import type { ScheduleProgress, StoredSchedule } from './schedules/schedule-stor
  */
 export type SchedulerDecision = ServiceDecision<SchedulerCommand, SchedulerEvent, SchedulerReply>
 
+export type SchedulerTimer = TimerChange<SchedulerCommand>
+
+/** The steps of one atomic decision. The events of each step are applied before the generator continues. */
+export type Steps<Result = void> = Generator<SchedulerDecision, Result, undefined>
+
 export function progressEvent({ id }: StoredSchedule, progress: ScheduleProgress): SchedulerEvent {
   return { kind: 'progress-updated', id, progress }
 }
@@ -29,13 +34,13 @@ const CLOCK_CHECK_INTERVAL_MS = 10_000
 /** The delay between batches of schedules whose next run times are recomputed. */
 const RECOMPUTE_DELAY_MS = 50
 
-export const CLOCK_CHECK_TIMER: TimerChange<SchedulerCommand> = {
+export const CLOCK_CHECK_TIMER: SchedulerTimer = {
   key: 'clock',
   delayMs: CLOCK_CHECK_INTERVAL_MS,
   command: { kind: 'check-clock' },
 }
 
 /** Returns a timer that recomputes the next run times of the schedules whose names sort after `after`. */
-export function recomputeTimesTimer(after: string, fromMs: number | null): TimerChange<SchedulerCommand> {
+export function recomputeTimesTimer(after: string, fromMs: number | null): SchedulerTimer {
   return { key: 'clocks', delayMs: RECOMPUTE_DELAY_MS, command: { kind: 'recompute-times', after, fromMs } }
 }

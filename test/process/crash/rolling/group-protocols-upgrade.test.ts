@@ -20,7 +20,7 @@ async function previousRelease(): Promise<string> {
   const { buildMutantBroker }: typeof import('../build-mutant.ts') = await import(
     builtFile('test/process/crash/build-mutant.js')
   )
-  const edits = [edit('src/broker/metadata/features.js', 'RELEASE_LEVEL_MAX = 2;', 'RELEASE_LEVEL_MAX = 1;')]
+  const edits = [edit('src/broker/metadata/features.js', 'RELEASE_LEVEL_MAX = 3;', 'RELEASE_LEVEL_MAX = 1;')]
   return process.env['MILLRACE_PREVIOUS_RELEASE'] ?? (await buildMutantBroker({ name: 'level 1', edits }))
 }
 

@@ -1,5 +1,6 @@
 import type { PageRequest } from '../../../../base/page-collector.ts'
 import type { Owner } from '../../../../security/model/owner.ts'
+import type { StoredValue } from '../../../../state-machine/service/service-machine.ts'
 import type { VersionCondition } from '../../../api/version-condition.ts'
 import type { QueueSettings } from '../../queue-settings.ts'
 
@@ -41,8 +42,11 @@ export interface JobReport {
   readonly isRetryable?: boolean | undefined
 }
 
-/** The outcome of a worker's report. `stopping` is a renewal of work that is being cancelled. */
-export type ReportStatus = 'ok' | 'stopping' | 'lease-lost'
+/**
+ * The outcome of a worker's report. `stopping` is a renewal of work that is being cancelled. `result-too-large`
+ * means that the queue's owner has no disk space for the result.
+ */
+export type ReportStatus = 'ok' | 'stopping' | 'lease-lost' | 'result-too-large'
 
 /** A client's command for one job queue. */
 export type JobCommand = { readonly queue: string } & (
@@ -107,7 +111,7 @@ export interface LeasedJob {
   readonly token: number
   readonly attempt: number
   /** JSON text. For a schedule run, it encodes the target's `value`. */
-  readonly payload: string
+  readonly payload: StoredValue
   /** Set for a schedule run. */
   readonly schedule?: {
     readonly id: string
@@ -139,9 +143,9 @@ export type JobReply =
   | {
       readonly kind: 'job'
       readonly job: JobSummary
-      readonly payload: string
-      readonly result: string | null
-      readonly error: string | null
+      readonly payload: StoredValue
+      readonly result: StoredValue
+      readonly error: StoredValue
     }
   | { readonly kind: 'jobs'; readonly jobs: readonly JobSummary[]; readonly next: string | null }
   /** The reply to `poll`, with one status for each report. */

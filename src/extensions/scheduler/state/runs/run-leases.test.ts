@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { expectCheckpointEquivalence } from '../../../../../test/support/checkers/checkpoint-equivalence.ts'
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
-import { SchedulerFixture } from '../../../../../test/support/fixtures/scheduler-fixture.ts'
+import { SchedulerFixture, stepsOf } from '../../../../../test/support/fixtures/scheduler-fixture.ts'
 import type { OverlapPolicy, ScheduleDefinition } from '../../definition.ts'
 import type { SchedulerEvent, SchedulerReply, WorkCommand } from '../commands.ts'
 import { SchedulerMachine } from '../scheduler-machine.ts'
@@ -255,7 +255,7 @@ it('restores the same runs from a checkpoint taken at any point', () => {
   const request = { id: 'x', worker: 'w', owner: 'x', leaseMs: 1_000 }
   const observe = (machine: SchedulerMachine) => [
     machine.query({ kind: 'runs', schedule: null, state: null, after: '', limit: 100 }, context),
-    machine.decide({ kind: 'work', work: { kind: 'take', request, waitMs: 0 } }, 1, context),
+    stepsOf(machine, { kind: 'work', work: { kind: 'take', request, waitMs: 0 } }, context),
   ]
   const createMachine = () => new SchedulerMachine({ add: () => {} })
   expectCheckpointEquivalence<SchedulerEvent, SchedulerMachine>(createMachine, fixture.events, observe)

@@ -1,19 +1,27 @@
-import { backoffMs } from '../../../../base/backoff.ts'
 import {
   NO_CHANGE,
   replyWith,
   type ServiceContext,
-  type ServiceDecision,
 } from '../../../../state-machine/service/service-machine.ts'
+import type { ScheduleTarget } from '../../definition.ts'
+import type { WorkCommand, WorkReply } from '../commands.ts'
+import type { JobReport, LeasedJob, ReportStatus } from '../jobs/job-commands.ts'
 import {
-  END_OF_ITERATION,
-  type RequestReply,
-  type TimerChange,
-} from '../../../../state-machine/state-machine.ts'
-import type { ScheduleDefinition } from '../../definition.ts'
-import type { RunLeaseRequest, WorkCommand, WorkReply } from '../commands.ts'
+  BLOCKED_RETRY_MS,
+  cancelLeaseTimer,
+  hasAttemptsLeft,
+  leaseTimer,
+  repeatedReportStatus,
+  retryDelayMs,
+  SHORT_ERROR_LENGTH,
+  truncateError,
+} from '../leases/attempts.ts'
+import type { Lease, LeaseIndex } from '../leases/lease-index.ts'
+import type { WaitingWorkers } from '../leases/waiting-workers.ts'
+import type { Allowance, WorkSource } from '../leases/work-source.ts'
 import type { NamedTimers } from '../named-timers.ts'
 import type { ScheduleStore, StoredSchedule } from '../schedules/schedule-store.ts'
+import type { SchedulerDecision, SchedulerTimer, Steps } from '../state-transition-result.ts'
 import { applyOverlapPolicy, nextBufferedRun } from './overlap-policy.ts'
 import { runDeadLetterEffect, runEffect, scheduleDenialReason } from './run-output.ts'
 import { runRecord } from './run-record.ts'
@@ -30,52 +38,33 @@ import {
   type WorkerRun,
 } from './run-store.ts'
 
-/** The maximum number of waiting workers per worker group. */
-const WAITERS_MAX = 1_000
-/**
- * The length to which a worker's error message is truncated if the schedule's owner has reached the memory
- * limit.
- */
-const SHORT_ERROR_LENGTH = 100
-/** The maximum number of granted lease requests that are tracked so that they can still be withdrawn. */
-const TRACKED_GRANTS_MAX = 10_000
-const DEFAULT_ATTEMPTS = 3
 /** The lease duration for an unfinished run whose schedule now has a topic target without `lease_ms`. */
 const DEFAULT_LEASE_MS = 30_000
-const DEFAULT_RETRY_MS = 10_000
-const DEFAULT_RETRY_MS_MAX = 3_600_000
+/** The maximum number of runs that one request leases. It bounds the size of their history records. */
+const TAKE_RUNS_MAX = 20
+const EXPIRED_ERROR =
+  'the lease expired because the worker did not renew it while processing the schedule run'
 
-/** The delay before retrying a run that could not start, such as for a missing topic or a full queue. */
-export const BLOCKED_RETRY_MS = 1_000
-
-type Decision = ServiceDecision<WorkCommand, RunEvent, WorkReply>
-
-/** A worker that waits for a run. */
-interface Waiter {
-  readonly request: RunLeaseRequest
-  readonly requestId: number
-}
-
-/**
- * Leases schedule runs to workers and handles retries and deadlines. A lease is in the log before the worker
- * receives it. Only the leader tracks lease expiry, and a new leader restarts the full duration, so no lease
- * ends early. Waiting workers are tracked only in memory.
- */
-export class RunLeases {
+/** Leases schedule runs to workers and consumers, and applies the overlap policy, retries and deadlines. */
+export class RunLeases implements WorkSource {
   readonly #schedules: ScheduleStore
   readonly #runs: RunStore
   readonly #timers: NamedTimers
-  readonly #waiting = new Map<string, Waiter[]>()
-  /**
-   * Maps recently leased runs to their lease request IDs, so that a run can be released if its worker
-   * disconnects before the response.
-   */
-  readonly #grantedRequests = new Map<string, string>()
+  readonly #index: LeaseIndex
+  readonly #waiting: WaitingWorkers
 
-  constructor(schedules: ScheduleStore, runs: RunStore, timers: NamedTimers) {
+  constructor(
+    schedules: ScheduleStore,
+    runs: RunStore,
+    timers: NamedTimers,
+    index: LeaseIndex,
+    waiting: WaitingWorkers,
+  ) {
     this.#schedules = schedules
     this.#runs = runs
     this.#timers = timers
+    this.#index = index
+    this.#waiting = waiting
   }
 
   /**
@@ -87,7 +76,7 @@ export class RunLeases {
     run: FiredRun,
     context: ServiceContext,
     overlap = definition.overlap ?? 'skip',
-  ): Decision | null {
+  ): SchedulerDecision | null {
     const work = {
       ...INITIAL_WORK_STATE,
       worker: definition.target.worker ?? '',
@@ -102,47 +91,115 @@ export class RunLeases {
     return { ...activated, events: [...others.map(runUpdatedEvent), ...activated.events] }
   }
 
-  decide(command: WorkCommand, requestId: number, context: ServiceContext): Decision {
-    switch (command.kind) {
-      case 'take':
-        return this.#take(command.request, command.waitMs, requestId)
-      case 'withdraw':
-        return this.#withdraw(command.worker, command.leaseRequestId, requestId)
-      case 'wait-timeout': {
-        const waiter = this.#removeWaiter(command.worker, command.leaseRequestId)
-        return waiter === undefined ? NO_CHANGE : replyWith(waiter.requestId, { kind: 'no-run' })
-      }
-      case 'offer':
-        return this.#assignRuns(command.worker)
-      case 'expire': {
-        const run = this.#findLeasedRun(command)
-        const {
-          error = 'the lease expired because the worker did not renew it while processing the schedule run',
-        } = command
-        return run === undefined ? NO_CHANGE : this.#failAttempt(run, error, context)
-      }
-    }
-    const run = this.#findLeasedRun(command)
-    if (run === undefined) return replyWith(requestId, { kind: 'lease-lost' })
-    this.#grantedRequests.delete(run.id)
-    // The renewal is logged for failover: a new leader that has the event starts its lease timer no earlier
-    // than the renewal.
-    if (command.kind === 'renew')
-      return withRunReply({ events: [runUpdatedEvent(run)], timers: [leaseTimer(run)] }, run, requestId)
-    const decision =
-      command.kind === 'fail'
-        ? this.#failAttempt(run, this.#truncateIfOutOfMemory(run, command.error), context)
-        : this.#finishRun(run, 'completed', null, context)
-    return withRunReply(decision, run, requestId)
+  hasQueue(worker: string): boolean {
+    return this.#schedules.targetsWorker(worker)
   }
 
-  /** Restarts every lease with its full duration when this broker becomes the leader. */
-  resume(): Decision {
-    return { events: [], timers: Array.from(this.#runs.running(), leaseTimer) }
+  hasWork(worker: string): boolean {
+    return this.#runs.hasAvailable(worker)
+  }
+
+  *lease(worker: string, lease: Lease, allowance: Allowance): Steps<LeasedJob[]> {
+    const runs: WorkerRun[] = []
+    for (const run of this.#runs.availableTo(worker)) {
+      const bytes = Buffer.byteLength(JSON.stringify(this.#targetOf(run.id)))
+      if (runs.length === TAKE_RUNS_MAX || !allowance.take(bytes)) break
+      runs.push(withState(run, 'running', { ...lease, attempt: run.work.attempt + 1 }))
+    }
+    yield { events: runs.map(runUpdatedEvent), timers: runs.map(runLeaseTimer) }
+    return runs.map(({ id }) => this.describe(worker, id)!)
+  }
+
+  describe(worker: string, id: string): LeasedJob | undefined {
+    const { worker: current, value = null, headers = {} } = this.#targetOf(id)
+    if (current !== worker) return undefined
+    const { scheduledMs, work } = this.#runs.getWorkerRun(id)!
+    const schedule = { id: scheduleIdOfRun(id), scheduledMs, headers }
+    return {
+      id,
+      token: work.token,
+      attempt: work.attempt,
+      payload: { text: JSON.stringify(value) },
+      schedule,
+    }
+  }
+
+  /** Returns the reply to a `take` command that has leased the run `id`, or no run. */
+  takeReply(id: string | undefined): WorkReply {
+    if (id === undefined) return { kind: 'no-run' }
+    return { kind: 'leased', run: this.#runs.getWorkerRun(id)!, target: this.#targetOf(id) }
+  }
+
+  *report(worker: string, reports: readonly JobReport[], context: ServiceContext): Steps<ReportStatus[]> {
+    const statuses: ReportStatus[] = []
+    for (const report of reports) {
+      const run = this.#runs.getWorkerRun(report.id)
+      if (run?.work.worker !== worker) statuses.push('lease-lost')
+      else if (this.#findLeasedRun(report.id, report.token) === undefined)
+        statuses.push(repeatedReportStatus(report, run.state === 'completed', run.work.reportedToken))
+      else {
+        yield this.#applyReport(run, report, context)
+        statuses.push(report.action === 'renew' && run.work.isCancelled ? 'stopping' : 'ok')
+      }
+    }
+    return statuses
+  }
+
+  /** Handles a command that names a run without its worker queue. */
+  decide(
+    command: Extract<WorkCommand, { token: number }>,
+    requestId: number,
+    context: ServiceContext,
+  ): SchedulerDecision {
+    const run = this.#findLeasedRun(command.runId, command.token)
+    if (command.kind === 'abort')
+      return run === undefined ? NO_CHANGE : this.#failAttempt(run, command.error, context)
+    if (run === undefined) return replyWith(requestId, { kind: 'lease-lost' })
+    const report = { ...command, id: run.id, action: command.kind }
+    return withRunReply(this.#applyReport(run, report, context), run, requestId)
+  }
+
+  expire(_worker: string, id: string, token: number, context: ServiceContext): SchedulerDecision {
+    const run = this.#findLeasedRun(id, token)
+    return run === undefined ? NO_CHANGE : this.#failAttempt(run, EXPIRED_ERROR, context)
+  }
+
+  #applyReport(
+    run: WorkerRun,
+    { action, token, error, isRetryable }: JobReport,
+    context: ServiceContext,
+  ): SchedulerDecision {
+    this.#index.confirm(run.work.request)
+    const reported = withState(run, run.state, { reportedToken: token })
+    switch (action) {
+      case 'renew':
+        // The renewal is logged for failover: a new leader that has the event starts its lease timer no
+        // earlier than the renewal.
+        return { events: [runUpdatedEvent(run)], timers: [runLeaseTimer(run)] }
+      case 'complete':
+        return this.#finishRun(reported, 'completed', null, context)
+      case 'fail':
+        return this.#failAttempt(
+          reported,
+          this.#truncateIfOutOfMemory(run, truncateError(error)),
+          context,
+          isRetryable,
+        )
+      case 'release': {
+        const released = withState(run, 'available', { attempt: run.work.attempt - 1 })
+        if (run.work.isCancelled) return this.#finishRun(released, 'cancelled', null, context)
+        return { events: [runUpdatedEvent(released)], timers: [cancelLeaseTimer(run.id)] }
+      }
+    }
+  }
+
+  /** Returns the timers that restart every lease with its full duration on a new leader. */
+  resume(): SchedulerTimer[] {
+    return Array.from(this.#runs.running(), runLeaseTimer)
   }
 
   /** Handles a run's timer: starts the next attempt, or ends the run if its deadline has passed. */
-  handleTimer(runId: string, timerId: number, context: ServiceContext): Decision {
+  handleTimer(runId: string, timerId: number, context: ServiceContext): SchedulerDecision {
     const run = this.#runs.getWorkerRun(runId)!
     const wakeMs = runWakeTimeMs(run)!
     if (wakeMs > context.wallMs) {
@@ -181,100 +238,36 @@ export class RunLeases {
 
   #truncateIfOutOfMemory({ id }: WorkerRun, error: string): string {
     const fits = this.#schedules.canGrow(this.#schedules.get(scheduleIdOfRun(id))!, 2 * error.length)
-    // A slice would retain the whole string.
-    return fits ? error : [...error.slice(0, SHORT_ERROR_LENGTH)].join('')
+    return fits ? error : truncateError(error, SHORT_ERROR_LENGTH)
   }
 
-  #findLeasedRun({ runId, token }: Extract<WorkCommand, { token: number }>): WorkerRun | undefined {
-    const run = this.#runs.getWorkerRun(runId)
+  #findLeasedRun(id: string, token: number): WorkerRun | undefined {
+    const run = this.#runs.getWorkerRun(id)
     return run?.state === 'running' && run.work.token === token ? run : undefined
   }
 
-  #take(request: RunLeaseRequest, waitMs: number, requestId: number): Decision {
-    const { worker, id } = request
-    const waiting = this.#waiting.get(worker) ?? []
-    if (waiting.length >= WAITERS_MAX) return replyWith(requestId, { kind: 'too-many-workers' })
-    this.#waiting.set(worker, [...waiting, { request, requestId }])
-    const decision = this.#assignRuns(worker)
-    if (!this.#waiting.get(worker)?.some((waiter) => waiter.request.id === id)) return decision
-    if (waitMs === 0) {
-      this.#removeWaiter(worker, id)
-      return { ...decision, replies: [...(decision.replies ?? []), { requestId, reply: { kind: 'no-run' } }] }
-    }
-    const command: WorkCommand = { kind: 'wait-timeout', worker, leaseRequestId: id }
-    return {
-      ...decision,
-      timers: [...(decision.timers ?? []), { key: `wait ${id}`, delayMs: waitMs, command }],
-    }
-  }
-
-  #removeWaiter(worker: string, leaseRequestId: string): Waiter | undefined {
-    const waiting = this.#waiting.get(worker) ?? []
-    const waiter = waiting.find(({ request }) => request.id === leaseRequestId)
-    const others = waiting.filter((candidate) => candidate !== waiter)
-    if (others.length === 0) this.#waiting.delete(worker)
-    else this.#waiting.set(worker, others)
-    return waiter
-  }
-
-  /** Leases available runs to the waiting workers of a group, in arrival order. */
-  #assignRuns(worker: string): Decision {
-    const waiting = this.#waiting.get(worker) ?? []
-    const events: RunEvent[] = []
-    const replies: RequestReply<WorkReply>[] = []
-    const timers: Timer[] = []
-    let count = 0
-    for (const run of this.#runs.availableTo(worker)) {
-      const waiter = waiting[count]
-      if (waiter === undefined) break
-      count++
-      const { owner, leaseMs, id } = waiter.request
-      const token = this.#runs.lastToken + count
-      const leased = withState(run, 'running', { attempt: run.work.attempt + 1, token, owner, leaseMs })
-      const { target } = this.#schedules.get(scheduleIdOfRun(run.id))!.definition
-      if (this.#grantedRequests.size === TRACKED_GRANTS_MAX)
-        this.#grantedRequests.delete(this.#grantedRequests.keys().next().value!)
-      this.#grantedRequests.set(run.id, id)
-      events.push(runUpdatedEvent(leased))
-      replies.push({ requestId: waiter.requestId, reply: { kind: 'leased', run: leased, target } })
-      timers.push(leaseTimer(leased), { key: `wait ${id}`, delayMs: null })
-    }
-    if (count === waiting.length) this.#waiting.delete(worker)
-    else this.#waiting.set(worker, waiting.slice(count))
-    return { events, replies, timers }
-  }
-
-  #withdraw(worker: string, leaseRequestId: string, requestId: number): Decision {
-    const decision = replyWith(requestId, { kind: 'no-run' })
-    const waiter = this.#removeWaiter(worker, leaseRequestId)
-    if (waiter !== undefined)
-      return {
-        ...decision,
-        replies: [...decision.replies!, { requestId: waiter.requestId, reply: { kind: 'no-run' } }],
-      }
-    const runId = [...this.#grantedRequests].find(([, id]) => id === leaseRequestId)?.[0]
-    const run = runId === undefined ? undefined : this.#runs.getWorkerRun(runId)
-    if (run?.state !== 'running') return decision
-    this.#grantedRequests.delete(run.id)
-    const events = [runUpdatedEvent(withState(run, 'available', { attempt: run.work.attempt - 1 }))]
-    return { ...decision, events, timers: [cancelLeaseTimer(run), ...this.#offerTimers(worker)] }
+  #targetOf(runId: string): ScheduleTarget {
+    return this.#schedules.get(scheduleIdOfRun(runId))!.definition.target
   }
 
   /**
    * Schedules a retry after a failed attempt, or ends the run if it was cancelled or has no attempts or time
    * left.
    */
-  #failAttempt(run: WorkerRun, error: string, context: ServiceContext): Decision {
+  #failAttempt(
+    run: WorkerRun,
+    error: string,
+    context: ServiceContext,
+    isRetryable = true,
+  ): SchedulerDecision {
     const { attempt, deadlineMs, isCancelled } = run.work
     if (isCancelled) return this.#finishRun(run, 'cancelled', error, context)
-    const { retry = {} } = this.#schedules.get(scheduleIdOfRun(run.id))!.definition
-    const { attempts = DEFAULT_ATTEMPTS } = retry
+    const { retry } = this.#schedules.get(scheduleIdOfRun(run.id))!.definition
     const retryMs = context.wallMs + retryDelayMs(attempt, retry)
-    if (attempt >= attempts || (deadlineMs !== null && retryMs >= deadlineMs))
+    if (!isRetryable || !hasAttemptsLeft(attempt, retry) || (deadlineMs !== null && retryMs >= deadlineMs))
       return this.#finishRun(run, 'failed', error, context)
-    this.#grantedRequests.delete(run.id)
     const retrying = withState(run, 'retrying', { retryMs, error })
-    return { events: [runUpdatedEvent(retrying)], timers: [cancelLeaseTimer(run)] }
+    return { events: [runUpdatedEvent(retrying)], timers: [cancelLeaseTimer(run.id)] }
   }
 
   /** Ends a run permanently and starts the next buffered run of its schedule. */
@@ -283,8 +276,7 @@ export class RunLeases {
     state: 'completed' | 'failed' | 'cancelled',
     error: string | null,
     context: ServiceContext,
-  ): Decision {
-    this.#grantedRequests.delete(run.id)
+  ): SchedulerDecision {
     const schedule = scheduleIdOfRun(run.id)
     const stored = this.#schedules.get(schedule)!
     const next = nextBufferedRun(this.#runs.runsOf(schedule).filter(({ id }) => id !== run.id))
@@ -293,13 +285,13 @@ export class RunLeases {
     const deadLetter = state === 'failed' ? runDeadLetterEffect(stored, finished, context) : null
     return {
       events: [runUpdatedEvent(finished), ...events],
-      timers: [cancelLeaseTimer(run), ...timers],
+      timers: [cancelLeaseTimer(run.id), ...timers],
       effects: deadLetter === null ? effects : [...effects, deadLetter],
     }
   }
 
   /** Starts a run that no earlier run blocks. Its deadline counts from now. */
-  #activate(run: WorkerRun, context: ServiceContext): Decision {
+  #activate(run: WorkerRun, context: ServiceContext): SchedulerDecision {
     const { deadline_ms: deadlineMs } = this.#schedules.get(scheduleIdOfRun(run.id))!.definition
     const work = { ...run.work, deadlineMs: deadlineMs === undefined ? null : context.wallMs + deadlineMs }
     return this.#dispatch({ ...run, work }, context)
@@ -308,19 +300,19 @@ export class RunLeases {
   /**
    * Makes a run available to polling workers, or writes it to the target topic with a lease for the consumer.
    */
-  #dispatch(run: WorkerRun, context: ServiceContext): Decision {
+  #dispatch(run: WorkerRun, context: ServiceContext): SchedulerDecision {
     const schedule = scheduleIdOfRun(run.id)
     const stored = this.#schedules.get(schedule)!
     const { target } = stored.definition
     const { topic, worker = '', lease_ms: leaseMs = DEFAULT_LEASE_MS } = target
-    const work = { ...run.work, worker, retryMs: null }
+    const work = { ...run.work, worker, retryMs: null, request: undefined }
     const denial = scheduleDenialReason(stored, context.denialOf)
     if (topic === undefined && denial === null)
       return {
         events: [runUpdatedEvent(withState(run, 'available', work))],
-        timers: this.#offerTimers(worker),
+        timers: this.#waiting.offerTimers(worker),
       }
-    const [attempt, token] = [work.attempt + 1, this.#runs.lastToken + 1]
+    const [attempt, token] = [work.attempt + 1, this.#index.lastToken + 1]
     const leaseHeaders = { 'run-attempt': String(attempt), 'run-token': String(token) }
     const record = runRecord(target, schedule, run, leaseHeaders)
     const effect = denial ?? runEffect(stored, record, context)
@@ -329,32 +321,15 @@ export class RunLeases {
       return { events: [runUpdatedEvent({ ...run, state: 'retrying', work: retrying })] }
     }
     const leased: WorkerRun = { ...run, state: 'running', work: { ...work, attempt, token, leaseMs } }
-    return { events: [runUpdatedEvent(leased)], timers: [leaseTimer(leased)], effects: [effect] }
+    return { events: [runUpdatedEvent(leased)], timers: [runLeaseTimer(leased)], effects: [effect] }
   }
-
-  /**
-   * Returns a timer that assigns runs to waiting workers after the current events have been applied to the
-   * store.
-   */
-  #offerTimers(worker: string): readonly Timer[] {
-    if (!this.#waiting.has(worker)) return []
-    return [{ key: `offer ${worker}`, delayMs: END_OF_ITERATION, command: { kind: 'offer', worker } }]
-  }
-}
-
-type Timer = TimerChange<WorkCommand>
-
-/** Returns the exponential backoff after the failed attempt with this number. */
-function retryDelayMs(attempt: number, retry: ScheduleDefinition['retry'] = {}): number {
-  const { delay_ms: delayMs = DEFAULT_RETRY_MS, delay_max_ms: delayMsMax = DEFAULT_RETRY_MS_MAX } = retry
-  return backoffMs(Math.max(0, attempt - 1), delayMs, Math.max(delayMs, delayMsMax))
 }
 
 /**
  * Returns the state machine's `decision` with an added reply to the worker, which contains the schedule run
  * as `decision` updates it.
  */
-function withRunReply(decision: Decision, { id }: WorkerRun, requestId: number): Decision {
+function withRunReply(decision: SchedulerDecision, { id }: WorkerRun, requestId: number): SchedulerDecision {
   const event = decision.events.find(
     (candidate) => candidate.kind === 'run-updated' && candidate.run.id === id,
   )
@@ -366,12 +341,8 @@ function runUpdatedEvent(run: WorkerRun): RunEvent {
   return { kind: 'run-updated', schedule: scheduleIdOfRun(run.id), run }
 }
 
-function leaseTimer({ id, work: { leaseMs, token } }: WorkerRun): Timer {
-  return { key: `lease ${id}`, delayMs: leaseMs, command: { kind: 'expire', runId: id, token } }
-}
-
-function cancelLeaseTimer({ id }: WorkerRun): Timer {
-  return { key: `lease ${id}`, delayMs: null }
+function runLeaseTimer({ id, work }: WorkerRun): SchedulerTimer {
+  return leaseTimer(work.worker, id, work)
 }
 
 function withState(run: WorkerRun, state: RunState, change: Partial<WorkerRun['work']>): WorkerRun {

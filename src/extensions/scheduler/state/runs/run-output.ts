@@ -1,6 +1,5 @@
 import type { Uuid } from '../../../../base/uuid.ts'
 import type { Owner } from '../../../../security/model/owner.ts'
-import { partitionOfKey } from '../../../../state-machine/partition-of-key.ts'
 import { type DenialOf, SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
 import type {
   Effect,
@@ -14,25 +13,16 @@ import { scheduleOwnerPermissions } from '../../permissions.ts'
 import { RUNS_TOPIC } from '../../runs-topic.ts'
 import type { ScheduleState } from '../commands.ts'
 import type { DependencyChecker } from '../dag/dependency-checker.ts'
+import { deadLetterEffect } from '../leases/dead-letters.ts'
 import type { StoredSchedule } from '../schedules/schedule-store.ts'
 import { runDeadLetter, runRecord } from './run-record.ts'
 import type { WorkerRun } from './run-store.ts'
 
 /**
- * A placeholder ID that no topic has. Dead letters addressed to it wait in the outbox, and are rerouted once
- * their topic is created.
- */
-const DEAD_LETTER_PLACEHOLDER_ID = 'millrace-letters' as Uuid
-/**
  * A placeholder partition under which records for webhooks wait in the outbox until the webhook calls topic
  * is created.
  */
 const WEBHOOK_CALLS_PLACEHOLDER = { topicId: 'millrace-calls-1' as Uuid, partition: 0 }
-/**
- * Waiting dead letters are hashed by topic into this many outbox queues, so a topic that cannot be created
- * blocks few others.
- */
-const PLACEHOLDER_PARTITION_COUNT = 1_000
 /** Stands in for a run when a schedule's target is only checked. */
 const PROBE_RUN = { id: '', scheduledMs: 0, firedMs: 0 }
 
@@ -119,12 +109,7 @@ export function runDeadLetterEffect(
   // A failure cannot be postponed, so a full outbox gets the dead letter without its payload. The schedule
   // still has that payload.
   const record = runDeadLetter(context.isOutboxFull(owner?.name) ? {} : target, run)
-  const route = context.routeOf(topic, record, owner)
-  const placeholder = {
-    topicId: DEAD_LETTER_PLACEHOLDER_ID,
-    partition: partitionOfKey(topic, PLACEHOLDER_PARTITION_COUNT),
-  }
-  return { target: typeof route === 'object' ? route : placeholder, records: [record], user: owner?.name }
+  return deadLetterEffect(topic, record, owner, context)
 }
 
 /** Returns a schedule together with the reason, if any, why its runs are blocked. */

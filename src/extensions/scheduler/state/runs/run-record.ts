@@ -3,9 +3,8 @@ import { type EffectRecord, textHeader } from '../../../../state-machine/service
 import { SCHEDULE_ID } from '../../../formats/delay-headers.ts'
 import { WEBHOOK_ENDPOINT_HEADER, WEBHOOK_ID_HEADER } from '../../../formats/scheduled-webhook-records.ts'
 import type { ScheduleTarget } from '../../definition.ts'
+import { ERROR_HEADER } from '../leases/dead-letters.ts'
 import { type FiredRun, scheduleIdOfRun, type WorkerRun } from './run-store.ts'
-
-const ERROR_HEADER = '__connect.errors.exception.message'
 
 /**
  * Returns the ID of a run. It is derived from the schedule name and the scheduled time, so each time has

@@ -1,5 +1,6 @@
 import { getOrCreate, sumBy } from '../../../../base/collections.ts'
 import { StateMap } from '../../../../state-machine/state-map.ts'
+import type { Lease, LeaseIndex } from '../leases/lease-index.ts'
 import type { NamedTimers } from '../named-timers.ts'
 import { SortedStringSet } from '../sorted-string-set.ts'
 
@@ -39,20 +40,15 @@ export interface Run extends FiredRun {
   readonly work?: WorkState
 }
 
-/** The lease and retry state of a run that a worker executes. */
-interface WorkState {
+/** The lease and retry state of a run that a worker executes. `token` is 0 if it was never leased. */
+interface WorkState extends Lease {
   /** The name of the worker group that can lease the run. */
   readonly worker: string
   readonly priority: number
   /** The number of attempts started so far. */
   readonly attempt: number
-  /**
-   * The fencing token of the latest lease, larger than all earlier tokens of any run. 0 if the run was never
-   * leased.
-   */
-  readonly token: number
-  readonly owner: string
-  readonly leaseMs: number
+  /** The token of the last accepted `complete` or `fail`. */
+  readonly reportedToken?: number
   /** Whether the worker has been signalled to stop. */
   readonly isCancelled: boolean
   readonly deadlineMs: number | null
@@ -116,15 +112,11 @@ export class RunStore {
   readonly #available = new Map<string, SortedStringSet>()
   /** The pending timer of each run, by run ID. */
   readonly #timerIds = new Map<string, number>()
-  #lastToken: number
+  readonly #leaseIndex: LeaseIndex
 
-  constructor(timers: NamedTimers, tokenMin: number) {
-    this.#lastToken = tokenMin
+  constructor(timers: NamedTimers, leaseIndex: LeaseIndex) {
+    this.#leaseIndex = leaseIndex
     this.#timers = timers
-  }
-
-  get lastToken(): number {
-    return this.#lastToken
   }
 
   /**
@@ -160,6 +152,10 @@ export class RunStore {
     return run?.work === undefined ? undefined : (run as WorkerRun)
   }
 
+  hasAvailable(worker: string): boolean {
+    return this.#available.has(worker)
+  }
+
   /** Yields the runs that a worker group can lease, highest priority first and then oldest first. */
   *availableTo(worker: string): Generator<WorkerRun, void, undefined> {
     for (const key of this.#available.get(worker)?.from('') ?? [])
@@ -173,7 +169,7 @@ export class RunStore {
 
   apply(event: RunEvent): void {
     if (event.kind === 'token') {
-      this.#lastToken = Math.max(this.#lastToken, event.token)
+      this.#leaseIndex.observeToken(event.token)
       return
     }
     const { schedule } = event
@@ -229,12 +225,12 @@ export class RunStore {
   }
 
   *checkpoint(): Generator<RunEvent, void, undefined> {
-    yield { kind: 'token', token: this.#lastToken }
+    yield { kind: 'token', token: this.#leaseIndex.lastToken }
     for (const [schedule, { runs }] of this.#runs.checkpointEntries()) yield { kind: 'runs', schedule, runs }
   }
 
   /**
-   * Updates the worker queues, timers and highest token for a changed run. `before` is null for a new run,
+   * Updates the worker queues, timers and lease index for a changed run. `before` is null for a new run,
    * and `after` for a removed run.
    */
   #updateIndexes(before: Run | null, after: Run | null): void {
@@ -242,7 +238,9 @@ export class RunStore {
     const [activeBefore, activeAfter] = [before, after].map((run) =>
       run !== null && isActiveRun(run) ? run : null,
     )
-    this.#lastToken = Math.max(this.#lastToken, after?.work?.token ?? 0)
+    this.#leaseIndex.observeToken(after?.work?.token ?? 0)
+    if (activeBefore?.state === 'running') this.#leaseIndex.remove(activeBefore.id, activeBefore.work)
+    if (activeAfter?.state === 'running') this.#leaseIndex.add(activeAfter.id, activeAfter.work)
     if (activeBefore?.state === 'available') {
       const queue = this.#available.get(activeBefore.work.worker)!
       queue.delete(queueKeyOf(activeBefore))
@@ -264,7 +262,9 @@ export class RunStore {
 
 /** Returns the estimated memory of a worker run including its timers, or 0 for any other run. */
 export function runBytes({ id, work }: Run): number {
-  return work === undefined ? 0 : 700 + 2 * (id.length + work.owner.length + (work.error?.length ?? 0))
+  return work === undefined
+    ? 0
+    : 700 + 2 * (id.length + work.owner.length + (work.request?.length ?? 0) + (work.error?.length ?? 0))
 }
 
 /** Returns whether a run is unfinished. */
@@ -283,6 +283,11 @@ export function runWakeTimeMs({ work, lastNotified }: Run): number | null {
   const { deadlineMs, retryMs } = work
   if (deadlineMs === null || retryMs === null) return deadlineMs ?? retryMs
   return Math.min(deadlineMs, retryMs)
+}
+
+/** Distinguishes the ID of a schedule run from the ID of a job. */
+export function isRunId(id: string): boolean {
+  return id.includes('@')
 }
 
 /** Extracts the schedule name from a run ID. */

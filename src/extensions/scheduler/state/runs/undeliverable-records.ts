@@ -8,6 +8,8 @@ import {
 } from '../../../../state-machine/service/service-machine.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../formats/scheduled-webhook-records.ts'
 import { RUNS_TOPIC } from '../../runs-topic.ts'
+import { queueOfDeadLetter } from '../jobs/job-dead-letters.ts'
+import type { QueueStore } from '../jobs/queue-store.ts'
 import type { ScheduleStore } from '../schedules/schedule-store.ts'
 import type { SchedulerDecision } from '../state-transition-result.ts'
 import { isRunHistoryRecord, type RunHistory } from './run-history.ts'
@@ -19,6 +21,7 @@ import { INITIAL_WORK_STATE, type RunStore, scheduleIdOfRun, type WorkerRun } fr
 interface SchedulerStores {
   readonly schedules: ScheduleStore
   readonly runs: RunStore
+  readonly queues: QueueStore
   readonly history: RunHistory
 }
 
@@ -35,14 +38,16 @@ export function handleUndeliverableRecord(
   const record = records[0]!
   if (isRunHistoryRecord(record)) return routeOrCreateTopic(RUNS_TOPIC, record, SERVICE_ACTOR, context)
   if (isWebhookCall(record)) return routeOrCreateTopic(WEBHOOK_CALLS_TOPIC, record, SERVICE_ACTOR, context)
+  const queue = queueOfDeadLetter(record)
+  if (queue !== undefined) {
+    const { settings, owner } = stores.queues.get(queue)?.stored ?? {}
+    return rerouteDeadLetter(settings?.dead_letter, record, owner, context)
+  }
   const { run, token } = parseRunRecord(record)
   const schedule = scheduleIdOfRun(run.id)
   const stored = stores.schedules.get(schedule)
   const { target, dead_letter: deadLetterTopic } = stored?.definition ?? { target: {} }
-  if (isDeadLetter(record))
-    return deadLetterTopic === undefined
-      ? NO_CHANGE
-      : routeOrCreateTopic(deadLetterTopic, record, stored?.owner, context)
+  if (isDeadLetter(record)) return rerouteDeadLetter(deadLetterTopic, record, stored?.owner, context)
   const effect =
     target.topic === undefined
       ? 'the target topic was deleted'
@@ -53,7 +58,7 @@ export function handleUndeliverableRecord(
     const { state, work: currentWork } = stores.runs.getWorkerRun(run.id) ?? {}
     if (state !== 'running' || currentWork?.token !== token) return NO_CHANGE
     // Fail this attempt. The schedule's retry policy decides whether another follows.
-    const work = { kind: 'expire', runId: run.id, token, error } as const
+    const work = { kind: 'abort', runId: run.id, token, error } as const
     return timerOnly({ key: `lease ${run.id}`, delayMs: 0, command: { kind: 'work', work } })
   }
   const work = { ...INITIAL_WORK_STATE, attempt: 1, endedMs: context.wallMs, error }
@@ -66,6 +71,16 @@ export function handleUndeliverableRecord(
     effects: deadLetter === null ? [] : [deadLetter],
   }
   return stores.history.recordTransitions(decision, context)
+}
+
+/** Discards a dead letter only if a client has deleted its schedule or queue, or removed `dead_letter`. */
+function rerouteDeadLetter(
+  topic: string | undefined,
+  record: EffectRecord,
+  owner: Actor,
+  context: ServiceContext,
+): SchedulerDecision {
+  return topic === undefined ? NO_CHANGE : routeOrCreateTopic(topic, record, owner, context)
 }
 
 /** Routes a record to a topic, or requests the topic's creation if it does not exist. */

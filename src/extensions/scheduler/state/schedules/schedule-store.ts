@@ -1,4 +1,5 @@
 import { textBytes } from '../../../../base/byte-account.ts'
+import { addTo } from '../../../../base/collections.ts'
 import type { PageRequest } from '../../../../base/page-collector.ts'
 import type { MemoryPool } from '../../../../state-machine/service/memory-account.ts'
 import { StateMap } from '../../../../state-machine/state-map.ts'
@@ -131,6 +132,8 @@ export class ScheduleStore {
   readonly #timers: NamedTimers
   readonly #entries = new StateMap<string, Entry>()
   readonly #names = new SortedStringSet()
+  /** The number of schedules that target each worker queue. */
+  readonly #workerTargets = new Map<string, number>()
   /** The index from each schedule to the schedules that depend on it. */
   readonly dependents = new DependencyGraph()
 
@@ -146,6 +149,10 @@ export class ScheduleStore {
   /** Returns the schedule names in sorted order, starting at `first`. */
   namesFrom(first: string): Iterable<string> {
     return this.#names.from(first)
+  }
+
+  targetsWorker(worker: string): boolean {
+    return this.#workerTargets.has(worker)
   }
 
   *all(): Iterable<StoredSchedule> {
@@ -202,7 +209,9 @@ export class ScheduleStore {
       this.#setEntry({ ...existing.schedule, progress: event.progress }, existing.byteLength)
   }
 
-  #charge({ schedule: { id, owner }, byteLength }: Omit<Entry, 'timerId'>, sign: 1 | -1): void {
+  /** Counts a schedule towards its owner's memory and its worker queue, or stops counting it. */
+  #charge({ schedule: { id, owner, definition }, byteLength }: Omit<Entry, 'timerId'>, sign: 1 | -1): void {
+    if (definition.target.worker !== undefined) addTo(this.#workerTargets, definition.target.worker, sign)
     this.#memory.of(owner?.name).add(sign * (byteLength + (this.#runBytes.get(id) ?? 0)))
   }
 

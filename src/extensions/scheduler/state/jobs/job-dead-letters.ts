@@ -1,0 +1,75 @@
+import type { DenialOf } from '../../../../state-machine/service/service-access.ts'
+import {
+  type Effect,
+  type EffectRecord,
+  NO_CHANGE,
+  type ServiceContext,
+  textHeader,
+} from '../../../../state-machine/service/service-machine.ts'
+import { queueOwnerPermissions } from '../../permissions.ts'
+import { deadLetterEffect, ERROR_HEADER } from '../leases/dead-letters.ts'
+import type { SchedulerDecision } from '../state-transition-result.ts'
+import { type Job, jobIdOf, outcomeKey, payloadKey } from './job-row.ts'
+import { jobEvents, type Queue, type StoredQueue } from './queue-store.ts'
+
+const QUEUE_HEADER = 'job-queue'
+const STEP_LETTERS_MAX = 100
+/** A step ends with the dead letter that takes it past this size. */
+const STEP_BYTES_MAX = 256 * 1024
+
+/** Returns why a queue's owner may not write its dead letters, or null if nothing is denied. */
+export function queueDenialReason(stored: StoredQueue, denialOf: DenialOf): string | null {
+  return stored.settings.dead_letter === undefined
+    ? null
+    : denialOf(stored.owner, stored, queueOwnerPermissions)
+}
+
+/**
+ * Moves some of a queue's pending dead letters to the outbox, in the timer `timerId`. Changes nothing while
+ * the topic is blocked or the payloads are being read from disk.
+ */
+export function writeDeadLetters(queue: Queue, timerId: number, context: ServiceContext): SchedulerDecision {
+  const { name, owner, settings } = queue.stored
+  if (queueDenialReason(queue.stored, context.denialOf) !== null) return NO_CHANGE
+  let freeBytes = STEP_BYTES_MAX
+  const jobs = queue.jobs.first('dead-lettering', STEP_LETTERS_MAX, (job) => {
+    const hasSpace = freeBytes > 0
+    freeBytes -= job.payloadBytes + job.outcomeBytes
+    return hasSpace
+  })
+  const failed = jobs.map((job): Job => ({ ...job, stage: 'failed' }))
+  if (settings.dead_letter === undefined) return { events: jobEvents(queue, failed) }
+  const texts = context.tryReadValues(
+    jobs.flatMap((job) => [payloadKey(job), outcomeKey(job)]),
+    timerId,
+  )
+  if (texts === undefined) return NO_CHANGE
+  const effects: Effect[] = []
+  for (const [index, job] of jobs.entries()) {
+    const record = deadLetter(name, job, texts[2 * index] ?? '', texts[2 * index + 1] ?? '')
+    const effect = deadLetterEffect(settings.dead_letter, record, owner, context)
+    if (context.isBlocked(effect.target, effect.user)) break
+    effects.push(effect)
+  }
+  return { events: jobEvents(queue, failed.slice(0, effects.length)), effects }
+}
+
+function deadLetter(queue: string, job: Job, payload: string, error: string): EffectRecord {
+  const id = jobIdOf(job)
+  const headers = [
+    textHeader('job-id', id),
+    textHeader('job-attempts', String(job.attempt)),
+    textHeader(ERROR_HEADER, error),
+    textHeader(QUEUE_HEADER, queue),
+  ]
+  return { key: Buffer.from(id), value: Buffer.from(payload), headers }
+}
+
+/**
+ * Returns the queue name if a scheduler record is a job's dead letter. A schedule cannot imitate one, because
+ * its custom headers never come last.
+ */
+export function queueOfDeadLetter({ headers = [] }: EffectRecord): string | undefined {
+  const last = headers.at(-1)
+  return last?.key === QUEUE_HEADER ? String(last.value) : undefined
+}

@@ -1,0 +1,169 @@
+import {
+  NO_CHANGE,
+  type ServiceContext,
+  type ValueWrite,
+} from '../../../../state-machine/service/service-machine.ts'
+import {
+  cancelLeaseTimer,
+  hasAttemptsLeft,
+  leaseTimer,
+  repeatedReportStatus,
+  retryDelayMs,
+  SHORT_ERROR_LENGTH,
+  truncateError,
+} from '../leases/attempts.ts'
+import type { Lease, LeaseIndex } from '../leases/lease-index.ts'
+import type { Allowance, WorkSource } from '../leases/work-source.ts'
+import type { SchedulerDecision, SchedulerTimer, Steps } from '../state-transition-result.ts'
+import type { JobReport, LeasedJob, ReportStatus } from './job-commands.ts'
+import { isRunning, type Job, jobIdOf, outcomeKey, payloadKey } from './job-row.ts'
+import { jobEvents, LEASE_BYTES, type Queue, type QueueStore } from './queue-store.ts'
+
+/** The maximum number of running jobs per queue. It bounds the time that deleting the queue takes. */
+const RUNNING_JOBS_MAX = 10_000
+/** A result up to this size is stored even if the owner's disk space is used up, so that the queue drains. */
+const SMALL_RESULT_BYTES = 1_024
+const EXPIRED_ERROR = 'the lease expired because the worker did not renew it while processing the job'
+
+/** The changes that a batch of reports makes to one queue. */
+class Changes {
+  readonly jobs = new Map<string, Job>()
+  readonly timers: SchedulerTimer[] = []
+  readonly values: ValueWrite[] = []
+
+  /** Ends a job's lease. `outcome` replaces its stored result or error. */
+  endLease(id: string, job: Job, outcome?: string): void {
+    this.jobs.set(id, outcome === undefined ? job : { ...job, outcomeBytes: Buffer.byteLength(outcome) })
+    this.timers.push(cancelLeaseTimer(id))
+    if (outcome) this.values.push({ key: outcomeKey(job), text: outcome })
+  }
+
+  toDecision(queue: Queue): SchedulerDecision {
+    return { events: jobEvents(queue, [...this.jobs.values()]), timers: this.timers, values: this.values }
+  }
+}
+
+/** Leases jobs to workers, and applies the outcome of each attempt. */
+export class JobLeases implements WorkSource {
+  readonly #queues: QueueStore
+  readonly #index: LeaseIndex
+  /** What has happened since this broker became the leader. */
+  readonly counts = { completedJobs: 0, failedJobs: 0, retriedJobs: 0, expiredJobs: 0 }
+
+  constructor(queues: QueueStore, index: LeaseIndex) {
+    this.#queues = queues
+    this.#index = index
+  }
+
+  hasQueue(worker: string): boolean {
+    return this.#queues.get(worker) !== undefined
+  }
+
+  hasWork(worker: string): boolean {
+    const queue = this.#queues.get(worker)
+    return queue !== undefined && queue.jobs.count('waiting') > 0 && queue.leases.size < RUNNING_JOBS_MAX
+  }
+
+  *lease(worker: string, lease: Lease, allowance: Allowance, context: ServiceContext): Steps<LeasedJob[]> {
+    const queue = this.#queues.get(worker)!
+    let countMax = Math.min(
+      allowance.count,
+      queue.jobs.count('waiting'),
+      RUNNING_JOBS_MAX - queue.leases.size,
+    )
+    // Leases use the pool's reserve. One job can run even without it, so that a full queue always drains.
+    const countMin = queue.leases.size === 0 ? 1 : 0
+    while (countMax > countMin && !this.#queues.memoryOf(queue.stored).canGrow(countMax * LEASE_BYTES))
+      countMax >>= 1
+    const jobs = queue.jobs
+      .first('waiting', countMax, (job) => allowance.take(job.payloadBytes))
+      .map((job): Job => ({ ...job, stage: 'running', attempt: job.attempt + 1 }))
+    const leased = jobs.map((job) => leasedJob(job, lease, context))
+    yield {
+      events: jobEvents(queue, jobs, lease),
+      timers: leased.map(({ id }) => leaseTimer(worker, id, lease)),
+    }
+    return leased
+  }
+
+  describe(worker: string, id: string, context: ServiceContext): LeasedJob {
+    const queue = this.#queues.get(worker)!
+    return leasedJob(queue.jobs.find(id)!, queue.leases.get(id)!, context)
+  }
+
+  *report(worker: string, reports: readonly JobReport[], context: ServiceContext): Steps<ReportStatus[]> {
+    const queue = this.#queues.get(worker)
+    if (queue === undefined) return reports.map(() => 'lease-lost')
+    const changes = new Changes()
+    const statuses = reports.map((report) => this.#report(queue, report, changes, context.wallMs))
+    yield changes.toDecision(queue)
+    return statuses
+  }
+
+  #report(queue: Queue, report: JobReport, changes: Changes, wallMs: number): ReportStatus {
+    const { id, token, action, result = '' } = report
+    const job = changes.jobs.get(id) ?? queue.jobs.find(id)
+    if (job === undefined) return 'lease-lost'
+    const lease = queue.leases.get(id)
+    if (!isRunning(job) || lease?.token !== token)
+      return repeatedReportStatus(report, job.stage === 'completed', job.reportedToken)
+    this.#index.confirm(lease.request)
+    const isStopping = job.stage === 'stopping'
+    switch (action) {
+      case 'renew':
+        // The renewal is logged, so that a deposed leader cannot acknowledge it.
+        changes.jobs.set(id, job)
+        changes.timers.push(leaseTimer(queue.stored.name, id, lease))
+        return isStopping ? 'stopping' : 'ok'
+      case 'release': {
+        const stage = isStopping ? 'cancelled' : 'waiting'
+        changes.endLease(id, { ...job, stage, attempt: job.attempt - 1, atMs: wallMs })
+        return 'ok'
+      }
+      case 'complete':
+        if (!this.#canStore(queue, result)) return 'result-too-large'
+        this.counts.completedJobs++
+        changes.endLease(id, { ...job, stage: 'completed', atMs: wallMs, reportedToken: token }, result)
+        return 'ok'
+      case 'fail': {
+        const error = truncateError(report.error)
+        const failed = this.#failAttempt(queue, { ...job, reportedToken: token }, wallMs, report.isRetryable)
+        changes.endLease(
+          id,
+          failed,
+          this.#canStore(queue, error) ? error : truncateError(error, SHORT_ERROR_LENGTH),
+        )
+        return 'ok'
+      }
+    }
+  }
+
+  #canStore({ stored }: Queue, outcome: string): boolean {
+    const bytes = Buffer.byteLength(outcome)
+    return bytes <= SMALL_RESULT_BYTES || this.#queues.diskOf(stored).canGrow(bytes)
+  }
+
+  expire(worker: string, id: string, token: number, { wallMs }: ServiceContext): SchedulerDecision {
+    const queue = this.#queues.get(worker)
+    if (queue?.leases.get(id)?.token !== token) return NO_CHANGE
+    this.counts.expiredJobs++
+    const changes = new Changes()
+    changes.endLease(id, this.#failAttempt(queue, queue.jobs.find(id)!, wallMs), EXPIRED_ERROR)
+    return changes.toDecision(queue)
+  }
+
+  /** Returns a job after a failed attempt: delayed for a retry, cancelled, or failed permanently. */
+  #failAttempt({ stored: { settings } }: Queue, job: Job, wallMs: number, isRetryable = true): Job {
+    if (job.stage === 'stopping') return { ...job, stage: 'cancelled', atMs: wallMs }
+    if (isRetryable && hasAttemptsLeft(job.attempt, settings.retry)) {
+      this.counts.retriedJobs++
+      return { ...job, stage: 'delayed', atMs: wallMs + retryDelayMs(job.attempt, settings.retry) }
+    }
+    this.counts.failedJobs++
+    return { ...job, stage: settings.dead_letter === undefined ? 'failed' : 'dead-lettering', atMs: wallMs }
+  }
+}
+
+function leasedJob(job: Job, { token }: Lease, context: ServiceContext): LeasedJob {
+  return { id: jobIdOf(job), token, attempt: job.attempt, payload: context.readValue(payloadKey(job)) }
+}

@@ -1,0 +1,404 @@
+import { beforeEach, describe, expect, it } from 'vitest'
+import {
+  expectCheckpointEquivalence,
+  replayFromCheckpoint,
+} from '../../../../../test/support/checkers/checkpoint-equivalence.ts'
+import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
+import { limitedMemory } from '../../../../../test/support/fakes/service-memory-budget.ts'
+import { SchedulerFixture, stepsOf } from '../../../../../test/support/fixtures/scheduler-fixture.ts'
+import type { QueueSettings } from '../../queue-settings.ts'
+import type { SchedulerEvent, SchedulerReply } from '../commands.ts'
+import { SchedulerMachine } from '../scheduler-machine.ts'
+import type { JobReport, JobState, LeasedJob, NewJob, TakeRequest } from './job-commands.ts'
+import { ROW_BYTES } from './job-row.ts'
+
+const NOON = Date.UTC(2026, 11, 24, 12)
+const MINUTE = 60_000
+const queue = 'mail'
+
+let fixture: SchedulerFixture
+let takeCount = 0
+beforeEach(() => {
+  fixture = new SchedulerFixture(NOON)
+  put()
+})
+
+function replyOf<Kind extends SchedulerReply['kind']>(kind: Kind, reply: SchedulerReply | undefined) {
+  expect(reply).toMatchObject({ kind })
+  return reply as Extract<SchedulerReply, { kind: Kind }>
+}
+
+function put(settings: QueueSettings = {}, name = queue) {
+  return fixture.execute({ kind: 'put-queue', queue: name, settings, owner: { name: 'ann', clientHost: '' } })
+}
+
+function enqueueCommand(...jobs: Partial<NewJob>[]) {
+  return { kind: 'enqueue', queue, jobs: jobs.map((job) => ({ payload: '1', ...job })) } as const
+}
+
+function takeCommand(request: Partial<TakeRequest> = {}) {
+  const take = {
+    id: `take ${takeCount++}`,
+    owner: 'w',
+    leaseMs: 30_000,
+    countMax: 1_000,
+    waitMs: 0,
+    ...request,
+  }
+  return { kind: 'poll', queue, reports: [], take } as const
+}
+
+function report(
+  action: JobReport['action'],
+  jobs: readonly LeasedJob[],
+  fields: Partial<JobReport> = {},
+  name = queue,
+) {
+  const reports = jobs.map(({ id, token }) => ({ id, token, action, ...fields }))
+  return replyOf('polled', fixture.execute({ kind: 'poll', queue: name, reports })).statuses
+}
+
+const enqueue = (...jobs: Partial<NewJob>[]) =>
+  replyOf('enqueued', fixture.execute(enqueueCommand(...jobs))).ids
+const take = (request?: Partial<TakeRequest>) => replyOf('polled', fixture.execute(takeCommand(request))).jobs
+const withdraw = (leaseRequestId: string) =>
+  fixture.execute({ kind: 'work', work: { kind: 'withdraw', worker: queue, leaseRequestId } })
+const counts = () => replyOf('queue', fixture.query({ kind: 'show-queue', queue })).state.counts
+const show = (id = '') => fixture.query({ kind: 'show-job', queue, id })
+const change = (kind: 'cancel-job' | 'retry-job', id = '') => fixture.execute({ kind, queue, id })
+const many = (length: number, job: Partial<NewJob> = {}) => Array.from({ length }, () => job)
+const idsOf = (jobs: readonly { id: string }[]) => jobs.map(({ id }) => id)
+
+function triggerRun(): void {
+  fixture.put('daily', { pattern: '@manually', target: { worker: queue, value: 'v' }, overlap: 'allow_all' })
+  fixture.execute({ kind: 'trigger', id: 'daily' })
+}
+
+describe.each([
+  ['job', () => enqueue({})],
+  ['schedule run', triggerRun],
+])('the lease on a %s', (_kind, add) => {
+  beforeEach(() => void add())
+
+  it('expires unless it is renewed, and then rejects the stale worker', () => {
+    const first = take()
+    fixture.pass(29_000)
+    expect(report('renew', first)).toEqual(['ok'])
+    fixture.pass(39_999)
+    expect(take()).toEqual([])
+    fixture.pass(1)
+    expect(take()).toMatchObject([{ attempt: 2, token: first[0]!.token + 1 }])
+    for (const action of ['renew', 'complete', 'fail', 'release'] as const)
+      expect(report(action, first)).toEqual(['lease-lost'])
+  })
+
+  it('restarts in full after a failover', () => {
+    take()
+    fixture.pass(29_000)
+    fixture.restart()
+    fixture.pass(39_999)
+    expect(take()).toEqual([])
+    fixture.pass(1)
+    expect(take()).toHaveLength(1)
+  })
+
+  it.each([
+    ['complete', 'fail'],
+    ['fail', 'complete'],
+  ] as const)('accepts a repeated %s, but not a %s after it', (action, other) => {
+    const jobs = take()
+    expect(report(action, [...jobs, ...jobs])).toEqual(['ok', 'ok'])
+    fixture.restart()
+    const { length } = fixture.events
+    expect([...report(action, jobs), ...report(other, jobs)]).toEqual(['ok', 'lease-lost'])
+    expect(fixture.events).toHaveLength(length)
+  })
+
+  it('is renewed and returned to a retry by the same user, also after a failover', () => {
+    const jobs = take({ retryId: 'r' })
+    fixture.restart()
+    fixture.pass(29_000)
+    expect(take({ retryId: 'r' })).toEqual(jobs)
+    fixture.pass(29_000)
+    expect(report('renew', jobs)).toEqual(['ok'])
+    fixture.context = { principal: 'mallory' }
+    expect(take({ retryId: 'r' })).toEqual([])
+  })
+
+  it('is released if its request is withdrawn, unless a retry has received it', () => {
+    take({ id: 'a' })
+    withdraw('a')
+    const jobs = take({ id: 'b', retryId: 'r' })
+    expect(jobs).toMatchObject([{ attempt: 1 }])
+    take({ id: 'c', retryId: 'r' })
+    for (const id of ['b', 'c']) withdraw(id)
+    expect(report('complete', jobs)).toEqual(['ok'])
+  })
+
+  it('passes to a waiting worker when it is released', () => {
+    const jobs = take()
+    const requestIds = [1, 2].map(() => fixture.submit(takeCommand({ waitMs: 1_000, retryId: 'r' })))
+    report('release', jobs)
+    expect(requestIds.map((id) => fixture.replies[id])).toMatchObject([
+      { jobs: [] },
+      { jobs: [{ attempt: 1 }] },
+    ])
+  })
+
+  it('cannot be ended through another queue', () => {
+    put({}, 'other')
+    expect(report('complete', take(), {}, 'other')).toEqual(['lease-lost'])
+  })
+
+  it('is the last one if the failure is not retryable', () => {
+    report('fail', take(), { isRetryable: false })
+    fixture.pass(MINUTE)
+    expect(take()).toEqual([])
+  })
+})
+
+describe('a queue', () => {
+  it('leases schedule runs first, and then jobs by priority and age', () => {
+    enqueue(...[0, 9, 0, 9].map((priority, index) => ({ priority, payload: `${index}` })))
+    triggerRun()
+    expect(take().map(({ payload }) => payload.text)).toEqual(['"v"', '1', '3', '0', '2'])
+  })
+
+  it('leases a job to an idle worker in the decision that enqueues it, skipping workers for runs only', () => {
+    const request = { id: 'runs', worker: queue, owner: '', leaseMs: 1_000 }
+    fixture.submit({ kind: 'work', work: { kind: 'take', request, waitMs: 1_000 } })
+    fixture.submit(takeCommand({ waitMs: 1_000 }))
+    const steps = stepsOf(fixture.machine, enqueueCommand({}), fakeServiceContext(NOON))
+    expect(steps.flatMap(({ replies = [] }) => replies.map(({ reply }) => reply.kind))).toEqual([
+      'enqueued',
+      'polled',
+    ])
+  })
+
+  it('serves 1,000 waiting workers and rejects more', () => {
+    for (let count = 0; count < 1_000; count++) fixture.submit(takeCommand({ waitMs: 1_000, countMax: 1 }))
+    expect(fixture.execute(takeCommand({ waitMs: 1 }))).toMatchObject({ reason: 'too-many-workers' })
+    enqueue(...many(1_000))
+    expect(counts().running).toBe(1_000)
+  })
+
+  it('limits the payload bytes of one take', () => {
+    enqueue(...many(5, { payload: '1'.repeat(256 * 1024) }))
+    expect(take()).toHaveLength(4)
+  })
+
+  it('exists for workers while a schedule targets it', () => {
+    fixture.execute({ kind: 'delete-queue', queue })
+    triggerRun()
+    expect(take()).toHaveLength(1)
+    fixture.execute({ kind: 'delete', id: 'daily' })
+    expect(fixture.execute(takeCommand())).toMatchObject({ reason: 'queue-not-found' })
+  })
+
+  it('reuses no job ID after it is deleted and created again', () => {
+    const ids = enqueue({})
+    const jobs = take()
+    fixture.execute({ kind: 'delete-queue', queue })
+    fixture.restart()
+    put()
+    expect(enqueue({})).not.toEqual(ids)
+    expect(report('complete', jobs)).toEqual(['lease-lost'])
+  })
+
+  it('lists its jobs in pages', () => {
+    const ids = enqueue(...many(5))
+    change('cancel-job', take({ countMax: 3 })[2]!.id)
+    const list = (state: JobState | null, after = ''): string[] => {
+      const { jobs, next } = replyOf(
+        'jobs',
+        fixture.query({ kind: 'list-jobs', queue, state, after, limit: 2 }),
+      )
+      return [...idsOf(jobs), ...(next === null ? [] : list(state, next))]
+    }
+    expect([list('running'), list('waiting'), list('failed'), list(null).sort()]).toEqual([
+      ids.slice(0, 3),
+      ids.slice(3),
+      [],
+      ids,
+    ])
+  })
+
+  it('handles many due, reported and expired jobs in bounded steps', () => {
+    put({ retention_ms: MINUTE })
+    enqueue(...many(1_000, { delayMs: MINUTE }))
+    fixture.pass(MINUTE - 1)
+    expect(take()).toEqual([])
+    fixture.pass(1)
+    expect(report('complete', take())).toEqual(Array(1_000).fill('ok'))
+    fixture.pass(MINUTE)
+    expect(counts().completed).toBe(0)
+    const sizes = fixture.events.flatMap((event) =>
+      event.kind === 'jobs' ? event.rows.length / ROW_BYTES : [],
+    )
+    expect(sizes.filter((size) => size > 500)).toEqual([1_000, 1_000])
+  })
+
+  it('keeps failed jobs while completed jobs exceed the retention', () => {
+    put({ retention_jobs: 2 })
+    const [failed, oldest, , newest] = enqueue(...many(4))
+    report('fail', take({ countMax: 1 }), { isRetryable: false, error: 'no paper' })
+    report('complete', take(), { result: '1.0' })
+    expect([failed, oldest, newest].map(show)).toMatchObject([
+      { error: { text: 'no paper' }, result: { text: null } },
+      { reason: 'job-not-found' },
+      { error: { text: null }, result: { text: '1.0' } },
+    ])
+  })
+
+  it.each([
+    ['memory', '1'],
+    ['disk space', '1'.repeat(1_000)],
+  ])('drains when its %s is used up, and leaves room for schedules', (_pool, payload) => {
+    const memory = limitedMemory(20_000)
+    fixture = new SchedulerFixture(NOON, memory)
+    put({ retention_jobs: 0 })
+    const emptyBytes = memory.backlog.usedBytes
+    while (fixture.execute(enqueueCommand({ payload })).kind === 'enqueued');
+    expect(fixture.replies.at(-1)).toMatchObject({ reason: 'too-many-jobs' })
+    expect(fixture.put('daily', {}).kind).toBe('put')
+    for (let jobs = take(); jobs.length > 0; jobs = take()) {
+      expect(report('complete', jobs, { result: '1'.repeat(20_000) })).toContain('result-too-large')
+      report('complete', jobs, { result: '1' })
+    }
+    expect([memory.backlog.usedBytes, memory.disk.usedBytes]).toEqual([emptyBytes, 0])
+  })
+})
+
+describe('a job', () => {
+  it('can be cancelled while unfinished, and retried afterwards', () => {
+    const ids = enqueue({}, {}, { delayMs: MINUTE })
+    const running = take({ countMax: 1 })
+    expect(change('retry-job', ids[0])).toMatchObject({ reason: 'job-state-conflict' })
+    for (const id of ids) change('cancel-job', id)
+    expect([...report('renew', running), ...report('fail', running)]).toEqual(['stopping', 'ok'])
+    expect(counts().cancelled).toBe(3)
+    for (const id of ids) change('retry-job', id)
+    const jobs = take()
+    expect(jobs).toMatchObject(ids.map((id) => ({ id, attempt: 1 })))
+    report('complete', jobs)
+    expect(change('cancel-job', ids[0])).toMatchObject({ reason: 'job-state-conflict' })
+  })
+
+  it.each([0, 10])(
+    'holds its deduplication ID while unfinished or in the window, if %i jobs are retained',
+    (count) => {
+      put({ retention_jobs: count, deduplication_window_ms: MINUTE })
+      const job = { deduplicationId: 'order-1' }
+      const [first, same, other] = enqueue(job, job, { deduplicationId: 'order-2' })
+      expect([same === first, other === first]).toEqual([true, false])
+      fixture.pass(2 * MINUTE)
+      expect(enqueue(job)).toEqual([first])
+      report('complete', take())
+      const second = enqueue(job)
+      expect(report('complete', take())).toEqual(['ok'])
+      fixture.restart()
+      fixture.pass(MINUTE - 1)
+      expect(enqueue(job)).toEqual(second)
+      fixture.pass(1)
+      expect(enqueue(job)).not.toEqual(second)
+    },
+  )
+
+  it.each(['the same', 'a new'])(
+    'keeps its delay and backoff if the clock of %s leader is earlier',
+    (leader) => {
+      enqueue({}, { delayMs: MINUTE })
+      report('fail', take())
+      fixture.wallMs -= 180 * MINUTE
+      if (leader === 'a new') fixture.restart()
+      fixture.pass(MINUTE - 1)
+      expect(counts().waiting).toBe(1)
+      fixture.pass(10_001)
+      expect(counts().waiting).toBe(2)
+    },
+  )
+
+  it('is not removed because of an unconfirmed clock step', () => {
+    put({ retention_ms: MINUTE })
+    enqueue({})
+    report('complete', take())
+    fixture.context = { expiryMs: () => NOON }
+    fixture.wallMs += 180 * MINUTE
+    fixture.pass(MINUTE)
+    expect(counts().completed).toBe(1)
+  })
+
+  it.each([
+    ['the owner is denied', { denialOf: () => 'denied' }],
+    ['the topic is blocked', { isBlocked: () => true }],
+    ['the payload is not loaded', { tryReadValues: () => undefined }],
+  ])('is kept for its dead letter while %s', (_reason, context) => {
+    put({ dead_letter: 'dead', retention_jobs: 0, retry: { attempts: 1 } })
+    const ids = enqueue(...many(150, { payload: '"p"' }))
+    fixture.context = context
+    report('fail', take(), { error: 'no paper' })
+    fixture.restart()
+    fixture.pass(MINUTE)
+    expect([counts().failed, fixture.effects]).toEqual([150, []])
+    fixture.context = {}
+    fixture.pass(1_000)
+    const letters = fixture.effects.map(
+      ({ user, records: [record] }) =>
+        `${user} ${record!.key} ${record!.value} ${record!.headers![2]!.value}`,
+    )
+    expect([counts().failed, letters]).toEqual([0, ids.map((id) => `ann ${id} "p" no paper`)])
+    fixture.hasTopic = false
+    expect(fixture.bounceEffects()).toEqual(ids.map(() => 'dead'))
+  })
+})
+
+describe('a checkpoint', () => {
+  const create = () => new SchedulerMachine({ add: () => {} })
+  const observe = (machine: SchedulerMachine) => {
+    const context = fakeServiceContext(fixture.wallMs)
+    const commands = [
+      enqueueCommand({ deduplicationId: 'd' }, {}),
+      takeCommand({ retryId: 'r' }),
+      takeCommand({ id: 'new' }),
+    ]
+    return JSON.stringify([
+      [...machine.checkpoint()],
+      commands.map((command) => stepsOf(machine, command, context)),
+    ])
+  }
+
+  it('restores the same jobs, leases and counters from any point', () => {
+    for (const isDeleted of [true, false]) {
+      put({ retention_jobs: 1 })
+      const ids = enqueue({ deduplicationId: 'd' }, ...many(5), { delayMs: 1_000 })
+      report('complete', take({ countMax: 3 }))
+      report('fail', take({ countMax: 1 }), { error: 'no paper' })
+      const running = take({ retryId: 'r' })
+      put({ retention_jobs: 2 })
+      report('renew', running)
+      change('cancel-job', ids[4])
+      fixture.pass(1_000)
+      if (isDeleted) fixture.execute({ kind: 'delete-queue', queue })
+      expectCheckpointEquivalence<SchedulerEvent, SchedulerMachine>(create, fixture.events, observe)
+    }
+  })
+
+  it('restores a queue that changes between its slices', () => {
+    put({ retention_jobs: 100 })
+    for (let round = 0; round < 4; round++) {
+      enqueue(...many(1_000, { priority: round % 2 }))
+      report('complete', take({ countMax: 300 }).slice(10))
+    }
+    const { original, replayed } = replayFromCheckpoint<SchedulerEvent, SchedulerMachine>(
+      create,
+      fixture.events,
+      6,
+      1,
+    )
+    expect(observe(replayed) === observe(original)).toBe(true)
+  })
+
+  it('has no new kinds of events until a queue exists', () => {
+    expect([...create().checkpoint()].map(({ kind }) => kind)).toEqual(['token', 'history'])
+  })
+})

@@ -1,0 +1,195 @@
+import { getOrCreate } from '../../../../base/collections.ts'
+import { NO_CHANGE, type ServiceContext } from '../../../../state-machine/service/service-machine.ts'
+import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
+import { ClockJumpDetector } from '../../../../state-machine/timers/clock-jump-detector.ts'
+import { QUEUE_DEFAULTS, type QueueSettings } from '../../queue-settings.ts'
+import { BLOCKED_RETRY_MS, leaseTimer, retryDelayMs } from '../leases/attempts.ts'
+import type { NamedTimers } from '../named-timers.ts'
+import type { SchedulerDecision, SchedulerTimer, Steps } from '../state-transition-result.ts'
+import { holdsDeduplicationId, windowEndMs } from './deduplication.ts'
+import { writeDeadLetters } from './job-dead-letters.ts'
+import { isFinished, isRunning, type Job, jobIdOf } from './job-row.ts'
+import { jobEvents, type Queue, type QueueStore } from './queue-store.ts'
+
+/** The maximum number of jobs that one step visits, which takes about a millisecond. */
+const STEP_JOBS_MAX = 250
+/** The longest time between sweeps of a queue that waits for a time. It limits the effect of a clock step. */
+const SWEEP_INTERVAL_MS_MAX = 10_000
+/** A stored time that is less far in the future is due to normal clock skew between brokers. */
+const CLOCK_SKEW_MS_MAX = 60_000
+const RETAINED_STAGES = ['completed', 'failed', 'cancelled'] as const
+
+/** Precedes the queue name in the name of a dead-letter timer. No schedule name or run ID starts with it. */
+export const DEAD_LETTER_TIMER_PREFIX = '@'
+
+/** The leader's timers for one queue. */
+interface QueueTimers {
+  /** The monotonic time of the next sweep. */
+  sweepAtMs: number
+  /** Set while dead letters are being written. */
+  deadLetterTimerId: number | null
+  readonly clock: ClockJumpDetector
+}
+
+/**
+ * Does the background work of job queues in bounded steps: delays, retention, dead letters, and recovery from
+ * a failover or a clock step. Jobs need no timers of their own, because each stage is sorted by time.
+ */
+export class QueueMaintenance {
+  readonly #queues: QueueStore
+  readonly #wallTimers: NamedTimers
+  readonly #timers = new Map<string, QueueTimers>()
+
+  constructor(queues: QueueStore, wallTimers: NamedTimers) {
+    this.#queues = queues
+    this.#wallTimers = wallTimers
+  }
+
+  /** Returns the timers that start the recovery of each queue on a new leader. */
+  resume(): SchedulerTimer[] {
+    return Array.from(this.#queues.from(), (queue) => recoveryTimer(queue, 0))
+  }
+
+  /** Discards the timers of a queue that is being deleted. */
+  stop(name: string): SchedulerTimer {
+    this.#cancelDeadLetterTimer(this.#timersOf(name))
+    this.#timers.delete(name)
+    return { key: `sweep ${name}`, delayMs: null }
+  }
+
+  /** Records that a queue's sweep timer has fired, so that the next sweep sets it again. */
+  onSweepTimer(name: string): void {
+    const timers = this.#timersOf(name)
+    timers.sweepAtMs = Number.POSITIVE_INFINITY
+    // Blocked dead letters are tried again.
+    this.#cancelDeadLetterTimer(timers)
+  }
+
+  /** Makes due jobs available, applies retention and sets the queue's timers. Call it after every change. */
+  *sweep(name: string, context: ServiceContext): Steps {
+    const queue = this.#queues.get(name)
+    if (queue === undefined) return
+    const timers = this.#timersOf(name)
+    if (timers.clock.check(context) !== null) yield { events: [], timers: [recoveryTimer(queue, 0)] }
+    const { changed, waitMs } = planSweep(queue, context)
+    if (changed.length > 0) yield { events: jobEvents(queue, changed) }
+    const hasDeadLetters = queue.jobs.count('dead-lettering') > 0
+    if (hasDeadLetters) timers.deadLetterTimerId ??= this.#wallTimers.add(0, DEAD_LETTER_TIMER_PREFIX + name)
+    else if (waitMs === Number.POSITIVE_INFINITY) return
+    const delayMs = Math.min(waitMs, hasDeadLetters ? BLOCKED_RETRY_MS : SWEEP_INTERVAL_MS_MAX)
+    if (context.monotonicMs + delayMs >= timers.sweepAtMs) return
+    timers.sweepAtMs = context.monotonicMs + delayMs
+    yield { events: [], timers: [sweepTimer(queue, delayMs)] }
+  }
+
+  /** Handles a dead-letter timer. After any progress, a sweep applies retention and continues. */
+  handleTimer(timerName: string, timerId: number, context: ServiceContext): SchedulerDecision {
+    const queue = this.#queues.get(timerName.slice(DEAD_LETTER_TIMER_PREFIX.length))!
+    const decision = writeDeadLetters(queue, timerId, context)
+    return decision.events.length === 0 ? decision : { ...decision, timers: [sweepTimer(queue, 0)] }
+  }
+
+  /**
+   * Visits the next jobs with a number above `after`. Restarts their leases, and corrects times that a clock
+   * set while it was ahead.
+   */
+  recover(name: string, after: number, { wallMs }: ServiceContext): SchedulerDecision {
+    const queue = this.#queues.get(name)
+    if (queue === undefined) return NO_CHANGE
+    const jobs = queue.jobs.after(after, STEP_JOBS_MAX)
+    const timers = jobs
+      .filter(isRunning)
+      .map(jobIdOf)
+      .map((id) => leaseTimer(name, id, queue.leases.get(id)!))
+    if (jobs.length === STEP_JOBS_MAX) timers.push(recoveryTimer(queue, jobs.at(-1)!.number))
+    const corrected = jobs.flatMap((job) => clampTimes(job, queue.stored.settings, wallMs) ?? [])
+    return { events: jobEvents(queue, corrected), timers }
+  }
+
+  #timersOf(name: string): QueueTimers {
+    return getOrCreate(this.#timers, name, () => ({
+      sweepAtMs: Number.POSITIVE_INFINITY,
+      deadLetterTimerId: null,
+      clock: new ClockJumpDetector(),
+    }))
+  }
+
+  #cancelDeadLetterTimer(timers: QueueTimers): void {
+    if (timers.deadLetterTimerId !== null) this.#wallTimers.cancel(timers.deadLetterTimerId)
+    timers.deadLetterTimerId = null
+  }
+}
+
+/** Returns the next jobs whose delay or retention has ended, and the time until there are more. */
+function planSweep(
+  { jobs, stored: { settings } }: Queue,
+  context: ServiceContext,
+): { changed: Job[]; waitMs: number } {
+  const { wallMs } = context
+  // Unlike the wall clock, this time does not jump forward if one broker's clock is wrong.
+  const expiryMs = context.expiryMs?.() ?? wallMs
+  const {
+    retention_ms: retentionMs = QUEUE_DEFAULTS.retention_ms,
+    retention_jobs: countMax = QUEUE_DEFAULTS.retention_jobs,
+  } = settings
+  const changed: Job[] = []
+  let waitMs = Number.POSITIVE_INFINITY
+  /** Returns the jobs at the front of a stage that have no time left in it. */
+  const overdue = (stage: Job['stage'], leftMsOf: (job: Job) => number) =>
+    jobs.first(stage, STEP_JOBS_MAX - changed.length, (job) => {
+      const leftMs = leftMsOf(job)
+      if (leftMs > 0) waitMs = Math.min(waitMs, leftMs)
+      return leftMs <= 0
+    })
+  for (const job of overdue('delayed', ({ atMs }) => atMs - wallMs))
+    changed.push({ ...job, stage: 'waiting' })
+  for (const stage of RETAINED_STAGES) {
+    let surplus = jobs.count(stage) - countMax
+    for (const job of overdue(stage, ({ atMs }) => (surplus-- > 0 ? 0 : atMs + retentionMs - expiryMs))) {
+      const isNeeded = holdsDeduplicationId(job, settings, wallMs)
+      if (isNeeded) waitMs = Math.min(waitMs, windowEndMs(job, settings) - wallMs)
+      changed.push({ ...job, stage: isNeeded ? 'tombstone' : 'removed', payloadBytes: 0, outcomeBytes: 0 })
+    }
+  }
+  for (const job of overdue('tombstone', (tombstone) => windowEndMs(tombstone, settings) - wallMs))
+    changed.push({ ...job, stage: 'removed' })
+  return { changed, waitMs: changed.length === STEP_JOBS_MAX ? 0 : waitMs }
+}
+
+/**
+ * Returns a job as if its last change had happened now, if that change is dated in the future. Returns null if
+ * its times are plausible.
+ */
+function clampTimes(job: Job, { retry }: QueueSettings, wallMs: number): Job | null {
+  const { stage, attempt, enqueuedMs, atMs } = job
+  const delayMs = attempt === 0 ? atMs - enqueuedMs : retryDelayMs(attempt, retry)
+  const atMsMax = stage === 'delayed' ? wallMs + delayMs : wallMs
+  const aheadMs = Math.max(enqueuedMs - wallMs, stage === 'delayed' || isFinished(job) ? atMs - atMsMax : 0)
+  if (aheadMs <= CLOCK_SKEW_MS_MAX) return null
+  return { ...job, enqueuedMs: Math.min(enqueuedMs, wallMs), atMs: Math.min(atMs, atMsMax) }
+}
+
+/** Timers with the same `queue` field share a turn, so a user cannot get more time with more job queues. */
+function turnOf({ stored }: Queue): string {
+  return `jobs ${stored.owner?.name}`
+}
+
+function sweepTimer(queue: Queue, delayMs: number): SchedulerTimer {
+  const { name } = queue.stored
+  return {
+    key: `sweep ${name}`,
+    delayMs: delayMs || END_OF_ITERATION,
+    queue: turnOf(queue),
+    command: { kind: 'sweep', queue: name },
+  }
+}
+
+function recoveryTimer(queue: Queue, after: number): SchedulerTimer {
+  const { name } = queue.stored
+  return {
+    key: `recover ${name}`,
+    delayMs: END_OF_ITERATION,
+    queue: turnOf(queue),
+    command: { kind: 'recover', queue: name, after },
+  }
+}

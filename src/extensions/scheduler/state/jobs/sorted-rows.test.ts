@@ -1,0 +1,38 @@
+import { expect, it } from 'vitest'
+import { SortedRows } from './sorted-rows.ts'
+
+const KEY_COUNT = 2_003
+
+function rowOf(key: number, value = 0): Buffer {
+  const row = Buffer.alloc(500, value)
+  row.writeUInt16BE(key)
+  return row
+}
+
+const decode = (rows: Buffer, at: number) => [rows.readUInt16BE(at), rows[at + 499]]
+
+it.each([1, 701, KEY_COUNT - 1])(
+  'matches a map while blocks split and merge, with keys %i apart',
+  (stride) => {
+    const rows = new SortedRows(2, 500)
+    const model = new Map<number, number>()
+    for (const [round, keptPercent] of [100, 50, 90, 3, 0, 20].entries()) {
+      for (let index = 0; index < KEY_COUNT; index++) {
+        const key = (index * stride) % KEY_COUNT
+        expect(rows.get(rowOf(key), decode)?.[1]).toBe(model.get(key))
+        if ((key * 37) % 100 < keptPercent) {
+          rows.set(rowOf(key, round))
+          model.set(key, round)
+        } else {
+          rows.delete(rowOf(key))
+          model.delete(key)
+        }
+      }
+      const sorted = [...model].sort(([a], [b]) => a - b)
+      expect(rows.range(rowOf(0), 0, KEY_COUNT, decode)).toEqual(sorted)
+      expect(rows.range(rowOf(300), 1, KEY_COUNT, decode)).toEqual(
+        sorted.filter(([key]) => key >= 300 && key < 512),
+      )
+    }
+  },
+)

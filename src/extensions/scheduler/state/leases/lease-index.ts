@@ -1,0 +1,79 @@
+import { getOrCreate } from '../../../../base/collections.ts'
+
+/** A worker's lease on a job or schedule run. */
+export interface Lease {
+  readonly token: number
+  /** The name that the worker gave itself. */
+  readonly owner: string
+  readonly leaseMs: number
+  /** Identifies the request that took the lease, including its retries. Absent for a run in a topic. */
+  readonly request?: string | undefined
+}
+
+/** The live leases that one request took. */
+interface Grant {
+  /** The token of each lease, by job or run ID. */
+  readonly tokens: Map<string, number>
+  /** The ID by which the request can be withdrawn, until the worker may have received the leases. */
+  takeId: string | null
+}
+
+/** Issues the fencing tokens of all jobs and schedule runs, and indexes their live leases by request. */
+export class LeaseIndex {
+  readonly #grants = new Map<string, Grant>()
+  readonly #withdrawable = new Map<string, Grant>()
+  #lastToken: number
+
+  constructor(tokenFloor: number) {
+    this.#lastToken = tokenFloor
+  }
+
+  /** The highest token so far. Each new token needs an event of its own, so that `tokenFloor` covers it. */
+  get lastToken(): number {
+    return this.#lastToken
+  }
+
+  observeToken(token: number): void {
+    this.#lastToken = Math.max(this.#lastToken, token)
+  }
+
+  add(id: string, { request, token }: Lease): void {
+    if (request === undefined) return
+    getOrCreate(this.#grants, request, () => ({ tokens: new Map(), takeId: null })).tokens.set(id, token)
+  }
+
+  remove(id: string, { request = '' }: Lease): void {
+    const grant = this.#grants.get(request)
+    if (grant === undefined) return
+    grant.tokens.delete(id)
+    if (grant.tokens.size > 0) return
+    this.confirm(request)
+    this.#grants.delete(request)
+  }
+
+  /** Returns the IDs of the jobs and runs that a request still holds. */
+  idsOf(request: string): readonly string[] {
+    return [...(this.#grants.get(request)?.tokens.keys() ?? [])]
+  }
+
+  /** Lets the attempt `takeId` withdraw the leases that it has just taken. A failover cancels this. */
+  allowWithdrawal(request: string, takeId: string): void {
+    this.confirm(request)
+    const grant = this.#grants.get(request)!
+    grant.takeId = takeId
+    this.#withdrawable.set(takeId, grant)
+  }
+
+  /** Prevents the withdrawal of a request's leases, because the worker may be using them. */
+  confirm(request = ''): void {
+    const grant = this.#grants.get(request)
+    if (grant?.takeId == null) return
+    this.#withdrawable.delete(grant.takeId)
+    grant.takeId = null
+  }
+
+  /** Returns the leases to release if the attempt `takeId` is withdrawn. */
+  withdrawableBy(takeId: string): readonly (readonly [id: string, token: number])[] {
+    return [...(this.#withdrawable.get(takeId)?.tokens ?? [])]
+  }
+}

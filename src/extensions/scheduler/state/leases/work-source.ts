@@ -1,0 +1,42 @@
+import type { ServiceContext } from '../../../../state-machine/service/service-machine.ts'
+import type { JobReport, LeasedJob, ReportStatus } from '../jobs/job-commands.ts'
+import type { SchedulerDecision, Steps } from '../state-transition-result.ts'
+import type { Lease } from './lease-index.ts'
+
+/** The maximum size of the payloads that one request leases. Any single payload is smaller. */
+const TAKE_BYTES_MAX = 1024 * 1024
+
+/** How much more work one request may lease. */
+export class Allowance {
+  count: number
+  #bytes = TAKE_BYTES_MAX
+
+  constructor(count: number) {
+    this.count = count
+  }
+
+  /** Deducts one payload, or returns false if it does not fit. */
+  take(bytes: number): boolean {
+    if (this.count === 0 || bytes > this.#bytes) return false
+    this.count--
+    this.#bytes -= bytes
+    return true
+  }
+}
+
+/**
+ * One kind of work that workers lease: jobs or schedule runs. `worker` is the name of a worker queue. The
+ * client is authorized only for that queue, so no method may touch the work of another.
+ */
+export interface WorkSource {
+  hasQueue(worker: string): boolean
+  hasWork(worker: string): boolean
+  /** Leases the next available work. Requires `hasWork`. */
+  lease(worker: string, lease: Lease, allowance: Allowance, context: ServiceContext): Steps<LeasedJob[]>
+  /** Returns leased work for its worker again, or undefined if the worker may no longer see it. */
+  describe(worker: string, id: string, context: ServiceContext): LeasedJob | undefined
+  /** Applies reports in order, and returns one status for each. */
+  report(worker: string, reports: readonly JobReport[], context: ServiceContext): Steps<ReportStatus[]>
+  /** Fails the current attempt, if `token` still holds the lease. */
+  expire(worker: string, id: string, token: number, context: ServiceContext): SchedulerDecision
+}
