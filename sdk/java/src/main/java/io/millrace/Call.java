@@ -14,11 +14,11 @@ import java.util.stream.Stream;
 
 /** One API call: a request, and the rules for repeating it. */
 final class Call {
-  /** What makes it safe to repeat a request that may have reached a broker. */
-  enum Safety {
-    IDEMPOTENT,
-    IDEMPOTENCY_KEY,
-    NONE
+  /** Whether to repeat a request that may have reached a broker. */
+  enum Repeat {
+    FREELY,
+    WITH_KEY,
+    NEVER
   }
 
   private final Transport transport;
@@ -26,7 +26,7 @@ final class Call {
   private final Map<String, String> query = new LinkedHashMap<>();
   final String method;
   String body;
-  Safety safety;
+  Repeat repeat;
   Duration attemptTimeout;
   Duration retryTimeout;
   Duration pollWait = Duration.ZERO;
@@ -42,7 +42,7 @@ final class Call {
     this.transport = transport;
     this.method = method;
     this.path = path.formatted(Arrays.stream(names).map(Call::escape).toArray());
-    safety = method.equals("GET") ? Safety.IDEMPOTENT : Safety.IDEMPOTENCY_KEY;
+    repeat = method.equals("GET") ? Repeat.FREELY : Repeat.WITH_KEY;
     attemptTimeout = transport.requestTimeout;
     retryTimeout = transport.retryTimeout;
   }
@@ -60,8 +60,8 @@ final class Call {
     return this;
   }
 
-  Call safety(Safety safety) {
-    this.safety = safety;
+  Call repeat(Repeat repeat) {
+    this.repeat = repeat;
     return this;
   }
 

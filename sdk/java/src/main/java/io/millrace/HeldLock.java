@@ -79,6 +79,16 @@ public final class HeldLock implements AutoCloseable {
     }
   }
 
+  /** Renews a lock that was granted after a wait, to give its lease a known start. */
+  void confirm() {
+    try {
+      lease.renewed(renewal().send().sentNanos());
+    } catch (MillraceException failure) {
+      Threads.BACKGROUND.execute(this::release);
+      throw failure;
+    }
+  }
+
   /** Starts the renewals, and makes a loss interrupt the current thread. */
   HeldLock hold() {
     lease.attach();
@@ -124,11 +134,11 @@ public final class HeldLock implements AutoCloseable {
   }
 
   /** Has no idempotency key, because a stored response would not extend the lease. */
-  static Call renewal(Transport transport, String name, long token, Duration ttl) {
+  private Call renewal() {
     return transport
         .call("POST", "/v1/locks/%s/renew", name)
         .body(Map.of("token", token))
-        .safety(Call.Safety.IDEMPOTENT)
+        .repeat(Call.Repeat.FREELY)
         .attemptWithin(Lease.renewalTimeout(ttl));
   }
 
@@ -137,7 +147,7 @@ public final class HeldLock implements AutoCloseable {
       return;
     }
     try {
-      lease.renewed(renewal(transport, name, token, ttl).singlePass().send().sentNanos());
+      lease.renewed(renewal().singlePass().send().sentNanos());
       renewalTimer = Threads.schedule(lease.renewal(), this::renew);
     } catch (MillraceException failure) {
       if (failure.isTransient()) {

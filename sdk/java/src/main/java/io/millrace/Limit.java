@@ -4,7 +4,6 @@ package io.millrace;
  * A stored rate limit. A setting that has its default is null.
  *
  * @param window a duration such as {@code 1m}, or a calendar unit such as {@code day}
- * @param counts the statistics, or null in the result of {@link Limits#set}
  */
 public record Limit(
     String name,

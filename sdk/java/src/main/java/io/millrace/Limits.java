@@ -20,8 +20,8 @@ public final class Limits {
   }
 
   /** Creates or replaces a limit. The quota that each key has used still counts. */
-  public Limit set(String name, LimitDefinition definition) {
-    return call("PUT", "/v1/limits/%s", name).body(definition.values).read(Limit.class);
+  public void set(String name, LimitDefinition definition) {
+    call("PUT", "/v1/limits/%s", name).body(definition.values).send();
   }
 
   /** Returns a limit with its statistics. */
@@ -67,11 +67,11 @@ public final class Limits {
     return submit(Map.of("name", name, "key", key, "cost", cost));
   }
 
-  /** Sends no idempotency key, because a key would make each check wait for the disk. */
+  /** An idempotency key would cost a disk write, so a check that fails over can count twice. */
   private Transport.Response submit(Map<String, ?> check) {
     return call("POST", "/v1/limit-checks")
         .body(check)
-        .safety(Call.Safety.NONE)
+        .repeat(Call.Repeat.FREELY)
         .attemptWithin(CHECK_TIMEOUT)
         .retryFor(CHECK_TIMEOUT)
         .singlePass()

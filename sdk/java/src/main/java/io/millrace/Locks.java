@@ -9,7 +9,7 @@ import java.util.stream.Stream;
  * Distributed locks with fencing tokens. You do not create a lock first. Locks are not reentrant.
  */
 public final class Locks {
-  /** The longest wait that the broker accepts with an idempotency key. */
+  /** A longer poll keeps its position among the waiters, but detects a frozen broker later. */
   private static final Duration POLL_WAIT_MAX = Duration.ofSeconds(10);
 
   /** Work that runs under a lock, returns a {@code T} and may throw an {@code E}. */
@@ -39,24 +39,22 @@ public final class Locks {
    */
   public HeldLock acquire(String name, LockOptions options) {
     var deadline = Deadline.after(options.waitTimeout());
-    do {
-      Duration wait = Deadline.min(deadline.remaining().plusNanos(999_999), POLL_WAIT_MAX);
-      var request =
-          CompletableFuture.supplyAsync(
-              () -> request(name, options.waitTimeout(wait)), Threads.BACKGROUND);
+    var backoff = new Backoff();
+    Optional<HeldLock> lock = tryAcquire(name, options);
+    while (lock.isEmpty() && !deadline.hasPassed()) {
       try {
-        Optional<HeldLock> lock = Threads.await(request);
-        if (lock.isPresent()) {
-          return lock.get().hold();
+        lock = poll(name, options, deadline).map(HeldLock::hold);
+      } catch (UnavailableException outage) {
+        Threads.sleep(Deadline.min(backoff.next(), deadline.remaining()));
+        if (deadline.hasPassed()) {
+          throw outage;
         }
-      } catch (CallInterruptedException interrupt) {
-        // The broker does not withdraw a request that has an idempotency key.
-        request.thenAcceptAsync(lock -> lock.ifPresent(HeldLock::release), Threads.BACKGROUND);
-        throw interrupt;
       }
-    } while (!deadline.hasPassed());
-    throw new LockTimeoutException(
-        "lock %s is still held after %d ms".formatted(name, options.waitTimeout().toMillis()));
+    }
+    long waitedMs = options.waitTimeout().toMillis();
+    return lock.orElseThrow(
+        () ->
+            new LockTimeoutException("lock " + name + " is still held after " + waitedMs + " ms"));
   }
 
   /** Acquires a lock only if it is free now. */
@@ -66,10 +64,15 @@ public final class Locks {
 
   /** Acquires a lock only if it is free now. The wait timeout of the options is ignored. */
   public Optional<HeldLock> tryAcquire(String name, LockOptions options) {
+    Call call = acquisition(name, options, Duration.ZERO);
+    var request =
+        CompletableFuture.supplyAsync(() -> request(call, name, options.ttl()), Threads.BACKGROUND);
     try {
-      return Optional.of(acquire(name, options.waitTimeout(Duration.ZERO)));
-    } catch (LockTimeoutException held) {
-      return Optional.empty();
+      return Threads.await(request).map(HeldLock::hold);
+    } catch (CallInterruptedException interrupt) {
+      // The broker does not withdraw a request that has an idempotency key.
+      request.thenAcceptAsync(lock -> lock.ifPresent(HeldLock::release), Threads.BACKGROUND);
+      throw interrupt;
     }
   }
 
@@ -104,22 +107,31 @@ public final class Locks {
     return transport.call("GET", "/v1/locks").list("locks", LockState.class);
   }
 
-  private Optional<HeldLock> request(String name, LockOptions options) {
+  /** Waits without an idempotency key, so that the broker withdraws the request on a disconnect. */
+  private Optional<HeldLock> poll(String name, LockOptions options, Deadline deadline) {
+    Duration wait = Deadline.min(deadline.remaining().plusMillis(1), POLL_WAIT_MAX);
+    return request(
+        acquisition(name, options, wait).repeat(Call.Repeat.NEVER).singlePass(),
+        name,
+        options.ttl());
+  }
+
+  private Call acquisition(String name, LockOptions options, Duration wait) {
+    return transport
+        .call("PUT", "/v1/locks/%s", name)
+        .body(options.waitTimeout(wait).values)
+        .longPoll(wait);
+  }
+
+  private Optional<HeldLock> request(Call call, String name, Duration ttl) {
     // A retry can return a stored response, so the lease counts from the first attempt.
     long sentNanos = System.nanoTime();
     try {
-      long token =
-          transport
-              .call("PUT", "/v1/locks/%s", name)
-              .body(options.values)
-              .longPoll(options.waitTimeout())
-              .read(Grant.class)
-              .token();
-      if (System.nanoTime() - sentNanos > options.ttl().toNanos() / 10) {
-        // After a wait, only a renewal gives the lease a known start.
-        sentNanos = HeldLock.renewal(transport, name, token, options.ttl()).send().sentNanos();
+      var lock = new HeldLock(transport, name, call.read(Grant.class).token(), ttl, sentNanos);
+      if (System.nanoTime() - sentNanos > ttl.toNanos() / 10) {
+        lock.confirm();
       }
-      return Optional.of(new HeldLock(transport, name, token, options.ttl(), sentNanos));
+      return Optional.of(lock);
     } catch (ConflictException heldByAnother) {
       return Optional.empty();
     }

@@ -35,7 +35,9 @@ record Problem(int status, String type, String detail) {
   }
 
   boolean isQuota() {
-    return status == 429 || (type != null && type.contains("too-many"));
+    return status == 429
+        || (type != null && type.contains("too-many"))
+        || ("not-counted".equals(type) && !detail.contains("overflow"));
   }
 
   MillraceException toException() {

@@ -33,6 +33,9 @@ public final class RateLimitFilter implements Filter {
   private static final List<String> HEADERS =
       List.of("RateLimit", "RateLimit-Policy", "Retry-After");
   private static final int KEY_LENGTH_MAX = 256;
+  private static final Duration PROBE_INTERVAL = Duration.ofSeconds(1);
+
+  private record Outage(UnavailableException cause, Throttle probes) {}
 
   private final Limits limits;
   private final String name;
@@ -40,9 +43,9 @@ public final class RateLimitFilter implements Filter {
   private final ToIntFunction<HttpServletRequest> costOf;
   private final boolean failsClosed;
   private final Consumer<MillraceException> onError;
-  private final Throttle probes = new Throttle(Duration.ofSeconds(1));
+
   private final Throttle logs = new Throttle(Duration.ofSeconds(10));
-  private volatile UnavailableException outage;
+  private volatile Outage outage;
 
   private RateLimitFilter(Builder settings) {
     limits = settings.limits;
@@ -95,24 +98,30 @@ public final class RateLimitFilter implements Filter {
     }
   }
 
-  /** Checks the limit and copies its headers. In an outage, only occasional probes wait for it. */
-  private LimitResult check(String key, int cost, HttpServletResponse response) {
-    UnavailableException ongoing = outage;
-    if (ongoing != null && !probes.tryPass()) {
-      throw ongoing;
+  /** Sends a check. In an outage, only occasional probes wait for the brokers. */
+  private Transport.Response send(String key, int cost) {
+    Outage ongoing = outage;
+    if (ongoing != null && !ongoing.probes().tryPass()) {
+      throw ongoing.cause();
     }
-    Transport.Response checked;
+    Outage next = null;
     try {
-      checked = limits.sendCheck(name, key, cost);
-      outage = null;
+      return limits.sendCheck(name, key, cost);
     } catch (UnavailableException failure) {
-      // The first failure may concern only one broker, so the next request probes at once.
+      next = new Outage(failure, new Throttle(PROBE_INTERVAL));
+      // A first failure may concern only one broker, so only a failed probe delays the next one.
       if (ongoing != null) {
-        probes.restart();
+        next.probes().restart();
       }
-      outage = failure;
       throw failure;
+    } finally {
+      outage = next;
     }
+  }
+
+  /** Checks the limit, and copies its headers to the response. */
+  private LimitResult check(String key, int cost, HttpServletResponse response) {
+    Transport.Response checked = send(key, cost);
     LimitResult result = checked.as(LimitResult.class);
     if (result.error() != null) {
       throw new UnavailableException(Problem.local(result.error()));

@@ -82,7 +82,7 @@ final class Transport {
     if (authorization != null) {
       request.header("Authorization", authorization);
     }
-    if (call.safety != Call.Safety.IDEMPOTENCY_KEY) {
+    if (call.repeat != Call.Repeat.WITH_KEY) {
       return sendWithFailover(call, request);
     }
     Slot slot =
@@ -113,7 +113,7 @@ final class Transport {
     for (int attempt = 0; ; attempt++) {
       int index = (firstIndex + attempt) % urls.size();
       String url = urls.get(index);
-      boolean mayRepeat = call.safety != Call.Safety.NONE;
+      boolean mayRepeat = call.repeat != Call.Repeat.NEVER;
       try {
         Response response = exchange(request.uri(URI.create(url + call.target())), timeout);
         int status = response.http().statusCode();

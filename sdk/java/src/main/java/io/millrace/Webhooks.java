@@ -59,7 +59,7 @@ public final class Webhooks {
     return transport
         .call("POST", "/v1/webhooks/%s/test", id)
         .body(Map.of())
-        .safety(Call.Safety.NONE)
+        .repeat(Call.Repeat.NEVER)
         .longPoll(RECEIVER_TIMEOUT_MAX)
         .read(Webhook.TestResult.class);
   }

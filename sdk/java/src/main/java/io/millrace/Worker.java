@@ -162,9 +162,8 @@ public final class Worker extends BackgroundTask {
   private void recoverAbortedPoll(UUID requestId, int jobCount) {
     Thread.interrupted();
     try {
-      accept(
-          api.take(requestId, jobCount, Duration.ZERO).retryFor(CANCEL_GRACE).singlePass().send(),
-          List.of());
+      Call repeat = api.take(requestId, jobCount, Duration.ZERO).attemptWithin(CANCEL_GRACE);
+      accept(repeat.singlePass().send(), List.of());
     } catch (MillraceException unreachable) {
       Millrace.LOG.log(
           Level.DEBUG, "failed to end the last poll; its leases will expire", unreachable);

@@ -106,7 +106,7 @@ record WorkerApi(Transport transport, String queue, String owner, Duration lease
     return transport
         .call("POST", path, queue)
         .body(body)
-        .safety(Call.Safety.IDEMPOTENT)
+        .repeat(Call.Repeat.FREELY)
         .attemptWithin(lease.dividedBy(3));
   }
 }

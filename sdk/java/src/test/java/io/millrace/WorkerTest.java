@@ -1,0 +1,90 @@
+package io.millrace;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+@Timeout(60)
+class WorkerTest {
+  private static final String JOB =
+      "{'results':[{'status':'ok'}],'jobs':[{'id':'1','token':1,'payload':5}]}";
+  private static final String NO_JOB = "{'results':[{'status':'ok'}],'jobs':[]}";
+
+  @AutoClose private final FakeBroker broker = new FakeBroker();
+
+  private <P> Worker startWithJob(Class<P> type, JobHandler<P> handler) throws Exception {
+    Worker worker =
+        broker.client.jobs().worker("emails", type, handler).stopTimeout(Duration.ZERO).start();
+    broker.next().respond(200, JOB);
+    return worker;
+  }
+
+  private JsonNode nextReport(String response) throws Exception {
+    return broker.next().respond(200, response).json().at("/reports/0");
+  }
+
+  @Test
+  void doesNotPassAnInterruptToTheNextJob() throws Exception {
+    startWithJob(
+        Integer.class,
+        job -> {
+          boolean wasInterrupted = Thread.interrupted();
+          Thread.currentThread().interrupt();
+          return wasInterrupted;
+        });
+    for (String response : List.of(JOB, JOB, NO_JOB)) {
+      assertEquals("false", nextReport(response).path("result").asText());
+    }
+  }
+
+  @Test
+  void failsAnAttemptWhosePayloadHasAnotherType() throws Exception {
+    startWithJob(Counter.class, RunningJob::payload);
+    assertTrue(nextReport(NO_JOB).path("error").asText().contains("io.millrace.Counter"));
+  }
+
+  @Test
+  void failsAnAttemptWhoseResultIsRejectedWithoutTakingAnExtraJob() throws Exception {
+    startWithJob(Integer.class, RunningJob::payload);
+    nextReport(NO_JOB.replace("ok", "result-too-large"));
+    JsonNode request = broker.next().respond(200, NO_JOB).json();
+    assertEquals("fail", request.at("/reports/0/action").asText());
+    assertFalse(request.has("take"));
+  }
+
+  @Test
+  void letsTheJvmExitAlthoughAHandlerIgnoresInterrupts() throws Exception {
+    var handlerThread = new CompletableFuture<Thread>();
+    var result = new CompletableFuture<String>();
+    Worker worker =
+        startWithJob(
+            Integer.class,
+            job -> {
+              handlerThread.complete(Thread.currentThread());
+              return result.join();
+            });
+    assertTrue(handlerThread.get().isDaemon());
+    worker.stop();
+    assertEquals("release", nextReport(NO_JOB).path("action").asText());
+    worker.thread.join();
+    result.complete("late");
+  }
+
+  @Test
+  void releasesTheJobsOfAnAbortedPoll() throws Exception {
+    Worker worker = broker.client.jobs().worker("emails", Json.class, job -> null).start();
+    JsonNode requestId = broker.next().json().get("request_id");
+    worker.stop();
+    assertEquals(requestId, broker.next().respond(200, JOB).json().get("request_id"));
+    assertEquals("release", nextReport(NO_JOB).path("action").asText());
+    worker.await();
+  }
+}

@@ -1,0 +1,305 @@
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.cfg.EnumFeature;
+import com.fasterxml.jackson.databind.json.JsonMapper;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
+import io.millrace.BackgroundTask;
+import io.millrace.HeldLock;
+import io.millrace.JobState;
+import io.millrace.LimitDefinition;
+import io.millrace.LimitResult;
+import io.millrace.LockOptions;
+import io.millrace.Millrace;
+import io.millrace.MillraceException;
+import io.millrace.NewJob;
+import io.millrace.NonRetryableException;
+import io.millrace.QueueSettings;
+import io.millrace.RateLimitFilter;
+import io.millrace.Replay;
+import io.millrace.RunningJob;
+import io.millrace.ScheduleDefinition;
+import io.millrace.WebhookDefinition;
+import io.millrace.Worker;
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.io.PrintStream;
+import java.io.UncheckedIOException;
+import java.net.InetSocketAddress;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.stream.Stream;
+import org.eclipse.jetty.ee10.servlet.ServletContextHandler;
+import org.eclipse.jetty.server.Server;
+
+/** Lets the shared scenarios call the Java SDK. README.md describes the protocol. */
+public final class Driver {
+  private static final ObjectMapper JSON =
+      JsonMapper.builder()
+          .addModule(new JavaTimeModule())
+          .enable(EnumFeature.WRITE_ENUMS_TO_LOWERCASE)
+          .build();
+  private static final PrintStream OUTPUT = new PrintStream(System.out, true, UTF_8);
+  private static final Map<Integer, Millrace> CLIENTS = new ConcurrentHashMap<>();
+  private static final Map<Integer, CompletableFuture<BackgroundTask>> TASKS =
+      new ConcurrentHashMap<>();
+  private static final Map<Integer, CompletableFuture<JsonNode>> FINISHES =
+      new ConcurrentHashMap<>();
+  private static final AtomicInteger WORK_COUNT = new AtomicInteger();
+
+  private final JsonNode request;
+  private final Millrace client;
+  private final String name;
+
+  private Driver(JsonNode request) {
+    this.request = request;
+    client = CLIENTS.get(number("client"));
+    name = text("name");
+  }
+
+  public static void main(String[] arguments) throws IOException {
+    var input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
+    for (String line = input.readLine(); line != null; line = input.readLine()) {
+      new Thread(new Driver(JSON.readTree(line))::respond).start();
+    }
+    System.exit(0);
+  }
+
+  private void respond() {
+    try {
+      Object result = dispatch();
+      emit(object().putPOJO("result", result instanceof Stream<?> items ? items.toList() : result));
+    } catch (Exception failure) {
+      emit(object().set("error", describe(failure)));
+    }
+  }
+
+  private Object dispatch() throws Exception {
+    String namespace = text("namespace");
+    String queue = text("queue");
+    return switch (text("op")) {
+      case "connect" -> run(this::connect);
+      case "close" -> run(client::close);
+      case "stop" -> run(task(number("target")).join()::stop);
+      case "finish" -> FINISHES.get(number("work")).complete(request);
+      case "serve" -> serve();
+      case "limits.set" -> run(() -> client.limits().set(name, limitDefinition()));
+      case "limits.get" -> client.limits().get(name);
+      case "limits.list" -> client.limits().list();
+      case "limits.delete" -> run(() -> client.limits().delete(name));
+      case "limits.check" -> check();
+      case "limits.release" -> run(() -> client.limits().release(name, text("key"), text("lease")));
+      case "counters.increment" ->
+          "" + client.counters().increment(namespace, name, Long.parseLong(text("by")));
+      case "counters.get" -> "" + client.counters().get(namespace, name);
+      case "counters.reset" -> "" + client.counters().reset(namespace, name);
+      case "counters.delete" -> client.counters().delete(namespace, name);
+      case "counters.list" -> client.counters().list(namespace);
+      case "locks.get" -> client.locks().get(name);
+      case "locks.list" -> client.locks().list();
+      case "locks.try" -> client.locks().tryAcquire(name).map(lock -> run(lock::close)).isPresent();
+      case "locks.hold" -> client.locks().withLock(name, lockOptions(), this::hold);
+      case "locks.elect" -> await(client.locks().elect(name, lockOptions(), this::hold));
+      case "queues.set" -> client.queues().set(name, queueSettings());
+      case "queues.get" -> client.queues().get(name);
+      case "queues.list" -> client.queues().list();
+      case "queues.delete" -> run(() -> client.queues().delete(name));
+      case "jobs.enqueue" -> client.jobs().enqueue(queue, newJob());
+      case "jobs.enqueue_many" ->
+          client.jobs().enqueueMany(queue, request.get("payloads").valueStream().toList());
+      case "jobs.get" -> client.jobs().get(queue, text("job"));
+      case "jobs.wait_for" -> client.jobs().waitFor(queue, text("job"), Duration.ofHours(1));
+      case "jobs.cancel" -> client.jobs().cancel(queue, text("job"));
+      case "jobs.retry" -> client.jobs().retry(queue, text("job"));
+      case "jobs.list" ->
+          client.jobs().list(queue, JobState.valueOf(text("state").toUpperCase(Locale.ROOT)));
+      case "jobs.work" -> await(startWorker());
+      case "schedules.set" ->
+          client
+              .schedules()
+              .set(name, ScheduleDefinition.of(text("pattern")).queue(queue).value(text("value")));
+      case "schedules.get" -> client.schedules().get(name);
+      case "schedules.list" -> client.schedules().list();
+      case "schedules.delete" -> run(() -> client.schedules().delete(name));
+      case "schedules.pause" -> client.schedules().pause(name);
+      case "schedules.resume" -> client.schedules().resume(name);
+      case "schedules.trigger" -> client.schedules().trigger(name);
+      case "schedules.runs" -> client.schedules().runs(name);
+      case "webhooks.set" ->
+          client.webhooks().set(name, WebhookDefinition.of(text("url"), texts("topics")));
+      case "webhooks.get" -> client.webhooks().get(name);
+      case "webhooks.list" -> client.webhooks().list();
+      case "webhooks.delete" -> run(() -> client.webhooks().delete(name));
+      case "webhooks.pause" -> client.webhooks().pause(name);
+      case "webhooks.resume" -> client.webhooks().resume(name);
+      case "webhooks.test" -> client.webhooks().test(name);
+      case "webhooks.attempts" -> client.webhooks().attempts(name);
+      case "webhooks.replay" -> client.webhooks().replay(name, Replay.since(Instant.EPOCH));
+      default -> throw new IllegalArgumentException("unknown op " + text("op"));
+    };
+  }
+
+  private void connect() {
+    var builder = Millrace.builder().urls(texts("urls"));
+    optional("token").ifPresent(builder::token);
+    optional("username").ifPresent(username -> builder.login(username, text("password")));
+    optional("ca_file").map(Path::of).ifPresent(builder::caCertificate);
+    optional("cert_file")
+        .ifPresent(file -> builder.clientCertificate(Path.of(file), Path.of(text("key_file"))));
+    duration("request_timeout_ms").ifPresent(builder::requestTimeout);
+    duration("retry_timeout_ms").ifPresent(builder::retryTimeout);
+    CLIENTS.put(number("id"), builder.build());
+  }
+
+  private LimitDefinition limitDefinition() {
+    return duration("window_ms")
+        .map(window -> LimitDefinition.of(number("limit"), window))
+        .orElse(LimitDefinition.concurrency(number("limit"), Duration.ofMinutes(1)));
+  }
+
+  private Object check() {
+    LimitResult result = client.limits().check(name, text("key"), request.path("cost").asInt(1));
+    ObjectNode fields = JSON.valueToTree(result);
+    return fields.put(
+        "retry_after_ms", result.retryAfter() == null ? null : result.retryAfter().toMillis());
+  }
+
+  private LockOptions lockOptions() {
+    var options = LockOptions.defaults().owner(text("owner"));
+    options = duration("ttl_ms").map(options::ttl).orElse(options);
+    return duration("wait_ms").map(options::waitTimeout).orElse(options);
+  }
+
+  private QueueSettings queueSettings() {
+    var settings = QueueSettings.defaults();
+    settings = optional("attempts").map(Integer::valueOf).map(settings::attempts).orElse(settings);
+    return duration("retry_delay_ms").map(settings::retryDelay).orElse(settings);
+  }
+
+  private NewJob newJob() {
+    var job = NewJob.of(request.get("payload"));
+    job = duration("delay_ms").map(job::delay).orElse(job);
+    job = optional("priority").map(Integer::valueOf).map(job::priority).orElse(job);
+    return optional("deduplication_id").map(job::deduplicationId).orElse(job);
+  }
+
+  private Worker startWorker() {
+    var builder = client.jobs().worker(text("queue"), JsonNode.class, this::handle);
+    optional("concurrency").map(Integer::valueOf).ifPresent(builder::concurrency);
+    duration("lease_ms").ifPresent(builder::lease);
+    duration("stop_timeout_ms").ifPresent(builder::stopTimeout);
+    return builder.start();
+  }
+
+  private Object await(BackgroundTask started) {
+    task(number("id")).complete(started);
+    return run(started::await);
+  }
+
+  private Object handle(RunningJob<JsonNode> job) throws Exception {
+    return work(
+        object()
+            .put("token", job.token())
+            .put("job", job.id())
+            .put("attempt", job.attempt())
+            .put("schedule_id", job.scheduleId().orElse(null))
+            .set("payload", job.payload()));
+  }
+
+  private Object hold(HeldLock lock) throws Exception {
+    return work(object().put("token", lock.token()));
+  }
+
+  private Object work(ObjectNode details) throws Exception {
+    int work = WORK_COUNT.incrementAndGet();
+    FINISHES.put(work, new CompletableFuture<>());
+    emit(details.put("event", "started").put("work", work));
+    try {
+      JsonNode finish = FINISHES.get(work).get();
+      return switch (finish.path("throw").asText()) {
+        case "retryable" -> throw new IOException("boom");
+        case "non-retryable" -> throw new NonRetryableException("boom");
+        default -> finish.has("unserializable") ? new Object() : finish.get("result");
+      };
+    } catch (InterruptedException cancelled) {
+      emit(object().put("event", "cancelled").put("work", work));
+      throw cancelled;
+    }
+  }
+
+  private Object serve() throws Exception {
+    var filter =
+        RateLimitFilter.builder(client.limits(), text("limit"))
+            .onError(failure -> emit(describe(failure).put("event", "error")));
+    optional("fail_closed").map(Boolean::valueOf).ifPresent(filter::failClosed);
+    optional("cost").map(Integer::valueOf).ifPresent(cost -> filter.cost(http -> cost));
+    optional("key_header").ifPresent(header -> filter.key(http -> http.getHeader(header)));
+    var context = new ServletContextHandler();
+    context.addFilter(filter.build(), "/*", null);
+    context.addFilter((http, response, chain) -> response.getWriter().print("ok"), "/*", null);
+    var server = new Server(new InetSocketAddress("127.0.0.1", 0));
+    server.setHandler(context);
+    server.start();
+    return Map.of("port", server.getURI().getPort());
+  }
+
+  private void emit(ObjectNode message) {
+    try {
+      OUTPUT.println(JSON.writeValueAsString(message.put("id", number("id"))));
+    } catch (IOException failure) {
+      throw new UncheckedIOException(failure);
+    }
+  }
+
+  private int number(String field) {
+    return request.path(field).asInt();
+  }
+
+  private String text(String field) {
+    return request.path(field).textValue();
+  }
+
+  private String[] texts(String field) {
+    return JSON.convertValue(request.get(field), String[].class);
+  }
+
+  private Optional<String> optional(String field) {
+    return request.optional(field).map(JsonNode::asText);
+  }
+
+  private Optional<Duration> duration(String field) {
+    return optional(field).map(Long::valueOf).map(Duration::ofMillis);
+  }
+
+  private static ObjectNode describe(Exception failure) {
+    String kind = failure.getClass().getSimpleName().replace("Exception", "");
+    ObjectNode error = object().put("kind", kind).put("message", failure.getMessage());
+    if (failure instanceof MillraceException typed && typed.status() != 0) {
+      error.put("status", typed.status()).put("type", typed.type());
+    }
+    return error;
+  }
+
+  private static CompletableFuture<BackgroundTask> task(int id) {
+    return TASKS.computeIfAbsent(id, absent -> new CompletableFuture<>());
+  }
+
+  private static ObjectNode object() {
+    return JSON.createObjectNode();
+  }
+
+  private static boolean run(Runnable action) {
+    action.run();
+    return true;
+  }
+}
