@@ -168,6 +168,12 @@ def lost_before_release(name: str) -> LockLostError:
     return LockLostError(f"lock {name} was lost: the broker had already ended the lease", 409, "lock-lost")
 
 
+def _cancellation_count(task: asyncio.Task[object]) -> int:
+    if sys.version_info >= (3, 11):
+        return task.cancelling()
+    return 0
+
+
 class AsyncLocks(Service):
     """Distributed locks with leases and fencing tokens. Locks are not reentrant."""
 
@@ -188,7 +194,7 @@ class AsyncLocks(Service):
             nonlocal was_interrupted
             was_interrupted = task.cancel()
 
-        earlier_cancellations = task.cancelling() if sys.version_info >= (3, 11) else 0
+        earlier_cancellations = _cancellation_count(task)
         acquisition = Acquisition(self._transport, name, **options)
         try:
             lock = await acquisition.acquire(timeout, interrupt)
@@ -196,8 +202,7 @@ class AsyncLocks(Service):
                 yield lock
             except asyncio.CancelledError:
                 # As in asyncio.timeout, a cancellation from outside takes precedence over ours.
-                cancellations = task.cancelling() if sys.version_info >= (3, 11) else 1
-                if not was_interrupted or cancellations > earlier_cancellations + 1:
+                if not was_interrupted or _cancellation_count(task) > earlier_cancellations + 1:
                     raise
             lock.check()
         finally:

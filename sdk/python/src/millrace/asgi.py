@@ -21,7 +21,7 @@ Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 
-_KEY_BYTES_MAX = 256
+_KEY_UTF16_UNITS_MAX = 256
 _OUTAGE_PAUSE_SECONDS = 1
 _LOG_INTERVAL_SECONDS = 10
 
@@ -36,7 +36,7 @@ class RateLimitMiddleware:
 
     Args:
         limit: The name of an existing limit. A concurrency limit's slot is freed after the response.
-        key: Returns the key to charge. If it returns None or "", the key is the client's address.
+        key: Returns the key to charge. If it returns None, the key is the client's address.
         cost: The units to consume, or a function that returns them.
         skip: Returns True for requests that are not limited, such as health checks.
         fail_closed: If a check fails, respond with status 503 instead of allowing the request.
@@ -74,7 +74,8 @@ class RateLimitMiddleware:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http" or self._skip(scope):
             return await self.app(scope, receive, send)
-        key = _shorten(self._key(scope) or client_address(scope))
+        key = self._key(scope)
+        key = _shorten(client_address(scope) if key is None else key)
         check = await self._try_check(key, self._cost(scope) if callable(self._cost) else self._cost)
         if check is None:
             if self._fail_closed:
@@ -130,8 +131,10 @@ class RateLimitMiddleware:
 
 
 def _shorten(key: str) -> str:
-    data = key.encode(errors="backslashreplace")
-    return data.decode() if len(data) <= _KEY_BYTES_MAX else hashlib.sha256(data).hexdigest()
+    """Hashes a long key as the other SDKs do, so that applications in all languages share its quota."""
+    if len(key.encode("utf-16-le", "surrogatepass")) <= 2 * _KEY_UTF16_UNITS_MAX:
+        return key
+    return hashlib.sha256(key.encode(errors="surrogatepass")).hexdigest()
 
 
 def _with_headers(send: Send, headers: Mapping[str, str]) -> Send:
