@@ -24,6 +24,7 @@ import { countersSuite } from './suites/counters.ts'
 import { delayedSuite } from './suites/delayed-records.ts'
 import { groupsSuite } from './suites/groups.ts'
 import { limitSuite } from './suites/hardware-ceiling.ts'
+import { jobsSuite } from './suites/jobs.ts'
 import { latencySuite } from './suites/latency.ts'
 import { locksSuite } from './suites/locks.ts'
 import { middlewareSuite } from './suites/middleware.ts'
@@ -70,6 +71,7 @@ const SUITES: readonly Suite[] = [
   delayedSuite,
   webhooksSuite,
   schedulesSuite,
+  jobsSuite,
   clusterSuite,
   movesSuite,
   securitySuite,
