@@ -89,7 +89,10 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
   },
 
   'limits.set': ({ limits }, { name, limit, window_ms }) =>
-    limits.set(name, window_ms ? { limit, window: `${window_ms}ms` } : { limit, algorithm: 'concurrency' }),
+    limits.set(
+      name,
+      window_ms ? { limit, window: `${window_ms}ms` } : { limit, algorithm: 'concurrency', lease: '1h' },
+    ),
   'limits.get': ({ limits }, { name }) => limits.get(name),
   'limits.list': ({ limits }) => all(limits.list()),
   'limits.delete': ({ limits }, { name }) => limits.delete(name),

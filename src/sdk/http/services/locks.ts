@@ -31,6 +31,9 @@ interface ElectionOptions extends Omit<AcquireOptions, 'waitMs'> {
 
 type LockedWork<Result> = (lock: Omit<AcquiredLock, 'release'>) => Result | Promise<Result>
 
+/** How long a release is retried: long enough for a failover. After that, the lock is left to expire. */
+const RELEASE_MS_MAX = 5_000
+
 /** Distributed locks and leader election. A lock does not have to be created first. */
 export class Locks {
   readonly #transport: Transport
@@ -146,7 +149,7 @@ export class Locks {
           'delete',
           '/v1/locks/{name}',
           { path, query: { token } },
-          { isUrgent: true, attemptTimeoutMs },
+          { attemptTimeoutMs, retryTimeoutMs: Math.min(ttlMs / 2, RELEASE_MS_MAX) },
         ),
     }
   }

@@ -22,7 +22,7 @@ export type Outcome =
   | { readonly error: Error; readonly wasSent: boolean }
 
 /** Matches the Node.js and OpenSSL error codes of TLS failures that a retry cannot fix. */
-const TLS_ERROR_CODE = /CERT|^ERR_SSL_|^UNABLE_TO_|^INVALID_(CA|PURPOSE)$/
+const TLS_ERROR_CODE = /CERT|_CA$|^UNABLE_TO_|^INVALID_PURPOSE|^ERR_SSL_.*(HANDSHAKE|VERSION|PACKET_LENGTH)/
 
 /** The keep-alive connections to one broker. A connection carries one request at a time. */
 export class Endpoint {
