@@ -36,7 +36,7 @@ export const serviceOptions = {
   ),
   'service.memory.bytes': long(
     '566231040',
-    'Memory for the state of all built-in services (rate limits, counters, schedules, delayed records, webhooks and locks) in the whole cluster. One broker holds all of it after a failover, so use the same value on every broker. When it is used up, new state is rejected; existing state still loads and can be deleted. The default fits a broker with 1 GiB of memory.',
+    'Memory for the state of all built-in services (rate limits, counters, schedules, jobs, delayed records, webhooks and locks) in the whole cluster. One broker holds all of it after a failover, so use the same value on every broker. When it is used up, new state is rejected; existing state still loads and can be deleted. The default fits a broker with 1 GiB of memory, or 1.25 GiB if the job queues fill up too.',
     { isMillraceOnly: true, min: 1_048_576, dynamic: true },
   ),
   'service.storage.bytes': long(
@@ -61,7 +61,7 @@ export const serviceOptions = {
   ),
   'service.memory.per.resource.percent': int(
     '80',
-    'Percentage that one counter namespace, delay topic, rate limit domain or rate limit may take of the service memory that is available to it.',
+    'Percentage that one counter namespace, delay topic, job queue, rate limit domain or rate limit may take of the service memory that is available to it.',
     { isMillraceOnly: true, min: 1, max: 100, dynamic: true },
   ),
 }

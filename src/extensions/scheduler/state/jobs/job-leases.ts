@@ -47,7 +47,7 @@ class Changes {
 export class JobLeases implements WorkSource {
   readonly #queues: QueueStore
   readonly #index: LeaseIndex
-  /** What has happened since this broker became the leader. */
+  /** The outcomes of attempts since this broker became the leader. */
   readonly counts = { completedJobs: 0, failedJobs: 0, retriedJobs: 0, expiredJobs: 0 }
 
   constructor(queues: QueueStore, index: LeaseIndex) {

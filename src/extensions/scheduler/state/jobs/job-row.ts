@@ -68,6 +68,7 @@ const AT = {
 export const ROW_BYTES = 62
 export const TAG_COUNT = 2 ** 24
 
+/** Decodes the row at the position `at`. The result does not refer to `rows`. */
 export function decodeJob(rows: Buffer, at: number): Job {
   const hash = rows.readInt32BE(at + AT.hash)
   return {
@@ -87,6 +88,7 @@ export function decodeJob(rows: Buffer, at: number): Job {
   }
 }
 
+/** Encodes jobs as consecutive rows. Times are rounded down to whole milliseconds. */
 export function encodeJobs(jobs: readonly Job[]): Buffer {
   const rows = Buffer.allocUnsafe(jobs.length * ROW_BYTES)
   let at = 0

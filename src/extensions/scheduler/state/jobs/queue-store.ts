@@ -15,7 +15,7 @@ export const JOB_BYTES = 92
 /** The additional memory of a running job: its lease and timer. */
 export const LEASE_BYTES = 1_500
 /** The estimated memory of an empty queue, excluding strings. */
-const QUEUE_BYTES = 4_000
+const QUEUE_BYTES = 5_000
 /** Job numbers are given to queues in ranges of this size, so that a number alone identifies the queue. */
 const RANGE_SIZE = 2 ** 16
 const CHECKPOINT_EVENT_JOBS = 500

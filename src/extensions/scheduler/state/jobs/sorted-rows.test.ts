@@ -4,17 +4,17 @@ import { SortedRows } from './sorted-rows.ts'
 const KEY_COUNT = 2_003
 
 function rowOf(key: number, value = 0): Buffer {
-  const row = Buffer.alloc(500, value)
+  const row = Buffer.alloc(250, value)
   row.writeUInt16BE(key)
   return row
 }
 
-const decode = (rows: Buffer, at: number) => [rows.readUInt16BE(at), rows[at + 499]]
+const decode = (rows: Buffer, at: number) => [rows.readUInt16BE(at), rows[at + 249]]
 
 it.each([1, 701, KEY_COUNT - 1])(
   'matches a map while blocks split and merge, with keys %i apart',
   (stride) => {
-    const rows = new SortedRows(2, 500)
+    const rows = new SortedRows(2, 250)
     const model = new Map<number, number>()
     for (const [round, keptPercent] of [100, 50, 90, 3, 0, 20].entries()) {
       for (let index = 0; index < KEY_COUNT; index++) {

@@ -1,9 +1,13 @@
-/** The maximum size of a block. It bounds the bytes that one change moves. */
-const BLOCK_BYTES_MAX = 32 * 1024
-/** The unused space of a block after it is resized, as a fraction of its rows. It may grow to twice as much. */
-const SLACK = 1 / 32
-/** The unused rows that a small block may have, so that it is not resized at every change. */
-const SLACK_ROWS_MIN = 4
+const BLOCK_BYTES_MAX = 8 * 1024
+/** A sole block grows and shrinks with its rows, but not below this size. */
+const BLOCK_BYTES_MIN = 256
+/** The number of adjacent blocks that share their rows before one is added or removed, as in a B*-tree. */
+const WINDOW_BLOCKS = 12
+/** How full blocks may be after they have shared their rows. They are then at least 11/12 of this full. */
+const FILL_MAX = 0.97
+
+/** Holds the rows of a window while they are redistributed. */
+const SCRATCH = Buffer.allocUnsafeSlow(WINDOW_BLOCKS * BLOCK_BYTES_MAX)
 
 interface Block {
   bytes: Buffer
@@ -14,17 +18,18 @@ interface Block {
 /**
  * A sorted table of fixed-size binary rows, each of which starts with a unique key. Rows are packed into
  * blocks like the leaves of a B-tree, so there is no object per row, no pause to grow or rehash, and memory
- * shrinks as rows are deleted.
+ * shrinks as rows are deleted. Blocks have one size, because reallocating them doubled the resident memory.
  */
 export class SortedRows {
   readonly #keyBytes: number
   readonly #rowBytes: number
   /** The blocks in key order. Only a sole block can be empty. */
-  readonly #blocks: Block[] = [{ bytes: Buffer.alloc(0), end: 0 }]
+  readonly #blocks: Block[] = [{ bytes: Buffer.allocUnsafeSlow(BLOCK_BYTES_MIN), end: 0 }]
   /** The block and the position in it that `#seek` found. */
   #index = 0
   #position = 0
 
+  /** A row may have up to 256 bytes. */
   constructor(keyBytes: number, rowBytes = keyBytes) {
     this.#keyBytes = keyBytes
     this.#rowBytes = rowBytes
@@ -64,14 +69,13 @@ export class SortedRows {
   /** Adds a copy of a row, or replaces the row that has its key. */
   set(row: Buffer): void {
     const exists = this.#seek(row)
+    if (!exists) this.#makeSpace(row)
     const block = this.#blocks[this.#index]!
     if (!exists) {
-      if (block.end === block.bytes.length) this.#resize(block)
       block.bytes.copyWithin(this.#position + this.#rowBytes, this.#position, block.end)
       block.end += this.#rowBytes
     }
     block.bytes.set(row, this.#position)
-    if (block.end > BLOCK_BYTES_MAX) this.#split(this.#index)
   }
 
   /** Removes the row with this key, if there is one. */
@@ -80,8 +84,9 @@ export class SortedRows {
     const block = this.#blocks[this.#index]!
     block.bytes.copyWithin(this.#position, this.#position + this.#rowBytes, block.end)
     block.end -= this.#rowBytes
-    if (block.end < BLOCK_BYTES_MAX / 4 && this.#blocks.length > 1) this.#merge(Math.max(0, this.#index - 1))
-    else if (block.bytes.length - block.end > 2 * this.#slackBytes(block)) this.#resize(block)
+    if (this.#blocks.length > 1) this.#redistribute(block.end === 0)
+    else if (block.bytes.length > Math.max(BLOCK_BYTES_MIN, 4 * block.end))
+      resize(block, block.bytes.length / 2)
   }
 
   /** Finds where a key is or belongs, and returns whether it exists. */
@@ -104,34 +109,49 @@ export class SortedRows {
     return this.#position < end && compare(bytes, this.#position, key, this.#keyBytes) === 0
   }
 
-  #split(index: number): void {
-    const first = this.#blocks[index]!
-    const middle = Math.floor(first.end / this.#rowBytes / 2) * this.#rowBytes
-    const second = { bytes: first.bytes.subarray(middle), end: first.end - middle }
-    first.end = middle
-    this.#resize(first)
-    this.#resize(second)
-    this.#blocks.splice(index + 1, 0, second)
+  /** Ensures that a new row fits where `#seek` points, which may then be in another block. */
+  #makeSpace(row: Buffer): void {
+    const block = this.#blocks[this.#index]!
+    if (block.end + this.#rowBytes <= block.bytes.length) return
+    if (block.bytes.length < BLOCK_BYTES_MAX) resize(block, 2 * block.bytes.length)
+    else if (block === this.#blocks.at(-1) && this.#position === block.end) {
+      // Ascending keys leave full blocks behind.
+      this.#index = this.#blocks.push(emptyBlock()) - 1
+      this.#position = 0
+    } else {
+      this.#redistribute(true)
+      this.#seek(row)
+    }
   }
 
-  /** Joins a block and its successor. */
-  #merge(index: number): void {
-    const first = this.#blocks[index]!
-    const second = this.#blocks.splice(index + 1, 1)[0]!
-    this.#resize(first, second.end)
-    first.end += second.bytes.copy(first.bytes, first.end, 0, second.end)
-    if (first.end > BLOCK_BYTES_MAX) this.#split(index)
+  /** Spreads the rows around the current block evenly, if that frees a block or `isRequired` is set. */
+  #redistribute(isRequired: boolean): void {
+    const blocks = this.#blocks
+    const first = Math.max(0, Math.min(this.#index - WINDOW_BLOCKS / 2, blocks.length - WINDOW_BLOCKS))
+    const oldCount = Math.min(WINDOW_BLOCKS, blocks.length)
+    let rowCount = 0
+    for (let index = first; index < first + oldCount; index++) rowCount += blocks[index]!.end / this.#rowBytes
+    const count = Math.ceil(rowCount / Math.floor(Math.floor(BLOCK_BYTES_MAX / this.#rowBytes) * FILL_MAX))
+    if (count >= oldCount && !isRequired) return
+    let position = 0
+    for (const { bytes, end } of blocks.slice(first, first + oldCount))
+      position += bytes.copy(SCRATCH, position, 0, end)
+    if (count > oldCount) blocks.splice(first, 0, emptyBlock())
+    else blocks.splice(first, oldCount - count)
+    const startOf = (index: number) => Math.floor((rowCount * index) / count) * this.#rowBytes
+    for (const [index, block] of blocks.slice(first, first + count).entries())
+      block.end = SCRATCH.copy(block.bytes, 0, startOf(index), startOf(index + 1))
   }
+}
 
-  #resize(block: Block, spareBytes = this.#slackBytes(block)): void {
-    const bytes = Buffer.allocUnsafeSlow(block.end + spareBytes)
-    block.bytes.copy(bytes, 0, 0, block.end)
-    block.bytes = bytes
-  }
+function emptyBlock(): Block {
+  return { bytes: Buffer.allocUnsafeSlow(BLOCK_BYTES_MAX), end: 0 }
+}
 
-  #slackBytes({ end }: Block): number {
-    return Math.max(SLACK_ROWS_MIN, Math.floor((end / this.#rowBytes) * SLACK)) * this.#rowBytes
-  }
+function resize(block: Block, byteLength: number): void {
+  const bytes = Buffer.allocUnsafeSlow(byteLength)
+  block.bytes.copy(bytes, 0, 0, block.end)
+  block.bytes = bytes
 }
 
 /** Compares `length` bytes. For short keys, this is several times faster than `Buffer.compare`. */
