@@ -26,20 +26,20 @@ public final class App {
     Runtime.getRuntime().addShutdownHook(new Thread(millrace::close));
 
     millrace.limits().set("signups", LimitDefinition.of(5, Duration.ofMinutes(1)));
-    millrace.queues().set("emails");
+    millrace.queues().set("welcome");
 
     var context = new ServletContextHandler();
     var rateLimit = RateLimitFilter.builder(millrace.limits(), "signups").build();
-    context.addFilter(rateLimit, "/signup", EnumSet.of(DispatcherType.REQUEST));
-    context.addServlet(signupServlet(millrace), "/signup");
+    context.addFilter(rateLimit, "/signups", EnumSet.of(DispatcherType.REQUEST));
+    context.addServlet(signupServlet(millrace), "/signups");
 
-    int port = Integer.parseInt(System.getenv().getOrDefault("PORT", "3000"));
+    int port = Integer.parseInt(System.getenv().getOrDefault("PORT", "8000"));
     var server = new Server(new InetSocketAddress("127.0.0.1", port));
     server.setHandler(context);
     server.start();
     System.out.println("listening on http://127.0.0.1:" + server.getURI().getPort());
 
-    try (var worker = millrace.jobs().worker("emails", Email.class, App::send).start()) {
+    try (var worker = millrace.jobs().worker("welcome", Email.class, App::send).start()) {
       worker.await();
     } finally {
       server.stop();
@@ -51,8 +51,8 @@ public final class App {
       @Override
       protected void doPost(HttpServletRequest request, HttpServletResponse response)
           throws IOException {
-        String to = Objects.requireNonNullElse(request.getParameter("email"), "ann@example.com");
-        var job = millrace.jobs().enqueue("emails", new Email(to));
+        String to = Objects.requireNonNullElse(request.getParameter("name"), "ann");
+        var job = millrace.jobs().enqueue("welcome", new Email(to));
         response.setStatus(202);
         response.setContentType("application/json");
         response.getWriter().printf("{\"id\":\"%s\"}%n", job.id());
