@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, describe } from 'vitest'
 import { JVM_FAST_START_FLAGS } from '../support/clients/client-generator.ts'
@@ -6,7 +6,9 @@ import { findJava } from '../support/clients/external-clients.ts'
 import { run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
+import { describeExamples } from './describe-examples.ts'
 import { describeScenarios } from './describe-scenarios.ts'
+import type { Command } from './driver.ts'
 
 const java = findJava()
 const SDK = join(packageRoot, 'sdk/java')
@@ -17,6 +19,7 @@ const BUILD_OPTIONS = {
 
 describe.skipIf(java.missing)(`the Java SDK, with ${java.title}`, () => {
   let classPath: string
+  const javaCommand = (main: string): Command => ['java', ...JVM_FAST_START_FLAGS, '-cp', classPath, main]
 
   // `mvn install` also runs the SDK's own tests and checks.
   beforeAll(async () => {
@@ -29,5 +32,17 @@ describe.skipIf(java.missing)(`the Java SDK, with ${java.title}`, () => {
     await run('javac', ['-cp', classPath, '-d', directory, driver], BUILD_OPTIONS)
   })
 
-  describeScenarios('scenarios', () => ['java', ...JVM_FAST_START_FLAGS, '-cp', classPath, 'Driver'])
+  describeExamples({
+    language: 'java',
+    application: ['mvn', '-q', '-B', '-f', 'examples/java', 'compile', 'exec:java'],
+    commandFor(code) {
+      const file = join(testDirectory(), 'Guide.java')
+      writeFileSync(
+        file,
+        code.replace(/^try .*/ms, 'class Guide { public static void main(String[] args) { $& } }'),
+      )
+      return javaCommand(file)
+    },
+  })
+  describeScenarios('scenarios', () => javaCommand('Driver'))
 })

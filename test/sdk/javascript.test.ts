@@ -1,4 +1,10 @@
 import { builtFile } from '../support/runtime/package-root.ts'
+import { describeExamples } from './describe-examples.ts'
 import { describeScenarios } from './describe-scenarios.ts'
 
+describeExamples({
+  language: 'js',
+  application: [process.execPath, 'examples/javascript/app.js'],
+  commandFor: (code) => [process.execPath, '--input-type=module', '--eval', code],
+})
 describeScenarios('the JavaScript SDK', () => [process.execPath, builtFile('test/sdk/drivers/javascript.js')])

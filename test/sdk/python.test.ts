@@ -4,6 +4,7 @@ import { beforeAll, describe, it } from 'vitest'
 import { findPythonWith } from '../support/clients/external-clients.ts'
 import { run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
+import { describeExamples } from './describe-examples.ts'
 import { describeScenarios } from './describe-scenarios.ts'
 
 const systemPython = findPythonWith('ensurepip', 'python3-venv')
@@ -24,6 +25,11 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     await run(PYTHON, ['-m', ...tool.split(' ')], IN_SDK)
   })
 
+  describeExamples({
+    language: 'python',
+    application: [PYTHON, 'examples/python/app.py'],
+    commandFor: (code) => [PYTHON, '-c', code],
+  })
   describeScenarios('sync', () => [PYTHON, DRIVER, 'sync'], { hasMiddleware: false })
   describeScenarios('asyncio', () => [PYTHON, DRIVER, 'asyncio'])
 })

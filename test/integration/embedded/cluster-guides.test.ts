@@ -16,6 +16,7 @@ const PAGES = [
   'guides/rate-limiting.md',
   'guides/counters.md',
   'guides/locks.md',
+  'guides/jobs.md',
   'guides/dead-letters.md',
   'guides/webhooks.md',
   'guides/work-queues.md',

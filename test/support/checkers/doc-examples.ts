@@ -113,7 +113,7 @@ async function millrace(
   { port, httpUrl }: BrokerAddresses,
 ): Promise<string> {
   const http =
-    /^(?:limit|counter|lock|delayed|schedule (?!preview|explain-dst)\w+|webhook (?!preview|verify|listen)\w+) /.test(
+    /^(?:limit|counter|lock|queue|job|delayed|schedule (?!preview|explain-dst)\w+|webhook (?!preview|verify|listen)\w+) /.test(
       `${args} `,
     )
       ? ` --http ${httpUrl}`
@@ -142,5 +142,6 @@ function normalize(output: string): string {
         .replace(/[\d.]+m?s$/, 'N')
         .replace(/ +/g, ' '),
     )
+    .replace(/(?<=^|"id":")(\d+)-[\da-z]+(?=$|","duplicate")/, '$1-JOB')
     .replace(/replication factor \d$/, 'replication factor N')
 }
