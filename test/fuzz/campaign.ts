@@ -9,6 +9,7 @@ import { DirectoryTarget } from './data-directory-corruption.ts'
 import { decoders, splitter } from './decoders.ts'
 import { GroupProtocolsTarget } from './group-protocols.ts'
 import { peerCommands, peerFrames } from './inter-broker-messages.ts'
+import { jobLogs } from './job-log-replay.ts'
 import { jsonPaths } from './json-paths.ts'
 import { Random } from './random.ts'
 import { limits } from './rate-limits.ts'
@@ -118,6 +119,7 @@ class Campaign {
       destinations,
       webhookSettings,
       webhookLogs,
+      jobLogs,
       peerFrames,
       peerCommands,
       respCommands,

@@ -25,6 +25,7 @@ test('a short fuzz campaign has no findings', async () => {
     'destinations',
     'webhooks',
     'webhook logs',
+    'job logs',
     'answers',
     'live',
     'produce',

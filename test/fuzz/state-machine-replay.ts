@@ -10,6 +10,7 @@ import {
   wrapperCodec,
 } from '../../src/state-machine/service/service-runtime-event.ts'
 import { ServiceWrapper } from '../../src/state-machine/service/service-wrapper.ts'
+import { toValueBlocks } from '../../src/state-machine/service/value-block.ts'
 import { WordCount, type WordEvent, wordCodec } from '../support/fakes/word-count.ts'
 import { mutated } from './mutate-bytes.ts'
 import type { Random } from './random.ts'
@@ -79,6 +80,7 @@ function ownEventOf(random: Random): InternalEvent {
       nextSequence: sequence + 1,
       deliveredSequence: sequence,
     },
+    ...toValueBlocks([{ key: sequence, text: 'é'.repeat(random.below(9)) }]),
     { kind: 'topic-deleted', topicId },
     { kind: 'producer', producerId: sequence },
     { kind: 'position', source: target, offset: sequence, missed: 0 },

@@ -51,10 +51,18 @@ export class CrashingBroker {
     this.#host = host
   }
 
-  /** Starts `cluster`, or a standalone broker in `directory` if `cluster` is null. */
-  static async start(directory: string, cluster: CrashServer | null = null): Promise<CrashingBroker> {
+  /**
+   * Starts `cluster`, or a standalone broker in `directory` if `cluster` is null.
+   * @param entry The standalone broker's entry script. Default: the local build.
+   */
+  static async start(
+    directory: string,
+    cluster: CrashServer | null = null,
+    entry?: string,
+  ): Promise<CrashingBroker> {
     const http = cluster?.http ?? [`${LOCALHOST}:${(await freePorts(1))[0]}`]
-    const host = cluster ?? standaloneServer(directory, { 'http.listener': http[0]! })
+    const program = entry === undefined ? undefined : [process.execPath, entry]
+    const host = cluster ?? standaloneServer(directory, { 'http.listener': http[0]! }, program)
     const broker = new CrashingBroker(directory, host, http)
     broker.#server = await host.start()
     return broker

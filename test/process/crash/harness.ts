@@ -7,6 +7,7 @@ import type { Mutant } from '../../harness/mutant.ts'
 import { flag, helpRow, integer, oneOf, type Values } from '../../harness/options.ts'
 import { clockSeed } from '../../harness/seeds.ts'
 import { GROUP_MUTANTS, type GroupMutant } from '../../simulation/cluster/group-protocols/mutants.ts'
+import { JOB_MUTANTS, type JobMutant } from '../../simulation/cluster/job-mutants.ts'
 import { findPythonWith } from '../../support/clients/external-clients.ts'
 import { runRestoreDrill } from './backup-restore/restore-runner.ts'
 import { clusterServer, kafkaServer, standaloneServer } from './brokers-under-test.ts'
@@ -16,6 +17,7 @@ import { type CrashServer, runCrashRounds } from './crash-runner.ts'
 import { runDrains } from './drain/drain-runner.ts'
 import { COPY_SETTINGS, type CopyPlan, runCopyRounds } from './exactly-once/crash-runner.ts'
 import { runGroupRounds } from './group-protocols/crash-runner.ts'
+import { runJobRounds } from './jobs/crash-runner.ts'
 import { runLimitRounds } from './limits/crash-runner.ts'
 import {
   detectUpgradeBug,
@@ -39,6 +41,7 @@ const WORKLOADS: Readonly<Record<string, readonly [run: Workload, help: string]>
   limits: [limits, 'kill the broker while clients check, set and delete rate limits'],
   counters: [counters, 'kill the broker while clients increment counters over HTTP and through a topic'],
   scheduling: [scheduling, 'kill leaders among three brokers that run delayed records and schedules'],
+  jobs: [jobs, 'kill brokers, and kill and pause worker processes, under job queues; has mutants'],
   drain: [drain, 'drain four brokers in turn'],
   webhooks: [webhooks, 'kill leaders among three brokers that deliver webhooks'],
   'backup-restore': [backupRestore, 'back up three brokers under load, and restore each backup'],
@@ -52,7 +55,7 @@ const OPTIONS = {
   seed: clockSeed,
   workload: oneOf(Object.keys(WORKLOADS))('the workload', 'records'),
   server: oneOf(['millrace', 'kafka'])('records, exactly-once, groups: the broker to test', 'millrace'),
-  brokers: integer('records, exactly-once, groups, counters: the cluster size', 1),
+  brokers: integer('records, exactly-once, groups, counters, jobs: the cluster size', 1),
   partitions: integer('drain: the number of partitions', 100),
   changes: integer('soak: the number of leader changes', 2_000),
   secure: flag(
@@ -69,7 +72,8 @@ interface Plan extends CopyPlan {
   readonly options: Values<typeof OPTIONS>
   readonly log: (line: string) => void
 }
-type Workload = (plan: Plan) => Promise<readonly Violation[]>
+/** `entry` is the entry script of a mutated broker. */
+type Workload = (plan: Plan, entry?: string) => Promise<readonly Violation[]>
 
 export const harness = defineHarness({
   details: ['Workloads:', ...Object.entries(WORKLOADS).map(([name, [, help]]) => helpRow(name, help))].join(
@@ -84,12 +88,15 @@ export const harness = defineHarness({
     return violations.length === 0
   },
   mutants: (options) => ({
-    list: { groups: GROUP_MUTANTS, releases: UNGATED_MUTANTS, soak: [LEAKING] }[options.workload] ?? [],
+    list:
+      { groups: GROUP_MUTANTS, jobs: JOB_MUTANTS, releases: UNGATED_MUTANTS, soak: [LEAKING] }[
+        options.workload
+      ] ?? [],
     async detect(mutant: Mutant) {
       const plan = await createPlan(options)
       const finding =
-        options.workload === 'groups'
-          ? await detectGroupBug(plan, mutant as GroupMutant)
+        'symptom' in mutant
+          ? await detectSymptom(plan, mutant as GroupMutant | JobMutant)
           : options.workload === 'soak'
             ? await detectLeak(plan, mutant)
             : await detectUpgradeBug(rollingPlan(plan), await buildNextRelease(mutant))
@@ -175,13 +182,14 @@ async function groups(plan: Plan, entry?: string): Promise<readonly Violation[]>
   return violations
 }
 
-async function detectGroupBug(plan: Plan, mutant: GroupMutant): Promise<string | null> {
+async function detectSymptom(plan: Plan, mutant: GroupMutant | JobMutant): Promise<string | null> {
   // Each mutant's cluster adds exit handlers.
   process.setMaxListeners(0)
-  const [violation] = await groups(plan, await buildMutantBroker(mutant))
+  const [violation] = await WORKLOADS[plan.options.workload]![0](plan, await buildMutantBroker(mutant))
   if (violation === undefined) return null
-  if (mutant.symptom.test(violation.detail)) return violation.detail.split('\n')[0]!
-  console.log(`the run failed, but not with the expected violation: ${violation.detail}`)
+  const finding = `${violation.rule}: ${violation.detail}`
+  if (mutant.symptom.test(finding)) return finding.split('\n')[0]!
+  console.log(`the run failed, but not with the expected violation: ${finding}`)
   return null
 }
 
@@ -232,6 +240,17 @@ async function scheduling(plan: Plan): Promise<readonly Violation[]> {
   console.log(`${kills} kills; ${delayed} delayed records, ${aborted} aborted records, ${runs} schedule runs`)
   console.log(
     violations.length === 0 ? 'everything was delivered exactly once, and never early' : 'violations found',
+  )
+  return violations
+}
+
+async function jobs(plan: Plan, entry?: string): Promise<readonly Violation[]> {
+  const { counts, violations } = await runJobRounds({ ...plan, brokers: plan.options.brokers, entry })
+  console.log(counts)
+  console.log(
+    violations.length === 0
+      ? 'every job finished once, and no stale report was accepted'
+      : 'violations found',
   )
   return violations
 }

@@ -18,6 +18,8 @@ import { lockService } from '../../../src/extensions/locks/service.ts'
 import { rateLimiterService } from '../../../src/extensions/rate-limiter/service.ts'
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
 import { webhooks } from '../../../src/extensions/webhooks/service.ts'
+import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
+import { DEFAULT_SERVICE_SIZES } from '../../../src/state-machine/service/service-size-limits.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { MemoryNetwork } from '../../support/fakes/memory-network.ts'
 import { type SimulatedClock, SimulatedProcess } from './clock.ts'
@@ -44,7 +46,7 @@ const RESTART_DELAY_MS = 3_000
 const SYNC_JITTER_MS = 0.7
 
 /** The built-in services that the simulator can run. */
-export type HostedService = 'limits' | 'counters' | 'locks' | 'delayed' | 'schedules' | 'webhooks'
+export type HostedService = 'limits' | 'counters' | 'locks' | 'delayed' | 'schedules' | 'webhooks' | 'jobs'
 
 /** Handles the outbound HTTP requests of brokers. */
 export type OutboundHttpHandler = (
@@ -185,6 +187,7 @@ export class BrokerHost {
                 delayed: delayedService.clone(),
                 schedules: this.schedules,
                 webhooks: this.webhooks,
+                jobs: withFrequentCheckpoints(this.schedules),
               }[hosts],
             ],
       processId: 1,
@@ -334,6 +337,16 @@ export class BrokerHost {
       ended()
     })
   }
+}
+
+/** Makes a service trim its log several times in a run, and read most payloads from disk. */
+function withFrequentCheckpoints(service: BuiltInService): BuiltInService {
+  const sizes = {
+    ...DEFAULT_SERVICE_SIZES,
+    checkpoint: { intervalBytesMin: 16 * 1024, sliceBytesMin: 256 },
+    valueCacheBytes: 16 * 1024,
+  }
+  return { ...service, open: (dependencies) => service.open({ ...dependencies, sizes }) }
 }
 
 /**

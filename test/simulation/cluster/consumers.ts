@@ -16,7 +16,7 @@ import type { Target } from './producers.ts'
 const WAIT_MS = 500
 const FETCH_BYTES = 64 * 1024
 const LATEST = -1
-const EARLIEST = -2
+export const EARLIEST = -2
 
 /** Isolation levels, as encoded in the Kafka protocol. */
 export const UNCOMMITTED = 0
@@ -96,7 +96,7 @@ export async function readPartition(
 }
 
 /** The offset that ListOffsets returns from `host`, or from the leader. Returns null if the request fails. */
-async function offsetOf(
+export async function offsetOf(
   client: ClusterClient,
   { topic, partition }: PartitionAddress,
   timestamp: number,

@@ -5,7 +5,7 @@ import { runSeeds, seedOptions } from '../../harness/seeds.ts'
 import type { ClusterSimulation } from './cluster-simulation.ts'
 import { SIM_MUTANTS, type SimMutant } from './mutants.ts'
 import { RareStates } from './rare-state-counters.ts'
-import { describeScenario, type Scenario, scenarioOf, WORKLOADS } from './scenario.ts'
+import { describeScenario, type Scenario, SERVICES, scenarioOf, WORKLOADS } from './scenario.ts'
 import { simulate } from './simulate.ts'
 
 /** The number of event log lines printed for a failed run. */
@@ -23,7 +23,7 @@ const OPTIONS = {
   faults: integer('the number of random faults in that time', 20),
   only: text("inject only faults whose name contains one of these texts, such as 'power,isolate'"),
   brokers: integer('the cluster size; clusters of 4 and 5 have racks'),
-  hosts: oneOf(['counters', 'limits', 'locks', 'delayed', 'schedules', 'webhooks', 'none'])('the service'),
+  hosts: oneOf([...SERVICES, 'none'])('the service'),
   workloads: listOf(WORKLOADS)('the extra workloads'),
   disks: oneOf(['none', 'damage', 'loss'])('the worst disk fault'),
   episode: oneOf(['broker-down', 'broker-isolated', 'link-down', 'rack-down', 'elections', 'none'])(

@@ -1,5 +1,6 @@
 import { type Edit, edit, type Mutant } from '../../harness/mutant.ts'
 import { GROUP_MUTANTS } from './group-protocols/mutants.ts'
+import { JOB_MUTANTS } from './job-mutants.ts'
 
 /** A mutant, and the runs that detect it soonest. */
 export interface SimMutant extends Mutant {
@@ -227,6 +228,18 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
     'each leadership leaks its state machine',
     { seed: 1, options: { episode: 'elections', minutes: 0 }, symptom: /state machines remain/ },
     edit('src/broker/partition/state-machine-partition.js', 'unsubscribe();', ';'),
+  ),
+  ...JOB_MUTANTS.map(({ name, symptom, edits }, index) =>
+    mutant(
+      name,
+      {
+        seed: 1,
+        symptom,
+        isQuick: index === 0,
+        options: { hosts: 'jobs', only: 'kill', minutes: 0.5, faults: 6 },
+      },
+      ...edits,
+    ),
   ),
   ...GROUP_MUTANTS.map(({ name, workload, symptom, edits }) =>
     mutant(

@@ -15,7 +15,7 @@ const WORKLOAD_PROBABILITIES = {
   'share-group': 0.2,
   'dead-letters': 0.3,
 }
-const SERVICES = ['counters', 'limits', 'locks', 'delayed', 'schedules', 'webhooks'] as const
+export const SERVICES = ['counters', 'limits', 'locks', 'delayed', 'schedules', 'webhooks', 'jobs'] as const
 const SERVICE_PROBABILITY = 0.65
 
 type Workload = keyof typeof WORKLOAD_PROBABILITIES

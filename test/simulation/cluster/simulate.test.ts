@@ -31,4 +31,10 @@ describe('cluster simulation', () => {
     },
     60_000,
   )
+
+  it('preserves the guarantees of jobs under stale reports and log trimming', async () => {
+    const { states } = await simulate(scenarioOf(6, { hosts: 'jobs', workloads: [], ...OPTIONS, minutes: 1 }))
+    for (const name of ['completions', 'staleReports', 'deduplicated', 'deadLetters', 'logTrims'])
+      expect(states.counts.get(`jobs: ${name}`), name).toBeGreaterThan(0)
+  }, 60_000)
 })

@@ -10,6 +10,7 @@ import { startGroupMembers } from './group-members.ts'
 import { ConsumerGroupWorkload } from './group-protocols/consumer-group-workload.ts'
 import { ShareGroupWorkload } from './group-protocols/share-group-workload.ts'
 import type { GroupWorkload, WorkloadContext } from './group-protocols/workload.ts'
+import { JobClients } from './job-workload.ts'
 import { LockClients } from './lock-workload.ts'
 import { commitOffsets } from './offset-commits.ts'
 import { runOutage } from './outages.ts'
@@ -44,6 +45,7 @@ const SERVICE_CLIENTS = {
   delayed: DelayedClients,
   schedules: ScheduleClients,
   webhooks: WebhookClients,
+  jobs: JobClients,
 }
 
 /** The last step of a workload, which runs on the restored cluster. */

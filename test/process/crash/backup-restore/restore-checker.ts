@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
 import type { SnapshotPartition } from '../../../../src/backup/cluster-source.ts'
 import { KafkaClusterSource } from '../../../../src/backup/kafka-cluster-source.ts'
 import type { ManifestPartition } from '../../../../src/backup/repository/manifest.ts'
@@ -7,10 +8,12 @@ import type { Cluster } from '../../../../src/sdk/kafka/cluster.ts'
 import { Consumer } from '../../../../src/sdk/kafka/consumer.ts'
 import { resolveOffsets } from '../../../../src/sdk/kafka/offset-lookup.ts'
 import { partitionKey } from '../../../../src/sdk/kafka/topic-partition.ts'
+import type { AcknowledgedJob } from '../../../support/checkers/job-history.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { CounterClients } from '../counters/clients.ts'
 import { TransactionalWriter } from '../exactly-once/transactional-writer.ts'
-import type { Violation } from '../violations.ts'
+import { httpJobWorkload } from '../jobs/http-workload.ts'
+import { type Violation, Violations } from '../violations.ts'
 import { type Acknowledged, NAMES, PARTITIONS, sourcePositions } from './load.ts'
 
 type Rule = 'bytes-differ' | 'lost' | 'torn-transaction' | 'miscount'
@@ -130,6 +133,23 @@ async function copiesOf(
 function parseSourcePosition(value: string): { readonly partition: number; readonly offset: number } {
   const [partition, offset] = value.split('/').map(Number)
   return { partition: partition!, offset: offset! }
+}
+
+/** Checks that a restored broker has the payloads and results that were acknowledged before the backup. */
+export async function checkJobs(
+  http: string,
+  jobs: readonly AcknowledgedJob[],
+): Promise<readonly Violation<Rule>[]> {
+  const violations = new Violations<Rule>()
+  const workload = httpJobWorkload([http])
+  await mapConcurrently(jobs, async (job) => {
+    const stored = await workload.lookUp(job)
+    if (!isDeepStrictEqual(stored?.payload, job.payload))
+      violations.report('lost', `the payload of job ${job.id}`)
+    if (job.completedToken !== null && stored?.result !== job.completedToken)
+      violations.report('lost', `the result of job ${job.id}`)
+  })
+  return violations.list()
 }
 
 /** Checks that the counters match the sums in the counter topic, allowing time to catch up. */

@@ -7,6 +7,8 @@ import { METADATA_TOPIC } from '../../../../src/broker/metadata/internal-topics.
 import type { Cluster } from '../../../../src/sdk/kafka/cluster.ts'
 import { BrokerCluster } from '../../../support/brokers/broker-cluster.ts'
 import { startBroker } from '../../../support/brokers/broker-process.ts'
+import type { AcknowledgedJob } from '../../../support/checkers/job-history.ts'
+import { DEAD_LETTER_TOPIC } from '../../../support/checkers/job-workload.ts'
 import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { createTopic } from '../../../support/clients/create-topic.ts'
 import { seededRandom } from '../../../support/data/seeded-random.ts'
@@ -16,9 +18,10 @@ import { builtFile } from '../../../support/runtime/package-root.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { CounterClients } from '../counters/clients.ts'
 import type { MillraceCrashPlan } from '../crashing-broker.ts'
+import { httpJobWorkload } from '../jobs/http-workload.ts'
 import type { Violation } from '../violations.ts'
 import { type Acknowledged, CopyLoad, NAMES, PARTITIONS } from './load.ts'
-import { checkCopies, checkCounters, compareLogs } from './restore-checker.ts'
+import { checkCopies, checkCounters, checkJobs, compareLogs } from './restore-checker.ts'
 
 interface DrillReport {
   readonly backups: number
@@ -28,10 +31,10 @@ interface DrillReport {
   readonly violations: readonly Violation[]
 }
 
-/** A backup, and the offsets that were acknowledged before it started. */
+/** A backup, and the offsets and jobs that were acknowledged before it started. */
 interface CreatedBackup {
   readonly takenAt: string
-  readonly before: Acknowledged
+  readonly before: Acknowledged & { readonly jobs: readonly AcknowledgedJob[] }
 }
 
 const BROKERS = 3
@@ -85,8 +88,8 @@ async function backUpWithKill(
 }
 
 /**
- * Backs up a cluster `rounds` times under transaction and counter load, kills all brokers, and restores each
- * backup. Each restore must be consistent and match the original at the time of the backup. With `hasKills`,
+ * Backs up a cluster `rounds` times under load, kills all brokers, and restores each backup.
+ * Each restore must be consistent and match the original at the time of the backup. With `hasKills`,
  * a kill interrupts every backup after the first.
  */
 export async function runRestoreDrill(
@@ -108,15 +111,11 @@ export async function runRestoreDrill(
   const release = keepProcessAlive()
   await cluster.startAll()
   try {
-    await createTopic(bootstrap, 'votes', 2, { 'counter.enable': 'true' })
-    for (const topic of [NAMES.source, NAMES.target]) await createTopic(bootstrap, topic, PARTITIONS)
-    const counterClients = new CounterClients(addresses, random)
-    const load = await CopyLoad.start(bootstrap, random)
-    counterClients.start()
+    const load = await startLoad(bootstrap, addresses, random)
     let backupMs = 0
     while (backups.length < rounds) {
       await sleep(random() * LOAD_MS_MAX)
-      const before = load.acknowledged
+      const before = load.acknowledged()
       const http = addresses[backups.length % BROKERS]!
       const args = ['backup', 'create', location, '--bootstrap', bootstrap, '--http', http, '--json']
       const hasKill = hasKills && backups.length > 0
@@ -130,7 +129,6 @@ export async function runRestoreDrill(
       log?.(`backup ${backups.length} of ${rounds}: ${output.trim()}`)
     }
     load.abandon()
-    counterClients.abandon()
     await cluster.killAll()
     await millrace('backup', 'verify', location)
     // Restart the original cluster as the reference for the restores.
@@ -160,6 +158,28 @@ export async function runRestoreDrill(
   }
 }
 
+/** Starts the clients of transactions, counters and jobs. */
+async function startLoad(bootstrap: string, addresses: readonly string[], random: () => number) {
+  await createTopic(bootstrap, 'votes', 2, { 'counter.enable': 'true' })
+  for (const topic of [NAMES.source, NAMES.target, DEAD_LETTER_TOPIC])
+    await createTopic(bootstrap, topic, PARTITIONS)
+  const abandonment = new AbortController()
+  const jobs = httpJobWorkload(addresses, abandonment.signal)
+  await jobs.createQueues()
+  void jobs.run(() => abandonment.signal.aborted)
+  const copies = await CopyLoad.start(bootstrap, random)
+  const counters = new CounterClients(addresses, random)
+  counters.start()
+  return {
+    acknowledged: () => ({ ...copies.acknowledged, jobs: jobs.history.acknowledgedJobs() }),
+    abandon(): void {
+      copies.abandon()
+      counters.abandon()
+      abandonment.abort()
+    },
+  }
+}
+
 interface RestoreOptions extends CreatedBackup {
   readonly directory: string
   readonly place: string
@@ -184,7 +204,8 @@ async function restoreAndCheck({
   try {
     const logs = await compareLogs(original, restored, await partitionsOf(location, takenAt))
     const copies = await checkCopies(restored, before)
-    return { ...logs, violations: [...logs.violations, ...copies, ...(await checkCounters(http))] }
+    const jobs = await checkJobs(http, before.jobs)
+    return { ...logs, violations: [...logs.violations, ...copies, ...jobs, ...(await checkCounters(http))] }
   } finally {
     restored.close()
     await broker.kill()

@@ -1,0 +1,129 @@
+import { serviceTopic } from '../../../../src/broker/metadata/internal-topics.ts'
+import type { Cluster } from '../../../../src/sdk/kafka/cluster.ts'
+import { resolveOffsets } from '../../../../src/sdk/kafka/offset-lookup.ts'
+import { partitionKey } from '../../../../src/sdk/kafka/topic-partition.ts'
+import type { JobHistory, JobPayload } from '../../../support/checkers/job-history.ts'
+import { DEAD_LETTER_TOPIC, type JobWorkload } from '../../../support/checkers/job-workload.ts'
+import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
+import { createTopic } from '../../../support/clients/create-topic.ts'
+import { seededRandom } from '../../../support/data/seeded-random.ts'
+import { sleep } from '../../../support/runtime/wait.ts'
+import { clusterServer } from '../brokers-under-test.ts'
+import { withStepTimeout } from '../cluster-load.ts'
+import { readCommittedRecords } from '../committed-records.ts'
+import { CrashingBroker, type MillraceCrashPlan, progress } from '../crashing-broker.ts'
+import { randomLeader } from '../random-leader.ts'
+import type { Violation } from '../violations.ts'
+import { httpJobWorkload } from './http-workload.ts'
+import { WorkerProcesses } from './worker-processes.ts'
+
+interface JobPlan extends MillraceCrashPlan {
+  readonly brokers: number
+  /** The brokers' entry script. Default: the local build. */
+  readonly entry?: string | undefined
+}
+
+interface JobRunReport {
+  readonly counts: Readonly<Record<string, number>>
+  readonly violations: readonly Violation[]
+}
+
+const SERVICE_TOPIC = serviceTopic('scheduler')
+const LOAD_MS_MAX = 1_500
+const POLL_MS = 500
+const DEAD_LETTER_POLLS_MAX = 40
+
+/**
+ * Kills a worker process and a broker in each of `rounds` rounds, under the job workload. In a cluster, the
+ * broker is the leader of the scheduler or of the dead-letter topic.
+ */
+export async function runJobRounds(plan: JobPlan): Promise<JobRunReport> {
+  const random = seededRandom(plan.seed)
+  const broker = await startBrokers(plan, random)
+  const abandonment = new AbortController()
+  const workload = httpJobWorkload(broker.http, abandonment.signal)
+  const workers = new WorkerProcesses(workload, random)
+  const cluster = await openCluster(broker.bootstrap)
+  try {
+    await createTopic(broker.bootstrap, DEAD_LETTER_TOPIC, 1)
+    await workload.createQueues()
+    await workers.start()
+    let isFinished = false
+    const faults = injectFaults(plan, { broker, cluster, workers, workload, random }).finally(() => {
+      isFinished = true
+    })
+    const [logTrims] = await Promise.all([faults, workload.run(() => isFinished)])
+    const { history } = workload
+    if (history.violations().length === 0) {
+      await withStepTimeout('the queues drain', workload.drain())
+      history.checkDeadLetters(await readDeadLetters(cluster, history))
+    }
+    return {
+      counts: { brokerKills: broker.stopTimesMs.length, ...workers.counts, logTrims, ...history.counts },
+      violations: [...history.violations(), ...workers.violations, ...broker.loggedErrors],
+    }
+  } finally {
+    abandonment.abort()
+    cluster.close()
+    await workers.stop()
+    await broker.stop()
+  }
+}
+
+async function startBrokers(plan: JobPlan, random: () => number): Promise<CrashingBroker> {
+  const { directory, brokers, seed, entry } = plan
+  if (brokers === 1) return await CrashingBroker.start(directory, null, entry)
+  const server = await clusterServer(directory, {}, brokers, seed, {
+    choose: (bootstrap) => randomLeader(bootstrap, [SERVICE_TOPIC, SERVICE_TOPIC, DEAD_LETTER_TOPIC], random),
+    ...(entry !== undefined && { entryOf: () => entry }),
+  })
+  return await CrashingBroker.start(directory, server)
+}
+
+interface RunningTest {
+  readonly broker: CrashingBroker
+  readonly cluster: Cluster
+  readonly workers: WorkerProcesses
+  readonly workload: JobWorkload
+  readonly random: () => number
+}
+
+/** Runs the rounds, up to the first violation. Resolves to the number of rounds in which the log was trimmed. */
+async function injectFaults(
+  { rounds, log }: JobPlan,
+  { broker, cluster, workers, workload: { history }, random }: RunningTest,
+): Promise<number> {
+  const warmUp = async (): Promise<void> => {
+    while ((await logStartOffset(cluster)) === 0 || history.counts.staleReports === 0) await sleep(POLL_MS)
+  }
+  await withStepTimeout('the log is trimmed and a stale report is sent', warmUp())
+  const logStarts = new Set<number>()
+  for (let round = 1; round <= rounds && history.violations().length === 0; round++) {
+    await workers.injectFaults()
+    logStarts.add(await logStartOffset(cluster))
+    await sleep(random() * LOAD_MS_MAX)
+    await broker.killAndRestart(random)
+    await progress(workers)
+    log?.(`round ${round} of ${rounds}: ${history.counts.completions} jobs completed`)
+  }
+  return logStarts.size
+}
+
+async function logStartOffset(cluster: Cluster): Promise<number> {
+  const query = { topic: SERVICE_TOPIC, partition: 0, start: { kind: 'earliest' } } as const
+  return (await resolveOffsets(cluster, [query], 0)).get(partitionKey(SERVICE_TOPIC, 0))!
+}
+
+/** Waits for the expected number of dead letters, then reads once more to catch duplicates. */
+async function readDeadLetters(cluster: Cluster, history: JobHistory): Promise<readonly JobPayload[]> {
+  const expected = history.acknowledgedJobs().filter(({ finalState }) => finalState === 'failed').length
+  const read = async (): Promise<readonly JobPayload[]> => {
+    await sleep(POLL_MS)
+    const records = await readCommittedRecords(cluster, DEAD_LETTER_TOPIC, ({ value }) =>
+      JSON.parse(String(value)),
+    )
+    return records.get(0)!
+  }
+  for (let poll = 0; poll < DEAD_LETTER_POLLS_MAX; poll++) if ((await read()).length >= expected) break
+  return await read()
+}

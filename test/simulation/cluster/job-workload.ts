@@ -1,0 +1,80 @@
+import { serviceTopic } from '../../../src/broker/metadata/internal-topics.ts'
+import type { JobPayload } from '../../support/checkers/job-history.ts'
+import { DEAD_LETTER_TOPIC, JobWorkload } from '../../support/checkers/job-workload.ts'
+import type { ClusterClient } from './cluster-client.ts'
+import type { ClusterSimulation } from './cluster-simulation.ts'
+import { COMMITTED, EARLIEST, offsetOf, readPartition } from './consumers.ts'
+import { callRoute } from './route-calls.ts'
+import { Violation } from './violation.ts'
+
+const FILLER_BYTES = 4 * 1024
+/** The time for the dead letters of the last jobs to be written. */
+const DEAD_LETTERS_MS = 10_000
+
+/** The job workload. Clients call the HTTP routes of random brokers. */
+export class JobClients {
+  readonly #simulation: ClusterSimulation
+  readonly #client: ClusterClient
+  readonly #workload: JobWorkload
+  #running = Promise.resolve()
+
+  constructor(simulation: ClusterSimulation) {
+    this.#simulation = simulation
+    this.#client = simulation.newClient('jobs')
+    const { process } = this.#client
+    this.#workload = new JobWorkload({
+      pauseMs: simulation.profile.pauseMs / 2,
+      fillerBytes: FILLER_BYTES,
+      random: () => process.random(),
+      nowMs: () => simulation.clock.nowMs,
+      sleep: (ms) => process.sleep(ms),
+      send: (request) => simulation.callRandomBroker(({ schedules }) => callRoute(schedules, request)),
+    })
+  }
+
+  start(isFinished: () => boolean): void {
+    const run = async (): Promise<void> => {
+      await this.#simulation.ensureTopic(this.#client, DEAD_LETTER_TOPIC, {}, 1)
+      await this.#workload.createQueues()
+      await Promise.all([this.#workload.run(isFinished), this.#countTrims(isFinished)])
+    }
+    this.#running = run()
+    this.#simulation.spawn(this.#running)
+  }
+
+  /** Drains the queues, then checks the history. @throws Violation */
+  async finish(): Promise<void> {
+    const simulation = this.#simulation
+    const { history } = this.#workload
+    await this.#running
+    this.#throwOnViolation()
+    await this.#workload.drain()
+    await this.#client.process.sleep(DEAD_LETTERS_MS)
+    history.checkDeadLetters(await this.#readDeadLetters())
+    this.#throwOnViolation()
+    for (const [name, count] of Object.entries(history.counts)) simulation.counts.set(`jobs: ${name}`, count)
+  }
+
+  #throwOnViolation(): void {
+    for (const { rule, detail } of this.#workload.history.violations())
+      if (rule !== 'early' || !this.#simulation.hasClockJumped)
+        throw new Violation(`jobs: ${rule}: ${detail}`)
+  }
+
+  async #countTrims(isFinished: () => boolean): Promise<void> {
+    const log = { topic: serviceTopic('scheduler'), partition: 0 }
+    for (let lastStart = 0; !isFinished(); await this.#client.process.sleep(1_000)) {
+      const start = (await offsetOf(this.#client, log, EARLIEST)) ?? 0
+      if (start > lastStart) this.#simulation.countEvent('jobs: logTrims')
+      lastStart = Math.max(lastStart, start)
+    }
+  }
+
+  async #readDeadLetters(): Promise<readonly JobPayload[]> {
+    for (; ; await this.#client.backOff()) {
+      const found = await readPartition(this.#client, { topic: DEAD_LETTER_TOPIC, partition: 0 }, COMMITTED)
+      if (found !== null)
+        return found.records.map(({ value }) => JSON.parse(Buffer.from(value, 'latin1').toString() || 'null'))
+    }
+  }
+}

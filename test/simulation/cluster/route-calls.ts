@@ -1,0 +1,37 @@
+import { Ajv } from 'ajv'
+import { parseJsonEnvelope } from '../../../src/base/json-syntax.ts'
+import { ProblemError } from '../../../src/extensions/api/http-problem.ts'
+import type { HttpRequest, HttpResponse, HttpRoute } from '../../../src/extensions/api/http-route.ts'
+import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
+import type { HttpReply } from '../../process/crash/http-request.ts'
+import type { JobRequest } from '../../support/checkers/job-workload.ts'
+import { httpRequest } from '../../support/fakes/http-request.ts'
+
+const ajv = new Ajv({ useDefaults: true, allowUnionTypes: true })
+
+/** Calls a service's route handler directly, because the HTTP listener does not run on simulated time. */
+export async function callRoute(service: BuiltInService, request: JobRequest): Promise<HttpReply> {
+  const { method, path, idempotencyKey: key } = request
+  for (const route of (await service.load()).routes) {
+    const match = new RegExp(`^${route.path.replace(/:(\w+)/g, '(?<$1>[^/]+)')}$`).exec(`/v1/${path}`)
+    if (match === null || route.method !== method) continue
+    const body = parseJsonEnvelope(Buffer.from(JSON.stringify(request.body ?? {})), route.rawJsonFields ?? [])
+    if (route.body !== undefined && !ajv.validate(route.body, body)) throw new Error(ajv.errorsText())
+    const idempotency = key !== undefined && { idempotency: { key, requestHash: path } }
+    const response = await handle(
+      route,
+      httpRequest({ parameters: { ...match.groups }, body, ...idempotency }),
+    )
+    return { status: response.status, body: JSON.parse(String(response.body)) }
+  }
+  throw new Error(`no route matches ${method} ${path}`)
+}
+
+async function handle(route: HttpRoute, request: HttpRequest): Promise<HttpResponse> {
+  try {
+    return await route.handle(request)
+  } catch (error) {
+    if (error instanceof ProblemError) return error.response
+    throw error
+  }
+}
