@@ -1,5 +1,6 @@
 import asyncio
 import pickle
+import socket
 import time
 from decimal import Decimal
 from typing import Any
@@ -84,3 +85,18 @@ def test_invalid_options_do_not_reveal_credentials(options: dict[str, Any]) -> N
     with pytest.raises(InvalidRequestError) as caught:
         AsyncMillrace(**options)
     assert "hidden" not in str(caught.value)
+
+
+def test_a_cancellation_at_any_await_ends_a_real_request() -> None:
+    async def cancel_after(steps: int) -> None:
+        task = asyncio.create_task(client.queues.get("mail"))
+        for _ in range(steps):
+            await asyncio.sleep(0)
+        task.cancel()
+        _, pending = await asyncio.wait(asyncio.all_tasks() - {asyncio.current_task()}, timeout=10)
+        assert not pending
+
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        client = AsyncMillrace(f"http://127.0.0.1:{silent.getsockname()[1]}", request_timeout=3600)
+        for steps in range(30):
+            asyncio.run(cancel_after(steps))

@@ -61,13 +61,23 @@ class Session:
 
     async def send(self, request: httpx.Request, timeout: float) -> httpx.Response:
         """Sends a request once. The timeout covers everything from DNS to the response's last byte."""
-        request.extensions = {"timeout": httpx.Timeout(timeout, connect=timeout / 2).as_dict()}
+        is_abandoned = False
+
+        async def trace(event: str, _: object) -> None:
+            # httpx can swallow a cancellation while it connects. An abandoned long poll would take a lease.
+            if is_abandoned and event == "http11.send_request_headers.started":
+                raise asyncio.CancelledError
+
+        request.extensions = {
+            "timeout": httpx.Timeout(timeout, connect=timeout / 2).as_dict(),
+            "trace": trace,
+        }
         # Before Python 3.12, asyncio.wait_for can swallow a cancellation of the caller.
         task = self.spawn(self._exchange(request))
         try:
             done, _ = await asyncio.wait([task], timeout=timeout)
         finally:
-            task.cancel()
+            is_abandoned = task.cancel()
         if not done:
             raise httpx.ReadTimeout(f"no response within {timeout:.3g} s")
         if task.cancelled():
