@@ -33,7 +33,9 @@ export async function throughCodecs<Name extends ApiName>(
   const context: RequestContext = {
     apiVersion,
     clientId: header.clientId,
-    connection: { principal: ANONYMOUS, ...connection } as RequestContext['connection'],
+    connection: Object.assign(connection, {
+      principal: connection.principal ?? ANONYMOUS,
+    }) as RequestContext['connection'],
     muteAfterResponse() {},
     tryPark: mayWait,
     keepFrame() {},
