@@ -1,11 +1,12 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { beforeAll, describe } from 'vitest'
+import { beforeAll, describe, expect, it } from 'vitest'
 import { JVM_FAST_START_FLAGS } from '../support/clients/client-generator.ts'
 import { findJava } from '../support/clients/external-clients.ts'
 import { run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
+import { startHttpBroker } from './brokers.ts'
 import { describeExamples } from './describe-examples.ts'
 import { describeScenarios } from './describe-scenarios.ts'
 import type { Command } from './driver.ts'
@@ -25,11 +26,25 @@ describe.skipIf(java.missing)(`the Java SDK, with ${java.title}`, () => {
   beforeAll(async () => {
     const directory = testDirectory()
     const dependencies = join(directory, 'dependencies')
-    const goals = ['install', 'dependency:build-classpath', `-Dmdep.outputFile=${dependencies}`]
+    const goals = ['fmt:check', 'install', 'dependency:build-classpath', `-Dmdep.outputFile=${dependencies}`]
     await run('mvn', ['-q', '-B', '-f', SDK, ...goals], BUILD_OPTIONS)
     classPath = [directory, join(SDK, 'target/*'), readFileSync(dependencies, 'utf8')].join(':')
     const driver = join(packageRoot, 'test/sdk/drivers/Driver.java')
     await run('javac', ['-cp', classPath, '-d', directory, driver], BUILD_OPTIONS)
+  })
+
+  it('runs the program in its guide, and compiles the other snippets', async ({ onTestFinished }) => {
+    const broker = await startHttpBroker()
+    onTestFinished(broker.kill)
+    const guide = readFileSync(join(packageRoot, 'docs/guides/sdk-java.md'), 'utf8')
+    const [program, ...snippets] = guide.match(/(?<=```java\n).*?(?=```)/gs)!
+    const imports = 'import java.nio.file.*; import java.time.*; import java.util.*;'
+    const method = `void snippets(Millrace millrace) { ${snippets.join('')} }`
+    const file = join(testDirectory(), 'Main.java')
+    writeFileSync(file, imports + program.replace(/}\s*$/, `${method} }`))
+    const [command, ...args] = javaCommand(file)
+    const { stdout } = await run(command, args, { environment: { MILLRACE_URL: broker.url } })
+    expect(stdout).toBe('sent to ann@example.com\n')
   })
 
   describeExamples({

@@ -11,6 +11,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.stream.Stream;
+import java.util.stream.StreamSupport;
 
 /** One API call: a request, and the rules for repeating it. */
 final class Call {
@@ -102,7 +103,7 @@ final class Call {
   /** Requests the first page now, and each further page when the stream reaches it. */
   <T> Stream<T> list(String field, Class<T> type) {
     return Stream.iterate(read(JsonNode.class), Objects::nonNull, this::pageAfter)
-        .flatMap(page -> page.path(field).valueStream())
+        .flatMap(page -> StreamSupport.stream(page.path(field).spliterator(), false))
         .map(item -> Codec.API.convertValue(item, type));
   }
 
