@@ -16,6 +16,7 @@ import { checkExports } from './tidy/unused-exports.ts'
 const SKIPPED_FOLDERS = new Set([
   'node_modules',
   'dist',
+  'target',
   '.git',
   'coverage',
   'data',

@@ -29,7 +29,7 @@ describe.skipIf(java.missing)(`the Java SDK, with ${java.title}`, () => {
     const goals = ['fmt:check', 'install', 'dependency:build-classpath', `-Dmdep.outputFile=${dependencies}`]
     await run('mvn', ['-q', '-B', '-f', SDK, ...goals], BUILD_OPTIONS)
     classPath = [directory, join(SDK, 'target/*'), readFileSync(dependencies, 'utf8')].join(':')
-    const driver = join(packageRoot, 'test/sdk/drivers/Driver.java')
+    const driver = join(packageRoot, 'test/sdk/drivers/driver.java')
     await run('javac', ['-cp', classPath, '-d', directory, driver], BUILD_OPTIONS)
   })
 

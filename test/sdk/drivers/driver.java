@@ -43,7 +43,7 @@ import org.eclipse.jetty.ee10.servlet.ServletContextHandler;
 import org.eclipse.jetty.server.Server;
 
 /** Lets the shared scenarios call the Java SDK. README.md describes the protocol. */
-public final class Driver {
+final class Driver {
   private static final ObjectMapper JSON =
       JsonMapper.builder()
           .addModule(new JavaTimeModule())
