@@ -23,7 +23,7 @@ export const SERVICE_SCENARIOS: Scenarios = {
   },
 
   async 'releases the slot of a concurrency limit'({ client, name }) {
-    await client.call('limits.set', { name, limit: 1, algorithm: 'concurrency' })
+    await client.call('limits.set', { name, limit: 1, algorithm: 'concurrency', lease: '1h' })
     const check = () => client.call('limits.check', { name, key: 'ann' })
     const { lease } = await check()
     expect(await check()).toMatchObject({ allowed: false })
