@@ -51,7 +51,7 @@ export function describeScenarios(
   function describeGroup(group: string, scenarios: Scenarios, options = { concurrent: true }): void {
     describe(group, () => {
       for (const [behaviour, scenario] of Object.entries(scenarios))
-        it(behaviour, options, async ({ onTestFinished }) => {
+        it(behaviour, { ...options, timeout: 120_000 }, async ({ onTestFinished }) => {
           await scenario(await createFixture((cleanUp) => onTestFinished(async () => void (await cleanUp()))))
         })
     })

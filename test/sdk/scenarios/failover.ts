@@ -1,22 +1,26 @@
 import { expect } from 'vitest'
-import type { BrokerCluster } from '../../support/brokers/broker-cluster.ts'
 import { startCluster } from '../brokers.ts'
 import { eventually, type Fixture, type Scenarios } from './scenario.ts'
 
 const LOOP_COUNT = 4
 const JOB_COUNT = 40
 
-/** Fails the client's broker while it holds a lock and has increments, enqueues and jobs in flight. */
-async function expectFailover(
-  { connect, name, defer }: Fixture,
-  fail: (cluster: BrokerCluster) => unknown,
-): Promise<void> {
+/**
+ * Fails the client's broker, which also leads the scheduler, while the client holds a lock and has increments,
+ * enqueues and jobs in flight.
+ */
+async function expectFailover({ connect, name, defer }: Fixture, fault: 'kill' | 'pause'): Promise<void> {
   const { cluster, urls, send } = await startCluster()
   defer(() => cluster.killAll())
+  await eventually(() => send(`PUT /v1/queues/${name}`, {}))
+  const { partitions } = await send<{ partitions: [{ leader: number }] }>(
+    'GET /v1/cluster/partitions?internal=true&prefix=__millrace_scheduler',
+  )
+  const [{ leader }] = partitions
+  urls.unshift(...urls.splice(leader - 1, 1))
   const client = await connect({ urls, request_timeout_ms: 2_000, retry_timeout_ms: 45_000 })
   const counter = { namespace: name, name: 'jobs' }
   await client.call('counters.increment', { ...counter, by: '0' })
-  await client.call('queues.set', { name })
   const holder = client.start('locks.hold', { name, owner: 'ann' })
   const scope = await holder.next('started')
   await eventually(async () =>
@@ -33,7 +37,7 @@ async function expectFailover(
         client.call('counters.increment', { ...counter, by: '1' }),
       ])
       const handler = await worker.next('started')
-      if (payload === JOB_COUNT / 2) await fail(cluster)
+      if (payload === JOB_COUNT / 2) await cluster[fault](leader)
       await client.finish(handler)
     }
   }
@@ -51,8 +55,6 @@ async function expectFailover(
 }
 
 export const FAILOVER_SCENARIOS: Scenarios = {
-  'loses and repeats nothing if its broker is killed': (fixture) =>
-    expectFailover(fixture, (cluster) => cluster.kill(1)),
-  'loses and repeats nothing if its broker is frozen': (fixture) =>
-    expectFailover(fixture, (cluster) => cluster.pause(1)),
+  'loses and repeats nothing if its broker is killed': (fixture) => expectFailover(fixture, 'kill'),
+  'loses and repeats nothing if its broker is frozen': (fixture) => expectFailover(fixture, 'pause'),
 }

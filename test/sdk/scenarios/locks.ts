@@ -86,6 +86,19 @@ export const LOCK_SCENARIOS: Scenarios = {
     expect(await client.call('locks.try', { name })).toBe(true)
   },
 
+  async 'does not grant the lock to a candidate that has stopped'({ client, broker, name }) {
+    const holder = client.start('locks.hold', { name, owner: 'ann' })
+    const scope = await holder.next('started')
+    const candidate = client.start('locks.elect', { name, owner: 'bob', ttl_ms: HOUR_MS })
+    await eventually(async () =>
+      expect(await broker.send(`GET /v1/locks/${name}`)).toMatchObject({ waiting: 1 }),
+    )
+    await client.stop(candidate)
+    await client.finish(scope)
+    await eventually(async () => expect(await client.call('locks.try', { name })).toBe(true))
+    expect(candidate.events.started).toEqual([])
+  },
+
   async 'elects one leader, and a deposed leader campaigns again'({ client, broker, name }) {
     const ann = client.start('locks.elect', { name, owner: 'ann', ttl_ms: LEASE_MS })
     const { token } = await ann.next('started')

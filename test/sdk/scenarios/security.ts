@@ -1,3 +1,7 @@
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { createServer } from 'node:https'
+import type { AddressInfo } from 'node:net'
 import { expect } from 'vitest'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
 import { type SecureBroker, startHttpBroker, startSecureBroker } from '../brokers.ts'
@@ -60,6 +64,21 @@ export const SECURITY_SCENARIOS: Scenarios = {
     const client = await connect({ urls: [secureBroker.url], retry_timeout_ms: HOUR_MS })
     expect((await expectError(client.enqueue(name), 'Millrace')).message).toContain('certificate')
     await expectError(client.call('jobs.work', { queue: name }), 'Millrace')
+  },
+
+  async "rejects a trusted certificate that lacks the broker's host name"({
+    connect,
+    secureBroker,
+    name,
+    defer,
+  }) {
+    const pem = readFileSync(secureBroker.file('bob.pem'))
+    const impostor = createServer({ key: pem, cert: pem }, (_, response) => response.writeHead(403).end())
+    await once(impostor.listen(0, '127.0.0.1'), 'listening')
+    defer(() => impostor.close())
+    const urls = [`https://127.0.0.1:${(impostor.address() as AddressInfo).port}`]
+    const client = await connect({ ...tlsTo(secureBroker), urls })
+    expect((await expectError(client.enqueue(name), 'Millrace')).message).toContain('certificate')
   },
 
   async 'reports a full memory budget'({ connect, name, defer }) {

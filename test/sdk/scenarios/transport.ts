@@ -47,7 +47,7 @@ export const TRANSPORT_SCENARIOS: Scenarios = {
     expect(proxy.requests.length).toBeLessThan(25)
   },
 
-  async 'applies a change once if its response is lost'({ connectViaProxy, name }) {
+  async 'applies a change once if its response is lost'({ connectViaProxy, broker, name }) {
     const { client, proxy } = await connectViaProxy()
     const callWithLoss: typeof client.call = (op, args) => {
       proxy.failOnce(/^/, 'drop-response')
@@ -67,6 +67,7 @@ export const TRANSPORT_SCENARIOS: Scenarios = {
     await callWithLoss('schedules.set', { name, pattern: '@manually', queue: name, value: '' })
     await callWithLoss('schedules.trigger', { name })
     expect(await callWithLoss('schedules.runs', { name })).toHaveLength(1)
+    expect(await broker.send(`GET /v1/schedules/${name}`)).toMatchObject({ state: { runs: 1, missed: 0 } })
     await callWithLoss('schedules.delete', { name })
     await callWithLoss('limits.set', { name, limit: 1, window_ms: HOUR_MS })
     await callWithLoss('limits.delete', { name })

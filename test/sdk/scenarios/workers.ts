@@ -40,6 +40,30 @@ export const WORKER_SCENARIOS: Scenarios = {
     }
   },
 
+  async 'has its result rejected if the report arrives after the lease has expired'({
+    client: direct,
+    connectViaProxy,
+    broker,
+    name,
+  }) {
+    const { client, proxy } = await connectViaProxy()
+    const { job, worker, handler } = await startJob(client, name, { lease_ms: LEASE_MS })
+    proxy.fault = 'hang'
+    await client.finish(handler, { result: 'stale' })
+    const retry = await direct.start('jobs.work', { queue: name }).next('started')
+
+    const { text } = proxy.requests.find(({ text }) => text.includes('"stale"'))!
+    const { reports } = JSON.parse(text.slice(text.indexOf('{')))
+    expect(await broker.send(`POST /v1/queues/${name}/reports`, { reports })).toMatchObject({
+      results: [{ status: 'lease-lost' }],
+    })
+    proxy.fault = undefined
+    proxy.disconnectAll()
+    await client.stop(worker)
+    await direct.finish(retry, { result: 'fresh' })
+    expect(await direct.call('jobs.wait_for', job)).toMatchObject({ attempt: 2, result: 'fresh' })
+  },
+
   async 'renews the lease of a long job, also during a graceful stop'({ connectViaProxy, name }) {
     const { client, proxy } = await connectViaProxy()
     const { job, worker, handler } = await startJob(client, name, {

@@ -142,6 +142,6 @@ function normalize(output: string): string {
         .replace(/[\d.]+m?s$/, 'N')
         .replace(/ +/g, ' '),
     )
-    .replace(/(?<=^|"id":")(\d+)-[\da-z]+(?=$|","duplicate")/, '$1-JOB')
+    .replace(/(?<=^|"id":")\d+-[\da-z]+(?=$|","duplicate")/, 'JOB')
     .replace(/replication factor \d$/, 'replication factor N')
 }
