@@ -75,7 +75,7 @@ export class Endpoint {
     else void client.destroy()
     if ('error' in outcome && TLS_ERROR_CODE.test(Reflect.get(outcome.error, 'code')))
       throw new MillraceError(
-        `cannot reach the broker at ${this.origin}: the TLS handshake failed (${outcome.error.message.trim()}); check the URL, the CA certificate and the client certificate`,
+        `cannot reach the broker at ${this.origin}: the TLS handshake failed (${Reflect.get(outcome.error, 'reason') ?? outcome.error.message}); check the URL, the CA certificate and the client certificate`,
         { cause: outcome.error },
       )
     return outcome
