@@ -16,7 +16,8 @@ import { checkExports } from './tidy/unused-exports.ts'
 const SKIPPED_FOLDERS = new Set([
   'node_modules',
   'dist',
-  'target',
+  'sdk/java/target',
+  'examples/java/target',
   '.git',
   'coverage',
   'data',
