@@ -14,6 +14,8 @@ export function shopSetupCommands(receiverUrl: string): readonly (readonly strin
       'counter configure sales --windows on',
       "schedule set export-orders '@every 15s' --worker jobs --overlap buffer_all",
       "schedule set sync-exchange-rates '@every 20s' --worker jobs --overlap buffer_all --attempts 1",
+      'queue set emails --retry-delay 2s --retention-jobs 200',
+      'queue set thumbnails',
       'quota set producer_byte_rate=1000000 --name client-id=storefront',
       'user add alice',
       'user add checkout-service',
@@ -21,6 +23,7 @@ export function shopSetupCommands(receiverUrl: string): readonly (readonly strin
     ],
     [
       'config set group label-printers share.auto.offset.reset=earliest share.redelivery.backoff.ms=1000 errors.deadletterqueue.topic.name=dlq.shipping-labels',
+      'job enqueue thumbnails kettle.jpg --text',
       'counter configure page-views --windows on',
       `webhook add warehouse ${receiverUrl}/warehouse --topic orders --ordering key`,
       `webhook add crm-sync ${receiverUrl}/crm/v1 --topic orders --match region=eu --retry short`,

@@ -3,6 +3,9 @@ import { sleep } from '../../base/timing.ts'
 import { Consumer, type Handler } from '../../sdk/consumer/consumer.ts'
 import type { EmbeddedBroker } from '../../sdk/embedded/embedded-broker.ts'
 import { createClient, type HttpClient } from '../../sdk/http/client.ts'
+import type { LeasedJob } from '../../sdk/http/generated/paths.ts'
+import { Millrace } from '../../sdk/http/millrace.ts'
+import type { JobHandler } from '../../sdk/http/services/worker.ts'
 import { Cluster } from '../../sdk/kafka/cluster.ts'
 import { commitOffsets } from '../../sdk/kafka/committed-offsets.ts'
 import { Producer } from '../../sdk/kafka/producer.ts'
@@ -23,6 +26,7 @@ export class ShopWorkload {
   readonly #broker: EmbeddedBroker
   readonly #io: Io
   readonly #http: HttpClient
+  readonly #millrace: Millrace
   readonly #stop = new AbortController()
   readonly #clients: { close(): unknown }[] = []
   #orderNumber = 1_000
@@ -31,6 +35,8 @@ export class ShopWorkload {
     this.#broker = broker
     this.#io = io
     this.#http = createClient(broker.httpUrl!)
+    this.#millrace = new Millrace(broker.httpUrl!)
+    this.#clients.push(this.#millrace)
     setMaxListeners(0, this.#stop.signal)
   }
 
@@ -63,7 +69,11 @@ export class ShopWorkload {
     this.#repeat('cart reminders', 4_000, () => this.#remind(producer))
     this.#repeat('stock updates', 1_000, () => this.#updateStock(cluster))
     this.#repeat('rate limit checks', 250, () => this.#checkLimits())
-    this.#repeat('scheduled jobs', 0, () => this.#runJob())
+    this.#repeat('scheduled jobs', 0, () => this.#work('jobs', (run) => this.#runSchedule(run)))
+    this.#repeat('emails', 2_000, () => this.#enqueueEmails())
+    this.#repeat('email workers', 0, () =>
+      this.#work<{ to: string }>('emails', ({ payload }) => this.#sendEmail(payload)),
+    )
     for (const owner of ['worker-1', 'worker-2', 'worker-3'])
       this.#repeat('locks', 0, () => this.#holdLock(owner))
   }
@@ -179,22 +189,29 @@ export class ShopWorkload {
     return this.#http.POST('/v1/limit-checks', { body })
   }
 
-  async #runJob(): Promise<void> {
-    const {
-      data: { run },
-    } = await this.#http.POST('/v1/workers/{worker}/take', {
-      params: { path: { worker: 'jobs' } },
-      body: { owner: 'worker-1', wait_ms: 10_000 },
-      signal: this.#stop.signal,
-    })
-    if (!run) return
+  /** Runs a worker until the demo stops or the user deletes its queue. */
+  async #work<Payload>(queue: string, handler: JobHandler<Payload>): Promise<void> {
+    await this.#millrace.jobs.worker(queue, handler, { owner: 'worker-1', concurrency: 2, onError() {} }).done
+  }
+
+  async #runSchedule({ schedule_id: schedule }: LeasedJob): Promise<void> {
     await this.#sleep(300 + skewed(900))
-    const { run_id, token } = run
-    const params = { path: { run_id } }
-    const error = 'rates.example.com returned 401: the API key has expired'
-    if (run.schedule_id === 'sync-exchange-rates')
-      await this.#http.POST('/v1/runs/{run_id}/fail', { params, body: { token, error } })
-    else await this.#http.POST('/v1/runs/{run_id}/complete', { params, body: { token } })
+    if (schedule === 'sync-exchange-rates')
+      throw new Error('rates.example.com returned 401: the API key has expired')
+  }
+
+  #enqueueEmails(): Promise<unknown> {
+    const email = { to: `${pick(CUSTOMERS)}@example.com`, order: `order-${this.#orderNumber}` }
+    return this.#millrace.jobs.enqueueMany('emails', [
+      { payload: { ...email, template: 'receipt' }, priority: 5 },
+      { payload: { ...email, template: 'review-request' }, delayMs: 60_000 },
+    ])
+  }
+
+  async #sendEmail({ to }: { readonly to: string }): Promise<object> {
+    await this.#sleep(500 + skewed(1_500))
+    if (to.startsWith('chen@')) throw new Error(`552 the mailbox of ${to} is full`)
+    return { status: 'delivered' }
   }
 
   async #holdLock(owner: string): Promise<void> {

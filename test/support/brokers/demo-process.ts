@@ -14,6 +14,8 @@ export const DEMO_PAGES = [
   ['delayed', 'delayed/cart-reminders.delay', 'cart-1'],
   ['webhooks', 'webhooks', 'warehouse'],
   ['webhook', 'webhooks/crm-sync', 'API v1 was retired'],
+  ['queues', 'queues', 'thumbnails'],
+  ['queue', 'queues/emails', 'worker-1'],
   ['schedules', 'schedules', 'daily-summary'],
   ['schedule', 'schedules/sync-exchange-rates', 'the API key has expired'],
   ['limit', 'limits/api', 'bruno'],
