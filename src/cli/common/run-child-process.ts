@@ -12,6 +12,8 @@ interface ChildProcessOptions {
   readonly variables: Readonly<Record<string, string>>
   /** Text for the child's stdin. If unset, the child inherits stdin. */
   readonly input?: string
+  /** Receives the child's stdout as text. If unset, the child inherits stdout. */
+  readonly onOutput?: (text: string) => void
   /** Aborts when the user interrupts the command. The child then receives SIGTERM. */
   readonly stopped: AbortSignal
   /** Aborts when the lock or lease is lost. The child then receives SIGTERM, followed by SIGKILL. */
@@ -27,11 +29,11 @@ interface ChildProcessOptions {
  */
 export async function runChildProcess(
   io: Io,
-  { command, variables, input, stopped, lost, graceMs }: ChildProcessOptions,
+  { command, variables, input, onOutput, stopped, lost, graceMs }: ChildProcessOptions,
 ): Promise<number> {
   stopped.throwIfAborted()
   if (lost.aborted) return 128 + constants.signals.SIGTERM
-  const child = spawnDetached(command, { ...io.variables, ...variables }, input)
+  const child = spawnDetached(command, { ...io.variables, ...variables }, input, onOutput)
   const kill = (signal: NodeJS.Signals): void => {
     try {
       process.kill(-child.pid!, signal)
@@ -48,10 +50,12 @@ export async function runChildProcess(
   stopped.addEventListener('abort', terminate)
   lost.addEventListener('abort', terminateThenKill)
   try {
-    const [code, signal] = (await once(child, 'exit').catch((error: NodeJS.ErrnoException) => {
-      const name = typeof command === 'string' ? command : command[0]
-      throw new CliError(`cannot run ${name}: ${describeSpawnError(error, name!)}`)
-    })) as [number | null, NodeJS.Signals | null]
+    const [code, signal] = (await once(child, onOutput ? 'close' : 'exit').catch(
+      (error: NodeJS.ErrnoException) => {
+        const name = typeof command === 'string' ? command : command[0]
+        throw new CliError(`cannot run ${name}: ${describeSpawnError(error, name!)}`)
+      },
+    )) as [number | null, NodeJS.Signals | null]
     if (lost.aborted) kill('SIGKILL')
     return code ?? 128 + constants.signals[signal!]
   } finally {
@@ -72,13 +76,17 @@ function spawnDetached(
   command: readonly string[] | string,
   env: NodeJS.ProcessEnv,
   input: string | undefined,
+  onOutput: ChildProcessOptions['onOutput'],
 ): ChildProcess {
   const [file, ...args] = typeof command === 'string' ? [command] : command
   const options = { detached: true, shell: typeof command === 'string', env }
-  if (input === undefined) return spawn(file!, args, { ...options, stdio: 'inherit' })
-  const child = spawn(file!, args, { ...options, stdio: ['pipe', 'inherit', 'inherit'] })
+  const child = spawn(file!, args, {
+    ...options,
+    stdio: [input === undefined ? 'inherit' : 'pipe', onOutput ? 'pipe' : 'inherit', 'inherit'],
+  })
+  if (onOutput) child.stdout!.setEncoding('utf8').on('data', onOutput)
   // The child may exit without reading its stdin.
-  child.stdin!.on('error', () => {})
-  child.stdin!.end(input)
+  child.stdin?.on('error', () => {})
+  child.stdin?.end(input)
   return child
 }

@@ -49,3 +49,17 @@ it('enqueues one job per line of stdin, up to the first invalid line', async () 
   expect(jsonOf(await cli(`job get bulk ${id} --json`))).toMatchObject([{ payload: 'word' }])
   expect((await cli('job list bulk --count 2000 --json')).lines).toHaveLength(1_502)
 })
+
+it('runs jobs with a shell command that receives their exact payload', async () => {
+  expect((await cli('job worker shell --run cat')).exitCode).toBe(3)
+  await cli('queue set shell --attempts 1')
+  const { lines: ids } = await cli('job enqueue shell', '[9007199254740993, 1.0]\n"text"\n3')
+  const { notes } = await cli('job worker shell --run cat --save-output --concurrency 2 --count 2')
+  expect(notes.slice(1).sort()).toEqual([`${ids[0]} completed`, `${ids[1]} completed`].sort())
+  await cli("job worker shell --run 'exit $MILLRACE_JOB_ATTEMPT' --count 1")
+  expect(jsonOf(await cli(`job get shell ${ids.join(' ')} --json`))).toMatchObject([
+    { result: '[9007199254740993, 1.0]' },
+    { result: 'text' },
+    { state: 'failed', error: 'exit code 1' },
+  ])
+})

@@ -8,6 +8,7 @@ import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
 import { formatFields } from '../common/io/output.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { defineJobEnqueueCommand } from './enqueue-command.ts'
+import { defineWorkerCommand } from './worker-command.ts'
 
 async function jobList(
   { io, output, http }: HttpContext,
@@ -82,4 +83,7 @@ export function addJobCommands(program: CliCommand): void {
     .description('return failed or cancelled jobs to their queue')
     .httpAction(changeJobs('retry'))
     .examples('millrace job retry emails 17')
+  defineWorkerCommand(command('worker <queue>'), 'jobs').examples(
+    "millrace job worker emails --run './send-email' --concurrency 4",
+  )
 }

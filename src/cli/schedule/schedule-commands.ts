@@ -6,13 +6,13 @@ import type { CliCommand } from '../common/command-runner.ts'
 import type { BrokerHttpClient } from '../common/http/broker-http-client.ts'
 import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
+import { defineWorkerCommand } from '../job/worker-command.ts'
 import { addScheduleExplainCommand } from './explain-dst-command.ts'
 import { addScheduleListCommands } from './list-commands.ts'
 import { addSchedulePreviewCommand } from './preview-command.ts'
 import { parseZonedTime } from './schedule-options.ts'
 import { defineScheduleImportCommand, defineScheduleSetCommand } from './set-import-commands.ts'
 import { formatNextRun } from './time-format.ts'
-import { defineScheduleWorkerCommand } from './worker-command.ts'
 
 /** Sorts schedules so that each precedes the schedules it depends on. Otherwise keeps the argument order. */
 async function dependentsFirst(http: BrokerHttpClient, ids: readonly string[]): Promise<readonly string[]> {
@@ -132,7 +132,9 @@ export function addScheduleCommands(program: CliCommand): void {
   defineScheduleBackfillCommand(fencedCommand('backfill <name>'))
   addScheduleChangeCommands(fencedCommand)
   defineScheduleImportCommand(fencedCommand('import <file>'))
-  defineScheduleWorkerCommand(command('worker <name>'))
+  defineWorkerCommand(command('worker <name>'), 'scheduled runs').examples(
+    "millrace schedule worker reports --run './make-report'",
+  )
   addSchedulePreviewCommand(group)
   addScheduleExplainCommand(group)
 }

@@ -1,6 +1,7 @@
 import { InvalidArgumentError } from 'commander'
 import { sleep } from '../../../base/timing.ts'
 import { createClient, type HttpClient } from '../../../sdk/http/client.ts'
+import type { MillraceOptions } from '../../../sdk/http/transport/options.ts'
 import { formatAddress, parseBootstrap } from '../../../sdk/kafka/address.ts'
 import { SecurityError } from '../../../sdk/kafka/client-error.ts'
 import { toConnectionError } from '../../../sdk/kafka/socket.ts'
@@ -99,6 +100,15 @@ export class BrokerHttpClient implements HttpClient {
   /** The `host:port` of the currently selected broker. */
   get address(): string {
     return formatAddress(this.#brokers[this.#brokerIndex]!)
+  }
+
+  /** The options with which the SDK connects to the same brokers, with the same credentials. */
+  get sdkOptions(): MillraceOptions {
+    const { scheme, sdkOptions } = this.#transport
+    return {
+      ...sdkOptions,
+      url: this.#brokers.map((broker) => `${broker.scheme ?? scheme}://${formatAddress(broker)}`),
+    }
   }
 
   /** Returns a client whose requests are cancelled by `signal` instead of the default timeout. */

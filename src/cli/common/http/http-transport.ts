@@ -1,4 +1,5 @@
 import type { Agent } from 'undici'
+import type { MillraceOptions } from '../../../sdk/http/transport/options.ts'
 import type { ClientSecurity, SaslOptions } from '../../../sdk/kafka/client-security.ts'
 import type { CommandConfig } from '../connection/command-config.ts'
 
@@ -17,6 +18,15 @@ export class HttpTransport {
     this.#apiKey = apiKey
     this.hasCredentials = apiKey !== undefined || security.sasl !== undefined
     this.scheme = security.ssl === undefined ? 'http' : 'https'
+  }
+
+  /** The same TLS settings and credentials, as options for the SDK. */
+  get sdkOptions(): MillraceOptions {
+    const { ssl, sasl } = this.#security
+    const tls = typeof ssl === 'object' ? (ssl as MillraceOptions['tls']) : undefined
+    if (this.#apiKey !== undefined || sasl === undefined) return { tls, token: this.#apiKey }
+    if (sasl.mechanism !== 'oauthbearer') return { tls, username: sasl.username, password: sasl.password }
+    return { tls, token: async () => (await sasl.oauthBearerProvider()).value }
   }
 
   /**

@@ -1,0 +1,207 @@
+import { once, setMaxListeners } from 'node:events'
+import { Option } from 'commander'
+import { extractRawJson } from '../../base/raw-json.ts'
+import { sleep } from '../../base/timing.ts'
+import { MillraceError, QueueNotFoundError } from '../../sdk/http/errors.ts'
+import type { LeasedJob, LeasedJobs } from '../../sdk/http/generated/paths.ts'
+import { Worker } from '../../sdk/http/services/worker.ts'
+import { PAYLOAD_BYTES_MAX, parseObject } from '../../sdk/http/transport/encoding.ts'
+import { Transport } from '../../sdk/http/transport/transport.ts'
+import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, messageOf } from '../common/cli-error.ts'
+import type { HttpContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { hasHttpStatus } from '../common/http/broker-http-error.ts'
+import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
+import { runChildProcess } from '../common/run-child-process.ts'
+
+interface WorkerOptions {
+  readonly run: string
+  readonly concurrency: number
+  readonly lease: number
+  readonly count: number
+  readonly saveOutput?: boolean
+}
+
+/** What a worker command waits for. Only `schedule worker` can start before its queue exists. */
+type Work = 'jobs' | 'scheduled runs'
+
+const CONNECT_TIMEOUT_MS = 20_000
+const MISSING_QUEUE_RETRY_MS = 1_000
+/** The fraction of the lease duration between SIGTERM and SIGKILL, after the lease is lost. */
+const GRACE_FRACTION = 1 / 8
+
+async function runWorker(
+  context: HttpContext,
+  queue: string,
+  options: WorkerOptions,
+  work: Work,
+): Promise<void> {
+  const {
+    io: { environment },
+    output,
+    http,
+    interruptSignal,
+  } = context
+  // The worker retries forever, so detect a wrong address first.
+  await http
+    .withSignal(AbortSignal.timeout(CONNECT_TIMEOUT_MS))
+    .POST('/v1/queues/{queue}/reports', { params: { path: { queue } }, body: { reports: [] } })
+    .catch((error) => {
+      if (!hasHttpStatus(error, 503) && (work === 'jobs' || !hasHttpStatus(error, 404))) throw error
+    })
+  const transport = new Transport(http.sdkOptions, environment, parseLeases)
+  const interrupted = interruptSignal()
+  const worker = new ShellWorker(context, options, interrupted)
+  output.info(`worker ${queue} is waiting for ${work}`)
+  try {
+    while (!worker.isFinished)
+      await worker.run(transport, queue).catch((error: unknown) => {
+        const isMissing = error instanceof QueueNotFoundError
+        if (isMissing && work !== 'jobs') return sleep(environment, MISSING_QUEUE_RETRY_MS, interrupted)
+        throw error instanceof MillraceError
+          ? new CliError(error.message, isMissing ? EXIT_NOT_FOUND : EXIT_FAILED)
+          : error
+      })
+  } finally {
+    transport.close()
+  }
+}
+
+/** Parses a response, and replaces each payload with the text for the shell command's stdin. */
+function parseLeases(text: string): object | null {
+  const body: Partial<LeasedJobs> | null = parseObject(text)
+  if (body?.jobs === undefined) return body
+  const texts = extractRawJson(
+    text,
+    body,
+    body.jobs.map((_, index) => ['jobs', index, 'payload']),
+  )
+  const jobs = body.jobs.map((job, index) => {
+    const isText = typeof job.payload === 'string' || job.schedule_id !== undefined
+    return { ...job, payload: isText ? (job.payload ?? '') : texts[index] }
+  })
+  return { ...body, jobs }
+}
+
+/** Executes the jobs and schedule runs of the SDK's worker loop as shell commands. */
+class ShellWorker {
+  readonly #context: HttpContext
+  readonly #options: WorkerOptions
+  readonly #interrupted: AbortSignal
+  readonly #processes = new Set<Promise<number>>()
+  #startedCount = 0
+
+  constructor(context: HttpContext, options: WorkerOptions, interrupted: AbortSignal) {
+    this.#context = context
+    this.#options = options
+    this.#interrupted = interrupted
+    setMaxListeners(0, interrupted)
+  }
+
+  get isFinished(): boolean {
+    return this.#interrupted.aborted || this.#startedCount >= this.#options.count
+  }
+
+  /** Works until `isFinished`, and waits for all child processes. Rejects if the SDK's worker fails. */
+  async run(transport: Transport, queue: string): Promise<void> {
+    const { io, output } = this.#context
+    const stopTaking = () => void worker.stop({ timeoutMs: Number.POSITIVE_INFINITY })
+    const handle = (job: LeasedJob, lost: AbortSignal) => {
+      if (++this.#startedCount >= this.#options.count) stopTaking()
+      return this.#execute(job, lost)
+    }
+    const worker: Worker = new Worker(
+      transport,
+      queue,
+      handle,
+      {
+        concurrency: Math.min(this.#options.concurrency, this.#options.count),
+        leaseMs: this.#options.lease,
+        onError: (error) => io.log(`${messageOf(error)}; retrying`),
+        onOutcome: ({ id, schedule_id: schedule }, state) =>
+          void output.status({ [schedule ? 'run_id' : 'id']: id, state }, `${id} ${state}`),
+      },
+      () => {},
+    )
+    const onInterrupt = async (): Promise<void> => {
+      stopTaking()
+      await Promise.allSettled(this.#processes)
+      await worker.stop({ timeoutMs: 0 })
+    }
+    this.#interrupted.addEventListener('abort', onInterrupt)
+    try {
+      await worker.done
+    } finally {
+      this.#interrupted.removeEventListener('abort', onInterrupt)
+      await Promise.allSettled(this.#processes)
+    }
+  }
+
+  async #execute(job: LeasedJob, lost: AbortSignal): Promise<string | undefined> {
+    const { run: command, lease, saveOutput } = this.#options
+    let stdout = ''
+    const collect = (text: string): void => {
+      if (stdout.length <= PAYLOAD_BYTES_MAX) stdout += text
+    }
+    const exited = runChildProcess(this.#context.io, {
+      command,
+      variables: variablesOf(job),
+      input: String(job.payload),
+      ...(saveOutput && { onOutput: collect }),
+      stopped: this.#interrupted,
+      lost,
+      graceMs: lease * GRACE_FRACTION,
+    })
+    this.#processes.add(exited)
+    const code = await exited.finally(() => this.#processes.delete(exited))
+    if (code === 0) return saveOutput ? stdout.trimEnd() : undefined
+    // An interrupt must not use an attempt, so wait until the stopping worker has released the job.
+    if (this.#interrupted.aborted && !lost.aborted) await once(lost, 'abort')
+    return Promise.reject(`exit code ${code}`)
+  }
+}
+
+function variablesOf({ id, attempt, token, ...run }: LeasedJob): Record<string, string> {
+  return {
+    MILLRACE_JOB_ID: id,
+    MILLRACE_JOB_ATTEMPT: String(attempt),
+    MILLRACE_JOB_TOKEN: String(token),
+    ...(run.schedule_id !== undefined && {
+      MILLRACE_RUN_ID: id,
+      MILLRACE_RUN_ATTEMPT: String(attempt),
+      MILLRACE_RUN_TOKEN: String(token),
+      MILLRACE_SCHEDULE_ID: run.schedule_id,
+      MILLRACE_SCHEDULED_FOR: run.scheduled_for!,
+    }),
+  }
+}
+
+/** Defines the options, help and action of `job worker` or `schedule worker`. */
+export function defineWorkerCommand(command: CliCommand, work: Work): CliCommand {
+  return command
+    .description(`start a worker that executes ${work} with a shell command`)
+    .requiredOption('--run <command>', 'shell command to execute for each job or schedule run')
+    .option('--concurrency <count>', 'maximum number of commands that run at the same time', parseCount, 1)
+    .option('--save-output', "store the command's stdout as the job's result (up to 256 KiB)")
+    .addOption(
+      new Option(
+        '--lease <duration>',
+        'time after which another worker can retry the work if this one crashes',
+      )
+        .argParser(parseDurationMs)
+        .default(30_000, '30s'),
+    )
+    .addOption(
+      new Option('--count <count>', 'exit after this many jobs or schedule runs')
+        .argParser(parseCount)
+        .default(Number.POSITIVE_INFINITY, 'no limit'),
+    )
+    .httpAction((context: HttpContext, queue: string, options: WorkerOptions) =>
+      runWorker(context, queue, options, work),
+    )
+    .details(
+      'The worker receives the jobs of the queue, and the runs of schedules that name the queue in --worker. Start it on several hosts to share the work. Exit code 0 completes the work, and any other code fails the attempt. If you interrupt the worker, its commands receive SIGTERM, and unfinished work returns to the queue.',
+      "The shell command reads the job's JSON payload or the schedule's --value from stdin. A string payload arrives without quotes.",
+      'Its environment has MILLRACE_JOB_ID, MILLRACE_JOB_ATTEMPT and MILLRACE_JOB_TOKEN. A schedule run also sets MILLRACE_RUN_ID, MILLRACE_SCHEDULE_ID, MILLRACE_SCHEDULED_FOR, MILLRACE_RUN_ATTEMPT and MILLRACE_RUN_TOKEN.',
+    )
+}
