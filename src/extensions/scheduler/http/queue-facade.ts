@@ -1,3 +1,4 @@
+import { JOBS_LEVEL } from '../../../broker/metadata/features.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import { preconditionFailedResponse } from '../../api/conditional-requests.ts'
@@ -11,6 +12,12 @@ import { MACHINE_KEY, type SchedulerFacade } from './scheduler-facade.ts'
 
 type Port = RoutePort<SchedulerCommand, SchedulerReply, SchedulerQuery>
 type ReplyOf<Kind> = Extract<JobReply, { readonly kind: Kind }>
+
+/** Clients may retry this error, because this broker can lag behind the finalized level. */
+const NOT_FINALIZED = schedulerProblem(
+  'not-ready',
+  `job queues require millrace.version ${JOBS_LEVEL}: upgrade all brokers, then finalize it with 'millrace cluster features'`,
+)
 
 /**
  * The interface through which HTTP handlers reach the job queues in the scheduler's state machine. Each method
@@ -30,6 +37,7 @@ export class QueueFacade {
     expected: Kind,
     request: HttpRequest,
   ): Promise<ReplyOf<Kind>> {
+    if (!this.port.isAtLevel(JOBS_LEVEL)) failWith(NOT_FINALIZED)
     // A command for a missing queue must not create the service's topic.
     if (command.kind !== 'put-queue' && (await this.port.isUnused()))
       return expectReply(emptyReply(command), expected)
@@ -41,7 +49,9 @@ export class QueueFacade {
     expected: Kind,
     request: HttpRequest,
   ): Promise<ReplyOf<Kind>> {
-    if (await this.port.isUnused()) return expectReply(emptyReply(query), expected)
+    const isSupported = this.port.isAtLevel(JOBS_LEVEL)
+    if (!isSupported && query.kind !== 'list-queues') failWith(NOT_FINALIZED)
+    if (!isSupported || (await this.port.isUnused())) return expectReply(emptyReply(query), expected)
     return expectReply(await this.port.query(MACHINE_KEY, query, request), expected)
   }
 }
