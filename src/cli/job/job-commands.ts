@@ -74,15 +74,15 @@ export function addJobCommands(program: CliCommand): void {
     .alias('show')
     .description('show jobs with their payload, result and error')
     .httpAction(jobGet)
-    .examples('millrace job get emails 17')
+    .examples('millrace job get emails 262144-87zln')
   withLockOptions(command('cancel <queue> <id...>'))
     .description('cancel unfinished jobs')
     .httpAction(changeJobs('cancel'))
-    .examples('millrace job cancel emails 17')
+    .examples('millrace job cancel emails 262144-87zln')
   withLockOptions(command('retry <queue> <id...>'))
     .description('return failed or cancelled jobs to their queue')
     .httpAction(changeJobs('retry'))
-    .examples('millrace job retry emails 17')
+    .examples('millrace job retry emails 262144-87zln')
   defineWorkerCommand(command('worker <queue>'), 'jobs').examples(
     "millrace job worker emails --run './send-email' --concurrency 4",
   )

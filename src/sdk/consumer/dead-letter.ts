@@ -1,4 +1,5 @@
 import { DELIVER_AFTER, DELIVER_AT, SCHEDULE_ID } from '../../extensions/formats/delay-headers.ts'
+import { QUEUE_HEADER } from '../../extensions/formats/job-headers.ts'
 import {
   WEBHOOK_CALLS_TOPIC,
   WEBHOOK_ENDPOINT_HEADER,
@@ -191,7 +192,7 @@ export function reasonFilter(text = ''): (record: ConsumedRecord) => boolean {
   return ({ headers }) => text === '' || matches(Buffer.from(parseDeadLetterInfo(headers)?.reason ?? ''))
 }
 
-/** Returns what failed to process a dead letter, with the name of the webhook, group, schedule or topic. */
+/** Returns what failed to process a dead letter: a named webhook, group, schedule, queue or topic. */
 export function deadLetterSource({ topic, headers }: ConsumedRecord) {
   const info = parseDeadLetterInfo(headers)
   const webhook = headerText(headers, WEBHOOK_ENDPOINT_HEADER)
@@ -200,6 +201,8 @@ export function deadLetterSource({ topic, headers }: ConsumedRecord) {
   if (info?.group) return { kind: 'consumer', name: info.group } as const
   const schedule = headerText(headers, SCHEDULE_ID)
   if (info?.topic === null && schedule !== null) return { kind: 'schedule', name: schedule } as const
+  const queue = headerText(headers, QUEUE_HEADER)
+  if (info?.topic === null && queue !== null) return { kind: 'queue', name: queue } as const
   // The delayed records service sets neither a group nor an error class.
   if (info?.topic && info.error === null && topic === `${info.topic}.dlq`)
     return { kind: 'delayed', name: info.topic } as const

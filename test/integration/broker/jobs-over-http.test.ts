@@ -144,6 +144,18 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
     expect(await call('GET /manage/jobs/nonsense')).toMatchObject(problem(404, 'job-not-found'))
   })
 
+  it('names the queue as the source of its dead letters', async () => {
+    await createQueue('doomed', { payload: 1 })
+    await call('PUT /doomed', { dead_letter: 'doomed.dlq' })
+    const [job] = (await call('POST /doomed/take', {})).jobs
+    await statusesOf('doomed', reportOn(job, 'fail', { error: 'no route', retryable: false }))
+    await expect
+      .poll(async () => JSON.stringify(await api.call('GET', '/v1/dead-letters/doomed.dlq')), {
+        timeout: 10_000,
+      })
+      .toContain('"kind":"queue","name":"doomed"')
+  })
+
   it('leases schedule runs like jobs, and accepts reports only through their own queue', async () => {
     const target = { worker: 'runs', value: '1', headers: { a: 'b' } }
     await api.call('PUT', '/v1/schedules/nightly', { pattern: '@manually', target })

@@ -21,6 +21,7 @@ const SOURCES = {
   consumer: ['Group', 'groups'],
   webhook: ['Webhook', 'webhooks'],
   schedule: ['Schedule', 'schedules'],
+  queue: ['Job queue', 'queues'],
   delayed: ['Delay topic', 'delayed'],
 } as const
 const REFRESH_MS = 15_000

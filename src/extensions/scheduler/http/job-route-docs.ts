@@ -1,10 +1,10 @@
 const OF_QUEUE = { queue: 'emails' }
-const OF_JOB = { ...OF_QUEUE, id: '17' }
+const OF_JOB = { ...OF_QUEUE, id: '262144-87zln' }
 const SETTINGS = { retry: { attempts: 5 }, dead_letter: 'emails.dlq' }
 const COUNTS = { waiting: 2, delayed: 0, running: 1, completed: 14, failed: 0, cancelled: 0 }
 const QUEUE = { name: 'emails', ...SETTINGS, counts: COUNTS }
 const PAYLOAD = { to: 'ann@example.com' }
-const ENQUEUED = { id: '17', duplicate: false }
+const ENQUEUED = { id: '262144-87zln', duplicate: false }
 const ENDED_AT = '2026-12-24T12:00:01.000Z'
 const JOB = {
   ...OF_JOB,
@@ -107,7 +107,7 @@ export const JOB_ROUTE_DOCS = {
     example: {
       parameters: OF_QUEUE,
       request: { request_id: 'c1f0a7e2', owner: 'host-1', max_jobs: 10, wait_ms: 10_000 },
-      response: { jobs: [{ id: '17', token: 42, attempt: 1, payload: PAYLOAD }] },
+      response: { jobs: [{ id: '262144-87zln', token: 42, attempt: 1, payload: PAYLOAD }] },
     },
   },
   reportJobs: {
@@ -117,7 +117,7 @@ export const JOB_ROUTE_DOCS = {
     example: {
       parameters: OF_QUEUE,
       request: {
-        reports: [{ id: '17', token: 42, action: 'complete', result: 'sent' }],
+        reports: [{ id: '262144-87zln', token: 42, action: 'complete', result: 'sent' }],
         take: { max_jobs: 1 },
       },
       response: { results: [{ status: 'ok' }], jobs: [] },

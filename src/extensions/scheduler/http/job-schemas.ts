@@ -22,9 +22,12 @@ const WAIT_MS_MAX = 10_000
 const DAY_MS = 86_400_000
 
 export const JOB_ID = string('The ID of the job. Treat it as an opaque string.', { maxLength: 300 })
-const TOKEN = integer("The fencing token of a worker's lease on a job. Each new lease has a larger token.", {
-  minimum: 1,
-})
+const TOKEN = integer(
+  "The fencing token of a worker's lease on a job. Each new lease on a job has a larger token.",
+  {
+    minimum: 1,
+  },
+)
 const PAYLOAD = {
   description: 'The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly.',
 } as const

@@ -55,7 +55,7 @@ const DEAD_LETTER = object('DeadLetter', {
       source: object('DeadLetterSource', {
         description: 'What failed to process the record. Omitted if unknown.',
         properties: {
-          kind: enumOf(['consumer', 'webhook', 'schedule', 'delayed'], 'The kind of source.'),
+          kind: enumOf(['consumer', 'webhook', 'schedule', 'queue', 'delayed'], 'The kind of source.'),
           name: string('The name of the group, connector, webhook, schedule or delay topic.'),
         },
       }),

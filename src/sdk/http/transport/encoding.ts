@@ -13,7 +13,7 @@ import type { Problem } from '../generated/paths.ts'
 
 export const BODY_BYTES_MAX = 1024 * 1024
 /** The size limit of a job's payload or result, as JSON. */
-const PAYLOAD_BYTES_MAX = 256 * 1024
+export const PAYLOAD_BYTES_MAX = 256 * 1024
 
 /** Returns the path and query of a request. Omits undefined query parameters. */
 export function formatTarget(template: string, path: object = {}, query: object = {}): string {

@@ -6,13 +6,13 @@ import {
   type ServiceContext,
   textHeader,
 } from '../../../../state-machine/service/service-machine.ts'
+import { QUEUE_HEADER } from '../../../formats/job-headers.ts'
 import { queueOwnerPermissions } from '../../permissions.ts'
 import { deadLetterEffect, ERROR_HEADER } from '../leases/dead-letters.ts'
 import type { SchedulerDecision } from '../state-transition-result.ts'
 import { type Job, jobIdOf, outcomeKey, payloadKey } from './job-row.ts'
 import { jobEvents, type Queue, type StoredQueue } from './queue-store.ts'
 
-const QUEUE_HEADER = 'job-queue'
 const STEP_LETTERS_MAX = 100
 /** A step ends with the dead letter that takes it past this size. */
 const STEP_BYTES_MAX = 256 * 1024
