@@ -18,12 +18,11 @@ interface Feature {
 
 /** The feature that versions Millrace's own storage formats and peer messages. */
 export const RELEASE_FEATURE = 'millrace.version'
+/** Level 3 enables job queues. The scheduler checks it as `JOBS_LEVEL`. */
 const RELEASE_LEVEL_MAX = 3
 
 /** The level of `millrace.version` that enables consumer, share and streams groups. */
 export const GROUP_PROTOCOLS_LEVEL = 2
-/** The level of `millrace.version` that enables job queues. */
-export const JOBS_LEVEL = 3
 
 /**
  * The fixed level of Kafka's `metadata.version`, 4.0-IV3. It selects nothing in Millrace, but consoles derive

@@ -84,7 +84,7 @@ export function addQueueCommands(program: CliCommand): void {
       parseDurationMs,
     )
     .option('--retry-delay-max <duration>', 'maximum delay between retries (default: 1h)', parseDurationMs)
-    .option('--dead-letter <topic>', 'dead-letter topic for jobs that fail permanently')
+    .option('--dead-letter <topic>', 'existing dead-letter topic for jobs that fail permanently')
     .option('--retention <duration>', 'how long to keep a finished job (default: 7d)', parseDurationMs)
     .option(
       '--retention-jobs <count>',

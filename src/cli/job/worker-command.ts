@@ -22,7 +22,7 @@ interface WorkerOptions {
   readonly saveOutput?: boolean
 }
 
-/** What a worker command waits for. Only `schedule worker` can start before its queue exists. */
+/** The work that a worker command waits for. Only `schedule worker` can start before its queue exists. */
 type Work = 'jobs' | 'scheduled runs'
 
 const CONNECT_TIMEOUT_MS = 20_000

@@ -146,7 +146,8 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
 
   it('names the queue as the source of its dead letters', async () => {
     await createQueue('doomed', { payload: 1 })
-    await call('PUT /doomed', { dead_letter: 'doomed.dlq' })
+    await api.call('POST', '/v1/topics', { name: 'doomed.dlq' })
+    expect((await api.call('PUT', '/v1/queues/doomed', { dead_letter: 'doomed.dlq' })).status).toBe(200)
     const [job] = (await call('POST /doomed/take', {})).jobs
     await statusesOf('doomed', reportOn(job, 'fail', { error: 'no route', retryable: false }))
     await expect

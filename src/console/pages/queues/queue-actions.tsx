@@ -63,7 +63,7 @@ const ROWS: FieldRows = [
       path: 'dead_letter',
       label: 'Dead-letter topic',
       flag: 'dead-letter',
-      hint: 'Receives the jobs that fail permanently.',
+      hint: 'An existing topic for the jobs that fail permanently.',
     },
   ],
 ]

@@ -1,4 +1,3 @@
-import { JOBS_LEVEL } from '../../../broker/metadata/features.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import { preconditionFailedResponse } from '../../api/conditional-requests.ts'
@@ -13,6 +12,8 @@ import { MACHINE_KEY, type SchedulerFacade } from './scheduler-facade.ts'
 type Port = RoutePort<SchedulerCommand, SchedulerReply, SchedulerQuery>
 type ReplyOf<Kind> = Extract<JobReply, { readonly kind: Kind }>
 
+/** The level of `millrace.version` that enables job queues. */
+const JOBS_LEVEL = 3
 /** Clients may retry this error, because this broker can lag behind the finalized level. */
 const NOT_FINALIZED = schedulerProblem(
   'not-ready',

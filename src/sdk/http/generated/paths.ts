@@ -875,7 +875,7 @@ export type DeadLetterSummary = {
 /** What failed to process the record. Omitted if unknown. */
 export type DeadLetterSource = {
   /** The kind of source. */
-  "kind": "consumer" | "webhook" | "schedule" | "delayed"
+  "kind": "consumer" | "webhook" | "schedule" | "queue" | "delayed"
   /** The name of the group, connector, webhook, schedule or delay topic. */
   "name": string
 }
@@ -2817,7 +2817,7 @@ export type TakeJobsRequest = {
 export type LeasedJob = {
   /** The ID of the job. Treat it as an opaque string. */
   "id": string
-  /** The fencing token of a worker's lease on a job. Each new lease has a larger token. */
+  /** The fencing token of a worker's lease on a job. Each new lease on a job has a larger token. */
   "token": number
   /** The number of this attempt at the job, starting at 1. */
   "attempt": number
@@ -2843,7 +2843,7 @@ export type LeasedJobs = {
 export type JobReport = {
   /** The ID of the job. Treat it as an opaque string. */
   "id": string
-  /** The fencing token of a worker's lease on a job. Each new lease has a larger token. */
+  /** The fencing token of a worker's lease on a job. Each new lease on a job has a larger token. */
   "token": number
   /** `renew` extends the lease by its original duration. `complete` and `fail` end the attempt. `release` returns the job to the queue without using an attempt. */
   "action": "renew" | "complete" | "fail" | "release"
