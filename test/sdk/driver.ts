@@ -27,7 +27,7 @@ interface Message extends DriverEvent {
 }
 
 /** A request to a driver, with its events and its outcome. */
-export class Operation {
+class Operation {
   readonly id: number
   readonly events: Record<EventName, DriverEvent[]> = { started: [], cancelled: [], error: [] }
   readonly #outcome = deferred<unknown>()

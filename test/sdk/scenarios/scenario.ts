@@ -3,7 +3,7 @@ import type { HttpBroker, SecureBroker } from '../brokers.ts'
 import type { Client, Fields } from '../driver.ts'
 import type { FaultProxy } from '../fault-proxy.ts'
 
-/** What one scenario works with. The brokers and the driver are shared with concurrent scenarios. */
+/** The resources of one scenario. The brokers and the driver are shared with concurrent scenarios. */
 export interface Fixture {
   /** A name for queues, locks and other resources that no other scenario uses. */
   readonly name: string
