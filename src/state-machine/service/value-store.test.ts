@@ -222,6 +222,21 @@ describe('a checkpoint', () => {
     expect(log.startOffset).toBeGreaterThan(0)
   })
 
+  test("finishes if the previous checkpoint's trim takes effect during its scan", async () => {
+    const { log, put, get, churn } = await start()
+    await put(1, 'old')
+    let trimOffset = 0
+    vi.spyOn(log, 'advanceStart').mockImplementationOnce((offset) => (trimOffset = offset))
+    await churn()
+    vi.spyOn(log, 'read').mockImplementationOnce((offset) => {
+      log.advanceStart(trimOffset)
+      return log.read(offset)
+    })
+    await churn()
+    expect(log.startOffset).toBeGreaterThan(trimOffset)
+    expect(await get(1)).toEqual({ text: 'old' })
+  })
+
   test('keeps an unreadable log until it is repaired', async () => {
     const { log, put, get, churn, reload, idle } = await start()
     await put(1, 'old')

@@ -194,6 +194,8 @@ export class ValueStore implements ValueReader {
   async #relocate(endOffset: number): Promise<void> {
     const { log, disk, environment } = this.#options
     for (let offset = log.startOffset; offset < endOffset && !this.#isClosed; ) {
+      // The previous checkpoint's trim can take effect late, because it waits for an fsync.
+      offset = Math.max(offset, log.startOffset)
       const mayFillDisk = log.isLowOnSpace && disk.usedBytes > LOW_SPACE_COPY_BYTES_MAX
       const read = mayFillDisk ? null : await this.#readBlocks(offset, RELOCATION_READ_BYTES)
       if (read !== null && (await this.#copyLive(read.blocks, endOffset))) offset = read.endOffset
