@@ -24,6 +24,7 @@ const PRIORITY_MAX = 9
 const NUMBER_KEY = Buffer.alloc(6)
 /** Layout: stage (1 byte), rank in the stage (6), job number (6). */
 const ORDER_KEY = Buffer.alloc(13)
+const STAGE_END_KEY = Buffer.alloc(ORDER_KEY.length)
 /** Layout: first word of the deduplication hash (4 bytes), job number (6). */
 const HASH_KEY = Buffer.alloc(10)
 
@@ -50,6 +51,12 @@ export class JobTable {
 
   count(stage: Stage): number {
     return this.#counts[STAGES.indexOf(stage)]!
+  }
+
+  /** Counts the jobs of a finished stage that ended after `wallMs`. */
+  countEndedAfter(stage: Stage, wallMs: number): number {
+    STAGE_END_KEY[0] = STAGES.indexOf(stage) + 1
+    return this.#order.countBetween(orderKey(stage, Math.floor(wallMs) + 1, 0), STAGE_END_KEY)
   }
 
   countsByState(): Record<JobState, number> {

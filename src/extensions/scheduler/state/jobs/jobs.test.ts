@@ -328,6 +328,42 @@ describe('a job', () => {
     expect(counts().completed).toBe(1)
   })
 
+  it('is not removed because an earlier leader had a clock that was behind', () => {
+    put({ retention_ms: 60 * MINUTE })
+    enqueue({})
+    report('complete', take())
+    for (const wallMs of [NOON - 180 * MINUTE, NOON]) {
+      fixture.wallMs = wallMs
+      fixture.restart()
+    }
+    expect(counts().completed).toBe(1)
+  })
+
+  it.each([5_000, 180 * MINUTE])(
+    'keeps its result if it ends after the clock stepped back by %i ms',
+    (ms) => {
+      put({ retention_jobs: 900 })
+      const ids = enqueue(...many(901))
+      report('complete', take({ countMax: 900 }))
+      fixture.wallMs -= ms
+      report('complete', take(), { result: '7' })
+      expect(show(ids.at(-1))).toMatchObject({ result: { text: '7' } })
+      fixture.pass(ms + MINUTE)
+      expect(counts().completed).toBe(900)
+    },
+  )
+
+  it('gets its dead letter although other jobs become due while its payload is read', () => {
+    put({ dead_letter: 'dead' })
+    enqueue({}, { delayMs: 5 })
+    const readers: number[] = []
+    fixture.context = { tryReadValues: (_keys, timerId) => void readers.push(timerId) }
+    report('fail', take(), { isRetryable: false })
+    fixture.pass(10)
+    const loaded = { ...fakeServiceContext(fixture.wallMs), tryReadValues: () => ['1', ''] }
+    expect(fixture.machine.due(readers[0]!, loaded).effects).toHaveLength(1)
+  })
+
   it.each([
     ['the owner is denied', { denialOf: () => 'denied' }],
     ['the topic is blocked', { isBlocked: () => true }],
@@ -349,6 +385,36 @@ describe('a job', () => {
     expect([counts().failed, letters]).toEqual([0, ids.map((id) => `ann ${id} "p" no paper`)])
     fixture.hasTopic = false
     expect(fixture.bounceEffects()).toEqual(ids.map(() => 'dead'))
+  })
+})
+
+describe('after a log repair', () => {
+  /** Runs `act`, and discards the first event that it logs. */
+  function lose<Result>(act: () => Result): Result {
+    const { length } = fixture.events
+    const result = act()
+    fixture.events.splice(length, 1)
+    return result
+  }
+
+  it('a running job whose lease was lost runs again', () => {
+    enqueue({})
+    report('renew', lose(take))
+    fixture.restart()
+    fixture.events.push(...fixture.machine.checkpoint())
+    fixture.restart()
+    fixture.pass(MINUTE)
+    expect(take()).toMatchObject([{ attempt: 2, payload: { text: '1' } }])
+  })
+
+  it.each(['complete', 'release'] as const)('a lease whose %s was lost does not return', (action) => {
+    put({ retention_jobs: 0 })
+    enqueue({})
+    const jobs = take({ retryId: 'r' })
+    lose(() => report(action, jobs))
+    take()
+    fixture.restart()
+    expect(take({ retryId: 'r' })).toEqual([])
   })
 })
 

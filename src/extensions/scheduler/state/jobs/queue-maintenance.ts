@@ -8,7 +8,7 @@ import type { NamedTimers } from '../named-timers.ts'
 import type { SchedulerDecision, SchedulerTimer, Steps } from '../state-transition-result.ts'
 import { holdsDeduplicationId, windowEndMs } from './deduplication.ts'
 import { writeDeadLetters } from './job-dead-letters.ts'
-import { isFinished, isRunning, type Job, jobIdOf } from './job-row.ts'
+import { isRunning, type Job, jobIdOf } from './job-row.ts'
 import { jobEvents, type Queue, type QueueStore } from './queue-store.ts'
 
 /** The maximum number of jobs that one step visits, which takes about a millisecond. */
@@ -61,8 +61,8 @@ export class QueueMaintenance {
   onSweepTimer(name: string): void {
     const timers = this.#timersOf(name)
     timers.sweepAtMs = Number.POSITIVE_INFINITY
-    // Blocked dead letters are tried again.
-    this.#cancelDeadLetterTimer(timers)
+    // Blocked dead letters are tried again. The timer keeps its ID, because a read may be in progress for it.
+    if (timers.deadLetterTimerId !== null) this.#wallTimers.reschedule(0, timers.deadLetterTimerId)
   }
 
   /** Makes due jobs available, applies retention and sets the queue's timers. Call it after every change. */
@@ -75,7 +75,8 @@ export class QueueMaintenance {
     if (changed.length > 0) yield { events: jobEvents(queue, changed) }
     const hasDeadLetters = queue.jobs.count('dead-lettering') > 0
     if (hasDeadLetters) timers.deadLetterTimerId ??= this.#wallTimers.add(0, DEAD_LETTER_TIMER_PREFIX + name)
-    else if (waitMs === Number.POSITIVE_INFINITY) return
+    else this.#cancelDeadLetterTimer(timers)
+    if (!hasDeadLetters && waitMs === Number.POSITIVE_INFINITY) return
     const delayMs = Math.min(waitMs, hasDeadLetters ? BLOCKED_RETRY_MS : SWEEP_INTERVAL_MS_MAX)
     if (context.monotonicMs + delayMs >= timers.sweepAtMs) return
     timers.sweepAtMs = context.monotonicMs + delayMs
@@ -145,6 +146,8 @@ function planSweep(
     changed.push({ ...job, stage: 'waiting' })
   for (const stage of RETAINED_STAGES) {
     let surplus = jobs.count(stage) - countMax
+    // After the clock has stepped back, older jobs sort last. They must not displace the newest results.
+    if (surplus > 0) surplus -= Math.min(countMax, jobs.countEndedAfter(stage, wallMs))
     for (const job of overdue(stage, ({ atMs }) => (surplus-- > 0 ? 0 : atMs + retentionMs - expiryMs))) {
       const isNeeded = holdsDeduplicationId(job, settings, wallMs)
       if (isNeeded) waitMs = Math.min(waitMs, windowEndMs(job, settings) - wallMs)
@@ -157,14 +160,14 @@ function planSweep(
 }
 
 /**
- * Returns a job as if its last change had happened now, if that change is dated in the future. Returns null if
- * its times are plausible.
+ * Returns a job whose delay and deduplication window start now, if they start in the future, or else null. An
+ * end time stays: if this clock is the wrong one, retention would remove the job once the clock is corrected.
  */
 function clampTimes(job: Job, { retry }: QueueSettings, wallMs: number): Job | null {
   const { stage, attempt, enqueuedMs, atMs } = job
   const delayMs = attempt === 0 ? atMs - enqueuedMs : retryDelayMs(attempt, retry)
-  const atMsMax = stage === 'delayed' ? wallMs + delayMs : wallMs
-  const aheadMs = Math.max(enqueuedMs - wallMs, stage === 'delayed' || isFinished(job) ? atMs - atMsMax : 0)
+  const atMsMax = stage === 'delayed' ? wallMs + delayMs : atMs
+  const aheadMs = Math.max(enqueuedMs - wallMs, atMs - atMsMax)
   if (aheadMs <= CLOCK_SKEW_MS_MAX) return null
   return { ...job, enqueuedMs: Math.min(enqueuedMs, wallMs), atMs: Math.min(atMs, atMsMax) }
 }

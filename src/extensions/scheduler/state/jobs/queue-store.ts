@@ -1,5 +1,5 @@
 import { textBytes } from '../../../../base/byte-account.ts'
-import { addTo, groupBy } from '../../../../base/collections.ts'
+import { addTo, getOrCreate, groupBy } from '../../../../base/collections.ts'
 import type { Owner } from '../../../../security/model/owner.ts'
 import type { MemoryAccount } from '../../../../state-machine/service/memory-account.ts'
 import type { PartitionMemory } from '../../../../state-machine/service/memory-budget.ts'
@@ -19,6 +19,8 @@ const QUEUE_BYTES = 5_000
 /** Job numbers are given to queues in ranges of this size, so that a number alone identifies the queue. */
 const RANGE_SIZE = 2 ** 16
 const CHECKPOINT_EVENT_JOBS = 500
+/** Replaces a lease that a log repair has discarded. No worker has its token, so it expires. */
+const LOST_LEASE: Lease = { token: 0, owner: '', leaseMs: 30_000 }
 
 /** The definition of a job queue, as the log stores it. */
 export interface StoredQueue {
@@ -157,13 +159,9 @@ export class QueueStore {
     const queue = this.get(name)
     if (queue === undefined) return
     const [memoryBytes, diskBytes] = [jobBytesOf(queue), queue.jobs.valueBytes]
+    for (const [lease, ids] of leases) for (const id of ids) this.#setLease(queue, id, lease)
     for (const [index, job] of jobs.entries())
       this.#setJob(queue, job, rows.subarray(index * ROW_BYTES, (index + 1) * ROW_BYTES))
-    for (const [lease, ids] of leases)
-      for (const id of ids) {
-        queue.leases.set(id, lease)
-        this.#leaseIndex.add(id, lease)
-      }
     this.memoryOf(queue.stored).add(jobBytesOf(queue) - memoryBytes)
     this.diskOf(queue.stored).add(queue.jobs.valueBytes - diskBytes)
   }
@@ -175,12 +173,22 @@ export class QueueStore {
       addTo(queue.ranges, range, growth)
       if (queue.ranges.has(range)) this.#queueOfRange.set(range, queue)
       else this.#queueOfRange.delete(range)
-    } else if (!isRunning(job)) {
-      const id = jobIdOf(job)
-      const lease = queue.leases.get(id)
-      if (lease !== undefined) this.#leaseIndex.remove(id, lease)
-      queue.leases.delete(id)
     }
+    if (isRunning(job)) getOrCreate(queue.leases, jobIdOf(job), () => LOST_LEASE)
+    else if (growth <= 0) this.#removeLease(queue, jobIdOf(job))
+  }
+
+  #setLease(queue: Queue, id: string, lease: Lease): void {
+    this.#removeLease(queue, id)
+    queue.leases.set(id, lease)
+    this.#leaseIndex.add(id, lease)
+  }
+
+  #removeLease(queue: Queue, id: string): void {
+    const lease = queue.leases.get(id)
+    if (lease === undefined) return
+    queue.leases.delete(id)
+    this.#leaseIndex.remove(id, lease)
   }
 
   *checkpoint(): Generator<QueueEvent, void, undefined> {

@@ -66,6 +66,16 @@ export class SortedRows {
     return rows
   }
 
+  /** Counts the rows from the key `first` up to, but excluding, the key `end`. */
+  countBetween(first: Buffer, end: Buffer): number {
+    this.#seek(first)
+    let index = this.#index
+    let bytes = -this.#position
+    this.#seek(end)
+    while (index < this.#index) bytes += this.#blocks[index++]!.end
+    return (bytes + this.#position) / this.#rowBytes
+  }
+
   /** Adds a copy of a row, or replaces the row that has its key. */
   set(row: Buffer): void {
     const exists = this.#seek(row)
