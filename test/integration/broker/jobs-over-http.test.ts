@@ -151,7 +151,7 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
     const [job] = (await call('POST /doomed/take', {})).jobs
     await statusesOf('doomed', reportOn(job, 'fail', { error: 'no route', retryable: false }))
     await expect
-      .poll(async () => JSON.stringify(await api.call('GET', '/v1/dead-letters/doomed.dlq')), {
+      .poll(async () => JSON.stringify(await api.call('GET', '/v1/dead-letters/doomed.dlq/records')), {
         timeout: 10_000,
       })
       .toContain('"kind":"queue","name":"doomed"')
