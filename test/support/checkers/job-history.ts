@@ -77,6 +77,8 @@ export class JobHistory {
   readonly #jobs = new Map<string, TrackedJob>()
   /** By job ID and token. The jobs of one take share a token. */
   readonly #leases = new Map<string, TrackedLease>()
+  /** A set, so that retries are not counted. */
+  readonly #staleReports = new Set<string>()
   readonly #violations = new Violations<Rule>()
 
   violations(): readonly Violation<Rule>[] {
@@ -142,7 +144,7 @@ export class JobHistory {
     // The retry of a report that ended the lease in time may be confirmed again.
     const isStale = token < job.token && (action === 'renew' || !timelyActions.has(action))
     return (status) => {
-      if (isStale) this.counts.staleReports++
+      if (isStale) this.counts.staleReports = this.#staleReports.add(`${id} ${token} ${action}`).size
       if (isStale && status !== 'lease-lost')
         report('stale-accepted', `${action} of job ${id} with the stale token ${token} returned ${status}`)
       if (action !== 'complete') return

@@ -40,7 +40,7 @@ interface QueueBody {
 }
 
 /** The fields of a take or a reports request that the history needs. */
-interface WorkerRequestBody {
+export interface WorkerRequestBody {
   readonly request_id?: string
   readonly take?: { readonly request_id: string }
   readonly reports?: readonly JobReport[]

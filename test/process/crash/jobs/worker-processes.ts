@@ -5,6 +5,7 @@ import { json } from 'node:stream/consumers'
 import {
   type JobWorkload,
   LEASE_MS,
+  type WorkerRequestBody,
   type WorkerResponseBody,
 } from '../../../support/checkers/job-workload.ts'
 import { Child } from '../../../support/runtime/child-process.ts'
@@ -23,11 +24,13 @@ const STALL_MS = 2.5 * LEASE_MS
  * lease, because the SDK sends no report once it knows that its lease has expired.
  */
 export class WorkerProcesses {
-  readonly counts = { workerKills: 0, workerPauses: 0, workerRequests: 0, workerReportsRejected: 0 }
+  readonly counts = { workerKills: 0, workerPauses: 0, workerRequests: 0, workerLeasesLost: 0 }
   readonly violations: Violation<'worker-exited'>[] = []
   readonly #workload: JobWorkload
   readonly #random: () => number
   readonly #proxy = createServer((request, response) => void this.#forward(request, response))
+  /** The leases on which a broker has rejected a worker's report. */
+  readonly #lostLeases = new Set<string>()
   #workers: Child[] = []
 
   constructor(workload: JobWorkload, random: () => number) {
@@ -75,14 +78,16 @@ export class WorkerProcesses {
   }
 
   async #forward(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const body = (await json(request).catch(() => null)) as object | null
+    const body = (await json(request).catch(() => null)) as WorkerRequestBody | null
     if (body === null) return
     if (Math.random() < LATE_REQUEST_PROBABILITY) await sleep(STALL_MS)
     const reply = await this.#workload.send({ method: 'POST', path: request.url!.slice('/v1/'.length), body })
     if (reply?.status === 200) {
       const { results = [] } = reply.body as WorkerResponseBody
       this.counts.workerRequests++
-      this.counts.workerReportsRejected += results.filter(({ status }) => status === 'lease-lost').length
+      for (const [index, { id, token }] of (body.reports ?? []).entries())
+        if (results[index]!.status === 'lease-lost') this.#lostLeases.add(`${id} ${token}`)
+      this.counts.workerLeasesLost = this.#lostLeases.size
     }
     if (reply === null || Math.random() < LOST_RESPONSE_PROBABILITY) response.destroy()
     else
