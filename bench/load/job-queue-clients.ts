@@ -2,7 +2,7 @@ import { Queue, Worker } from 'bullmq'
 import { Millrace } from '../../src/sdk/http/node-client.ts'
 
 /** The operations that the job benchmark needs from one queue. */
-export interface JobQueueClient {
+interface JobQueueClient {
   enqueue(): Promise<unknown>
   enqueueMany(count: number): Promise<unknown>
   /** Starts a worker. The returned function stops it, and resolves when all its results are stored. */
