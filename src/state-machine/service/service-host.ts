@@ -121,7 +121,7 @@ const DELETION_RETRY_MS = 5_000
  */
 const FIRST_LEADER_TIMEOUT_MS = 5_000
 const LEADER_POLL_MS = 20
-const VALUE_CACHE_BYTES = 8 * 1024 * 1024
+const VALUE_CACHE_BYTES = 4 * 1024 * 1024
 
 type Wrapper<Command, Event, Reply, Query> = ServiceWrapper<Command, Event, Reply, Query>
 

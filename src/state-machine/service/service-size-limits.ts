@@ -9,7 +9,7 @@ export interface ServiceSizes {
   readonly outboxBytesMax: number
   /** The maximum size of a batch sent to a target partition. A larger record is sent in its own batch. */
   readonly effectBatchBytesMax: number
-  /** The size of the cache of stored values. Default: 8 MiB. */
+  /** The size of the cache of stored values. Default: 4 MiB. */
   readonly valueCacheBytes?: number
   readonly checkpoint?: CheckpointSizes
 }

@@ -2,7 +2,7 @@ import type { MachineLog } from '../machine-log.ts'
 import type { ValueBlock } from './value-block.ts'
 
 /** Covers a block's objects, and its part of the pooled buffer that it keeps alive. */
-const BLOCK_OVERHEAD_BYTES = 768
+const BLOCK_OVERHEAD_BYTES = 1_536
 const VALUE_OVERHEAD_BYTES = 16
 
 /**

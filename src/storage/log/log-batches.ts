@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { batchBaseOffset, batchRecordCount } from '../../protocol/record-batch.ts'
+import { hasInternalTopicPrefix } from '../files/file-names.ts'
 import { asStorageError, isCorruptOrUnreadable, type StorageError } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { Appender } from './appender.ts'
@@ -13,6 +14,12 @@ import type { Segment } from './segment.ts'
 import type { SegmentSummaryStore } from './segment-summary-store.ts'
 import type { LogTailCache } from './tail-cache.ts'
 import { TransactionIndex } from './transaction-index.ts'
+
+/**
+ * The tail cache entries of an internal log, enough for its followers. Each small batch keeps a pooled buffer
+ * alive, so a busy service would otherwise hold several times the cache's capacity.
+ */
+const INTERNAL_CACHED_BATCHES_MAX = 256
 
 /**
  * Stores the record batches of one log, across the write queue, the tail cache and the segments, along with
@@ -76,7 +83,9 @@ export class LogBatches {
     this.snapshots = new LogSnapshots(context, path, opened.hooks, (offset) =>
       this.transactionIndex.persist(this.segments.baseOffsets(), offset),
     )
-    this.tailCache = context.tailCache.createLogCache()
+    this.tailCache = context.tailCache.createLogCache(
+      hasInternalTopicPrefix(opened.group.topic) ? INTERNAL_CACHED_BATCHES_MAX : undefined,
+    )
     const { active } = this.segments
     this.#endOffset = active.endOffset
     this.appender = new Appender({

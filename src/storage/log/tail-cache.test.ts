@@ -19,6 +19,14 @@ describe('TailCache', () => {
     expect(run.find(21)).toBe(-1)
   })
 
+  it('keeps only the newest batches of a log that has its own limit', () => {
+    const cache = new TailCache(1e6)
+    const run = cache.createLogCache(2)
+    fill(run, 5)
+    expect([5, 6, 8].map((offset) => run.find(offset))).toEqual([-1, 0, 1])
+    expect(cache.usedBytes).toBeLessThan(3000)
+  })
+
   it('removes the entries of deleted logs even if it never fills up', () => {
     const cache = new TailCache(1e6)
     const kept = cache.createLogCache()

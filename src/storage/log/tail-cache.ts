@@ -50,9 +50,9 @@ export class TailCache {
     return this.#evictionQueue.length
   }
 
-  /** Creates one log's view of this cache. */
-  createLogCache(): LogTailCache {
-    return new LogTailCache(this)
+  /** Creates one log's view of this cache, which holds at most `countMax` batches. */
+  createLogCache(countMax = Number.POSITIVE_INFINITY): LogTailCache {
+    return new LogTailCache(this, countMax)
   }
 
   /**
@@ -87,10 +87,12 @@ export class TailCache {
 /** One log's part of the shared tail cache: a contiguous sequence of batches up to the log end. */
 export class LogTailCache {
   readonly #cache: TailCache
+  readonly #countMax: number
   #batches: CachedBatch[] = []
   #head = 0
 
-  constructor(cache: TailCache) {
+  constructor(cache: TailCache, countMax: number) {
+    this.#countMax = countMax
     this.#cache = cache
   }
 
@@ -119,6 +121,7 @@ export class LogTailCache {
     }
     this.#batches.push(batch)
     this.#cache.admit(batch)
+    if (this.count > this.#countMax) this.#dropFirst()
   }
 
   /**
