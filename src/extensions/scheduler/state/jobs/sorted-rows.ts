@@ -82,7 +82,8 @@ export class SortedRows {
     if (!exists) this.#makeSpace(row)
     const block = this.#blocks[this.#index]!
     if (!exists) {
-      block.bytes.copyWithin(this.#position + this.#rowBytes, this.#position, block.end)
+      if (this.#position < block.end)
+        block.bytes.copyWithin(this.#position + this.#rowBytes, this.#position, block.end)
       block.end += this.#rowBytes
     }
     block.bytes.set(row, this.#position)
@@ -101,6 +102,24 @@ export class SortedRows {
 
   /** Finds where a key is or belongs, and returns whether it exists. */
   #seek(key: Buffer): boolean {
+    if (!this.#seekNearby(key)) this.#bisect(key)
+    const { bytes, end } = this.#blocks[this.#index]!
+    return this.#position < end && compare(bytes, this.#position, key, this.#keyBytes) === 0
+  }
+
+  /** Tries the previous position and the row after it, because jobs mostly arrive and leave in order. */
+  #seekNearby(key: Buffer): boolean {
+    const block = this.#blocks[this.#index]
+    if (block === undefined || block.end === 0) return false
+    const position = Math.min(this.#position, block.end - this.#rowBytes)
+    const order = compare(block.bytes, position, key, this.#keyBytes)
+    this.#position = order < 0 ? position + this.#rowBytes : position
+    if (order >= 0) return order === 0
+    if (this.#position === block.end) return this.#index === this.#blocks.length - 1
+    return compare(block.bytes, this.#position, key, this.#keyBytes) >= 0
+  }
+
+  #bisect(key: Buffer): void {
     let index = 0
     for (let last = this.#blocks.length - 1; index < last; ) {
       const middle = (index + last + 1) >>> 1
@@ -116,7 +135,6 @@ export class SortedRows {
     }
     this.#index = index
     this.#position = row * this.#rowBytes
-    return this.#position < end && compare(bytes, this.#position, key, this.#keyBytes) === 0
   }
 
   /** Ensures that a new row fits where `#seek` points, which may then be in another block. */
