@@ -458,6 +458,7 @@ export const PURE_EXCEPTIONS = [
   'src/state-machine/service/acl-filtered-pagination.ts',
   'src/state-machine/service/crud-routes.ts',
   'src/state-machine/service/timer-dispatcher.ts',
+  'src/state-machine/service/value-store.ts',
   'src/state-machine/service/authorized-topics.ts',
   'src/state-machine/service/outbox-sender.ts',
   'src/state-machine/service/source-reader.ts',

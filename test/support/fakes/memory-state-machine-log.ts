@@ -1,3 +1,4 @@
+import { partitionPoint } from '../../../src/base/collections.ts'
 import { batchNextOffset, batchRecordCount, stampBatch } from '../../../src/protocol/record-batch.ts'
 import type { MachineLog } from '../../../src/state-machine/machine-log.ts'
 import type { Rejection } from '../../../src/state-machine/state-machine.ts'
@@ -49,7 +50,8 @@ export class MemoryMachineLog implements MachineLog {
   }
 
   async read(offset: number): Promise<readonly Buffer[]> {
-    const batch = this.batches.find((candidate) => batchNextOffset(candidate, 0) > offset)
+    const batch =
+      this.batches[partitionPoint(this.batches, (earlier) => batchNextOffset(earlier, 0) <= offset)]
     return batch === undefined || offset < this.startOffset ? [] : [batch]
   }
 
