@@ -4,6 +4,8 @@ import { MemoryMachineLog } from '../../../test/support/fakes/memory-state-machi
 import { sumBy } from '../../base/collections.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
+import { batchNextOffset } from '../../protocol/record-batch.ts'
+import type { MachineLog } from '../machine-log.ts'
 import { StateMap } from '../state-map.ts'
 import type { TimerQueue } from '../timers/timer-queue.ts'
 import { TimerService } from '../timers/timer-service.ts'
@@ -235,6 +237,22 @@ describe('a checkpoint', () => {
     await churn()
     expect(log.startOffset).toBeGreaterThan(trimOffset)
     expect(await get(1)).toEqual({ text: 'old' })
+  })
+
+  test('keeps up with clients that write several batches during each of its reads', async () => {
+    const { log, putAll } = await start(100_000_000)
+    let finishRead = () => {}
+    vi.spyOn(log as MachineLog, 'read').mockImplementation(async (offset, bytesMax) => {
+      await new Promise<void>((resolve) => (finishRead = resolve))
+      const following = log.batches.filter((batch) => batchNextOffset(batch, 0) > offset)
+      return following.slice(0, Math.ceil(bytesMax / (20 * LARGE.length)))
+    })
+    for (let key = 1; key <= 120; key++) {
+      await putAll([key, 'live'], [-1, LARGE.repeat(20)])
+      if (key % 4 === 0) finishRead()
+      await settled()
+    }
+    expect(log.liveBatches().length).toBeLessThan(30)
   })
 
   test('keeps an unreadable log until it is repaired', async () => {

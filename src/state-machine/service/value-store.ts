@@ -35,11 +35,21 @@ interface CacheMiss {
   readonly value: { text: string | null }
 }
 
+interface LocatedValue extends ValueWrite {
+  readonly offset: number
+}
+
 /** The size of a read after a cache miss. A FIFO queue needs the values that follow next. */
 const READ_AHEAD_BYTES = 64 * 1024
-const RELOCATION_READ_BYTES = 256 * 1024
+const SCAN_BYTES_MIN = 256 * 1024
+const SCAN_BYTES_MAX = 8 * 1024 * 1024
+/** The bytes to scan for each byte that clients add. If the scan falls behind, the log grows without limit. */
+const SCAN_FACTOR = 4
+/** The estimated size of the events that accompany a value in the log. */
+const VALUE_EVENT_BYTES = 128
 /** The values to relocate per commit, which takes a few milliseconds. */
-const RELOCATION_VALUES_MAX = 2_048
+const COPY_VALUES_MAX = 2_048
+const COPY_BYTES_MAX = 512 * 1024
 /** While disk space is low, relocation waits until no more than this remains to be copied. */
 const LOW_SPACE_COPY_BYTES_MAX = 16 * 1024 * 1024
 const RETRY_MS = 1_000
@@ -63,6 +73,8 @@ export class ValueStore implements ValueReader {
   readonly #waitingTimers = new Map<number, readonly number[]>()
   /** The values of the timer that is firing again. The cache may have dropped them already. */
   #timerValues: readonly CacheMiss[] = []
+  /** The estimated growth of the log since the scan's last read. */
+  #addedBytes = 0
   #hasValues = false
   #isClosed = false
 
@@ -74,6 +86,7 @@ export class ValueStore implements ValueReader {
   /** Registers a block that was replayed or is about to be appended. Only the latter is cached. */
   add(block: ValueBlock, offset: number): void {
     this.#hasValues = true
+    this.#addedBytes += block.bytes.length + block.keys.length * VALUE_EVENT_BYTES
     if (offset >= this.#options.log.endOffset) this.#cache.add(offset, block)
   }
 
@@ -190,32 +203,56 @@ export class ValueStore implements ValueReader {
     }
   }
 
-  /** Scans the log in order, like the cleaner of a log-structured file system. Retries until it succeeds. */
+  /** Collects live values across reads, so that a log with few of them needs few commits. */
   async #relocate(endOffset: number): Promise<void> {
-    const { log, disk, environment } = this.#options
-    for (let offset = log.startOffset; offset < endOffset && !this.#isClosed; ) {
-      // The previous checkpoint's trim can take effect late, because it waits for an fsync.
-      offset = Math.max(offset, log.startOffset)
-      const mayFillDisk = log.isLowOnSpace && disk.usedBytes > LOW_SPACE_COPY_BYTES_MAX
-      const read = mayFillDisk ? null : await this.#readBlocks(offset, RELOCATION_READ_BYTES)
-      if (read !== null && (await this.#copyLive(read.blocks, endOffset))) offset = read.endOffset
-      else if (!this.#isClosed) await sleep(environment, RETRY_MS)
-    }
+    const live: LocatedValue[] = []
+    let liveBytes = 0
+    for await (const blocks of this.#scan(endOffset))
+      for (const [offset, block] of blocks)
+        for (const key of block.keys) {
+          if (offset >= endOffset || this.#options.offsetOf(key) !== offset) continue
+          const text = textOf(block, key)!
+          live.push({ key, offset, text })
+          liveBytes += Buffer.byteLength(text)
+          if (live.length < COPY_VALUES_MAX && liveBytes < COPY_BYTES_MAX) continue
+          await this.#copy(live.splice(0))
+          liveBytes = 0
+        }
+    await this.#copy(live)
     await Promise.all(this.#loads)
   }
 
-  async #copyLive(blocks: ReadonlyMap<number, ValueBlock>, endOffset: number): Promise<boolean> {
-    const { offsetOf, write } = this.#options
-    let live: ValueWrite[] = []
-    for (const [offset, block] of blocks) {
-      if (offset >= endOffset) break
-      // No `await` may separate this check from the write, or the copy could replace a newer value.
-      for (const key of block.keys)
-        if (offsetOf(key) === offset) live.push({ key, text: textOf(block, key)! })
-      if (live.length < RELOCATION_VALUES_MAX) continue
-      if (!(await write(live))) return false
-      live = []
+  /** Scans the log in order, like the cleaner of a log-structured file system. Retries until it succeeds. */
+  async *#scan(endOffset: number): AsyncGenerator<ReadonlyMap<number, ValueBlock>> {
+    const { log, disk, environment } = this.#options
+    this.#addedBytes = 0
+    for (let offset = log.startOffset; offset < endOffset && !this.#isClosed; ) {
+      // The previous checkpoint's trim can take effect late, because it waits for an fsync.
+      offset = Math.max(offset, log.startOffset)
+      const readBytes = Math.min(SCAN_BYTES_MAX, SCAN_BYTES_MIN + SCAN_FACTOR * this.#addedBytes)
+      this.#addedBytes = 0
+      const mayFillDisk = log.isLowOnSpace && disk.usedBytes > LOW_SPACE_COPY_BYTES_MAX
+      const read = mayFillDisk ? null : await this.#readBlocks(offset, readBytes)
+      if (read !== null) {
+        yield read.blocks
+        offset = read.endOffset
+      } else if (!this.#isClosed) await sleep(environment, RETRY_MS)
     }
-    return live.length === 0 || write(live)
+  }
+
+  /** Appends the values that are still live. Retries until it succeeds. */
+  async #copy(values: readonly LocatedValue[]): Promise<void> {
+    const { offsetOf, write, environment } = this.#options
+    while (!this.#isClosed) {
+      // No `await` may separate this check from the write, or the copy could replace a newer value.
+      const live = values.filter(({ key, offset }) => offsetOf(key) === offset)
+      if (live.length === 0) return
+      // Only the writes of clients speed up the scan.
+      const addedBytes = this.#addedBytes
+      const committed = write(live)
+      this.#addedBytes = addedBytes
+      if ((await committed) || this.#isClosed) return
+      await sleep(environment, RETRY_MS)
+    }
   }
 }
