@@ -111,12 +111,25 @@ export class MemoryAccount extends ByteAccount {
    */
   canGrow(bytes: number): boolean {
     const { limits, usedBytes: poolBytes } = this.#pool
-    const capacityBytes = limits.capacityBytes()
-    const userBytesMax = (capacityBytes * limits.userPercent(this.user)) / 100
-    const isPoolFull = poolBytes + bytes > capacityBytes
-    if (!isPoolFull && this.#userAccount.usedBytes + bytes <= userBytesMax) return true
+    const isPoolFull = poolBytes + bytes > limits.capacityBytes()
+    if (!isPoolFull && this.#isWithinUserMax(bytes)) return true
     limits.reject(isPoolFull ? 'budget' : 'user', this.user, this.#resource)
     return false
+  }
+
+  /**
+   * Like `rejection`, for bytes that move here from another user and so need no free space. A user who holds
+   * nothing can take over any amount, so that an operator can repair state that is over its limit.
+   */
+  transferRejection(bytes: number): string | null {
+    if (bytes === 0 || this.#userAccount.usedBytes === 0 || this.#isWithinUserMax(bytes)) return null
+    return this.#pool.limits.reject('user', this.user, this.#resource)
+  }
+
+  #isWithinUserMax(addedBytes: number): boolean {
+    const { limits } = this.#pool
+    const userBytesMax = (limits.capacityBytes() * limits.userPercent(this.user)) / 100
+    return this.#userAccount.usedBytes + addedBytes <= userBytesMax
   }
 
   /** Returns null if the bytes fit. Otherwise counts a rejection and returns the error text. */

@@ -145,6 +145,11 @@ export class JobQueues {
       if (typeof effect === 'string')
         return replyWith(requestId, jobRejection('invalid-target', `dead_letter of queue ${name}: ${effect}`))
     }
+    const transferReason = queue && this.#queues.transferRejection(queue, stored)
+    if (transferReason) {
+      const detail = `cannot become the owner of queue ${name}: ${transferReason}: save it as its current owner`
+      return replyWith(requestId, jobRejection('too-many-jobs', detail))
+    }
     // A full queue accepts new settings, because a shorter retention frees memory.
     const addedBytes = queueBytes(stored) - (before === undefined ? 0 : 2 * queueBytes(before))
     const reason = this.#queues.memoryOf(stored).rejection(addedBytes)

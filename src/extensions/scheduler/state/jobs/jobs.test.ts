@@ -269,6 +269,22 @@ describe('a queue', () => {
   })
 })
 
+it.each([
+  ['backlog', '1'],
+  ['disk', '1'.repeat(1_000)],
+] as const)('keeps a user who takes over queues within its share of the %s pool', (pool, payload) => {
+  const memory = limitedMemory(100_000, 50)
+  fixture = new SchedulerFixture(NOON, memory)
+  const owner = { name: 'bob', clientHost: '' }
+  const replies = ['first', 'second'].map((name) => {
+    put({}, name)
+    while (fixture.execute({ ...enqueueCommand({ payload }), queue: name }).kind === 'enqueued');
+    return fixture.execute({ kind: 'put-queue', queue: name, settings: {}, owner })
+  })
+  expect(replies).toMatchObject([{ kind: 'queue' }, { reason: 'too-many-jobs' }])
+  expect(memory[pool].of('bob').usedBytes).toBeLessThanOrEqual(50_000)
+})
+
 describe('a job', () => {
   it('can be cancelled while unfinished, and retried afterwards', () => {
     const ids = enqueue({}, {}, { delayMs: MINUTE })

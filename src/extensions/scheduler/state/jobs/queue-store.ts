@@ -117,6 +117,15 @@ export class QueueStore {
     return this.#memory.disk.of(owner?.name)
   }
 
+  /** Returns why the owner of `stored` cannot be charged for an existing queue, or null if it can. */
+  transferRejection(queue: Queue, stored: StoredQueue): string | null {
+    if (stored.owner?.name === queue.stored.owner?.name) return null
+    return (
+      this.memoryOf(stored).transferRejection(queueBytes(stored) + jobBytesOf(queue)) ??
+      this.diskOf(stored).transferRejection(queue.jobs.valueBytes)
+    )
+  }
+
   apply(event: QueueEvent): void {
     if (event.kind === 'jobs') this.#applyJobs(event)
     else if (event.kind === 'queue-saved') this.#save(event.queue)
