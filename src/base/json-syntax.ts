@@ -31,6 +31,7 @@ export interface RawJson {
 /** The limits on the parsed part of an envelope. They keep parsing within a few milliseconds. */
 const ENVELOPE_DEPTH_MAX = 8
 const ENVELOPE_VALUES_MAX = 10_000
+const ENVELOPE_KEYS_MAX = 1_000
 
 /**
  * Parses a JSON document that carries opaque values, such as job payloads. The value of each object member
@@ -41,6 +42,7 @@ const ENVELOPE_VALUES_MAX = 10_000
 export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): unknown {
   let at = 0
   let valueCount = 0
+  const keys = new Set<string>()
 
   function fail(reason = 'invalid JSON'): never {
     throw new SyntaxError(`${reason} at byte ${at}`)
@@ -85,6 +87,7 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
       const name = scalar()
       if (typeof name !== 'string' || !accept(COLON)) fail()
       if (name === '__proto__') fail('forbidden key __proto__')
+      if (keys.add(name).size > ENVELOPE_KEYS_MAX) fail(`more than ${ENVELOPE_KEYS_MAX} different keys`)
       object[name] = rawFields.includes(name) ? raw() : value(depth + 1)
     })
     return object

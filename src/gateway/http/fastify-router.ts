@@ -56,6 +56,11 @@ export interface FastifyRouter {
 const SMALL_RESPONSE_BYTES = 1_024
 /** From this size, parsing a request body and running its handler take separate time slices. */
 const LARGE_BODY_BYTES = 256 * 1_024
+/**
+ * The maximum body size of a route with `rawJsonFields`, even if `http.request.max.bytes` is higher. Such a
+ * body is stored atomically, so it must fit in one batch of a service's log.
+ */
+const RAW_BODY_BYTES_MAX = 1_024 * 1_024
 const EXCHANGE = Symbol('exchange')
 
 type RequestWithExchange = IncomingMessage & { [EXCHANGE]?: HttpExchange }
@@ -219,6 +224,11 @@ function createJsonParser(app: FastifyInstance) {
     done: (error: Error | null, value?: unknown) => void,
   ): void => {
     const { rawJsonFields } = request.routeOptions.config as Pick<HttpRoute, 'rawJsonFields'>
+    if (rawJsonFields !== undefined && body.length > RAW_BODY_BYTES_MAX) {
+      const detail = `the request body exceeds this operation's limit of ${RAW_BODY_BYTES_MAX} bytes: send smaller batches`
+      done(httpProblemError('body-too-large', detail))
+      return
+    }
     let value: unknown
     try {
       if (!isUtf8(body)) throw new SyntaxError('invalid UTF-8')

@@ -14,6 +14,9 @@ import type { Operation, ResourceType } from '../../security/model/access-contro
 import { isRejected, type Rejected } from '../pending-requests.ts'
 import { type ItemPage, readAuthorizedPage } from './acl-filtered-pagination.ts'
 
+/** The estimated size of a listed item, for fair scheduling. */
+const ITEM_BYTES = 256
+
 /** The JSON representation of a resource, and the version of its definition, which becomes the ETag. */
 interface Versioned<Json> {
   readonly json: Json
@@ -146,7 +149,11 @@ export function defineListRoute<Plural extends string, Schema, Item, Context, Su
       const { only } = request.query as { readonly only?: Subset }
       const requested = { prefix, after, limit }
       const found = await readAuthorizedPage(requested, {
-        read: (page) => list.read(context, page, request, only),
+        async read(page) {
+          // A scan past other users' items can take many pages, and a local read does not yield.
+          if (page !== requested) await request.traffic?.nextSlice(page.limit * ITEM_BYTES)
+          return list.read(context, page, request, only)
+        },
         nameOf: list.nameOf,
         isAllowed: (name) => request.isVisible('describe', list.resourceType, name),
       })

@@ -18,7 +18,8 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
   let api: AdminApi
   let requestCount = 0
   beforeAll(async () => {
-    api = await AdminApi.start({ brokerCount, isSecured: true, services: [scheduler] })
+    const settings = { 'http.request.max.bytes': '16777216' }
+    api = await AdminApi.start({ brokerCount, isSecured: true, settings, services: [scheduler] })
   })
   afterAll(() => api.stop())
 
@@ -92,6 +93,12 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
     expect((await call('GET /limits')).counts.waiting).toBe(3)
   })
 
+  it('rejects a batch that does not fit in one commit, even if the listener accepts its size', async () => {
+    await call('PUT /huge', {})
+    const jobs = Array.from({ length: 33 }, () => ({ payload: LARGEST }))
+    expect(await call('POST /huge/job-batches', { jobs })).toMatchObject(problem(413, 'body-too-large'))
+  })
+
   it('rejects an oversized result without affecting its lease or the other reports', async () => {
     await createQueue('results', { payload: 1 }, { payload: 2 })
     const [first, second] = (await call('POST /results/take', { max_jobs: 2 })).jobs
@@ -103,6 +110,14 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
     ]
     expect(await statusesOf('results', ...reports)).toEqual(['result-too-large', 'lease-lost', 'ok', 'ok'])
     expect((await call(`GET /results/jobs/${second.id}`)).result).toBe(LARGEST)
+  })
+
+  it('rejects IDs with an unpaired surrogate, but accepts such an error', async () => {
+    await createQueue('unicode', { payload: 1, deduplication_id: '😀' })
+    expect((await call('POST /unicode/jobs', { payload: 1, deduplication_id: '\ud800' })).status).toBe(400)
+    expect((await call('POST /unicode/take', { request_id: '\ud800' })).status).toBe(400)
+    const [job] = (await call('POST /unicode/take', {})).jobs
+    expect(await statusesOf('unicode', reportOn(job, 'fail', { error: '\ud800' }))).toEqual(['ok'])
   })
 
   it('makes enqueue, take and report safe to repeat', async () => {

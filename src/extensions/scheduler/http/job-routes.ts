@@ -22,13 +22,12 @@ import {
   type NEXT_JOBS_SCHEMA,
   REPORT_RESULTS_SCHEMA,
   TAKE_JOBS_SCHEMA,
+  VALUE_BYTES_MAX,
 } from './job-schemas.ts'
 import { requestLease } from './lease-request.ts'
 import { schedulerProblem } from './problems.ts'
 import type { QueueFacade } from './queue-facade.ts'
 
-/** The maximum size of a job's payload or result, as JSON text. */
-const VALUE_BYTES_MAX = 256 * 1024
 /** The maximum nesting of a payload or result. Deeper JSON can overflow the stack of a client's parser. */
 const VALUE_DEPTH_MAX = 128
 
@@ -99,7 +98,14 @@ function toNewJob(job: Validated<typeof NEW_JOB_SCHEMA>, label: string): NewJob 
     failWith(schedulerProblem('bad-request', detail))
   }
   const { delay_ms: delayMs, priority, deduplication_id: deduplicationId } = job
+  requireUnicode(deduplicationId, `the deduplication_id of ${label}`)
   return { payload: bytes.toString(), delayMs, priority, deduplicationId }
+}
+
+/** Ends the request if an ID has no UTF-8 form. Forwarding to the leader would make different IDs equal. */
+function requireUnicode(id: string | undefined, label: string): void {
+  if (id !== undefined && /\p{Surrogate}/u.test(id))
+    failWith(schedulerProblem('bad-request', `${label} has an unpaired surrogate: use valid Unicode`))
 }
 
 const listJobs = defineRoute('GET', '/v1/queues/:queue/jobs', {
@@ -190,8 +196,12 @@ function poll(
   const { queue } = request.parameters
   if (next === undefined) return queues.submit({ kind: 'poll', queue, reports }, 'polled', request)
   const { request_id: retryId, owner, lease_ms: leaseMs, max_jobs: countMax } = next
-  return requestLease(queues.schedules, request, queue, waitMs, (id) => {
-    const take = { id, retryId, owner, leaseMs, countMax, waitMs }
-    return queues.submit({ kind: 'poll', queue, reports, take }, 'polled', request)
+  requireUnicode(retryId, 'request_id')
+  return requestLease(queues.schedules, request, queue, waitMs, async (id) => {
+    const take = { id, retryId, owner, leaseMs, countMax, waitMs: 0 }
+    // A long poll reserves no memory for its reply, so it starts only if no job is available.
+    const reply = await queues.submit({ kind: 'poll', queue, reports, take }, 'polled', request)
+    if (reply.jobs.length > 0 || waitMs === 0 || request.aborted.aborted) return reply
+    return queues.submit({ kind: 'poll', queue, reports: [], take: { ...take, waitMs } }, 'polled', request)
   })
 }

@@ -15,6 +15,8 @@ import {
 } from '../../api/json-schemas.ts'
 import { JOB_STATES } from '../state/jobs/job-commands.ts'
 
+/** The maximum size of a job's payload or result, as JSON text. */
+export const VALUE_BYTES_MAX = 256 * 1024
 /** The maximum number of jobs that one request can enqueue, take or report. */
 const BATCH_JOBS_MAX = 1_000
 /** The maximum duration of a long poll. It is limited because requests forwarded between brokers time out. */

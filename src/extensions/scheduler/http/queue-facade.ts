@@ -7,6 +7,7 @@ import type { SchedulerCommand, SchedulerQuery, SchedulerReply } from '../state/
 import type { JobCommand, JobQuery, JobReply } from '../state/jobs/job-commands.ts'
 import { queueNotFound } from '../state/jobs/job-queues.ts'
 import { schedulerProblem, unwrap } from './problems.ts'
+import { withReplyMemory } from './reply-memory.ts'
 import { MACHINE_KEY, type SchedulerFacade } from './scheduler-facade.ts'
 
 type Port = RoutePort<SchedulerCommand, SchedulerReply, SchedulerQuery>
@@ -42,7 +43,8 @@ export class QueueFacade {
     // A command for a missing queue must not create the service's topic.
     if (command.kind !== 'put-queue' && (await this.port.isUnused()))
       return expectReply(emptyReply(command), expected)
-    return expectReply(await this.port.submit(MACHINE_KEY, command, request), expected)
+    const send = () => this.port.submit(MACHINE_KEY, command, request)
+    return expectReply(await withReplyMemory(command, request, send), expected)
   }
 
   async query<Kind extends JobReply['kind']>(
@@ -53,7 +55,8 @@ export class QueueFacade {
     const isSupported = this.port.isAtLevel(JOBS_LEVEL)
     if (!isSupported && query.kind !== 'list-queues') failWith(NOT_FINALIZED)
     if (!isSupported || (await this.port.isUnused())) return expectReply(emptyReply(query), expected)
-    return expectReply(await this.port.query(MACHINE_KEY, query, request), expected)
+    const send = () => this.port.query(MACHINE_KEY, query, request)
+    return expectReply(await withReplyMemory(query, request, send), expected)
   }
 }
 

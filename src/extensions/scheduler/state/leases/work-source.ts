@@ -4,7 +4,7 @@ import type { SchedulerDecision, Steps } from '../state-transition-result.ts'
 import type { Lease } from './lease-index.ts'
 
 /** The maximum size of the payloads that one request leases. Any single payload is smaller. */
-const TAKE_BYTES_MAX = 1024 * 1024
+export const TAKE_BYTES_MAX = 1024 * 1024
 
 /** How much more work one request may lease. */
 export class Allowance {

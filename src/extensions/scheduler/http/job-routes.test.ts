@@ -1,0 +1,85 @@
+import { setImmediate as nextIteration } from 'node:timers/promises'
+import { describe, expect, it, vi } from 'vitest'
+import { httpRequest } from '../../../../test/support/fakes/http-request.ts'
+import { systemEnvironment } from '../../../base/environment.ts'
+import type { HttpRequest } from '../../api/http-route.ts'
+import { scheduler } from '../service.ts'
+
+const FLOOD_SIZE = 500
+const NO_JOBS = { kind: 'polled', statuses: [], jobs: [] }
+const newUser = () => ({ nextSlice: vi.fn(async () => {}) })
+
+/** Creates the routes of a scheduler that replies only when the test calls an entry of `pending`. */
+function setUp() {
+  const pending: ((reply: object) => void)[] = []
+  const send = () => new Promise((resolve) => pending.push(resolve))
+  const routes = scheduler.code().routes!({
+    submit: send,
+    query: send,
+    isUnused: async () => false,
+    isAtLevel: () => true,
+    environment: systemEnvironment,
+  } as never)
+  async function call(count: number, operation: string, fields: object, user = newUser()): Promise<void> {
+    const route = routes.find(({ method, path }) => `${method} ${path}` === operation)!
+    const request = { parameters: { queue: 'mail' }, query: { limit: 1_000 }, traffic: user, ...fields }
+    for (let index = 0; index < count; index++)
+      Promise.resolve(route.handle(httpRequest(request as object as HttpRequest))).catch(() => {})
+    await nextIteration()
+  }
+  async function replyToAll(reply: object): Promise<number> {
+    const replied = pending.splice(0)
+    for (const resolve of replied) resolve(reply)
+    await nextIteration()
+    return replied.length
+  }
+  return { pending, call, replyToAll }
+}
+
+describe.each([
+  ['GET /v1/queues', undefined],
+  ['GET /v1/queues/:queue/jobs', undefined],
+  ['GET /v1/queues/:queue/jobs/:id', undefined],
+  ['POST /v1/queues/:queue/take', { max_jobs: 4, wait_ms: 0 }],
+  ['POST /v1/queues/:queue/take', { max_jobs: 4, wait_ms: 10_000 }],
+  ['POST /v1/queues/:queue/reports', { reports: [], take: { max_jobs: 4 } }],
+])('a flood of %s with the body %j', (operation, body) => {
+  it('reaches the scheduler in parts, and delays no other user', async () => {
+    const { pending, call, replyToAll } = setUp()
+    await call(FLOOD_SIZE, operation, { body })
+    const admittedCount = pending.length
+    expect(admittedCount).toBeLessThanOrEqual(64)
+    await call(1, operation, { body })
+    expect(pending).toHaveLength(admittedCount + 1)
+    let servedCount = 0
+    while (pending.length > 0) servedCount += await replyToAll({ rejected: 'unavailable' })
+    expect(servedCount).toBe(FLOOD_SIZE + 1)
+  })
+})
+
+it.each([
+  ['disconnected', { aborted: AbortSignal.abort() }],
+  ['lost its permission', { isVisible: () => false, isAllowed: () => false }],
+])('drops the delayed requests of a client that has %s', async (_event, fields) => {
+  const { pending, call, replyToAll } = setUp()
+  await call(FLOOD_SIZE, 'GET /v1/queues/:queue/jobs/:id', fields)
+  expect(await replyToAll({ rejected: 'unavailable' })).toBeLessThan(FLOOD_SIZE)
+  expect(pending).toEqual([])
+})
+
+it('reserves no memory for idle workers', async () => {
+  const { pending, call, replyToAll } = setUp()
+  const user = newUser()
+  await call(32, 'POST /v1/queues/:queue/take', { body: { max_jobs: 4, wait_ms: 10_000 } }, user)
+  await replyToAll(NO_JOBS)
+  await call(1, 'GET /v1/queues/:queue/jobs/:id', {}, user)
+  expect(pending).toHaveLength(33)
+})
+
+it("skips each page of other users' queues in a time slice of its own", async () => {
+  const { call, replyToAll } = setUp()
+  const user = newUser()
+  await call(1, 'GET /v1/queues', { isVisible: () => false }, user)
+  for (const name of ['a', 'b']) await replyToAll({ kind: 'queues', states: [{ name }], hasMore: true })
+  expect(user.nextSlice).toHaveBeenCalledTimes(2)
+})

@@ -1,0 +1,55 @@
+import { ByteBudget } from '../../../base/byte-budget.ts'
+import { failWith, recheckAccess } from '../../api/http-problem.ts'
+import type { HttpRequest } from '../../api/http-route.ts'
+import type { JobCommand, JobQuery } from '../state/jobs/job-commands.ts'
+import { TAKE_BYTES_MAX } from '../state/leases/work-source.ts'
+import { VALUE_BYTES_MAX } from './job-schemas.ts'
+import { schedulerUnavailableProblem } from './problems.ts'
+
+/** The total size of the replies that one user may await on one broker. */
+const USER_BYTES_MAX = 32 * 1024 * 1024
+const LIST_ENTRY_BYTES = 1_024
+
+const budgets = new WeakMap<object, ByteBudget>()
+
+/**
+ * Calls `send` once the largest possible reply to `message` fits in the user's budget. The listener charges a
+ * response only when it exists, so small requests could otherwise pile up gigabytes on the scheduler's leader.
+ * @throws ProblemError if the client disconnected or lost its permission while the request waited
+ */
+export async function withReplyMemory<Reply>(
+  message: JobCommand | JobQuery,
+  request: HttpRequest,
+  send: () => Promise<Reply>,
+): Promise<Reply> {
+  const { traffic } = request
+  const bytes = replyBytesMax(message)
+  if (bytes === 0 || traffic === undefined) return send()
+  if (!budgets.has(traffic)) budgets.set(traffic, new ByteBudget(USER_BYTES_MAX))
+  const budget = budgets.get(traffic)!
+  if (budget.waitingCount === 0 && budget.usedBytes + bytes <= USER_BYTES_MAX) return budget.run(bytes, send)
+  return budget.run(bytes, async () => {
+    await traffic.nextSlice(bytes)
+    if (request.aborted.aborted) failWith(schedulerUnavailableProblem({ rejected: 'overloaded' }))
+    const denial =
+      'queue' in message && recheckAccess(request, { operation: 'read', type: 'queue', name: message.queue })
+    return denial ? failWith(denial) : send()
+  })
+}
+
+/** Returns 0 for a small reply, and for a long poll, which would hold its reservation while it is idle. */
+function replyBytesMax(message: JobCommand | JobQuery): number {
+  switch (message.kind) {
+    case 'poll':
+      // `countMax` is no bound, because a repeated request returns the leases of the first.
+      return message.take?.waitMs === 0 ? TAKE_BYTES_MAX : 0
+    case 'show-job':
+      return 2 * VALUE_BYTES_MAX
+    case 'list-jobs':
+      return message.limit * LIST_ENTRY_BYTES
+    case 'list-queues':
+      return message.page.limit * LIST_ENTRY_BYTES
+    default:
+      return 0
+  }
+}
