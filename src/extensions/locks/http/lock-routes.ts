@@ -70,7 +70,9 @@ const acquireLock = defineRoute('PUT', '/v1/locks/:name', {
         'bad-request',
         `wait_ms (how long to wait for the lock) must be at most ${LOCK_POLL_TIMEOUT_MS} if the request has an Idempotency-Key header`,
       )
-    const reply = await locks.acquire({ name, owner, data, limit, ttlMs, delayMs }, waitMs, request)
+    const { request_id: clientRequestId } = request.body
+    const options = { name, owner, data, limit, ttlMs, delayMs, ...(clientRequestId && { clientRequestId }) }
+    const reply = await locks.acquire(options, waitMs, request)
     return grantResponse(name, unwrap(reply))
   },
 })

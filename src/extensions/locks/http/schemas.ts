@@ -60,6 +60,10 @@ export const ACQUIRE_REQUEST_SCHEMA = exactObject('LockRequest', {
       'How long to wait if the lock is held, in milliseconds. With 0, the request fails at once.',
       { minimum: 0, maximum: LOCK_DURATION_MS_MAX, default: 0 },
     ),
+    request_id: string(
+      'A random ID for one acquisition, such as a UUID. If you repeat the request with this ID while it holds the lock, you get the same fencing token. A wait then returns 409 after 10 seconds, and keeps its position in the queue if you repeat it within 5 seconds.',
+      { pattern: '^[A-Za-z0-9_-]{1,64}$' },
+    ),
   },
   required: [],
 })

@@ -7,6 +7,8 @@ export interface AcquireRequest {
   readonly name: string
   /** The unique ID of the lock request. A retry with the same ID keeps its position in the wait queue. */
   readonly id: string
+  /** The client's `request_id`. Requests that share it have one position in the queue, and one grant. */
+  readonly clientRequestId?: string
   /** The number of times that the broker has resubmitted this lock request. Default: 0. */
   readonly attempt?: number
   /** The user that is charged for the memory of the grant or waiter. Set by the state machine. */
@@ -91,8 +93,14 @@ export type LockReply =
   | { readonly kind: 'locks'; readonly locks: readonly LockState[] }
 
 /** Returns the estimated memory in bytes of a granted or waiting lock request, including its timer. */
-export function lockRequestBytes({ name, owner, data }: AcquireRequest): number {
-  return 1_000 + name.length + textBytes(owner) + textBytes(data)
+export function lockRequestBytes({ name, owner, data, clientRequestId = '' }: AcquireRequest): number {
+  return 1_000 + name.length + clientRequestId.length + textBytes(owner) + textBytes(data)
+}
+
+/** Returns whether one lock request repeats the other, because a broker or the client sent it again. */
+export function isSameAcquisition(a: AcquireRequest, b: AcquireRequest): boolean {
+  if (a.clientRequestId === undefined) return a.id === b.id
+  return a.clientRequestId === b.clientRequestId && a.user === b.user
 }
 
 /** Returns a string that identifies a lock's set of holders, so that watchers can detect changes. */

@@ -331,3 +331,51 @@ it('restores the same locks from a checkpoint taken at any point', () => {
   }
   expectCheckpointEquivalence<LockEvent, LockMachine>(() => new LockMachine(), fixture.events, observe)
 })
+
+describe('requests with the same request_id', () => {
+  const bob = { ...wait, clientRequestId: 'b' }
+
+  it('get one grant, which neither of them can withdraw', () => {
+    const fixture = new LockFixture()
+    fixture.acquire('bob', bob)
+    fixture.replaceLeader()
+    expect(fixture.resultOf(fixture.acquire('bob', { ...bob, id: 'again' }))).toBe(1)
+    for (const id of ['bob', 'again']) fixture.submit({ kind: 'withdraw', name: 'a', id })
+    expect(fixture.owners()).toEqual(['bob'])
+  })
+
+  it('are unrelated if their users differ', () => {
+    const fixture = new LockFixture()
+    fixture.acquire('bob', { ...bob, user: 'bob' })
+    expect(fixture.resultOf(fixture.acquire('eve', { ...bob, user: 'eve', waitMs: 0 }))).toBe('busy')
+  })
+
+  it('share a position, which only the latest can withdraw', () => {
+    const fixture = new LockFixture()
+    fixture.acquire('ann')
+    const first = fixture.acquire('bob', bob)
+    fixture.acquire('cid', wait)
+    const second = fixture.acquire('bob', { ...bob, id: 'again' })
+    fixture.submit({ kind: 'withdraw', name: 'a', id: 'bob' })
+    fixture.release(1)
+    expect([fixture.resultOf(first), fixture.resultOf(second)]).toEqual(['busy', 2])
+  })
+
+  it.each([
+    { waitMs: 60_000, absentMs: 4_999, holder: 'bob' },
+    { waitMs: 60_000, absentMs: 5_000, holder: 'cid' },
+    { waitMs: 10_001, absentMs: 1, holder: 'cid' },
+  ])('keep their position between polls for a limited time: %o', ({ waitMs, absentMs, holder }) => {
+    const fixture = new LockFixture()
+    fixture.acquire('ann', { ttlMs: 60_000 })
+    const first = fixture.acquire('bob', { ...bob, waitMs })
+    fixture.environment.advance(LOCK_POLL_TIMEOUT_MS)
+    expect(fixture.resultOf(first)).toBe('busy')
+    fixture.acquire('cid', wait)
+    fixture.release(1)
+    expect(fixture.owners()).toEqual([])
+    fixture.environment.advance(absentMs)
+    fixture.acquire('bob', { ...bob, id: 'again' })
+    expect(fixture.owners()).toEqual([holder])
+  })
+})

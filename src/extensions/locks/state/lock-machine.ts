@@ -16,6 +16,7 @@ import {
   type AcquireRequest,
   type ActiveGrant,
   holdersKey,
+  isSameAcquisition,
   type LockCommand,
   type LockGrant,
   type LockQuery,
@@ -38,6 +39,11 @@ export const LOCK_POLL_TIMEOUT_MS = 10_000
  * How long a lock request keeps its queue position while the state machine waits for it to be resubmitted.
  */
 const RESUBMIT_GRACE_MS = 5_000
+/**
+ * The ID of a grant that was returned to several HTTP requests. No withdrawal matches it, because the client
+ * may have received any of the responses.
+ */
+const SHARED_GRANT_ID = 'shared'
 
 type Decision = ServiceDecision<LockCommand, LockEvent, LockReply>
 
@@ -148,9 +154,12 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
   #acquire(request: AcquireRequest, waitMs: number, requestId: number, context: ServiceContext): Decision {
     const { name, id } = request
     const holders = this.#grants.holdersOf(name)
-    const existing = holders.find((grant) => grant.id === id)
-    if (existing !== undefined) return this.#renew(withLatestAttempt(existing, request), requestId, context)
-    const waiter = this.#waitQueues.find(name, id)
+    const existing = holders.find((grant) => isSameAcquisition(grant, request))
+    if (existing !== undefined) {
+      const grant = existing.id === id ? existing : { ...existing, id: SHARED_GRANT_ID }
+      return this.#renew(withLatestAttempt(grant, request), requestId, context)
+    }
+    const waiter = this.#waitQueues.waitersOf(name).find((other) => isSameAcquisition(other.request, request))
     if (waiter === undefined) {
       const isFree =
         this.#waitQueues.waitersOf(name).length === 0 &&
@@ -164,13 +173,13 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
       if (detail !== null) return replyWith(requestId, { kind: 'too-many', detail })
     }
     this.#waitQueues.put({
-      request: withLatestAttempt(request, waiter?.request ?? request),
+      request: waiter?.request.id === id ? withLatestAttempt(request, waiter.request) : request,
       requestId,
       deadlineMs: context.monotonicMs + waitMs,
       mustConfirm: context.storesReply(requestId),
     })
     const supersededIds = waiter === undefined || waiter.requestId === null ? [] : [waiter.requestId]
-    const replies = supersededIds.map(resubmitReply)
+    const replies = supersededIds.map((replyTo) => this.#endPoll(request, replyTo, context))
     const decision = this.#grantToWaiters({ name, replies, arrivedId: id }, context)
     if (this.#waitQueues.find(name, id) === undefined) return decision
     return { ...decision, timers: [waitTimer(request, Math.min(waitMs, LOCK_POLL_TIMEOUT_MS))] }
@@ -250,11 +259,20 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
       return { ...decision, events: [...events, this.#noOpEvent()] }
     }
     this.#waitQueues.put({ ...waiter, requestId: null })
+    // A broker always resubmits a request, but a client does not after its deadline.
+    const remainingMs =
+      request.clientRequestId === undefined ? RESUBMIT_GRACE_MS : deadlineMs - context.monotonicMs
     return {
       events: [],
-      replies: [resubmitReply(requestId)],
-      timers: [waitTimer(request, RESUBMIT_GRACE_MS)],
+      replies: [this.#endPoll(request, requestId, context)],
+      timers: [waitTimer(request, Math.min(RESUBMIT_GRACE_MS, remainingMs))],
     }
+  }
+
+  /** Replies to a request that stays queued. With a `request_id` the client resubmits it, otherwise its broker. */
+  #endPoll(request: AcquireRequest, requestId: number, context: ServiceContext): RequestReply<LockReply> {
+    if (request.clientRequestId === undefined) return resubmitReply(requestId)
+    return { requestId, reply: { kind: 'busy', lock: this.#state(request.name, context) } }
   }
 
   /** Removes a request from a lock's wait queue, and grants the lock to any requests that it was blocking. */
@@ -295,6 +313,8 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
       const { request, requestId } = first
       limit = Math.min(limit, request.limit)
       if (newHolders.length >= limit) break
+      // A client that is between two polls may never return.
+      if (requestId === null && request.clientRequestId !== undefined) break
       if (first.mustConfirm && request.id !== arrivedId) {
         if (requestId === null) break
         this.#waitQueues.put({ ...first, requestId: null })

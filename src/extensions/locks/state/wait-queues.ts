@@ -1,11 +1,11 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import type { MemoryPool } from '../../../state-machine/service/memory-account.ts'
-import { type AcquireRequest, lockRequestBytes } from './lock-command.ts'
+import { type AcquireRequest, isSameAcquisition, lockRequestBytes } from './lock-command.ts'
 
 /** A request that waits for a lock. */
 export interface LockWaiter {
   readonly request: AcquireRequest
-  /** The ID of the pending request to reply to, or null while waiting for the broker to resubmit it. */
+  /** The ID of the pending request to reply to, or null while waiting for it to be resubmitted. */
   readonly requestId: number | null
   /** The monotonic time at which the request stops waiting for the lock. */
   readonly deadlineMs: number
@@ -45,9 +45,9 @@ export class LockWaitQueues {
 
   /** Appends a request to its lock's queue, or updates it in place if it is already queued. */
   put(waiter: LockWaiter): void {
-    const { name, id } = waiter.request
+    const { name } = waiter.request
     const queue = getOrCreate(this.#queues, name, () => [])
-    const index = queue.findIndex(({ request }) => request.id === id)
+    const index = queue.findIndex(({ request }) => isSameAcquisition(request, waiter.request))
     this.#charge(waiter, 1)
     if (index >= 0) {
       this.#charge(queue[index]!, -1)

@@ -2255,6 +2255,8 @@ export type LockRequest = {
   "limit"?: number
   /** How long to wait if the lock is held, in milliseconds. With 0, the request fails at once. */
   "wait_ms"?: number
+  /** A random ID for one acquisition, such as a UUID. If you repeat the request with this ID while it holds the lock, you get the same fencing token. A wait then returns 409 after 10 seconds, and keeps its position in the queue if you repeat it within 5 seconds. */
+  "request_id"?: string
 }
 
 /** The lock that you now hold, with its fencing token and remaining lease time. */
