@@ -22,7 +22,7 @@ def serve(client: AsyncMillrace, **options: Any) -> httpx.AsyncClient:
 
 
 async def test_a_rejection_has_the_headers_of_the_check(client: AsyncMillrace, broker: FakeBroker) -> None:
-    broker.always["checkLimits"] = httpx.Response(429, json={"allowed": False}, headers={"Retry-After": "9"})
+    broker.always["checkLimits"] = {"results": [{"allowed": False, "headers": {"Retry-After": "9"}}]}
     web = serve(client, skip=lambda scope: scope["path"] == "/2")
     response = await web.get("/1")
     assert (response.status_code, response.headers["retry-after"]) == (429, "9")
@@ -32,7 +32,7 @@ async def test_a_rejection_has_the_headers_of_the_check(client: AsyncMillrace, b
 async def test_a_concurrency_slot_is_freed_if_the_endpoint_fails(
     client: AsyncMillrace, broker: FakeBroker
 ) -> None:
-    broker.always["checkLimits"] = {"allowed": True, "lease": "api@1"}
+    broker.always["checkLimits"] = {"results": [{"allowed": True, "lease": "api@1"}]}
     with pytest.raises(ZeroDivisionError):
         await serve(client).get("/0")
     assert broker.received["checkLimits"][1].body["lease"] == "api@1"

@@ -76,3 +76,19 @@ async def test_an_election_continues_after_an_outage_and_a_loss(
         assert (first.cancelled.is_set(), second.cancelled.is_set()) == (True, False)
     assert second.cancelled.is_set()
     assert not broker.is_locked
+
+
+async def test_a_loss_takes_precedence_over_the_error_that_it_causes(
+    client: AsyncMillrace, broker: FakeBroker
+) -> None:
+    broker.once["renewLock"] = [problem(409, "lock-lost")]
+
+    async def work() -> None:
+        async with client.locks.acquire("report"):
+            try:
+                await asyncio.Future()
+            finally:
+                raise OSError("the transaction was aborted")
+
+    with pytest.raises(LockLostError):
+        await work()

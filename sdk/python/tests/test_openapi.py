@@ -142,8 +142,9 @@ async def test_call_matches_its_operation(
     operation = validate(received.request)
     accepts_key = any(parameter["name"] == "Idempotency-Key" for parameter in operation["parameters"])
     assert ("Idempotency-Key" in received.request.headers) == (accepts_key and name != "check")
+    schema = operation["responses"]["200"]["content"]["application/json"]["schema"]
     broker.always[operation["operationId"]] = sample(
-        operation["responses"]["200"]["content"]["application/json"]["schema"]
+        SCHEMAS["BatchCheckResponse"] if name == "check" else schema
     )
     assert await call() or get_type_hints(method)["return"] is NoneType
 

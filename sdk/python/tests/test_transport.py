@@ -40,7 +40,7 @@ async def test_an_unsafe_request_is_repeated_only_if_unsent(
 
 
 async def test_a_burst_of_checks_waits_instead_of_failing(client: AsyncMillrace, broker: FakeBroker) -> None:
-    broker.latency, broker.always["checkLimits"] = 0.3, {"allowed": True}
+    broker.latency, broker.always["checkLimits"] = 0.3, {"results": [{"allowed": True}]}
     assert all(await asyncio.gather(*(client.limits.check("api") for _ in range(200))))
     assert time.monotonic() > 1
 

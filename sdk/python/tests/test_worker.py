@@ -29,7 +29,9 @@ async def test_large_results_are_split_between_requests(client: AsyncMillrace, b
     assert [outcome["action"] for outcome in broker.outcomes.values()] == ["complete"] * 6
 
 
-@pytest.mark.parametrize("error", [ValueError("x" * 2**21), SystemExit(), asyncio.CancelledError()])
+@pytest.mark.parametrize(
+    "error", [ValueError("x" * 2**21), SystemExit(), BaseException(), asyncio.CancelledError()]
+)
 async def test_any_error_fails_only_its_attempt(
     client: AsyncMillrace, broker: FakeBroker, error: BaseException
 ) -> None:

@@ -66,6 +66,7 @@ export async function waitForLock(
 
 /** A distributed lock that this process holds. It is renewed in the background until you release it. */
 export interface AcquiredLock {
+  readonly name: string
   /** The fencing token, which is larger than that of every earlier holder. Send it with each write. */
   readonly token: number
   /** Aborts with a `LockLostError` when the lock is lost. Pass it to the work that needs the lock. */
@@ -111,5 +112,5 @@ export function holdLock(
     lost.signal.throwIfAborted()
   }
   let released: Promise<void> | undefined
-  return { token, signal: lost.signal, release: () => (released ??= release()) }
+  return { name, token, signal: lost.signal, release: () => (released ??= release()) }
 }

@@ -5,7 +5,6 @@ import { Locks } from './services/locks.ts'
 import { Queues } from './services/queues.ts'
 import { Schedules } from './services/schedules.ts'
 import { Webhooks } from './services/webhooks.ts'
-import type { Worker } from './services/worker.ts'
 import { type ClientRuntime, NODE_RUNTIME } from './transport/node-runtime.ts'
 import type { MillraceOptions } from './transport/options.ts'
 import { Transport } from './transport/transport.ts'
@@ -23,7 +22,6 @@ export class Millrace {
   readonly schedules: Schedules
   readonly webhooks: Webhooks
   readonly #transport: Transport
-  readonly #workers = new Set<Worker>()
 
   /** @throws InvalidRequestError if an option is invalid */
   constructor(
@@ -39,17 +37,17 @@ export class Millrace {
     this.counters = new Counters(transport)
     this.locks = new Locks(transport)
     this.queues = new Queues(transport)
-    this.jobs = new Jobs(transport, this.#workers)
+    this.jobs = new Jobs(transport)
     this.schedules = new Schedules(transport)
     this.webhooks = new Webhooks(transport)
   }
 
   /**
-   * Stops this client's workers, returns their jobs to the queue, and closes the connections. To let running jobs
-   * finish, call `worker.stop` first. Pending calls reject. Held locks count as lost, and expire after their TTL.
+   * Stops this client's workers and elections without a grace period, and closes the connections. To let running
+   * jobs finish, call `worker.stop` first. Pending calls reject. Other locks count as lost, and expire.
    */
   async close(): Promise<void> {
-    await Promise.all([...this.#workers].map((worker) => worker.stop({ timeoutMs: 0 })))
+    await Promise.all([...this.#transport.stoppers].map((stop) => stop()))
     this.#transport.close()
   }
 

@@ -7,8 +7,10 @@ import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
 import io.millrace.BackgroundTask;
+import io.millrace.Counters;
 import io.millrace.HeldLock;
 import io.millrace.JobState;
+import io.millrace.Jobs;
 import io.millrace.LimitDefinition;
 import io.millrace.LimitResult;
 import io.millrace.LockOptions;
@@ -55,6 +57,7 @@ final class Driver {
       new ConcurrentHashMap<>();
   private static final Map<Integer, CompletableFuture<JsonNode>> FINISHES =
       new ConcurrentHashMap<>();
+  private static final Map<Integer, HeldLock> LOCKS = new ConcurrentHashMap<>();
   private static final AtomicInteger WORK_COUNT = new AtomicInteger();
 
   private final JsonNode request;
@@ -100,7 +103,7 @@ final class Driver {
       case "limits.check" -> check();
       case "limits.release" -> run(() -> client.limits().release(name, text("key"), text("lease")));
       case "counters.increment" ->
-          "" + client.counters().increment(namespace, name, Long.parseLong(text("by")));
+          "" + counters().increment(namespace, name, Long.parseLong(text("by")));
       case "counters.get" -> "" + client.counters().get(namespace, name);
       case "counters.reset" -> "" + client.counters().reset(namespace, name);
       case "counters.delete" -> client.counters().delete(namespace, name);
@@ -114,7 +117,7 @@ final class Driver {
       case "queues.get" -> client.queues().get(name);
       case "queues.list" -> client.queues().list();
       case "queues.delete" -> run(() -> client.queues().delete(name));
-      case "jobs.enqueue" -> client.jobs().enqueue(queue, newJob());
+      case "jobs.enqueue" -> jobs().enqueue(queue, newJob());
       case "jobs.enqueue_many" ->
           client.jobs().enqueueMany(queue, request.get("payloads").valueStream().toList());
       case "jobs.get" -> client.jobs().get(queue, text("job"));
@@ -159,6 +162,18 @@ final class Driver {
     duration("request_timeout_ms").ifPresent(builder::requestTimeout);
     duration("retry_timeout_ms").ifPresent(builder::retryTimeout);
     CLIENTS.put(number("id"), builder.build());
+  }
+
+  private Counters counters() {
+    return fence().map(client.counters()::fencedBy).orElse(client.counters());
+  }
+
+  private Jobs jobs() {
+    return fence().map(client.jobs()::fencedBy).orElse(client.jobs());
+  }
+
+  private Optional<HeldLock> fence() {
+    return optional("fence").map(Integer::valueOf).map(LOCKS::get);
   }
 
   private LimitDefinition limitDefinition() {
@@ -208,6 +223,7 @@ final class Driver {
 
   private Object handle(RunningJob<JsonNode> job) throws Exception {
     return work(
+        WORK_COUNT.incrementAndGet(),
         object()
             .put("token", job.token())
             .put("job", job.id())
@@ -217,11 +233,12 @@ final class Driver {
   }
 
   private Object hold(HeldLock lock) throws Exception {
-    return work(object().put("token", lock.token()));
+    int work = WORK_COUNT.incrementAndGet();
+    LOCKS.put(work, lock);
+    return work(work, object().put("token", lock.token()));
   }
 
-  private Object work(ObjectNode details) throws Exception {
-    int work = WORK_COUNT.incrementAndGet();
+  private Object work(int work, ObjectNode details) throws Exception {
     FINISHES.put(work, new CompletableFuture<>());
     emit(details.put("event", "started").put("work", work));
     try {

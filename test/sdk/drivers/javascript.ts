@@ -14,7 +14,7 @@ import {
 type Fields<Names extends string, Value> = Readonly<Record<Names, Value>>
 /** The arguments of all operations. Each request has only some of them. */
 type Request = Fields<'id' | 'client' | 'target' | 'work' | 'limit' | 'attempts', number> &
-  Fields<'cost' | 'priority' | 'concurrency' | `${string}_ms`, number> &
+  Fields<'fence' | 'cost' | 'priority' | 'concurrency' | `${string}_ms`, number> &
   Fields<'op' | 'name' | 'namespace' | 'key' | 'lease' | 'by' | 'queue' | 'job' | 'owner', string> &
   Fields<'pattern' | 'value' | 'url' | 'deduplication_id' | 'key_header' | 'throw', string> &
   Fields<'token' | 'username' | 'password' | `${string}_file`, string> &
@@ -25,6 +25,7 @@ type Request = Fields<'id' | 'client' | 'target' | 'work' | 'limit' | 'attempts'
 
 const clients = new Map<number, Millrace>()
 const stoppers = new Map<number, () => void>()
+const locksByWork = new Map<number, { name: string; token: number }>()
 const finishers: ((request: Request) => void)[] = []
 
 function emit(message: object): void {
@@ -55,6 +56,10 @@ async function runWork(id: number, details: object, signal: AbortSignal): Promis
   }
   if (finish.throw) throw finish.throw === 'retryable' ? new Error('boom') : new NonRetryableError('boom')
   return finish.unserializable ? 1n : finish.result
+}
+
+function fenced<Service extends Millrace['counters' | 'jobs']>(service: Service, work?: number): Service {
+  return work === undefined ? service : (service.fencedBy(locksByWork.get(work)!) as Service)
 }
 
 const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown> = {
@@ -99,8 +104,8 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
   'limits.check': ({ limits }, { name, key, cost }) => limits.check(name, key, { cost }),
   'limits.release': ({ limits }, { name, key, lease }) => limits.release(name, key, lease),
 
-  'counters.increment': ({ counters }, { namespace, name, by }) =>
-    counters.increment(namespace, name, BigInt(by)),
+  'counters.increment': ({ counters }, { namespace, name, by, fence }) =>
+    fenced(counters, fence).increment(namespace, name, BigInt(by)),
   'counters.get': ({ counters }, { namespace, name }) => counters.get(namespace, name),
   'counters.list': ({ counters }, { namespace }) => all(counters.list(namespace)),
   'counters.reset': ({ counters }, { namespace, name }) => counters.reset(namespace, name),
@@ -114,7 +119,14 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
     return lock !== null
   },
   'locks.hold': ({ locks }, { id, name, owner, ttl_ms: ttlMs, wait_ms: waitMs }) =>
-    locks.withLock(name, ({ token, signal }) => runWork(id, { token }, signal), { owner, ttlMs, waitMs }),
+    locks.withLock(
+      name,
+      (lock) => {
+        locksByWork.set(finishers.length, lock)
+        return runWork(id, { token: lock.token }, lock.signal)
+      },
+      { owner, ttlMs, waitMs },
+    ),
   'locks.elect'({ locks }, { id, name, owner, ttl_ms: ttlMs }) {
     const stop = new AbortController()
     stoppers.set(id, () => stop.abort())
@@ -128,8 +140,12 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
   'queues.list': ({ queues }) => all(queues.list()),
   'queues.delete': ({ queues }, { name }) => queues.delete(name),
 
-  'jobs.enqueue': ({ jobs }, { queue, payload, delay_ms, priority, deduplication_id }) =>
-    jobs.enqueue(queue, payload, { delayMs: delay_ms, priority, deduplicationId: deduplication_id }),
+  'jobs.enqueue': ({ jobs }, { queue, payload, delay_ms, priority, deduplication_id, fence }) =>
+    fenced(jobs, fence).enqueue(queue, payload, {
+      delayMs: delay_ms,
+      priority,
+      deduplicationId: deduplication_id,
+    }),
   'jobs.enqueue_many': ({ jobs }, { queue, payloads }) =>
     jobs.enqueueMany(
       queue,

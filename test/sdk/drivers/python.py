@@ -32,6 +32,7 @@ DURATIONS = {
 
 created: dict[int, Any] = {}
 finishes: dict[int, Future[Json]] = {}
+handles: dict[int, HeldLock | LeasedJob] = {}
 work_numbers = itertools.count(1)
 tasks: list[asyncio.Task[None]] = []
 output_lock = threading.Lock()
@@ -54,6 +55,7 @@ def describe(error: BaseException) -> Json:
 def start_work(id: int, handle: HeldLock | LeasedJob) -> int:
     number = next(work_numbers)
     finishes[number] = Future()
+    handles[number] = handle
     job = {}
     if isinstance(handle, LeasedJob):
         job = {
@@ -182,7 +184,10 @@ async def execute(id: int, op: str, client: Any, arguments: Json) -> object:
             return serve(id, client, **arguments)
         case _:
             service, method = op.split(".")
-            result = await call(getattr(getattr(client, service), method), **arguments)
+            calls = getattr(client, service)
+            if "fence" in arguments:
+                calls = calls.fenced_by(handles[arguments.pop("fence")])
+            result = await call(getattr(calls, method), **arguments)
             return str(result) if isinstance(result, int) else result
     return None
 

@@ -1,7 +1,30 @@
 import { expect } from 'vitest'
+import type { HttpBroker } from '../brokers.ts'
 import { eventually, expectError, HOUR_MS, LEASE_MS, type Scenarios } from './scenario.ts'
 
+function untilWaiting(broker: HttpBroker, name: string, waiting: number): Promise<unknown> {
+  return eventually(async () => expect(await broker.send(`GET /v1/locks/${name}`)).toMatchObject({ waiting }))
+}
+
 export const LOCK_SCENARIOS: Scenarios = {
+  async 'keeps its position among the waiters from one long poll to the next'({
+    connectViaProxy,
+    broker,
+    name,
+  }) {
+    const { client, proxy } = await connectViaProxy()
+    const scope = await client.start('locks.hold', { name, owner: 'ann' }).next('started')
+    const bob = client.start('locks.hold', { name, owner: 'bob' })
+    await untilWaiting(broker, name, 1)
+    const later = broker.send(`PUT /v1/locks/${name}`, { owner: 'cid', wait_ms: HOUR_MS })
+    await eventually(() => expect(proxy.count(/"bob"/)).toBeGreaterThanOrEqual(3))
+    await client.finish(scope)
+    const started = bob.next('started')
+    expect(await Promise.race([started.then(() => 'bob'), later.then(() => 'cid')])).toBe('bob')
+    await client.finish(await started)
+    await later
+  },
+
   async 'cancels the work of a paused holder'({ client, connectInNewProcess, name }) {
     const paused = await connectInNewProcess()
     const stale = paused.start('locks.hold', { name, owner: 'ann', ttl_ms: LEASE_MS })
@@ -90,9 +113,7 @@ export const LOCK_SCENARIOS: Scenarios = {
     const holder = client.start('locks.hold', { name, owner: 'ann' })
     const scope = await holder.next('started')
     const candidate = client.start('locks.elect', { name, owner: 'bob', ttl_ms: HOUR_MS })
-    await eventually(async () =>
-      expect(await broker.send(`GET /v1/locks/${name}`)).toMatchObject({ waiting: 1 }),
-    )
+    await untilWaiting(broker, name, 1)
     await client.stop(candidate)
     await client.finish(scope)
     await eventually(async () => expect(await client.call('locks.try', { name })).toBe(true))
@@ -103,9 +124,7 @@ export const LOCK_SCENARIOS: Scenarios = {
     const ann = client.start('locks.elect', { name, owner: 'ann', ttl_ms: LEASE_MS })
     const { token } = await ann.next('started')
     const bob = client.start('locks.elect', { name, owner: 'bob', ttl_ms: HOUR_MS })
-    await eventually(async () =>
-      expect(await broker.send(`GET /v1/locks/${name}`)).toMatchObject({ waiting: 1 }),
-    )
+    await untilWaiting(broker, name, 1)
     expect(bob.events.started).toEqual([])
     await broker.send(`DELETE /v1/locks/${name}?token=${token}`)
     await ann.next('cancelled')
@@ -115,5 +134,68 @@ export const LOCK_SCENARIOS: Scenarios = {
     expect((await ann.next('started')).token).toBeGreaterThan(token)
     await client.stop(ann)
     expect(await client.call('locks.try', { name })).toBe(true)
+  },
+
+  async 'receives the lock although the response that ends its wait is lost'({
+    connectViaProxy,
+    broker,
+    name,
+  }) {
+    const { client, proxy } = await connectViaProxy()
+    const scope = await client.start('locks.hold', { name, owner: 'ann' }).next('started')
+    proxy.failOnce(/"wait_ms":[1-9]/, 'drop-response')
+    const bob = client.start('locks.hold', { name, owner: 'bob', ttl_ms: HOUR_MS, wait_ms: 20_000 })
+    await untilWaiting(broker, name, 1)
+    await client.finish(scope)
+    await client.finish(await bob.next('started'))
+    await bob.result
+  },
+
+  async 'releases a lock that is granted while its candidate stops'({ connectViaProxy, name }) {
+    const { client, proxy } = await connectViaProxy()
+    proxy.fault = 'drop-response'
+    const candidate = client.start('locks.elect', { name, owner: 'ann', ttl_ms: HOUR_MS })
+    await eventually(() => expect(proxy.count(/^PUT/)).toBeGreaterThanOrEqual(2))
+    await client.stop(candidate)
+    proxy.fault = undefined
+    await eventually(async () => expect(await client.call('locks.try', { name })).toBe(true))
+    expect(candidate.events.started).toEqual([])
+  },
+
+  async 'resigns as the leader when the client closes'({ client, broker, name }) {
+    const leader = client.start('locks.elect', { name, owner: 'ann', ttl_ms: HOUR_MS })
+    await leader.next('started')
+    await client.call('close')
+    await leader.result
+    expect(await broker.send(`GET /v1/locks/${name}`)).toMatchObject({ holders: [] })
+  },
+
+  async 'cancels holders and waiters when the client closes'({ client, broker, name }) {
+    const holder = client.start('locks.hold', { name, owner: 'ann', ttl_ms: HOUR_MS })
+    const { token } = await holder.next('started')
+    const waiter = client.start('locks.hold', { name, owner: 'bob', ttl_ms: HOUR_MS })
+    await untilWaiting(broker, name, 1)
+    await client.call('close')
+    await broker.send(`DELETE /v1/locks/${name}?token=${token}`)
+    await expectError(waiter.next('started'), 'Millrace')
+    await eventually(() => expect(holder.events.cancelled).toHaveLength(1))
+    await expectError(holder.result, 'LockLost')
+  },
+
+  async 'fences counters and jobs, so that a stale holder cannot change them'({ client, broker, name }) {
+    await client.call('queues.set', { name })
+    const holder = client.start('locks.hold', { name, owner: 'ann', ttl_ms: HOUR_MS })
+    const { work: fence, token } = await holder.next('started')
+    const increment = { namespace: name, name, by: '1' }
+    const changes = () => [
+      client.call('counters.increment', { ...increment, fence }),
+      client.enqueue(name, { fence }),
+    ]
+    await Promise.all(changes())
+    await broker.send(`DELETE /v1/locks/${name}?token=${token}`)
+    for (const error of await Promise.all(changes().map((change) => expectError(change, 'Conflict'))))
+      expect(error).toMatchObject({ type: 'fence-stale' })
+    expect(await client.call('counters.increment', increment)).toBe('2')
+    expect(await client.call('queues.get', { name })).toMatchObject({ counts: { waiting: 1 } })
   },
 }

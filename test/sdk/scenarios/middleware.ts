@@ -40,6 +40,13 @@ export const MIDDLEWARE_SCENARIOS: Scenarios = {
       expect([await statusOf(user), await statusOf(user)]).toEqual([200, 429])
   },
 
+  async 'checks keys with control characters or broken Unicode'({ client, name }) {
+    await client.call('limits.set', { name, limit: 1, window_ms: HOUR_MS })
+    for (const key of ['\0\r\n', '\ud800', '😀'.repeat(128), '__proto__'])
+      for (const allowed of [true, false])
+        expect(await client.call('limits.check', { name, key })).toMatchObject({ allowed })
+  },
+
   async 'fails open by default, and limits again after the outage'({ connectViaProxy, name }) {
     const { client, proxy } = await connectViaProxy({
       request_timeout_ms: HOUR_MS,
@@ -86,5 +93,33 @@ export const MIDDLEWARE_SCENARIOS: Scenarios = {
     const { server, statusOf } = await serve(client, { limit: name })
     expect(await statusOf()).toBe(200)
     expect(await server.next('error')).toMatchObject({ kind: 'NotFound' })
+  },
+
+  async 'obeys a limit with on_error: deny while the rate limiter is unavailable'({ connectViaProxy, name }) {
+    const { client, proxy } = await connectViaProxy()
+    const { server, statusOf } = await serve(client, { limit: name })
+    // A broker responds to a single check with 503, which a client cannot distinguish from other outages.
+    proxy.fault = { status: 503 }
+    const body = JSON.stringify({ results: [{ allowed: false, error: 'no leader' }] })
+    proxy.failOnce(/ \[/, { status: 200, body })
+    expect(await statusOf()).toBe(503)
+    expect(await server.next('error')).toMatchObject({ kind: 'Unavailable' })
+  },
+
+  async 'does not fail open if the broker rejects the check as invalid'({ connectViaProxy, name }) {
+    const { client, proxy } = await connectViaProxy()
+    const { server, statusOf } = await serve(client, { limit: name })
+    proxy.fault = { status: 400 }
+    expect(await statusOf()).toBe(503)
+    expect(await server.next('error')).toMatchObject({ kind: 'InvalidRequest' })
+  },
+
+  async 'does not fail open because of one stale connection'({ connectViaProxy, name }) {
+    const { client, proxy } = await connectViaProxy()
+    await client.call('limits.set', { name, limit: 1, window_ms: HOUR_MS })
+    const { statusOf } = await serve(client, { limit: name })
+    expect(await statusOf()).toBe(200)
+    proxy.failOnce(/limit-checks/, 'disconnect')
+    expect(await statusOf()).toBe(429)
   },
 }

@@ -94,4 +94,14 @@ export const TRANSPORT_SCENARIOS: Scenarios = {
     proxy.fault = { status: 200, body: '<h1>Welcome</h1>' }
     await expectError(client.enqueue(name), 'Millrace')
   },
+
+  async 'distinguishes a cap on counters from an overflow'({ connectViaProxy, name }) {
+    const { client, proxy } = await connectViaProxy()
+    const increment = () => client.call('counters.increment', { namespace: name, name, by: `${2n ** 62n}` })
+    await increment()
+    await expectError(increment(), 'Conflict')
+    const problem = { type: 'urn:millrace:problem:not-counted', detail: 'the memory budget is used up' }
+    proxy.fault = { status: 409, body: JSON.stringify(problem) }
+    await expectError(increment(), 'QuotaExceeded')
+  },
 }

@@ -255,4 +255,22 @@ export const WORKER_SCENARIOS: Scenarios = {
     await expectError(worker.result, 'QueueNotFound')
     await eventually(() => expect(worker.events.cancelled).toHaveLength(1))
   },
+
+  async 'releases its running jobs at once when the client closes'({ client, connect, name }) {
+    const closing = await connect({})
+    const { job, worker } = await startJob(closing, name, { stop_timeout_ms: 60_000 })
+    const closed = closing.call('close')
+    await eventually(() => expect(worker.events.cancelled).toHaveLength(1))
+    await closed
+    expect(await client.call('jobs.get', job)).toMatchObject({ state: 'waiting', attempt: 0 })
+  },
+
+  async 'uses an attempt if it gives up a lease that has not expired yet'({ connectViaProxy, name }) {
+    const { client, proxy } = await connectViaProxy()
+    const { worker } = await startJob(client, name, { lease_ms: LEASE_MS })
+    proxy.fault = 'disconnect'
+    await worker.next('cancelled')
+    proxy.fault = undefined
+    expect(await worker.next('started')).toMatchObject({ attempt: 2 })
+  },
 }

@@ -4,6 +4,7 @@ import asyncio
 import math
 import sys
 import time
+import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, suppress
 from dataclasses import replace
@@ -30,6 +31,8 @@ from .errors import ConflictError, LockLostError, LockTimeoutError, MillraceErro
 from .models import Lock
 
 RELEASE_WAIT_SECONDS = 3
+# Longer than one poll, so that the broker keeps the waiter's position for the next poll.
+WAIT_SECONDS_MAX = 60
 
 AsyncLeader = Callable[[HeldLock], Awaitable[object]]
 
@@ -66,6 +69,7 @@ class Acquisition:
         self._path = path("/v1/locks/{}", name)
         self._ttl = ttl
         self._body = {
+            "request_id": str(uuid.uuid4()),
             "owner": owner or default_owner(),
             "data": data,
             "limit": limit,
@@ -84,14 +88,19 @@ class Acquisition:
             if self._token is not None and time.monotonic() - sent_at > self._ttl * RENEW_FRACTION:
                 sent_at = await self._confirm()
             if self._token is not None:
-                lease = Lease(self._ttl, sent_at, on_lost)
-                self._cleanup.callback(lease.close)
-                self._cleanup.callback(asyncio.create_task(self._keep_renewed(lease)).cancel)
-                return HeldLock(self._name, self._token, lease)
+                return self._hold(self._token, Lease(self._ttl, sent_at, on_lost))
             if time.monotonic() >= deadline:
                 break
             await asyncio.sleep(delay)
         raise LockTimeoutError(f"lock {self._name} was still held after {timeout} s", 409, "lock-held")
+
+    def _hold(self, token: int, lease: Lease) -> HeldLock:
+        leases = self._transport.session.lock_leases
+        leases.add(lease)
+        self._cleanup.callback(leases.remove, lease)
+        self._cleanup.callback(lease.close)
+        self._cleanup.callback(asyncio.create_task(self._keep_renewed(lease)).cancel)
+        return HeldLock(self._name, token, lease)
 
     async def _request_lock(self, deadline: float) -> None:
         # The idempotency key recovers a lost response. After a cancellation, `release` awaits the request.
@@ -104,10 +113,10 @@ class Acquisition:
         with suppress(UnavailableError):
             while self._token is None and (remaining := deadline - time.monotonic()) > 0:
                 wait = min(remaining, LONG_POLL_SECONDS_MAX)
-                await self._put(Policy("if-unsent", "leases", retry_timeout=0, wait=wait))
+                await self._put(Policy("if-unsent", "leases", retry_timeout=0, wait=wait), remaining)
 
-    async def _put(self, policy: Policy) -> None:
-        body = {**self._body, "wait_ms": math.ceil(policy.wait * 1000)}
+    async def _put(self, policy: Policy, remaining: float = 0) -> None:
+        body = {**self._body, "wait_ms": math.ceil(min(remaining, WAIT_SECONDS_MAX) * 1000)}
         try:
             self._token = (await self._transport.call("PUT", self._path, body, policy))["token"]
         except ConflictError as error:
@@ -204,6 +213,9 @@ class AsyncLocks(Service):
                 # As in asyncio.timeout, a cancellation from outside takes precedence over ours.
                 if not was_interrupted or _cancellation_count(task) > earlier_cancellations + 1:
                     raise
+            except Exception:
+                lock.check()
+                raise
             lock.check()
         finally:
             if sys.version_info >= (3, 11) and was_interrupted:

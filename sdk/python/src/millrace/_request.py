@@ -33,7 +33,7 @@ _ERRORS_BY_TYPE = {
 
 @dataclass(frozen=True)
 class Policy:
-    """How the transport times and retries a request. Durations are in seconds."""
+    """How the transport sends and retries a request. Durations are in seconds."""
 
     repeat: Literal["with-key", "freely", "if-unsent"] = "with-key"
     """What makes a retry safe. A GET request never has an idempotency key."""
@@ -45,6 +45,8 @@ class Policy:
     """Replaces the client's retry timeout. With 0, there is one attempt."""
     wait: float = 0
     """The duration of a long poll, which is added to the attempt's timeout."""
+    headers: tuple[tuple[str, str], ...] = ()
+    """Additional request headers."""
 
 
 def path(template: str, /, *names: str, **query: object) -> str:

@@ -4,13 +4,16 @@ import asyncio
 import math
 import time
 from collections.abc import AsyncIterator, Sequence
+from functools import partial
 
-from typing_extensions import Unpack
+from typing_extensions import Self, Unpack
 
 from ._codec import PAYLOAD_BYTES_MAX, JsonObject, decode, encode, milliseconds, present
+from ._lease import HeldLock
 from ._request import Policy, backoff, path
 from ._transport import Transport
 from ._worker import AsyncHandler, AsyncWorker
+from .errors import MillraceError, NotFoundError
 from .models import (
     Counter,
     EnqueuedJob,
@@ -32,7 +35,6 @@ from .settings import LimitSettings, QueueSettings, ReplaySelection, ScheduleSet
 
 # An idempotency key would make each check wait for a disk write, so a retried check can count twice.
 _CHECK_POLICY = Policy("freely", "checks", attempt_timeout=1, retry_timeout=1)
-_RATE_LIMIT_HEADERS = ("RateLimit", "RateLimit-Policy", "Retry-After")
 _WEBHOOK_TIMEOUT_SECONDS_MAX = 30
 
 
@@ -40,6 +42,15 @@ class Service:
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
         self._call = transport.call
+
+
+class FenceableService(Service):
+    def fenced_by(self, lock: HeldLock) -> Self:
+        """Returns these calls with a lock's fencing token. A change raises `ConflictError` if it is stale."""
+        fenced = type(self)(self._transport)
+        headers = ("Fence-Lock", lock.name), ("Fence-Token", str(lock.token))
+        fenced._call = partial(self._transport.call, policy=Policy(headers=headers))
+        return fenced
 
 
 class AsyncLimits(Service):
@@ -75,10 +86,14 @@ class AsyncLimits(Service):
         Raises `NotFoundError` for an unknown limit, and `UnavailableError` after 1 s without a response.
         """
         body = present(name=name, key=key, cost=cost, priority=priority)
-        target = path("/v1/limit-checks", domain=domain)
-        reply = await self._transport.request("POST", target, body, _CHECK_POLICY)
-        headers = {header: reply.headers[header] for header in _RATE_LIMIT_HEADERS if header in reply.headers}
-        return decode(LimitCheck, {**reply.body, "headers": headers})
+        target = path("/v1/limit-checks", domain=domain, headers="ratelimit")
+        # Only the response to a batch distinguishes `on_error: deny` from an unavailable broker.
+        match await self._call("POST", target, [body], _CHECK_POLICY):
+            case {"results": [{"allowed": _} as result]}:
+                return decode(LimitCheck, {"headers": {}, **result})
+            case {"results": [{"error": detail}]}:
+                raise NotFoundError(detail, 404, "not-found")
+        raise MillraceError("the response has no result: check that the URL is that of a broker")
 
     async def release(
         self, name: str, key: str | None = None, *, lease: str, domain: str | None = None
@@ -88,7 +103,7 @@ class AsyncLimits(Service):
         await self._call("POST", path("/v1/limit-checks", domain=domain), body)
 
 
-class AsyncCounters(Service):
+class AsyncCounters(FenceableService):
     """Durable signed 64-bit counters."""
 
     async def increment(self, namespace: str, name: str, by: int = 1) -> int:
@@ -137,7 +152,7 @@ class AsyncQueues(Service):
         await self._call("DELETE", path("/v1/queues/{}", name))
 
 
-class AsyncJobs(Service):
+class AsyncJobs(FenceableService):
     """One-off jobs and the workers that run them."""
 
     async def enqueue(

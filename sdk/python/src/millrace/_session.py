@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 
 import httpx
 
+from ._lease import Lease
 from .errors import MillraceError
 
 CLOSE_WAIT_SECONDS = 3
@@ -32,6 +33,7 @@ class Session:
         }
         self.runners: dict[asyncio.Task[None], Callable[[float], None]] = {}
         """The task and `stop` method of each running worker and election."""
+        self.lock_leases: set[Lease] = set()
         self._tls = tls
         # httpx's own pool scans all connections for each request, so each of these has only one.
         self._idle: dict[bytes, list[httpx.AsyncHTTPTransport]] = defaultdict(list)
@@ -107,6 +109,8 @@ class Session:
             await asyncio.wait(self.runners, timeout=CLOSE_WAIT_SECONDS)
 
     async def close(self) -> None:
+        for lease in self.lock_leases:
+            lease.lose("the client was closed")
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)

@@ -18,11 +18,18 @@ from .errors import LockTimeoutError
 P = ParamSpec("P")
 T = TypeVar("T")
 Inner = TypeVar("Inner")
+FenceableInner = TypeVar("FenceableInner", AsyncCounters, AsyncJobs)
 
 
 class _Blocking(Generic[Inner]):
     def __init__(self, inner: Inner) -> None:
         self._inner = inner
+
+
+class _Fenceable(_Blocking[FenceableInner]):
+    def fenced_by(self, lock: HeldLock) -> Self:
+        """Returns these calls with a lock's fencing token. A change raises `ConflictError` if it is stale."""
+        return type(self)(self._inner.fenced_by(lock))
 
 
 def _blocking(
@@ -103,7 +110,7 @@ class Limits(_Blocking[AsyncLimits]):
     release = _blocking(AsyncLimits.release)
 
 
-class Counters(_Blocking[AsyncCounters]):
+class Counters(_Fenceable[AsyncCounters]):
     """Durable signed 64-bit counters."""
 
     increment = _blocking(AsyncCounters.increment)
@@ -149,7 +156,7 @@ class Webhooks(_Blocking[AsyncWebhooks]):
     replay = _blocking(AsyncWebhooks.replay)
 
 
-class Jobs(_Blocking[AsyncJobs]):
+class Jobs(_Fenceable[AsyncJobs]):
     """One-off jobs and the workers that run them."""
 
     enqueue = _blocking(AsyncJobs.enqueue)
@@ -207,7 +214,11 @@ class Locks(_Blocking[AsyncLocks]):
         process = os.getpid()
         try:
             lock = block_on(acquisition.acquire(timeout))
-            yield lock
+            try:
+                yield lock
+            except Exception:
+                lock.check()
+                raise
             lock.check()
         finally:
             # A forked child that leaves the block must not release its parent's lock.

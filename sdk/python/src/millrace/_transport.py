@@ -25,12 +25,6 @@ _RETRY_SECONDS_MIN = 0.1
 
 
 @dataclass
-class Reply:
-    body: JsonObject
-    headers: httpx.Headers
-
-
-@dataclass
 class _Failure:
     """An attempt that might succeed later or on another broker."""
 
@@ -76,11 +70,6 @@ class Transport:
             self._is_closed = True
             await self.session.close()
 
-    async def call(
-        self, method: str, target: str, body: object = None, policy: Policy = _DEFAULT_POLICY
-    ) -> JsonObject:
-        return (await self.request(method, target, body, policy)).body
-
     async def paginate(
         self, model: type[T], field: str, template: str, *names: str, **query: object
     ) -> AsyncIterator[T]:
@@ -93,8 +82,11 @@ class Transport:
             if (cursor := page.get("next")) is None:
                 return
 
-    async def request(self, method: str, target: str, body: object, policy: Policy) -> Reply:
+    async def call(
+        self, method: str, target: str, body: object = None, policy: Policy = _DEFAULT_POLICY
+    ) -> JsonObject:
         headers = self._headers.copy()
+        headers.update(policy.headers)
         content = None
         if body is not None:
             content = encode(body, "request", BODY_BYTES_MAX)
@@ -116,7 +108,7 @@ class Transport:
                     raise InvalidRequestError(f"invalid name or ID: {error}") from None
                 return await self._retry(request, policy, deadline)
 
-    async def _retry(self, request: httpx.Request, policy: Policy, deadline: float) -> Reply:
+    async def _retry(self, request: httpx.Request, policy: Policy, deadline: float) -> JsonObject:
         timeout = min(self._request_timeout, policy.attempt_timeout or math.inf) + policy.wait
         delays = backoff()
         index = self._current
@@ -125,7 +117,7 @@ class Transport:
             attempt += 1
             url = self._urls[index]
             outcome = await self._attempt(url, request, timeout)
-            if isinstance(outcome, Reply):
+            if not isinstance(outcome, _Failure):
                 self._current = index
                 self._causes.pop(url, None)
                 self._responded_at = time.monotonic()
@@ -142,7 +134,7 @@ class Transport:
                 raise UnavailableError(self._describe_outage(), outcome.error.status, outcome.error.type)
             await asyncio.sleep(delay)
 
-    async def _attempt(self, url: str, template: httpx.Request, timeout: float) -> Reply | _Failure:
+    async def _attempt(self, url: str, template: httpx.Request, timeout: float) -> JsonObject | _Failure:
         if self._is_closed:
             raise MillraceError("the client is closed")
         request = httpx.Request(
@@ -166,14 +158,13 @@ class Transport:
         return f"no broker completed the request: {causes}"
 
 
-def _read(response: httpx.Response) -> Reply | _Failure:
+def _read(response: httpx.Response) -> JsonObject | _Failure:
     body: JsonObject = {}
     with suppress(ValueError):  # A proxy's error page is not JSON.
         if isinstance(parsed := parse(response.content), dict):
             body = parsed
-    is_limit_rejection = response.status_code == 429 and "allowed" in body
-    if (response.is_success and body) or is_limit_rejection:
-        return Reply(body, response.headers)
+    if response.is_success and body:
+        return body
     error = error_for(response.status_code, body)
     if not isinstance(error, UnavailableError):
         raise error

@@ -51,7 +51,9 @@ class _Attempt:
             if not self.lease.reason:
                 # The copy protects the report from later changes to the returned object.
                 self.outcome = {"action": "complete", "result": parse(result)}
-        except (Exception, SystemExit, asyncio.CancelledError) as error:
+        except (KeyboardInterrupt, GeneratorExit):
+            raise
+        except BaseException as error:
             if not self.lease.reason:
                 self.fail(error)
 

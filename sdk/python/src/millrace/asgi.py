@@ -20,6 +20,7 @@ Scope = MutableMapping[str, Any]
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
+App = Callable[[Scope, Receive, Send], Awaitable[None]]
 
 _KEY_UTF16_UNITS_MAX = 256
 _OUTAGE_PAUSE_SECONDS = 1
@@ -45,7 +46,7 @@ class RateLimitMiddleware:
 
     def __init__(
         self,
-        app: Callable[[Scope, Receive, Send], Awaitable[None]],
+        app: App,
         *,
         client: AsyncMillrace,
         limit: str,
@@ -76,11 +77,16 @@ class RateLimitMiddleware:
             return await self.app(scope, receive, send)
         key = self._key(scope)
         key = _shorten(client_address(scope) if key is None else key)
-        check = await self._try_check(key, self._cost(scope) if callable(self._cost) else self._cost)
-        if check is None:
-            if self._fail_closed:
-                return await _reject(send, HTTPStatus.SERVICE_UNAVAILABLE, {"Retry-After": "1"})
-            return await self.app(scope, receive, send)
+        cost = self._cost(scope) if callable(self._cost) else self._cost
+        try:
+            check = await self._check(key, cost)
+        except MillraceError as error:
+            # A client that can cause an invalid cost must not bypass the limit.
+            fallback = self._fall_back(error, may_allow=not isinstance(error, InvalidRequestError))
+            return await fallback(scope, receive, send)
+        if check.error:
+            fallback = self._fall_back(UnavailableError(check.error), may_allow=check.allowed)
+            return await fallback(scope, receive, send)
         if not check.allowed:
             return await _reject(send, HTTPStatus.TOO_MANY_REQUESTS, check.headers)
         try:
@@ -89,17 +95,10 @@ class RateLimitMiddleware:
             if check.lease:
                 await asyncio.wait([self._client._transport.session.spawn(self._release(key, check.lease))])
 
-    async def _try_check(self, key: str, cost: int) -> LimitCheck | None:
-        try:
-            check = await self._check(key, cost)
-            if check.error:
-                raise UnavailableError(check.error)
-        except InvalidRequestError:
-            raise  # A client that can cause an invalid cost must not bypass the limit.
-        except MillraceError as error:
-            self._on_error(error)
-            return None
-        return check
+    def _fall_back(self, error: MillraceError, may_allow: bool) -> App:
+        """Reports a failed check, and returns the application that handles its request."""
+        self._on_error(error)
+        return self.app if may_allow and not self._fail_closed else _unavailable
 
     async def _check(self, key: str, cost: int) -> LimitCheck:
         """Checks behind a circuit breaker: during an outage, few requests wait for a broker."""
@@ -145,6 +144,10 @@ def _with_headers(send: Send, headers: Mapping[str, str]) -> Send:
         await send(message)
 
     return send_with_headers
+
+
+async def _unavailable(_scope: Scope, _receive: Receive, send: Send) -> None:
+    await _reject(send, HTTPStatus.SERVICE_UNAVAILABLE, {"Retry-After": "1"})
 
 
 async def _reject(send: Send, status: HTTPStatus, headers: Mapping[str, str]) -> None:

@@ -51,7 +51,7 @@ class LimitCheck:
     lease: str | None
     """The slot taken from a concurrency limit. Pass it to `limits.release`."""
     error: str | None
-    """Why the broker could not evaluate the limit, if it failed open."""
+    """Why the broker could not evaluate the limit. `allowed` then follows the limit's `on_error`."""
     headers: dict[str, str]
     """The RateLimit, RateLimit-Policy and Retry-After headers for your own response."""
 

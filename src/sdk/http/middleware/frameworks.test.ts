@@ -17,6 +17,7 @@ import {
   honoRateLimit,
   Millrace,
   NotFoundError,
+  QuotaExceededError,
   type RateLimitOptions,
 } from '../node-client.ts'
 
@@ -136,6 +137,12 @@ describe.each(Object.entries(APPS))('the middleware for %s', (_, createApp) => {
     const { statusOf } = await serve()
     await Promise.all([statusOf(), statusOf()])
     expect(log).toHaveBeenCalledOnce()
+  })
+
+  it('does not fail open if a flood fills the queue of checks', async () => {
+    const check = vi.spyOn(millrace.limits, 'check').mockRejectedValue(new QuotaExceededError('too many'))
+    onTestFinished(() => check.mockRestore())
+    expect(await (await serve({ onError: () => {} })).statusOf()).toBe(503)
   })
 
   it('does not fail open on an invalid cost', async () => {

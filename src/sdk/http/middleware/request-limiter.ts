@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { UnavailableError } from '../errors.ts'
+import { InvalidRequestError, QuotaExceededError, UnavailableError } from '../errors.ts'
 import type { Millrace } from '../millrace.ts'
 import type { LimitCheckResult } from '../services/limits.ts'
 import { logError, NODE_RUNTIME } from '../transport/node-runtime.ts'
@@ -71,7 +71,7 @@ export class RequestLimiter<Request> {
     try {
       result = await this.#breaker.run(() => this.#limits.check(limit, key, { cost, domain }))
     } catch (error) {
-      return this.#fallBack(error, request, true)
+      return this.#fallBack(error, request, !isCausedByRequests(error))
     }
     const { allowed, headers = {}, lease, error } = result
     if (error !== undefined) return this.#fallBack(new UnavailableError(error), request, allowed)
@@ -82,7 +82,7 @@ export class RequestLimiter<Request> {
     return { headers, release }
   }
 
-  /** Decides a request that could not be checked. `mayAllow` is false if the limit has `on_error: deny`. */
+  /** Decides a request that could not be checked. Without `mayAllow`, it never fails open. */
   #fallBack(error: unknown, request: Request, mayAllow: boolean): Decision {
     this.#report(error, request)
     if (mayAllow && !this.#options.failClosed) return { headers: {} }
@@ -98,6 +98,14 @@ export class RequestLimiter<Request> {
       logError(`failed to check rate limit ${limit}`, error)
     }
   }
+}
+
+/** Returns whether a check was invalid, or overflowed the client's queue. An end user could provoke either. */
+function isCausedByRequests(error: unknown): boolean {
+  return (
+    error instanceof InvalidRequestError ||
+    (error instanceof QuotaExceededError && error.status === undefined)
+  )
 }
 
 function shortened(key: string): string {

@@ -1,22 +1,28 @@
 import type { IncrementResult } from '../generated/paths.ts'
+import type { Fence } from '../transport/endpoint.ts'
 import type { ListFilter, Transport } from '../transport/transport.ts'
 
 /** Reads and changes durable counters. Values are `bigint`, because a counter has 64 bits. */
 export class Counters {
   readonly #transport: Transport
+  readonly #policy: { readonly fence: Fence | undefined }
 
-  constructor(transport: Transport) {
+  constructor(transport: Transport, fence?: Fence) {
     this.#transport = transport
+    this.#policy = { fence }
+  }
+
+  /** Returns these calls with a lock's fencing token. A change throws `ConflictError` if the token is stale. */
+  fencedBy(lock: Fence): Counters {
+    return new Counters(this.#transport, lock)
   }
 
   /** Adds the integer `by` to a counter exactly once, and returns the new value. Creates a missing counter. */
   async increment(namespace: string, name: string, by: number | bigint = 1): Promise<bigint> {
     // The broker accepts the amount as a string too, which keeps all 64 bits.
     const body = JSON.stringify({ name, by: typeof by === 'bigint' ? String(by) : by, get: true })
-    const result = await this.#transport.call('post', '/v1/counters/{namespace}', {
-      path: { namespace },
-      body,
-    })
+    const input = { path: { namespace }, body }
+    const result = await this.#transport.call('post', '/v1/counters/{namespace}', input, this.#policy)
     return BigInt((result as IncrementResult).value!)
   }
 
@@ -43,11 +49,21 @@ export class Counters {
   /** Sets a counter to zero, and returns its previous value. */
   async reset(namespace: string, name: string): Promise<bigint> {
     const path = { namespace, name }
-    const { value } = await this.#transport.call('post', '/v1/counters/{namespace}/{name}/reset', { path })
+    const { value } = await this.#transport.call(
+      'post',
+      '/v1/counters/{namespace}/{name}/reset',
+      { path },
+      this.#policy,
+    )
     return BigInt(value)
   }
 
   async delete(namespace: string, name: string): Promise<void> {
-    await this.#transport.call('delete', '/v1/counters/{namespace}/{name}', { path: { namespace, name } })
+    await this.#transport.call(
+      'delete',
+      '/v1/counters/{namespace}/{name}',
+      { path: { namespace, name } },
+      this.#policy,
+    )
   }
 }

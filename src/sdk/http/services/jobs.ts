@@ -4,6 +4,7 @@ import type { RequestInput } from '../http-client.ts'
 import { backoffMs, sleep } from '../time.ts'
 import { Batcher } from '../transport/batcher.ts'
 import { toJsonWith } from '../transport/encoding.ts'
+import type { Fence } from '../transport/endpoint.ts'
 import type { ListFilter, Transport } from '../transport/transport.ts'
 import { type JobHandler, Worker, type WorkerOptions } from './worker.ts'
 
@@ -29,26 +30,26 @@ const FINISHED_STATES: readonly Job['state'][] = ['completed', 'failed', 'cancel
 /** Enqueues, inspects and processes one-off jobs. Calls for an unknown queue throw `QueueNotFoundError`. */
 export class Jobs {
   readonly #transport: Transport
-  readonly #workers: Set<Worker>
+  readonly #policy: { readonly fence: Fence | undefined }
   readonly #enqueues: Batcher<EnqueuedJob>
 
-  /** `workers` tracks the running workers, so that the client can stop them. */
-  constructor(transport: Transport, workers: Set<Worker>) {
+  constructor(transport: Transport, fence?: Fence) {
     this.#transport = transport
-    this.#workers = workers
+    this.#policy = { fence }
     this.#enqueues = new Batcher({
       runtime: transport.runtime,
       inFlightMax: 1,
-      send: async (queue, jobs, items) =>
-        items.length === 1
-          ? [
-              await transport.call('post', '/v1/queues/{queue}/jobs', {
-                path: { queue },
-                body: items[0]!.json,
-              }),
-            ]
-          : this.#sendBatch(queue, jobs),
+      send: async (queue, jobs, items) => {
+        if (items.length > 1) return this.#sendBatch(queue, jobs)
+        const input = { path: { queue }, body: items[0]!.json }
+        return [await transport.call('post', '/v1/queues/{queue}/jobs', input, this.#policy)]
+      },
     })
+  }
+
+  /** Returns these calls with a lock's fencing token. A change throws `ConflictError` if the token is stale. */
+  fencedBy(lock: Fence): Jobs {
+    return new Jobs(this.#transport, lock)
   }
 
   /**
@@ -90,7 +91,12 @@ export class Jobs {
 
   /** Cancels an unfinished job. If the job is running, its handler's signal aborts at the next renewal. */
   cancel(queue: string, id: string): Promise<JobSummary> {
-    return this.#transport.call('post', '/v1/queues/{queue}/jobs/{id}/cancel', { path: { queue, id } })
+    return this.#transport.call(
+      'post',
+      '/v1/queues/{queue}/jobs/{id}/cancel',
+      { path: { queue, id } },
+      this.#policy,
+    )
   }
 
   /**
@@ -98,7 +104,12 @@ export class Jobs {
    * @throws ConflictError if the job is in another state
    */
   retry(queue: string, id: string): Promise<JobSummary> {
-    return this.#transport.call('post', '/v1/queues/{queue}/jobs/{id}/retry', { path: { queue, id } })
+    return this.#transport.call(
+      'post',
+      '/v1/queues/{queue}/jobs/{id}/retry',
+      { path: { queue, id } },
+      this.#policy,
+    )
   }
 
   /**
@@ -129,16 +140,18 @@ export class Jobs {
     handler: JobHandler<Payload>,
     options: WorkerOptions = {},
   ): Worker {
+    const { stoppers } = this.#transport
+    const stop = () => worker.stop({ timeoutMs: 0 })
     const worker: Worker = new Worker(this.#transport, queue, handler as JobHandler, options, () =>
-      this.#workers.delete(worker),
+      stoppers.delete(stop),
     )
-    this.#workers.add(worker)
+    stoppers.add(stop)
     return worker
   }
 
   async #sendBatch(queue: string, jobs: string): Promise<EnqueuedJob[]> {
     const input = { path: { queue }, body: `{"jobs":${jobs}}` }
-    return (await this.#transport.call('post', '/v1/queues/{queue}/job-batches', input)).jobs
+    return (await this.#transport.call('post', '/v1/queues/{queue}/job-batches', input, this.#policy)).jobs
   }
 }
 

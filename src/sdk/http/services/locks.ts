@@ -1,9 +1,16 @@
 import { LockLostError, LockTimeoutError, type MillraceError } from '../errors.ts'
 import type { Lock } from '../generated/paths.ts'
-import { type AcquiredLock, holdLock, isLockHeld, type LockRequests, waitForLock } from '../held-lock.ts'
+import {
+  type AcquiredLock,
+  holdLock,
+  isLockHeld,
+  type LockGrant,
+  type LockRequests,
+  waitForLock,
+} from '../held-lock.ts'
 import { DEFAULT_LEASE_MS, leaseTiming } from '../lease.ts'
 import { backoffMs, onAbort, sleep } from '../time.ts'
-import { logError, processName } from '../transport/node-runtime.ts'
+import { logError, processName, uniqueId } from '../transport/node-runtime.ts'
 import { isPermanent, type ListFilter, LONG_POLL_MS_MAX, type Transport } from '../transport/transport.ts'
 
 /** The options for acquiring a distributed lock. */
@@ -33,6 +40,10 @@ type LockedWork<Result> = (lock: Omit<AcquiredLock, 'release'>) => Result | Prom
 
 /** How long a release is retried: long enough for a failover. After that, the lock is left to expire. */
 const RELEASE_MS_MAX = 5_000
+/** Longer than one poll, so that the broker keeps the waiter's position for the next poll. */
+const WAIT_MS_MAX = 60_000
+/** How long a closing client waits for a leader's callback to end, and for the release of its lock. */
+const RESIGN_MS_MAX = 3_000
 
 /** Distributed locks and leader election. A lock does not have to be created first. */
 export class Locks {
@@ -64,7 +75,9 @@ export class Locks {
     const { closed } = this.#transport
     const requests = this.#requestsFor(name, options)
     try {
-      const lock = holdLock(requests, await waitForLock(requests, waitMs, [signal, closed]), closed)
+      signal?.throwIfAborted()
+      const granted = waitForLock(requests, waitMs, [signal, closed])
+      const lock = holdLock(requests, await unlessAborted(granted, requests, signal), closed)
       return { ...lock, [Symbol.asyncDispose]: lock.release }
     } catch (error) {
       if (!isLockHeld(error)) throw error
@@ -92,6 +105,24 @@ export class Locks {
    * if `lead` throws while it is the leader, or on a permanent error such as a missing permission.
    */
   async elect(name: string, lead: LockedWork<unknown>, options: ElectionOptions = {}): Promise<void> {
+    const { runtime, stoppers } = this.#transport
+    const [stopping, ended] = [new AbortController(), new AbortController()]
+    const stop = (): Promise<void> => {
+      stopping.abort(new LockLostError(`lost lock ${name}: the client was closed`))
+      return sleep(runtime, RESIGN_MS_MAX, ended.signal)
+    }
+    const unsubscribe = onAbort([options.signal], (reason) => stopping.abort(reason))
+    stoppers.add(stop)
+    try {
+      await this.#campaign(name, lead, { ...options, signal: stopping.signal })
+    } finally {
+      unsubscribe()
+      stoppers.delete(stop)
+      ended.abort()
+    }
+  }
+
+  async #campaign(name: string, lead: LockedWork<unknown>, options: ElectionOptions): Promise<void> {
     const { onError = (error) => logError(`election ${name}`, error) } = options
     const stops = [options.signal, this.#transport.closed]
     for (let retryCount = 0; ; retryCount++) {
@@ -100,7 +131,9 @@ export class Locks {
         lock = await this.acquire(name, options)
         const term = new AbortController()
         const unsubscribe = onAbort([lock.signal, options.signal], (reason) => term.abort(reason))
-        await runAndRelease(lock, ({ token }) => lead({ token, signal: term.signal })).finally(unsubscribe)
+        await runAndRelease(lock, ({ token }) => lead({ name, token, signal: term.signal })).finally(
+          unsubscribe,
+        )
         return
       } catch (error) {
         if (stops.some((signal) => signal?.aborted)) return
@@ -126,16 +159,17 @@ export class Locks {
     const transport = this.#transport
     const path = { name }
     const { attemptTimeoutMs } = leaseTiming(ttlMs)
+    const request = { request_id: uniqueId(), owner, data, ttl_ms: ttlMs, delay_ms: delayMs, limit }
     const unkeyed = { resend: 'as-is', isUrgent: true } as const
     return {
       time: transport.runtime,
       ttlMs,
       acquire(remainingMs) {
         const waitMs = Math.min(remainingMs, LONG_POLL_MS_MAX)
-        const body = { owner, data, ttl_ms: ttlMs, delay_ms: delayMs, limit, wait_ms: waitMs }
+        const body = { ...request, wait_ms: Math.min(remainingMs, WAIT_MS_MAX) }
         // A waiting request with a key would outlive its connection, and win the lock for a client that is gone.
-        const policy = waitMs === 0 ? {} : { ...unkeyed, waitMs, retryTimeoutMs: 0 }
-        return transport.call('put', '/v1/locks/{name}', { path, body }, { ...policy, signal })
+        const policy = waitMs === 0 ? {} : { ...unkeyed, waitMs, retryTimeoutMs: 0, signal }
+        return transport.call('put', '/v1/locks/{name}', { path, body }, policy)
       },
       renew: (token) =>
         transport.call(
@@ -153,6 +187,21 @@ export class Locks {
         ),
     }
   }
+}
+
+/** Rejects as soon as `signal` aborts. If the lock is granted after that, releases it. */
+function unlessAborted(
+  granted: Promise<LockGrant>,
+  requests: LockRequests,
+  signal?: AbortSignal,
+): Promise<LockGrant> {
+  return new Promise((resolve, reject) => {
+    const unsubscribe = onAbort([signal], reject)
+    granted
+      .then((grant) => (signal?.aborted ? requests.release(grant.token) : resolve(grant)))
+      .catch(reject)
+      .finally(unsubscribe)
+  })
 }
 
 async function runAndRelease<Result>(lock: AcquiredLock, work: LockedWork<Result>): Promise<Result> {

@@ -86,7 +86,8 @@ const ERROR_BY_STATUS: Readonly<Record<number, typeof MillraceError>> = {
 /** Returns the typed error for an RFC 9457 problem. */
 export function errorOf(problem: Problem): MillraceError {
   const { type, status, detail } = problem
-  if (/too-many/.test(type)) return new QuotaExceededError(detail, { problem })
+  const isCounterCap = /:not-counted$/.test(type) && !/overflow/.test(detail)
+  if (isCounterCap || /too-many/.test(type)) return new QuotaExceededError(detail, { problem })
   if (/:queue-not-found$/.test(type)) return new QueueNotFoundError(detail, { problem })
   return new (ERROR_BY_STATUS[status] ?? MillraceError)(detail, { problem })
 }

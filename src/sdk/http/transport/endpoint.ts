@@ -6,12 +6,19 @@ import { AuthenticationError, MillraceError } from '../errors.ts'
 import { type ClientTime, onAbort } from '../time.ts'
 import type { MillraceOptions } from './options.ts'
 
+/** The name and fencing token of a lock that guards a change. */
+export interface Fence {
+  readonly name: string
+  readonly token: number
+}
+
 /** An encoded request, which is the same for all attempts. */
 export interface WireRequest {
   readonly method: string
   readonly target: string
   readonly body: string | null
   readonly idempotencyKey?: string | undefined
+  readonly fence?: Fence | undefined
   /** Each of these signals cancels the request. */
   readonly signals: readonly (AbortSignal | undefined)[]
 }
@@ -92,9 +99,10 @@ export class Endpoint {
     return new UndiciClient(this.origin, this.#clientOptions)
   }
 
-  async #headersOf({ body, idempotencyKey }: WireRequest): Promise<string[]> {
+  async #headersOf({ body, idempotencyKey, fence }: WireRequest): Promise<string[]> {
     const headers = body === null ? [] : ['content-type', 'application/json']
     if (idempotencyKey !== undefined) headers.push('idempotency-key', idempotencyKey)
+    if (fence !== undefined) headers.push('fence-lock', fence.name, 'fence-token', String(fence.token))
     if (this.#credentials === null) return headers
     const authorization = (await authorizationHeader(this.#credentials)).trimEnd()
     if (/[^ -~]/.test(authorization))

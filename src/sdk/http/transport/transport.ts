@@ -4,7 +4,7 @@ import type { Paths, Problem } from '../generated/paths.ts'
 import type { Method, PathWith, RequestInput } from '../http-client.ts'
 import { backoffMs, sleep } from '../time.ts'
 import { BODY_BYTES_MAX, errorOf, formatTarget, parseObject, toJson, withinSize } from './encoding.ts'
-import { Endpoint, type Outcome, type WireRequest } from './endpoint.ts'
+import { Endpoint, type Fence, type Outcome, type WireRequest } from './endpoint.ts'
 import { type ClientRuntime, uniqueId } from './node-runtime.ts'
 import { type MillraceOptions, parseUrls, validInteger } from './options.ts'
 
@@ -26,8 +26,9 @@ export type ListFilter<Path extends PathWith<'get'>> = Paths[Path]['get'] extend
   ? RequestInput<Omit<Query, 'cursor' | 'limit'>>
   : never
 
-/** How one call is retried. */
-interface RetryPolicy {
+/** How one call is sent and retried. */
+interface CallPolicy {
+  readonly fence?: Fence | undefined
   /**
    * Whether a request that may have reached a broker is sent again: with an Idempotency-Key (the default for
    * changes), as it is (the default for GET), or never.
@@ -66,6 +67,8 @@ const RETRYABLE_STATUSES = [502, 503, 504]
 /** Sends typed requests to a cluster, with failover, retries and idempotency keys. */
 export class Transport {
   readonly runtime: ClientRuntime
+  /** One function for each running worker and election, which stops it before the client closes. */
+  readonly stoppers = new Set<() => Promise<void>>()
   readonly #endpoints: readonly Endpoint[]
   readonly #parse: typeof parseObject
   readonly #requestTimeoutMs: number
@@ -98,13 +101,13 @@ export class Transport {
     method: Verb,
     template: Path,
     input: ParametersOf<Paths[Path][Verb]> & { readonly body?: BodyOf<Paths[Path][Verb]> },
-    policy?: RetryPolicy,
+    policy?: CallPolicy,
   ): Promise<ResponseOf<Paths[Path][Verb]>>
   async call(
     method: Method,
     template: string,
     input: { path?: object; query?: object; body?: unknown },
-    policy: RetryPolicy = {},
+    policy: CallPolicy = {},
   ): Promise<unknown> {
     const { path, query, body } = input
     const { resend = method === 'get' ? 'as-is' : 'with-key', isUrgent, signal } = policy
@@ -113,6 +116,7 @@ export class Transport {
       method: method.toUpperCase(),
       target: formatTarget(template, path, query),
       body: json === undefined ? null : withinSize('the request', json, BODY_BYTES_MAX),
+      fence: policy.fence,
       signals: [signal, this.closed],
     }
     const send = (startMs: number) =>
@@ -166,7 +170,7 @@ export class Transport {
   }
 
   /** Tries the brokers in turn, starting with the last one that worked, and backs off after each round. */
-  async #send(request: WireRequest, policy: RetryPolicy, startMs: number): Promise<object> {
+  async #send(request: WireRequest, policy: CallPolicy, startMs: number): Promise<object> {
     const { resend, isUrgent, waitMs = 0, retryTimeoutMs = this.#retryTimeoutMs } = policy
     const { length: brokerCount } = this.#endpoints
     const deadlineMs = startMs + retryTimeoutMs + waitMs

@@ -22,9 +22,6 @@ public final class App {
 
   public static void main(String[] arguments) throws Exception {
     var millrace = Millrace.connect();
-    // On Ctrl-C or SIGTERM, running jobs finish before the process exits.
-    Runtime.getRuntime().addShutdownHook(new Thread(millrace::close));
-
     millrace.limits().set("signups", LimitDefinition.of(5, Duration.ofMinutes(1)));
     millrace.queues().set("welcome");
 
@@ -40,6 +37,8 @@ public final class App {
     System.out.println("listening on http://127.0.0.1:" + server.getURI().getPort());
 
     try (var worker = millrace.jobs().worker("welcome", Email.class, App::send).start()) {
+      // On Ctrl-C or SIGTERM, running jobs finish before the process exits.
+      Runtime.getRuntime().addShutdownHook(new Thread(worker::close));
       worker.await();
     } finally {
       server.stop();

@@ -39,6 +39,11 @@ public abstract sealed class BackgroundTask implements AutoCloseable permits Wor
     }
   }
 
+  /** Begins a stop without a grace period. */
+  void stopNow() {
+    stop();
+  }
+
   abstract void run() throws Exception;
 
   /** Returns whether the current thread runs this task's callback, and so must not wait for it. */

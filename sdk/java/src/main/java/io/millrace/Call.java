@@ -32,6 +32,7 @@ final class Call {
   Duration retryTimeout;
   Duration pollWait = Duration.ZERO;
   boolean isSinglePass;
+  HeldLock fence;
 
   /** Creates a call. Each {@code %s} in the path is replaced with an escaped name. */
   Call(Transport transport, String method, String path, String... names) {
@@ -56,8 +57,14 @@ final class Call {
     return this;
   }
 
-  Call body(Map<String, ?> fields) {
-    body = Codec.writeBody(fields);
+  Call body(Object value) {
+    body = Codec.writeBody(value);
+    return this;
+  }
+
+  /** Sends the fencing token of a lock, unless the lock is null. */
+  Call fencedBy(HeldLock lock) {
+    fence = lock;
     return this;
   }
 
@@ -82,7 +89,7 @@ final class Call {
     return this;
   }
 
-  /** Tries each broker at most once. */
+  /** Tries each broker once. A sole broker gets a second attempt if its connection was stale. */
   Call singlePass() {
     isSinglePass = true;
     return this;

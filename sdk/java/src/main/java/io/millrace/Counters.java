@@ -1,14 +1,25 @@
 package io.millrace;
 
 import java.util.Map;
+import java.util.Objects;
 import java.util.stream.Stream;
 
 /** Durable 64-bit counters. A retried change is applied once. */
 public final class Counters {
   private final Transport transport;
+  private final HeldLock fence;
 
-  Counters(Transport transport) {
+  Counters(Transport transport, HeldLock fence) {
     this.transport = transport;
+    this.fence = fence;
+  }
+
+  /**
+   * Returns these calls with a lock's fencing token. A change throws {@link ConflictException} if
+   * the token is stale.
+   */
+  public Counters fencedBy(HeldLock lock) {
+    return new Counters(transport, Objects.requireNonNull(lock));
   }
 
   /** Adds 1 and returns the new value. The first increment creates the counter. */
@@ -23,8 +34,7 @@ public final class Counters {
    */
   public long increment(String namespace, String name, long amount) {
     return valueOf(
-        transport
-            .call("POST", "/v1/counters/%s", namespace)
+        call("POST", "/v1/counters/%s", namespace)
             .body(Map.of("name", name, "by", Long.toString(amount), "get", true)));
   }
 
@@ -34,25 +44,29 @@ public final class Counters {
    * @throws NotFoundException if the counter does not exist
    */
   public long get(String namespace, String name) {
-    return valueOf(transport.call("GET", "/v1/counters/%s/%s", namespace, name));
+    return valueOf(call("GET", "/v1/counters/%s/%s", namespace, name));
   }
 
   /** Returns the counters of a namespace, sorted by name. */
   public Stream<Counter> list(String namespace) {
-    return transport.call("GET", "/v1/counters/%s", namespace).list("counters", Counter.class);
+    return call("GET", "/v1/counters/%s", namespace).list("counters", Counter.class);
   }
 
   /** Atomically sets a counter to 0 and returns its previous value. */
   public long reset(String namespace, String name) {
-    return valueOf(transport.call("POST", "/v1/counters/%s/%s/reset", namespace, name));
+    return valueOf(call("POST", "/v1/counters/%s/%s/reset", namespace, name));
   }
 
   /** Deletes a counter and returns its last value. */
   public long delete(String namespace, String name) {
-    return valueOf(transport.call("DELETE", "/v1/counters/%s/%s", namespace, name));
+    return valueOf(call("DELETE", "/v1/counters/%s/%s", namespace, name));
   }
 
   private static long valueOf(Call call) {
     return call.read(Counter.class).value();
+  }
+
+  private Call call(String method, String path, String... names) {
+    return transport.call(method, path, names).fencedBy(fence);
   }
 }

@@ -3,6 +3,7 @@ package io.millrace;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.stream.Stream;
 
 /**
@@ -13,9 +14,19 @@ public final class Jobs {
   private record Batch(List<EnqueuedJob> jobs) {}
 
   private final Transport transport;
+  private final HeldLock fence;
 
-  Jobs(Transport transport) {
+  Jobs(Transport transport, HeldLock fence) {
     this.transport = transport;
+    this.fence = fence;
+  }
+
+  /**
+   * Returns these calls with a lock's fencing token. A change throws {@link ConflictException} if
+   * the token is stale.
+   */
+  public Jobs fencedBy(HeldLock lock) {
+    return new Jobs(transport, Objects.requireNonNull(lock));
   }
 
   /**
@@ -25,10 +36,7 @@ public final class Jobs {
    * @throws PayloadTooLargeException if the payload exceeds 256 KiB as JSON
    */
   public EnqueuedJob enqueue(String queue, Object job) {
-    return transport
-        .call("POST", "/v1/queues/%s/jobs", queue)
-        .body(fieldsOf(job))
-        .read(EnqueuedJob.class);
+    return call("POST", "/v1/queues/%s/jobs", queue).body(fieldsOf(job)).read(EnqueuedJob.class);
   }
 
   /**
@@ -41,8 +49,7 @@ public final class Jobs {
     if (jobs.isEmpty()) {
       return List.of();
     }
-    return transport
-        .call("POST", "/v1/queues/%s/job-batches", queue)
+    return call("POST", "/v1/queues/%s/job-batches", queue)
         .body(Map.of("jobs", jobs.stream().map(this::fieldsOf).toList()))
         .read(Batch.class)
         .jobs();
@@ -50,7 +57,7 @@ public final class Jobs {
 
   /** Returns a job with its payload and outcome. */
   public Job get(String queue, String id) {
-    return transport.call("GET", "/v1/queues/%s/jobs/%s", queue, id).read(Job.class);
+    return call("GET", "/v1/queues/%s/jobs/%s", queue, id).read(Job.class);
   }
 
   /** Returns all jobs of a queue. */
@@ -60,8 +67,7 @@ public final class Jobs {
 
   /** Returns the jobs of a queue that are in one state. */
   public Stream<JobSummary> list(String queue, JobState state) {
-    return transport
-        .call("GET", "/v1/queues/%s/jobs", queue)
+    return call("GET", "/v1/queues/%s/jobs", queue)
         .query("state", state)
         .list("jobs", JobSummary.class);
   }
@@ -72,7 +78,7 @@ public final class Jobs {
    * @throws ConflictException if the job has finished
    */
   public JobSummary cancel(String queue, String id) {
-    return transport.call("POST", "/v1/queues/%s/jobs/%s/cancel", queue, id).read(JobSummary.class);
+    return call("POST", "/v1/queues/%s/jobs/%s/cancel", queue, id).read(JobSummary.class);
   }
 
   /**
@@ -81,7 +87,7 @@ public final class Jobs {
    * @throws ConflictException if the job is in another state
    */
   public JobSummary retry(String queue, String id) {
-    return transport.call("POST", "/v1/queues/%s/jobs/%s/retry", queue, id).read(JobSummary.class);
+    return call("POST", "/v1/queues/%s/jobs/%s/retry", queue, id).read(JobSummary.class);
   }
 
   /**
@@ -124,5 +130,9 @@ public final class Jobs {
     NewJob job = value instanceof NewJob withOptions ? withOptions : NewJob.of(value);
     return job.with("payload", transport.codec.writeValue("payload", job.values.get("payload")))
         .values;
+  }
+
+  private Call call(String method, String path, String... names) {
+    return transport.call(method, path, names).fencedBy(fence);
   }
 }

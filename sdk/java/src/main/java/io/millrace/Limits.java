@@ -1,6 +1,8 @@
 package io.millrace;
 
+import com.fasterxml.jackson.databind.JsonNode;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
 
@@ -55,7 +57,14 @@ public final class Limits {
    * @throws UnavailableException if no broker responded within 1 s
    */
   public LimitResult check(String name, String key, int cost) {
-    return sendCheck(name, key, cost).as(LimitResult.class);
+    // Only the response to a batch distinguishes on_error: deny from an unavailable broker.
+    var batch = List.of(Map.of("name", name, "key", key, "cost", cost));
+    JsonNode result = submit(batch).as(JsonNode.class).at("/results/0");
+    if (!result.has("allowed")) {
+      String detail = result.path("error").asText("the response has no result for limit " + name);
+      throw new Problem(404, "not-found", detail).toException();
+    }
+    return Codec.API.convertValue(result, LimitResult.class);
   }
 
   /** Frees the slot of a concurrency limit that {@link LimitResult#lease} identifies. */
@@ -63,14 +72,11 @@ public final class Limits {
     submit(Map.of("name", name, "key", key, "action", "release", "lease", lease));
   }
 
-  Transport.Response sendCheck(String name, String key, int cost) {
-    return submit(Map.of("name", name, "key", key, "cost", cost));
-  }
-
   /** An idempotency key would cost a disk write, so a check that fails over can count twice. */
-  private Transport.Response submit(Map<String, ?> check) {
+  private Transport.Response submit(Object checks) {
     return call("POST", "/v1/limit-checks")
-        .body(check)
+        .query("headers", "ratelimit")
+        .body(checks)
         .repeat(Call.Repeat.FREELY)
         .attemptWithin(CHECK_TIMEOUT)
         .retryFor(CHECK_TIMEOUT)

@@ -2,6 +2,7 @@ package io.millrace;
 
 import java.time.Duration;
 import java.util.Optional;
+import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.Stream;
 
@@ -9,8 +10,11 @@ import java.util.stream.Stream;
  * Distributed locks with fencing tokens. You do not create a lock first. Locks are not reentrant.
  */
 public final class Locks {
-  /** A longer poll keeps its position among the waiters, but detects a frozen broker later. */
+  /** The time after which the broker ends a poll that has a request ID. */
   private static final Duration POLL_WAIT_MAX = Duration.ofSeconds(10);
+
+  /** Longer than one poll, so that the broker keeps the waiter's position for the next poll. */
+  private static final Duration WAIT_MAX = Duration.ofMinutes(1);
 
   /** Work that runs under a lock, returns a {@code T} and may throw an {@code E}. */
   @FunctionalInterface
@@ -40,10 +44,11 @@ public final class Locks {
   public HeldLock acquire(String name, LockOptions options) {
     var deadline = Deadline.after(options.waitTimeout());
     var backoff = new Backoff();
+    var acquisition = new Acquisition(name, options);
     Optional<HeldLock> lock = tryAcquire(name, options);
     while (lock.isEmpty() && !deadline.hasPassed()) {
       try {
-        lock = poll(name, options, deadline).map(HeldLock::hold);
+        lock = acquisition.poll(deadline).map(HeldLock::hold);
       } catch (UnavailableException outage) {
         Threads.sleep(Deadline.min(backoff.next(), deadline.remaining()));
         if (deadline.hasPassed()) {
@@ -64,9 +69,8 @@ public final class Locks {
 
   /** Acquires a lock only if it is free now. The wait timeout of the options is ignored. */
   public Optional<HeldLock> tryAcquire(String name, LockOptions options) {
-    Call call = acquisition(name, options, Duration.ZERO);
     var request =
-        CompletableFuture.supplyAsync(() -> request(call, name, options.ttl()), Threads.BACKGROUND);
+        CompletableFuture.supplyAsync(new Acquisition(name, options)::tryNow, Threads.BACKGROUND);
     try {
       return Threads.await(request).map(HeldLock::hold);
     } catch (CallInterruptedException interrupt) {
@@ -107,33 +111,51 @@ public final class Locks {
     return transport.call("GET", "/v1/locks").list("locks", LockState.class);
   }
 
-  /** Waits without an idempotency key, so that the broker withdraws the request on a disconnect. */
-  private Optional<HeldLock> poll(String name, LockOptions options, Deadline deadline) {
-    Duration wait = Deadline.min(deadline.remaining().plusMillis(1), POLL_WAIT_MAX);
-    return request(
-        acquisition(name, options, wait).repeat(Call.Repeat.NEVER).singlePass(),
-        name,
-        options.ttl());
-  }
+  /**
+   * The requests for one grant. Their ID keeps the queue position, and recovers a lost response.
+   */
+  private final class Acquisition {
+    private final String name;
+    private final LockOptions options;
+    private UUID requestId = UUID.randomUUID();
 
-  private Call acquisition(String name, LockOptions options, Duration wait) {
-    return transport
-        .call("PUT", "/v1/locks/%s", name)
-        .body(options.waitTimeout(wait).values)
-        .longPoll(wait);
-  }
+    Acquisition(String name, LockOptions options) {
+      this.name = name;
+      this.options = options;
+    }
 
-  private Optional<HeldLock> request(Call call, String name, Duration ttl) {
-    // A retry can return a stored response, so the lease counts from the first attempt.
-    long sentNanos = System.nanoTime();
-    try {
-      var lock = new HeldLock(transport, name, call.read(Grant.class).token(), ttl, sentNanos);
-      if (System.nanoTime() - sentNanos > ttl.toNanos() / 10) {
-        lock.confirm();
+    Optional<HeldLock> tryNow() {
+      return send(call(Duration.ZERO));
+    }
+
+    /** Waits without an idempotency key, so that a disconnect withdraws the request. */
+    Optional<HeldLock> poll(Deadline deadline) {
+      Duration wait = Deadline.min(deadline.remaining().plusMillis(1), WAIT_MAX);
+      return send(call(wait).repeat(Call.Repeat.NEVER).singlePass());
+    }
+
+    private Call call(Duration wait) {
+      return transport
+          .call("PUT", "/v1/locks/%s", name)
+          .body(options.waitTimeout(wait).with("request_id", requestId).values)
+          .longPoll(Deadline.min(wait, POLL_WAIT_MAX));
+    }
+
+    private Optional<HeldLock> send(Call call) {
+      // A retry can return a stored response, so the lease counts from the first attempt.
+      long sentNanos = System.nanoTime();
+      try {
+        var lock =
+            new HeldLock(transport, name, call.read(Grant.class).token(), options.ttl(), sentNanos);
+        // A failed confirmation releases this grant, so a later poll must not receive it again.
+        requestId = UUID.randomUUID();
+        if (System.nanoTime() - sentNanos > options.ttl().toNanos() / 10) {
+          lock.confirm();
+        }
+        return Optional.of(lock);
+      } catch (ConflictException heldByAnother) {
+        return Optional.empty();
       }
-      return Optional.of(lock);
-    } catch (ConflictException heldByAnother) {
-      return Optional.empty();
     }
   }
 }

@@ -62,7 +62,7 @@ public final class Millrace implements AutoCloseable {
 
   /** Returns the calls for durable counters. */
   public Counters counters() {
-    return new Counters(transport);
+    return new Counters(transport, null);
   }
 
   /** Returns the calls for distributed locks and leader election. */
@@ -77,7 +77,7 @@ public final class Millrace implements AutoCloseable {
 
   /** Returns the calls that enqueue, inspect and run jobs. */
   public Jobs jobs() {
-    return new Jobs(transport);
+    return new Jobs(transport, null);
   }
 
   /** Returns the calls for cron schedules. */
@@ -91,8 +91,9 @@ public final class Millrace implements AutoCloseable {
   }
 
   /**
-   * Stops this client's workers and elections gracefully, and waits for them. Locks that are still
-   * held count as lost, and expire after their TTL. Later calls fail.
+   * Stops this client's workers and elections without a grace period. To let running jobs finish,
+   * close their worker first. Locks that are still held count as lost, and expire after their TTL.
+   * Later calls fail.
    */
   @Override
   public void close() {

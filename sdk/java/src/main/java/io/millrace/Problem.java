@@ -6,10 +6,6 @@ import com.fasterxml.jackson.databind.node.MissingNode;
 
 /** An error response (RFC 9457). The type has no URN prefix. */
 record Problem(int status, String type, String detail) {
-  /** The type of a denied limit check, which is a result and not an error. */
-  static final String RATE_LIMITED =
-      "https://iana.org/assignments/http-problem-types#quota-exceeded";
-
   /** Describes a failure that the client detected. */
   static Problem local(String detail) {
     return new Problem(0, null, detail);

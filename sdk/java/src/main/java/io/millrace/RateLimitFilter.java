@@ -17,7 +17,6 @@ import java.security.MessageDigest;
 import java.security.NoSuchAlgorithmException;
 import java.time.Duration;
 import java.util.HexFormat;
-import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.function.Consumer;
@@ -30,8 +29,6 @@ import java.util.function.ToIntFunction;
  * Retry-After}. It frees the slot of a concurrency limit when the request ends.
  */
 public final class RateLimitFilter implements Filter {
-  private static final List<String> HEADERS =
-      List.of("RateLimit", "RateLimit-Policy", "Retry-After");
   private static final int KEY_LENGTH_MAX = 256;
   private static final Duration PROBE_INTERVAL = Duration.ofSeconds(1);
 
@@ -73,20 +70,22 @@ public final class RateLimitFilter implements Filter {
         shorten(Objects.requireNonNullElseGet(keyOf.apply(request), request::getRemoteAddr));
     LimitResult result;
     try {
-      result = check(key, costOf.applyAsInt(request), response);
+      result = check(key, costOf.applyAsInt(request));
     } catch (MillraceException failure) {
-      onError.accept(failure);
       // A caller who can cause an invalid cost must not bypass the limit.
-      if (failsClosed || failure instanceof InvalidRequestException) {
-        response.setHeader("Retry-After", "1");
-        reject(response, 503, "Rate limiter unavailable");
-      } else {
+      if (fallBack(failure, !(failure instanceof InvalidRequestException), response)) {
         chain.doFilter(request, response);
       }
       return;
     }
+    if (result.error() != null
+        && !fallBack(
+            new UnavailableException(Problem.local(result.error())), result.allowed(), response)) {
+      return;
+    }
+    result.headers().forEach(response::addHeader);
     if (!result.allowed()) {
-      reject(response, 429, "Rate limit exceeded");
+      reject(response, 429, "Too Many Requests");
       return;
     }
     try {
@@ -99,14 +98,14 @@ public final class RateLimitFilter implements Filter {
   }
 
   /** Sends a check. In an outage, only occasional probes wait for the brokers. */
-  private Transport.Response send(String key, int cost) {
+  private LimitResult check(String key, int cost) {
     Outage ongoing = outage;
     if (ongoing != null && !ongoing.probes().tryPass()) {
       throw ongoing.cause();
     }
     Outage next = null;
     try {
-      return limits.sendCheck(name, key, cost);
+      return limits.check(name, key, cost);
     } catch (UnavailableException failure) {
       next = new Outage(failure, new Throttle(PROBE_INTERVAL));
       // A first failure may concern only one broker, so only a failed probe delays the next one.
@@ -119,21 +118,17 @@ public final class RateLimitFilter implements Filter {
     }
   }
 
-  /** Checks the limit, and copies its headers to the response. */
-  private LimitResult check(String key, int cost, HttpServletResponse response) {
-    Transport.Response checked = send(key, cost);
-    LimitResult result = checked.as(LimitResult.class);
-    if (result.error() != null) {
-      throw new UnavailableException(Problem.local(result.error()));
+  /** Reports a failed check. Returns true if the request may pass, and otherwise rejects it. */
+  private boolean fallBack(
+      MillraceException failure, boolean mayAllow, HttpServletResponse response)
+      throws IOException {
+    onError.accept(failure);
+    if (mayAllow && !failsClosed) {
+      return true;
     }
-    for (String header : HEADERS) {
-      checked
-          .http()
-          .headers()
-          .firstValue(header)
-          .ifPresent(value -> response.addHeader(header, value));
-    }
-    return result;
+    response.setHeader("Retry-After", "1");
+    reject(response, 503, "Service Unavailable");
+    return false;
   }
 
   private void release(String key, String lease) {

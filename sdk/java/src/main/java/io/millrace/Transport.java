@@ -20,8 +20,11 @@ import java.util.Objects;
 import java.util.Set;
 import java.util.StringJoiner;
 import java.util.UUID;
+import java.util.concurrent.CancellationException;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedDeque;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /** Sends calls to a cluster, with failover, retries and idempotency keys. */
@@ -50,6 +53,7 @@ final class Transport {
   private final String authorization;
   private final AtomicInteger preferredIndex = new AtomicInteger();
   private final Deque<Slot> idleSlots = new ConcurrentLinkedDeque<>();
+  private final Set<Future<?>> longPolls = ConcurrentHashMap.newKeySet();
   private volatile HttpClient http;
 
   Transport(
@@ -82,6 +86,10 @@ final class Transport {
     if (authorization != null) {
       request.header("Authorization", authorization);
     }
+    if (call.fence != null) {
+      request.header("Fence-Lock", call.fence.name());
+      request.header("Fence-Token", Long.toString(call.fence.token()));
+    }
     if (call.repeat != Call.Repeat.WITH_KEY) {
       return sendWithFailover(call, request);
     }
@@ -96,11 +104,12 @@ final class Transport {
   }
 
   void close() {
-    tasks.forEach(BackgroundTask::stop);
+    tasks.forEach(BackgroundTask::stopNow);
     tasks.forEach(BackgroundTask::close);
     leases.forEach(lease -> lease.lose("the client was closed"));
     // Java 17 cannot close an HttpClient. Its connections and threads end once it is unreachable.
     http = null;
+    longPolls.forEach(poll -> poll.cancel(true));
   }
 
   private Response sendWithFailover(Call call, HttpRequest.Builder request) {
@@ -114,13 +123,14 @@ final class Transport {
       int index = (firstIndex + attempt) % urls.size();
       String url = urls.get(index);
       boolean mayRepeat = call.repeat != Call.Repeat.NEVER;
+      boolean mayBeStale = false;
       try {
-        Response response = exchange(request.uri(URI.create(url + call.target())), timeout);
+        Response response = exchange(call, request.uri(URI.create(url + call.target())), timeout);
         int status = response.http().statusCode();
-        Problem problem = status < 300 ? null : Problem.parse(status, response.http().body());
-        if (problem == null || Problem.RATE_LIMITED.equals(problem.type())) {
+        if (status < 300) {
           return response;
         }
+        Problem problem = Problem.parse(status, response.http().body());
         if (!problem.isRetriable()) {
           throw problem.toException();
         }
@@ -133,11 +143,12 @@ final class Transport {
             url,
             Problem.local(describe(failure, timeout)),
             (earlier, latest) -> deadline.hasPassed() ? earlier : latest);
+        mayBeStale = attempt == 0 && !(failure instanceof HttpTimeoutException);
         mayRepeat |=
             failure instanceof ConnectException || failure instanceof HttpConnectTimeoutException;
       }
       preferredIndex.compareAndSet(index, (index + 1) % urls.size());
-      boolean hasTriedAll = (attempt + 1) % urls.size() == 0;
+      boolean hasTriedAll = (attempt + 1) % urls.size() == 0 && !mayBeStale;
       if (!mayRepeat || (hasTriedAll && call.isSinglePass)) {
         throw giveUp(failures, failures.get(url));
       }
@@ -151,21 +162,47 @@ final class Transport {
     }
   }
 
-  private Response exchange(HttpRequest.Builder request, Duration timeout) throws IOException {
+  private Response exchange(Call call, HttpRequest.Builder request, Duration timeout)
+      throws IOException {
     HttpClient client = http;
     if (client == null) {
-      throw new MillraceException(Problem.local("the client is closed"));
+      throw closed();
     }
     long sentNanos = System.nanoTime();
     var deadline = Deadline.after(timeout);
+    HttpRequest timed = request.timeout(timeout).build();
+    HttpResponse.BodyHandler<String> body = head -> new TimedBody(deadline);
     try {
-      return new Response(
-          client.send(request.timeout(timeout).build(), head -> new TimedBody(deadline)),
-          sentNanos,
-          codec);
+      var response =
+          call.pollWait.isZero()
+              ? client.send(timed, body)
+              : awaitLongPoll(client.sendAsync(timed, body));
+      return new Response(response, sentNanos, codec);
     } catch (InterruptedException interrupt) {
       throw Threads.interrupted(interrupt);
     }
+  }
+
+  /** Lets {@link #close} disconnect a long poll, which could otherwise still be granted a lock. */
+  private <T> T awaitLongPoll(Future<T> poll) throws IOException, InterruptedException {
+    longPolls.add(poll);
+    try {
+      if (http != null) {
+        return poll.get();
+      }
+    } catch (ExecutionException | CancellationException failure) {
+      if (http != null) {
+        throw failure.getCause() instanceof IOException cause ? cause : new IOException(failure);
+      }
+    } finally {
+      poll.cancel(true);
+      longPolls.remove(poll);
+    }
+    throw closed();
+  }
+
+  private static MillraceException closed() {
+    return new MillraceException(Problem.local("the client is closed"));
   }
 
   private static Duration retryAfter(HttpHeaders headers) {

@@ -57,6 +57,7 @@ public final class Worker extends BackgroundTask {
   private final Set<Attempt> held = new LinkedHashSet<>();
   private final Deque<Attempt> finished = new ArrayDeque<>();
   private boolean isStopping;
+  private boolean skipsStopTimeout;
   private RuntimeException failure;
 
   private Worker(Builder settings) {
@@ -83,6 +84,12 @@ public final class Worker extends BackgroundTask {
   }
 
   @Override
+  void stopNow() {
+    update(() -> skipsStopTimeout = true);
+    stop();
+  }
+
+  @Override
   boolean isInCallback() {
     synchronized (monitor) {
       return held.stream().anyMatch(attempt -> attempt.lease.isAttachedHere());
@@ -97,7 +104,7 @@ public final class Worker extends BackgroundTask {
     try {
       waitUntil(() -> isStopping, Deadline.FOREVER);
       taker.interrupt();
-      drain(stopTimeout);
+      waitUntil(() -> held.isEmpty() || failure != null || skipsStopTimeout, stopTimeout);
       update(() -> held.forEach(attempt -> attempt.lease.cancel("the worker stopped")));
       drain(CANCEL_GRACE);
       taker.join();
@@ -261,12 +268,13 @@ public final class Worker extends BackgroundTask {
     Lease lease = attempt.lease;
     lease.attach();
     try {
+      if (lease.cancelReason() != null) {
+        return Report.release(job);
+      }
+      Object result = handler.handle(job, lease);
+      // A cancelled handler may have returned early, so its result does not count.
       if (lease.cancelReason() == null) {
-        Object result = handler.handle(job, lease);
-        // A cancelled handler may have returned early, so its result does not count.
-        if (lease.cancelReason() == null) {
-          return Report.complete(job, api.transport().codec.writeValue("result", result));
-        }
+        return Report.complete(job, api.transport().codec.writeValue("result", result));
       }
     } catch (Throwable thrown) {
       if (lease.cancelReason() == null) {
@@ -277,7 +285,8 @@ public final class Worker extends BackgroundTask {
     } finally {
       lease.detach();
     }
-    return Report.release(job);
+    // A lost lease uses an attempt. Otherwise a job that stalls its worker would run forever.
+    return lease.isLost() ? Report.fail(job, lease.cancelReason(), true) : Report.release(job);
   }
 
   /** Queues the outcome of an attempt, unless the attempt already has one. */

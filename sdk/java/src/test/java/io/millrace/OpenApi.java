@@ -49,8 +49,11 @@ final class OpenApi {
     }
     assertTrue(request.idempotencyKey() == null || parameters.contains("Idempotency-Key"));
     assertEquals(operation.has("requestBody"), !request.body().isEmpty());
-    checkValue(request.json(), operation.path("requestBody").findPath("schema"), "body");
-    return resolve(operation.at("/responses/200/content").findPath("schema"));
+    JsonNode body = operation.path("requestBody").findPath("schema");
+    JsonNode response = operation.at("/responses/200/content").findPath("schema");
+    int form = request.json().isArray() ? 1 : 0;
+    checkValue(request.json(), resolve(body, form), "body");
+    return resolve(response, form);
   }
 
   /** Asserts that a Java type can hold the values of a schema, and has no undocumented field. */
@@ -135,12 +138,16 @@ final class OpenApi {
     return document.requiredAt("/components/schemas/" + name);
   }
 
-  /** Follows references. Of a single form and its batch forms, the SDK uses the first. */
   private JsonNode resolve(JsonNode schema) {
+    return resolve(schema, 0);
+  }
+
+  /** Follows references, and selects the single form (0) or the batch form (1). */
+  private JsonNode resolve(JsonNode schema, int form) {
     if (schema.has("$ref")) {
-      return resolve(document.at(schema.get("$ref").asText().substring(1)));
+      return resolve(document.at(schema.get("$ref").asText().substring(1)), form);
     }
-    return schema.has("anyOf") ? resolve(schema.get("anyOf").get(0)) : schema;
+    return schema.has("anyOf") ? resolve(schema.get("anyOf").get(form)) : schema;
   }
 
   private static String typeOf(JsonNode schema) {

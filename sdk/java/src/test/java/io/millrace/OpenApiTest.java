@@ -63,7 +63,9 @@ class OpenApiTest {
             Schedules.class,
             Webhooks.class)
         .flatMap(OpenApiTest::publicMethods)
-        .filter(method -> !method.getName().matches("acquire|tryAcquire|withLock|elect|worker"));
+        .filter(
+            method ->
+                !method.getName().matches("acquire|tryAcquire|withLock|elect|worker|fencedBy"));
   }
 
   @ParameterizedTest
@@ -79,6 +81,8 @@ class OpenApiTest {
     }
     if (call.getReturnType() == long.class || call.getReturnType() == String.class) {
       assertEquals("1", String.valueOf(result));
+    } else if (result instanceof LimitResult) {
+      API.checkType(LimitResult.class, response.at("/properties/results/items"));
     } else if (call.getReturnType() != void.class) {
       API.checkType(call.getGenericReturnType(), response);
     }

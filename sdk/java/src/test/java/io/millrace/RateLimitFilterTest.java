@@ -59,9 +59,8 @@ class RateLimitFilterTest {
     serve(request -> {});
     var response = get();
     Request check = broker.next();
-    check.exchange().getResponseHeaders().add("Retry-After", "20");
-    check.respond(429, "{'type':'" + Problem.RATE_LIMITED + "','allowed':false}");
-    assertEquals("127.0.0.1", check.json().get("key").asText());
+    check.respond(200, "{'results':[{'allowed':false,'headers':{'Retry-After':'20'}}]}");
+    assertEquals("127.0.0.1", check.json().at("/0/key").asText());
     assertEquals(429, response.get().statusCode());
     assertEquals(List.of("20"), response.get().headers().allValues("Retry-After"));
   }
@@ -88,10 +87,10 @@ class RateLimitFilterTest {
     var started = new LinkedBlockingQueue<AsyncContext>();
     serve(request -> started.add(request.startAsync()));
     get();
-    broker.next().respond(200, "{'allowed':true,'lease':'slot'}");
+    broker.next().respond(200, "{'results':[{'allowed':true,'lease':'slot'}]}");
     AsyncContext running = started.take();
     var denied = get();
-    assertFalse(broker.next().respond(200, "{'allowed':false}").json().has("lease"));
+    assertFalse(broker.next().respond(200, "{'results':[{'allowed':false}]}").json().has("lease"));
     assertEquals(429, denied.get().statusCode());
     inBackground(Executors.callable(running::complete));
     assertEquals("slot", broker.next().respond(200, "{}").json().path("lease").asText());
