@@ -63,3 +63,7 @@ it('runs jobs with a shell command that receives their exact payload', async () 
     { state: 'failed', error: 'exit code 1' },
   ])
 })
+
+it.each(['999ms', '25h'])('rejects --lease %s as a usage error', async (lease) => {
+  expect((await cli(`job worker mail --run true --lease ${lease}`)).exitCode).toBe(2)
+})

@@ -1,5 +1,5 @@
 import { once, setMaxListeners } from 'node:events'
-import { Option } from 'commander'
+import { InvalidArgumentError, Option } from 'commander'
 import { extractRawJson } from '../../base/raw-json.ts'
 import { sleep } from '../../base/timing.ts'
 import { MillraceError, QueueNotFoundError } from '../../sdk/http/errors.ts'
@@ -188,7 +188,7 @@ export function defineWorkerCommand(command: CliCommand, work: Work): CliCommand
         '--lease <duration>',
         'time after which another worker can retry the work if this one crashes',
       )
-        .argParser(parseDurationMs)
+        .argParser(parseLeaseMs)
         .default(30_000, '30s'),
     )
     .addOption(
@@ -204,4 +204,11 @@ export function defineWorkerCommand(command: CliCommand, work: Work): CliCommand
       "The shell command reads the job's JSON payload or the schedule's --value from stdin. A string payload arrives without quotes.",
       'Its environment has MILLRACE_JOB_ID, MILLRACE_JOB_ATTEMPT and MILLRACE_JOB_TOKEN. A schedule run also sets MILLRACE_RUN_ID, MILLRACE_SCHEDULE_ID, MILLRACE_SCHEDULED_FOR, MILLRACE_RUN_ATTEMPT and MILLRACE_RUN_TOKEN.',
     )
+}
+
+function parseLeaseMs(text: string): number {
+  const leaseMs = parseDurationMs(text)
+  if (leaseMs < 1_000 || leaseMs > 86_400_000)
+    throw new InvalidArgumentError('expected a duration from 1s to 24h.')
+  return leaseMs
 }
