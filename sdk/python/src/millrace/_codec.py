@@ -79,4 +79,7 @@ def present(**values: object) -> JsonObject:
 
 
 def milliseconds(seconds: float) -> int:
-    return round(seconds * 1000)
+    try:
+        return round(seconds * 1000)
+    except (TypeError, ValueError, OverflowError):
+        raise InvalidRequestError(f"a duration must be a finite number of seconds; got {seconds!r}") from None

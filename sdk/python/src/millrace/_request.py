@@ -52,7 +52,7 @@ class Policy:
 def path(template: str, /, *names: str, **query: object) -> str:
     """Fills each `{}` with an escaped name, and appends the query parameters that are not None."""
     for name in names:
-        if name in ("", ".", ".."):
+        if not isinstance(name, str) or name in ("", ".", ".."):
             raise errors.InvalidRequestError(f"{name!r} is not a valid name or ID")
     target = template.format(*(quote(name, safe="", errors="surrogatepass") for name in names))
     return f"{target}?{urlencode(present(**query), quote_via=quote)}".removesuffix("?")

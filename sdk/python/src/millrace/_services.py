@@ -13,7 +13,7 @@ from ._lease import HeldLock
 from ._request import Policy, backoff, path
 from ._transport import Transport
 from ._worker import AsyncHandler, AsyncWorker
-from .errors import MillraceError, NotFoundError
+from .errors import InvalidRequestError, MillraceError, NotFoundError
 from .models import (
     Counter,
     EnqueuedJob,
@@ -229,6 +229,8 @@ class AsyncJobs(FenceableService):
 
 
 def _job_body(job: NewJob) -> JsonObject:
+    if not isinstance(job, NewJob):
+        raise InvalidRequestError(f"each job must be a NewJob(payload); got {type(job).__name__}")
     encode(job.payload, "payload", PAYLOAD_BYTES_MAX)
     body = {"payload": job.payload, "delay_ms": milliseconds(job.delay), "priority": job.priority}
     return body | present(deduplication_id=job.deduplication_id)
