@@ -22,8 +22,9 @@ const server = app.listen(process.env.PORT ?? 8000, '127.0.0.1', (error) => {
   console.log(`listening on http://127.0.0.1:${server.address().port}`)
 })
 
-process.once('SIGTERM', async () => {
+async function shutDown() {
   await new Promise((resolve) => server.close(resolve))
   await worker.stop()
   await millrace.close()
-})
+}
+process.once('SIGINT', shutDown).once('SIGTERM', shutDown)

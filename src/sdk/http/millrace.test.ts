@@ -2,7 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { uniqueName } from '../../../test/support/data/unique-names.ts'
 import { packageRoot } from '../../../test/support/runtime/package-root.ts'
@@ -13,7 +13,7 @@ import { lockService } from '../../extensions/locks/service.ts'
 import { rateLimiterService } from '../../extensions/rate-limiter/service.ts'
 import { scheduler } from '../../extensions/scheduler/service.ts'
 import { COST_MAX, KEY_LENGTH_MAX } from './middleware/request-limiter.ts'
-import { LockLostError, Millrace, WaitTimeoutError } from './node-client.ts'
+import { expressRateLimit, LockLostError, Millrace, WaitTimeoutError } from './node-client.ts'
 import { BATCH_ITEMS_MAX } from './transport/batcher.ts'
 import { NODE_RUNTIME } from './transport/node-runtime.ts'
 import { LONG_POLL_MS_MAX } from './transport/transport.ts'
@@ -199,4 +199,32 @@ it('uses the limits of the OpenAPI document', () => {
 
 it('shows the tested example in its quick start', () => {
   expect(read('docs/guides/sdk-javascript.md')).toContain(read('examples/javascript/app.js'))
+})
+
+describe('mistakes in the application', () => {
+  it.each<[string, (client: Millrace, options: object) => unknown]>([
+    ['apiKey', (_, options) => new Millrace(options)],
+    ['delay', ({ jobs }, options) => jobs.enqueue('mail', 1, options)],
+    ['deduplication_id', ({ jobs }, options) => jobs.enqueueMany('mail', [{ payload: 1, ...options }])],
+    ['timeout', ({ jobs }, options) => jobs.waitFor('mail', '1', options)],
+    ['lease', ({ jobs }, options) => jobs.worker('mail', () => {}, options).done],
+    ['fail_closed', (client, options) => expressRateLimit(client, { limit: 'api', ...options })],
+  ])('rejects the unknown option %s', async (option, call) => {
+    const client = new Millrace(broker.httpUrl)
+    onTestFinished(() => client.close())
+    await expect(async () => call(client, { [option]: 1 })).rejects.toThrow(`unknown option '${option}'`)
+  })
+
+  it('logs the error that a job handler throws', async () => {
+    const log = vi.spyOn(console, 'error').mockImplementation(() => {})
+    onTestFinished(() => log.mockRestore())
+    const { queues, jobs, name } = connect()
+    await queues.set(name, { retry: { attempts: 1 } })
+    const { id } = await jobs.enqueue(name, null)
+    const error = new TypeError('no address')
+    const worker = jobs.worker(name, () => Promise.reject(error))
+    await jobs.waitFor(name, id)
+    await worker.stop()
+    expect(log).toHaveBeenCalledWith(`millrace: attempt 1 of job ${id} failed:`, error)
+  })
 })

@@ -6,7 +6,7 @@ import { Queues } from './services/queues.ts'
 import { Schedules } from './services/schedules.ts'
 import { Webhooks } from './services/webhooks.ts'
 import { type ClientRuntime, NODE_RUNTIME } from './transport/node-runtime.ts'
-import type { MillraceOptions } from './transport/options.ts'
+import { type MillraceOptions, rejectUnknownOptions } from './transport/options.ts'
 import { Transport } from './transport/transport.ts'
 
 /**
@@ -28,10 +28,18 @@ export class Millrace {
     options: MillraceOptions | string | readonly string[] = {},
     runtime: ClientRuntime = NODE_RUNTIME,
   ) {
-    const transport = new Transport(
-      typeof options === 'string' || 'length' in options ? { url: options } : options,
-      runtime,
-    )
+    const settings: MillraceOptions =
+      typeof options === 'string' || 'length' in options ? { url: options } : options
+    rejectUnknownOptions(settings, [
+      'url',
+      'token',
+      'username',
+      'password',
+      'tls',
+      'requestTimeoutMs',
+      'retryTimeoutMs',
+    ])
+    const transport = new Transport(settings, runtime)
     this.#transport = transport
     this.limits = new Limits(transport)
     this.counters = new Counters(transport)

@@ -59,6 +59,7 @@ const APPS: Record<string, CreateApp> = {
     )
     const preHandler = fastifyRateLimit(millrace, { ...options, key: ({ id }: FastifyRequest) => id })
     app.get<{ Reply: { 200: string } }>('/typed', { preHandler }, async (request) => request.url)
+    app.get('/inline', { onRequest: fastifyRateLimit(millrace, { limit: 'api' }) }, handle)
     await app.get('/', handle).ready()
     return app.routing
   },

@@ -66,7 +66,8 @@ export function fastifyRateLimit<Request extends NodeRequest>(
   options: RateLimitOptions<Request>,
 ) {
   const limiter = new RequestLimiter(client, options, nodeAddress)
-  return (request: Request, reply: FastifyReply, done: (error?: Error) => void): void => {
+  // Without NoInfer, a route's options infer `never` as the request type.
+  return (request: NoInfer<Request>, reply: FastifyReply, done: (error?: Error) => void): void => {
     limiter
       .decide(request)
       .then(({ headers, rejection, release }) => {

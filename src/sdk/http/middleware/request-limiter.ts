@@ -3,7 +3,7 @@ import { InvalidRequestError, QuotaExceededError, UnavailableError } from '../er
 import type { Millrace } from '../millrace.ts'
 import type { LimitCheckResult } from '../services/limits.ts'
 import { logError, NODE_RUNTIME } from '../transport/node-runtime.ts'
-import { validInteger } from '../transport/options.ts'
+import { rejectUnknownOptions, validInteger } from '../transport/options.ts'
 import { CircuitBreaker } from './circuit-breaker.ts'
 
 type Key = string | readonly string[] | number | null | undefined
@@ -52,6 +52,7 @@ export class RequestLimiter<Request> {
   ) {
     if (typeof options.limit !== 'string')
       throw new TypeError('the option limit must be the name of a rate limit; create one with limits.set')
+    rejectUnknownOptions(options, ['limit', 'domain', 'key', 'cost', 'failClosed', 'onError'])
     this.#limits = client.limits
     this.#options = options
     this.#addressOf = addressOf

@@ -32,6 +32,7 @@ export class JobAttempt {
   readonly #lease: Lease
   readonly #cancellation = new AbortController()
   #isStopping = false
+  #error: unknown
   #end: (outcome: AttemptOutcome, report: string) => void = () => {}
   /** Resolves when the outcome has been reported. */
   readonly reported: Promise<AttemptOutcome>
@@ -51,6 +52,11 @@ export class JobAttempt {
     }).then((ending) => this.#reportOutcome(...ending))
   }
 
+  /** The cause of a failed attempt. The broker stores only its message, without the stack. */
+  get error(): unknown {
+    return this.#error
+  }
+
   async run(handler: (job: LeasedJob, signal: AbortSignal) => unknown): Promise<void> {
     const { signal } = this.#cancellation
     const { id, token } = this.#job
@@ -65,7 +71,7 @@ export class JobAttempt {
     } catch (error) {
       this.#end(
         this.#isStopping ? 'cancelled' : 'failed',
-        this.#encodeFailure(signal.aborted ? signal.reason : error),
+        this.#recordFailure(signal.aborted ? signal.reason : error),
       )
     }
   }
@@ -90,7 +96,7 @@ export class JobAttempt {
     this.#lease.close()
     const { status } = await this.#context.report({ json, freesSlot: true })
     if (status !== 'result-too-large') return status === 'lease-lost' ? 'lost' : outcome
-    const failure = this.#encodeFailure("the job's result is too large or nested too deeply")
+    const failure = this.#recordFailure("the job's result is too large or nested too deeply")
     await this.#context.report({ json: failure, freesSlot: false })
     return 'failed'
   }
@@ -99,7 +105,9 @@ export class JobAttempt {
     this.#cancellation.abort(new LeaseLostError(message))
   }
 
-  #encodeFailure(thrown: unknown): string {
+  /** Stores the cause of a failure, and returns its report. */
+  #recordFailure(thrown: unknown): string {
+    this.#error = thrown
     const text = thrown instanceof Error || typeof thrown === 'string' ? String(thrown) : inspect(thrown)
     const retryable = !(thrown instanceof NonRetryableError)
     return this.#encode({ action: 'fail', error: text.slice(0, ERROR_CHARACTERS_MAX), retryable })

@@ -5,6 +5,7 @@ import { backoffMs, sleep } from '../time.ts'
 import { Batcher } from '../transport/batcher.ts'
 import { toJsonWith } from '../transport/encoding.ts'
 import type { Fence } from '../transport/endpoint.ts'
+import { rejectUnknownOptions } from '../transport/options.ts'
 import type { ListFilter, Transport } from '../transport/transport.ts'
 import { type JobHandler, Worker, type WorkerOptions } from './worker.ts'
 
@@ -72,7 +73,7 @@ export class Jobs {
   ): Promise<EnqueuedJob[]> {
     if (!jobs.every((job) => 'payload' in Object(job)))
       throw new InvalidRequestError("each job must be an object such as { payload: 'hello' }")
-    const encoded = jobs.map((job) => encodeJob(job.payload, job))
+    const encoded = jobs.map(({ payload, ...options }) => encodeJob(payload, options))
     return jobs.length === 0 ? [] : this.#sendBatch(queue, `[${encoded.join()}]`)
   }
 
@@ -117,6 +118,7 @@ export class Jobs {
    * @throws WaitTimeoutError if the job is unfinished after `timeoutMs`
    */
   async waitFor(queue: string, id: string, options: WaitOptions = {}): Promise<Job> {
+    rejectUnknownOptions(options, ['timeoutMs', 'signal'])
     const { timeoutMs = Number.POSITIVE_INFINITY, signal } = options
     const { runtime, closed } = this.#transport
     const deadlineMs = runtime.monotonicMs() + timeoutMs
@@ -155,7 +157,9 @@ export class Jobs {
   }
 }
 
-function encodeJob(payload: unknown, { delayMs, priority, deduplicationId }: EnqueueOptions): string {
+function encodeJob(payload: unknown, options: EnqueueOptions): string {
+  rejectUnknownOptions(options, ['delayMs', 'priority', 'deduplicationId'])
+  const { delayMs, priority, deduplicationId } = options
   const fields: RequestInput<Omit<NewJob, 'payload'>> = {
     delay_ms: delayMs,
     priority,

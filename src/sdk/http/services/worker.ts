@@ -3,7 +3,7 @@ import { DEFAULT_LEASE_MS, leaseTiming } from '../lease.ts'
 import { backoffMs, sleep } from '../time.ts'
 import { BATCH_ITEMS_MAX, Batcher } from '../transport/batcher.ts'
 import { logError, processName, uniqueId } from '../transport/node-runtime.ts'
-import { validInteger } from '../transport/options.ts'
+import { rejectUnknownOptions, validInteger } from '../transport/options.ts'
 import { isPermanent, LONG_POLL_MS_MAX, type Transport } from '../transport/transport.ts'
 import { type AttemptContext, type AttemptOutcome, type EncodedReport, JobAttempt } from './job-attempt.ts'
 
@@ -26,8 +26,8 @@ export interface WorkerOptions {
   readonly owner?: string | undefined
   /** Receives the first error of each outage. The worker keeps retrying. Default: log it to stderr. */
   readonly onError?: ((error: unknown) => void) | undefined
-  /** Called after each attempt has ended and been reported, for example to log it. */
-  readonly onOutcome?: ((job: LeasedJob, outcome: AttemptOutcome) => void) | undefined
+  /** Called after each attempt is reported, with the error if it failed. Default: log failures to stderr. */
+  readonly onOutcome?: ((job: LeasedJob, outcome: AttemptOutcome, error?: unknown) => void) | undefined
 }
 
 const DEFAULT_STOP_TIMEOUT_MS = 30_000
@@ -45,7 +45,7 @@ export class Worker {
   readonly #handler: JobHandler
   readonly #owner: string
   readonly #onError: (error: unknown) => void
-  readonly #onOutcome: WorkerOptions['onOutcome']
+  readonly #onOutcome: NonNullable<WorkerOptions['onOutcome']>
   readonly #context: AttemptContext
   readonly #timing: ReturnType<typeof leaseTiming>
   readonly #attempts = new Set<JobAttempt>()
@@ -67,6 +67,7 @@ export class Worker {
     onStopped: () => void,
   ) {
     if (typeof handler !== 'function') throw new TypeError("a worker's handler must be a function")
+    rejectUnknownOptions(options, ['concurrency', 'leaseMs', 'owner', 'onError', 'onOutcome'])
     const { runtime } = transport
     const leaseMs = validInteger('leaseMs', options.leaseMs ?? DEFAULT_LEASE_MS, 1_000, DAY_MS)
     const reports = new Batcher<JobReportResult, EncodedReport>({
@@ -80,7 +81,7 @@ export class Worker {
     this.#owner = options.owner ?? processName()
     this.#onError =
       options.onError ?? ((error) => logError(`the worker for queue ${queue} will retry`, error))
-    this.#onOutcome = options.onOutcome
+    this.#onOutcome = options.onOutcome ?? logFailure
     this.#context = { time: runtime, leaseMs, report: (report) => reports.add(queue, report) }
     this.#timing = leaseTiming(leaseMs)
     this.#freeSlotCount = validInteger('concurrency', options.concurrency ?? 1, 1)
@@ -186,7 +187,7 @@ export class Worker {
     this.#attempts.add(attempt)
     void attempt.reported.then((outcome) => {
       this.#attempts.delete(attempt)
-      this.#onOutcome?.(job, outcome)
+      this.#onOutcome(job, outcome, attempt.error)
     })
     if (this.#stopping.signal.aborted) attempt.release()
     else void attempt.run(this.#handler)
@@ -226,4 +227,8 @@ export class Worker {
   #policy() {
     return { resend: 'as-is', isUrgent: true, attemptTimeoutMs: this.#timing.attemptTimeoutMs } as const
   }
+}
+
+function logFailure({ id, attempt }: LeasedJob, outcome: AttemptOutcome, error?: unknown): void {
+  if (outcome === 'failed') logError(`attempt ${attempt} of job ${id} failed`, error)
 }

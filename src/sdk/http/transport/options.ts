@@ -47,3 +47,13 @@ export function validInteger(name: string, value: number, min: number, max = 0x7
   if (Number.isInteger(value) && value >= min && value <= max) return value
   throw new InvalidRequestError(`${name} must be an integer from ${min} to ${max}; got ${value}`)
 }
+
+/** Throws an `InvalidRequestError` for a misspelled option, which would otherwise silently have no effect. */
+export function rejectUnknownOptions<Options extends object>(
+  options: Options,
+  known: readonly (keyof Options)[],
+): void {
+  for (const name of Object.keys(options))
+    if (!known.includes(name as keyof Options))
+      throw new InvalidRequestError(`unknown option '${name}': expected one of ${known.join(', ')}`)
+}
