@@ -58,7 +58,7 @@ function DeadLetterTopics() {
   return (
     <Page
       title="Dead letters"
-      description="Records that a consumer, webhook, schedule or delay topic could not process."
+      description="Records that a consumer, webhook, job queue, schedule or delay topic could not process."
     >
       <div class="row">
         <Filter label="Filter by name" />
