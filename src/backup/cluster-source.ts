@@ -41,6 +41,8 @@ export interface CompactionProgress extends PartitionRef {
 export interface ClusterSnapshotApi {
   /** Takes a cluster snapshot. If `isPartial` is true, leaderless partitions of user topics are skipped. */
   takeSnapshot(isPartial: boolean): Promise<ClusterSnapshot>
+  /** Creates, renews or releases a hold, which delays the trimming of state machine logs for 60 s. */
+  setHold(id: string, isHeld: boolean): Promise<void>
   /** Returns the current compaction progress of every partition that has a leader. */
   compactions(): Promise<readonly CompactionProgress[]>
 }

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { DirectorySource } from '../../test/support/fakes/directory-backup-source.ts'
 import { fill, flush, openCompacted, persistProgress } from '../../test/support/fixtures/compacted-log.ts'
 import { compact } from '../../test/support/fixtures/compaction.ts'
@@ -23,8 +23,13 @@ const IMMEDIATE_TIMERS: Environment = {
   setTimer: (_delayMs, callback) => systemEnvironment.setTimer(0, callback),
 }
 
-async function newLog(directory: DataDirectory, partition: number): Promise<Log> {
-  const spec = { topic: 't', topicId: TOPIC_ID, partition, replicaId: '1', voters: ['1'] }
+async function newLog(
+  directory: DataDirectory,
+  partition: number,
+  topic = 't',
+  topicId = TOPIC_ID,
+): Promise<Log> {
+  const spec = { topic, topicId, partition, replicaId: '1', voters: ['1'] }
   const log = await directory.createPartition(spec)
   startTerm(log, 1)
   return log
@@ -61,6 +66,46 @@ const intact = {
   byteLength: expect.any(Number),
   errors: [],
 }
+
+describe('the log of a service', () => {
+  async function createServiceSource() {
+    const { source } = await createSource()
+    const log = await newLog(
+      source.directory,
+      2,
+      '__millrace_scheduler',
+      uuidFromRandom(Buffer.alloc(16, 0xcc)),
+    )
+    for (const records of [3, 2]) append(log, { records })
+    await log.flushAll()
+    return { source, log, backups: new MemoryBackups() }
+  }
+
+  it('is read first, and held only until then', async () => {
+    const { source, backups } = await createServiceSource()
+    const holds: string[] = []
+    source.beforeRead = async ({ topic }) => void holds.push(`${topic}: ${source.holds.size}`)
+    await backups.take(source)
+    expect(holds).toEqual(['__millrace_scheduler: 1', 't: 0', 't: 0'])
+  })
+
+  it('is backed up from a broker that does not support holds', async () => {
+    const { source, log, backups } = await createServiceSource()
+    source.setHold = () => Promise.reject(new Error('not found'))
+    await backups.take(source)
+    expect(await backedUpBytes(backups, log)).toEqual(await readAll(log))
+  })
+
+  it('is read again if its start offset has moved back', async () => {
+    const { source, log, backups } = await createServiceSource()
+    const snapshot = await source.takeSnapshot()
+    const partitions = snapshot.partitions.map((partition) => ({ ...partition, startOffset: 3 }))
+    vi.spyOn(source, 'takeSnapshot').mockResolvedValueOnce({ ...snapshot, partitions })
+    await backups.take(source)
+    await backups.take(source)
+    expect(await backedUpBytes(backups, log)).toEqual(await readAll(log))
+  })
+})
 
 describe('incremental backup', () => {
   it('reads only what the repository does not have', async () => {

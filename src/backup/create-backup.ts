@@ -9,6 +9,7 @@ import {
   PartitionReadError,
   type SnapshotPartition,
 } from './cluster-source.ts'
+import { holdLogs } from './log-hold.ts'
 import { consumeWithReadAhead } from './read-ahead.ts'
 import {
   type BackupManifest,
@@ -150,19 +151,10 @@ class BackupRun {
    * fully stored.
    */
   async #copyWithRetries(previous: BackupManifest | null): Promise<ClusterSnapshot> {
-    const { repository, source, environment, isPartial } = this.#options
+    const { source, environment, isPartial } = this.#options
     for (let attempt = 1; ; attempt++) {
-      const snapshot = await source.takeSnapshot(isPartial)
-      if (previous !== null && previous.clusterId !== snapshot.clusterId)
-        throw new StoreError(
-          'rejected',
-          `repository ${repository.store.url} holds backups of cluster ${previous.clusterId}, but this is cluster ${snapshot.clusterId}; use a separate repository for each cluster`,
-        )
-      const compacted = await source.tombstoneRetentionMs([
-        ...new Set(snapshot.partitions.map(({ topic }) => topic)),
-      ])
-      for (const topic of compacted.keys()) this.#compactedTopics.add(topic)
-      const failed = await this.#copySnapshot(snapshot, compacted, this.#stalePartitions(previous, compacted))
+      const releaseHold = await holdLogs(source, environment)
+      const { snapshot, failed } = await this.#attempt(previous, releaseHold).finally(releaseHold)
       if (failed.size === 0) return snapshot
       // Retrying is pointless if the only failed partitions also failed in the previous backup.
       const wereBehind = [...failed.keys()].every((partition) => this.#stored.wasBehind(partition))
@@ -170,6 +162,22 @@ class BackupRun {
         return this.#skipFailedPartitions(failed, snapshot)
       await sleep(environment, attempt * SNAPSHOT_RETRY_BACKOFF_MS)
     }
+  }
+
+  async #attempt(previous: BackupManifest | null, releaseHold: () => Promise<void>) {
+    const { repository, source, isPartial } = this.#options
+    const snapshot = await source.takeSnapshot(isPartial)
+    if (previous !== null && previous.clusterId !== snapshot.clusterId)
+      throw new StoreError(
+        'rejected',
+        `repository ${repository.store.url} holds backups of cluster ${previous.clusterId}, but this is cluster ${snapshot.clusterId}; use a separate repository for each cluster`,
+      )
+    const compacted = await source.tombstoneRetentionMs([
+      ...new Set(snapshot.partitions.map(({ topic }) => topic)),
+    ])
+    for (const topic of compacted.keys()) this.#compactedTopics.add(topic)
+    const stale = this.#stalePartitions(previous, compacted)
+    return { snapshot, failed: await this.#copySnapshot(snapshot, compacted, stale, releaseHold) }
   }
 
   /**
@@ -232,6 +240,8 @@ class BackupRun {
     if (stored === undefined) return false
     const { endOffset, leaderEpoch, lastEpoch } = stored
     if (endOffset < partition.startOffset || endOffset > partition.endOffset) return false
+    // A failover cancels a delayed trim, so the log can start before the stored records.
+    if (isReservedTopic(partition.topic) && partition.startOffset < stored.startOffset) return false
     if (leaderEpoch === partition.leaderEpoch) return true
     // The leader may have dropped an epoch without records, so check the epoch of the last stored record. If
     // the log has that record, it has all earlier records too (log matching, Raft §5.3).
@@ -247,22 +257,19 @@ class BackupRun {
     snapshot: ClusterSnapshot,
     compacted: CompactedTopics,
     stale: ReadonlySet<string>,
+    releaseHold: () => Promise<void>,
   ): Promise<FailedReads> {
-    const { source } = this.#options
     const failed: FailedReads = new Map()
     try {
       const reads = await this.#planReads(snapshot, stale, failed)
       this.#totalOffsetCount = this.#doneOffsetCount
       for (const { partition, from } of reads) this.#totalOffsetCount += partition.endOffset - from
-      await consumeWithReadAhead(
-        reads,
-        ({ partition, from }, slot) => source.read(partition, from, slot),
-        async (read, batches) => {
-          const error = await this.#storePartition(read, batches)
-          if (error !== null) failed.set(read.partition, error)
-        },
-      )
-      await this.#finishPack()
+      // Held logs keep growing, so they must not wait for user topics, which can take hours.
+      const internalReads = reads.filter(({ partition }) => isReservedTopic(partition.topic))
+      const userReads = reads.filter(({ partition }) => !isReservedTopic(partition.topic))
+      await this.#copyToPacks(internalReads, failed)
+      await releaseHold()
+      await this.#copyToPacks(userReads, failed)
       const read = reads.map(({ partition }) => partition).filter(({ topic }) => compacted.has(topic))
       for (const partition of await this.#findCompactedPastSnapshot(read))
         failed.set(
@@ -276,6 +283,19 @@ class BackupRun {
       await this.#writer?.abort()
       throw error
     }
+  }
+
+  async #copyToPacks(reads: readonly PlannedRead[], failed: FailedReads): Promise<void> {
+    const { source } = this.#options
+    await consumeWithReadAhead(
+      reads,
+      ({ partition, from }, slot) => source.read(partition, from, slot),
+      async (read, batches) => {
+        const error = await this.#storePartition(read, batches)
+        if (error !== null) failed.set(read.partition, error)
+      },
+    )
+    await this.#finishPack()
   }
 
   /**

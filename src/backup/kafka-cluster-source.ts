@@ -82,6 +82,10 @@ export class KafkaClusterSource implements ClusterSource {
     return snapshot
   }
 
+  setHold(id: string, isHeld: boolean): Promise<void> {
+    return this.#snapshotApi.setHold(id, isHeld)
+  }
+
   compactions(): Promise<readonly CompactionProgress[]> {
     return this.#snapshotApi.compactions()
   }

@@ -110,7 +110,10 @@ interface SnapshotRejection {
 const isSnapshotRequest = objectOf({ isPartial: booleanValue })
 type SnapshotRequest = Infer<typeof isSnapshotRequest>
 
-const isStep = objectOf({ snapshotId: boundedString(50), step: oneOf('probe', 'pause', 'report', 'resume') })
+const isStep = objectOf({
+  snapshotId: boundedString(50),
+  step: oneOf('probe', 'pause', 'report', 'resume', 'hold', 'release'),
+})
 type StepRequest = Infer<typeof isStep>
 
 const isRangeList = listOf(isCommittedPartitionRange, PARTITIONS_MAX)
@@ -179,6 +182,12 @@ export class ClusterSnapshotCoordinator {
         return { topicId: uuidToString(id), partition, leaderEpoch, compactedTo }
       }),
     )
+  }
+
+  /** Creates, renews or releases a backup's hold on every reachable broker (see `LogTrimmer`). */
+  async setHold(id: string, isHeld: boolean): Promise<void> {
+    const brokers = [...this.#options.metadata.image.brokers.keys()]
+    await this.#runStep(brokers, { snapshotId: id, step: isHeld ? 'hold' : 'release' })
   }
 
   /** Takes a cluster snapshot, which delays producer acknowledgements by a few milliseconds. */
@@ -296,6 +305,7 @@ export class ClusterSnapshotCoordinator {
   }
 
   async #runStepLocally({ snapshotId, step }: StepRequest): Promise<unknown> {
+    if (step === 'hold' || step === 'release') return this.#options.registry.trimmer[step](snapshotId)
     if (step === 'pause') return this.#participant.pause(snapshotId)
     return step === 'resume' ? this.#participant.resume(snapshotId) : this.#participant.committedRanges()
   }

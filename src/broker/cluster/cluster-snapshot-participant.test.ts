@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest'
 import { ManualEnvironment } from '../../base/environment.ts'
+import { silentLogger } from '../../base/logger.ts'
+import { LogTrimmer } from '../partition/log-trimmer.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { ClusterSnapshotParticipant } from './cluster-snapshot-participant.ts'
 
@@ -19,7 +21,8 @@ const fakePartition = (index: number, isLeadershipConfirmed: boolean) => ({
 function createFixture(partitions: readonly ReturnType<typeof fakePartition>[] = []) {
   const environment = new ManualEnvironment()
   const calls: string[] = []
-  const registry = { partitions: () => partitions } as unknown as PartitionRegistry
+  const trimmer = new LogTrimmer(environment, silentLogger)
+  const registry = { partitions: () => partitions, trimmer } as unknown as PartitionRegistry
   const commits = { pauseCommits: () => calls.push('hold'), resumeCommits: () => calls.push('release') }
   return {
     environment,

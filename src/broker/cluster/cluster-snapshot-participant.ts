@@ -102,10 +102,12 @@ export class ClusterSnapshotParticipant {
     const confirmed = await Promise.all(partitions.map(({ replica }) => replica.confirmLeadership() ?? true))
     return partitions
       .filter(({ replica }, index) => confirmed[index] && replica.isReadyLeader)
-      .map(({ topicId, index, log, replica }) => {
+      .map((partition) => {
+        const { topicId, index, log, replica } = partition
+        const startOffset = this.#options.registry.trimmer.startOffsetOf(partition)
         // Followers alone can form the quorum, so the commit offset may be ahead of the local writes.
         const endOffset = replica.consensus.commit.offset
-        return [topicId, index, replica.leaderEpoch, log.startOffset, endOffset, log.compactedTo]
+        return [topicId, index, replica.leaderEpoch, startOffset, endOffset, log.compactedTo]
       })
   }
 }

@@ -2,13 +2,13 @@ import { describe, expect, it } from 'vitest'
 import { CLUSTER_ID, create, topic } from '../../../test/support/fixtures/metadata-fixture.ts'
 import { directoryOf } from '../../../test/support/fixtures/metadata-state-machine-fixture.ts'
 import { ReplicaGroup, type TestReplica } from '../../../test/support/fixtures/replica-group.ts'
+import { machineLogOf } from '../../../test/support/fixtures/state-machine-log.ts'
 import { nextTurn } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import type { MetadataCommand } from '../metadata/metadata-command.ts'
 import { type ControllerClient, MetadataNode } from '../metadata/metadata-node.ts'
 import { BrokerOptions } from '../options/broker-options.ts'
-import { StateMachinePartition } from '../partition/state-machine-partition.ts'
 import { MetadataLoader } from './metadata-loader.ts'
 
 /** Forwards commands to the broker that the test assigns to `leader`. */
@@ -55,7 +55,7 @@ class TestBroker {
 
   async lead(): Promise<void> {
     this.follower.pause()
-    await this.node.becomeController(new StateMachinePartition(this.replica.partition!))
+    await this.node.becomeController(machineLogOf(this.replica.partition!))
   }
 
   resign(): void {

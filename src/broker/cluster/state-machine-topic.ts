@@ -89,16 +89,18 @@ export class StateMachineTopic implements InternalTopic {
   }
 
   async #followLeadership(host: PartitionHost): Promise<void> {
-    this.#components.registry.onLeadership((partition, isLeading) => {
+    const { registry } = this.#components
+    registry.onLeadership((partition, isLeading) => {
       if (partition.topic !== this.#topic) return
-      if (isLeading) void host.lead(partition.index, new StateMachinePartition(partition))
+      if (isLeading) void host.lead(partition.index, new StateMachinePartition(partition, registry.trimmer))
       else host.resign(partition.index)
     })
     const loads: Promise<void>[] = []
     for (let index = 0; index < (this.partitionCount() ?? 0); index++) {
-      const partition = this.#components.registry.get(this.#topic, index)
+      const partition = registry.get(this.#topic, index)
       // Start all loads before awaiting any of them.
-      if (partition?.replica.isReadyLeader) loads.push(host.lead(index, new StateMachinePartition(partition)))
+      if (partition?.replica.isReadyLeader)
+        loads.push(host.lead(index, new StateMachinePartition(partition, registry.trimmer)))
     }
     await Promise.all(loads)
   }

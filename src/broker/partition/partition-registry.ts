@@ -14,6 +14,7 @@ import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import type { ReplicaNetwork } from './consensus.ts'
 import { DamageReports } from './damage-reports.ts'
+import { LogTrimmer } from './log-trimmer.ts'
 import { Partition } from './partition.ts'
 import { createProducerHooks } from './producer-state-log-hooks.ts'
 import type { Replica } from './replica.ts'
@@ -98,6 +99,7 @@ export class PartitionRegistry {
   #isDraining = false
   readonly #waiterExpiry: PeriodicTask
   readonly damageReports = new DamageReports()
+  readonly trimmer: LogTrimmer
   readonly #services: () => ServiceHooks | null
 
   constructor(options: {
@@ -115,6 +117,7 @@ export class PartitionRegistry {
     this.nodeId = options.nodeId
     this.#environment = options.environment
     this.#logger = options.logger
+    this.trimmer = new LogTrimmer(options.environment, options.logger)
     this.#waiterExpiry = new PeriodicTask(options.environment, WAITERS_CHECK_MS, () => {
       const nowMs = this.#environment.monotonicMs()
       for (const replica of this.#replicasWithWaiters)
@@ -398,6 +401,7 @@ export class PartitionRegistry {
   /** Stops the timeout checks, and makes every replica step down. The data directory closes the logs. */
   close(): void {
     this.#waiterExpiry.close()
+    this.trimmer.close()
     for (const partition of this.partitions()) {
       partition.replica.resign()
       this.#network.unregister(partition.replica.consensus)

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { batchOf } from '../../../test/support/clients/kafka-request-helpers.ts'
+import { machineLogOf } from '../../../test/support/fixtures/state-machine-log.ts'
 import { openTestLog, startTerm } from '../../../test/support/fixtures/storage.ts'
 import { settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
@@ -17,7 +18,6 @@ import { topicConfigOf } from '../options/topic-config.ts'
 import { STANDALONE_NETWORK } from './consensus.ts'
 import { Partition } from './partition.ts'
 import type { PartitionRegistry } from './partition-registry.ts'
-import { StateMachinePartition } from './state-machine-partition.ts'
 
 /**
  * Creates a three-replica partition whose local replica has won an election but has not committed its term.
@@ -101,7 +101,7 @@ describe('appending a pre-validated batch', () => {
 describe('a reloaded state machine', () => {
   it('replays batches that the previous instance appended but that are not yet on disk', async () => {
     const { partition, fileSystem } = await electedPartition()
-    const log = new StateMachinePartition(partition)
+    const log = machineLogOf(partition)
     let finishWrite: () => void = () => {}
     fileSystem.delay = ({ kind }) =>
       kind === 'write'
@@ -121,7 +121,7 @@ describe('a reloaded state machine', () => {
 
   it('replaces the commit listener of the previous instance', async () => {
     const { partition } = await electedPartition()
-    const log = new StateMachinePartition(partition)
+    const log = machineLogOf(partition)
     const calls: string[] = []
     log.onCommit(() => calls.push('before'))
     log.onCommit(() => calls.push('anew'))
@@ -133,7 +133,7 @@ describe('a reloaded state machine', () => {
 describe('a partition during broker shutdown', () => {
   it('reports itself unavailable to its state machine and rejects appends', async () => {
     const { partition } = await electedPartition()
-    const log = new StateMachinePartition(partition)
+    const log = machineLogOf(partition)
     expect(log.rejection()).toBeNull()
     partition.drain()
     expect(log.rejection()).toBe('unavailable')

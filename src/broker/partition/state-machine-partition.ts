@@ -11,6 +11,7 @@ import {
   StorageError,
 } from '../../storage/files/storage-error.ts'
 import { createVerifiedWalk } from '../../storage/log/batch-header-scan.ts'
+import type { LogTrimmer } from './log-trimmer.ts'
 import type { Partition } from './partition.ts'
 import { NO_EPOCH } from './replica.ts'
 
@@ -22,6 +23,7 @@ class AppendRejectedError extends Error {
 /** Adapts a partition of an internal topic to serve as a state machine's log, for one leader epoch. */
 export class StateMachinePartition implements MachineLog {
   readonly #partition: Partition
+  readonly #trimmer: LogTrimmer
   readonly leaderEpoch: number
   /**
    * The commit callback of the current state machine. Only one is stored, so that discarded state machines
@@ -29,7 +31,8 @@ export class StateMachinePartition implements MachineLog {
    */
   #commitCallback: () => void = () => {}
 
-  constructor(partition: Partition) {
+  constructor(partition: Partition, trimmer: LogTrimmer) {
+    this.#trimmer = trimmer
     this.#partition = partition
     this.leaderEpoch = partition.replica.leaderEpoch
     // The replica outlives this leadership, and its listener would keep the whole state machine in memory.
@@ -40,7 +43,7 @@ export class StateMachinePartition implements MachineLog {
   }
 
   get startOffset(): number {
-    return this.#partition.log.startOffset
+    return this.#trimmer.startOffsetOf(this.#partition)
   }
 
   get endOffset(): number {
@@ -77,8 +80,7 @@ export class StateMachinePartition implements MachineLog {
   }
 
   advanceStart(offset: number): void {
-    // After a failure, the next checkpoint deletes these records. The log reports its own errors.
-    this.#partition.replica.deleteBefore(offset).catch(rethrowAssertion)
+    this.#trimmer.trim(this.#partition, offset)
   }
 
   onCommit(callback: () => void): void {
@@ -123,7 +125,7 @@ export class StateMachinePartition implements MachineLog {
     // Appends from the previous state machine may still be queued, and must be replayed too. On a full disk,
     // this waits for space.
     await log.flushAll()
-    const { startOffset } = log
+    const { startOffset } = this
     const { purgeCount } = log.batches
     await log.forEachBatchFrom(
       startOffset,
@@ -133,7 +135,7 @@ export class StateMachinePartition implements MachineLog {
       createVerifiedWalk(sliceBytes),
     )
     // The replay may have read a value and then missed the record that deletes it.
-    const hasChanged = log.startOffset !== startOffset || log.batches.purgeCount !== purgeCount
+    const hasChanged = this.startOffset !== startOffset || log.batches.purgeCount !== purgeCount
     if (hasChanged && this.rejection() !== 'not-leader')
       throw new TransientLogError('records were deleted from the log while it was replayed')
   }

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
+import { machineLogOf } from '../../../test/support/fixtures/state-machine-log.ts'
 import { TransientLogError } from '../../state-machine/machine-log.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import type { Partition } from './partition.ts'
-import { StateMachinePartition } from './state-machine-partition.ts'
 
 function replayCorruptLog(hasOtherVoters: boolean): Promise<void> {
   const error = new StorageError('corrupt', '/data/t-0', 'the batch fails its CRC check')
@@ -16,7 +16,7 @@ function replayCorruptLog(hasOtherVoters: boolean): Promise<void> {
     },
     reportReadError: () => 0,
   }
-  return new StateMachinePartition(partition as unknown as Partition).replay(() => {})
+  return machineLogOf(partition as unknown as Partition).replay(() => {})
 }
 
 it('the replay of a corrupt log is retriable only if another replica can repair it', async () => {

@@ -68,7 +68,8 @@ export async function openMetadata(
   try {
     // A single broker leads the log and loads the image immediately. Other brokers receive the image from
     // the leader.
-    if (partition.replica.isReadyLeader) await metadata.becomeController(new StateMachinePartition(partition))
+    if (partition.replica.isReadyLeader)
+      await metadata.becomeController(new StateMachinePartition(partition, registry.trimmer))
     if (controllerClient !== null) {
       member!.discoverPeers(await readStoredPeerAddresses(partition))
       member!.attachMetadata(partition, metadata, controllerClient, registry)

@@ -182,6 +182,11 @@ export function createBackupSource(io: Io, cluster: Cluster, options: HttpOption
         throw error
       }
     },
+    async setHold(id, isHeld) {
+      const request = { params: { path: { id } } }
+      if (isHeld) await http.PUT('/v1/backups/holds/{id}', request)
+      else await http.DELETE('/v1/backups/holds/{id}', request)
+    },
     compactions: async () => compactionsFromResponse((await http.GET('/v1/backups/compactions')).data),
   })
 }

@@ -33,6 +33,7 @@ interface Compaction extends Pick<SnapshotPartition, 'topicId' | 'partition' | '
 interface ClusterSnapshotProvider {
   take(request: { readonly isPartial: boolean }): Promise<Snapshot | SnapshotRejection>
   compactions(): Promise<readonly Compaction[]>
+  setHold(id: string, isHeld: boolean): Promise<void>
 }
 
 interface SnapshotRejection {
@@ -125,6 +126,13 @@ const COMPACTIONS = object('Compactions', {
   },
 })
 
+const HOLD_ID = { id: string('A unique ID that the backup chooses for its hold.', { maxLength: 50 }) }
+const HOLD = object('BackupHold', {
+  description: 'A hold on the logs of built-in services.',
+  properties: HOLD_ID,
+})
+
+const EXAMPLE_HOLD = { parameters: { id: '5f1c9a7e' }, response: { id: '5f1c9a7e' } }
 const EXAMPLE_PARTITION = { topic_id: 'Gg1xP3nZQ8mFh2yV5wKc7A', partition: 0, leader_epoch: 3 }
 
 const DOCS = {
@@ -145,6 +153,18 @@ const DOCS = {
       },
     },
   },
+  putBackupHold: {
+    summary: 'Create or renew a backup hold',
+    description:
+      'Delays the trimming of internal logs after checkpoints for 60 s, so that a snapshot created after this call stays readable. A broker ignores the hold if it is short of disk space, and keeps at most the 16 newest holds.',
+    example: EXAMPLE_HOLD,
+  },
+  deleteBackupHold: {
+    summary: 'Release a backup hold',
+    description:
+      'Lets the brokers trim the records that the hold has kept. Succeeds even if the hold has expired.',
+    example: EXAMPLE_HOLD,
+  },
   listCompactions: {
     summary: 'List compaction progress',
     description:
@@ -158,7 +178,24 @@ const DOCS = {
  */
 export function backupRoutes(getProvider: () => ClusterSnapshotProvider | null): readonly HttpRoute[] {
   const requireProvider = () => getProvider() ?? failWith(NOT_READY)
-  return bindRoutes('Backups', DOCS, requireProvider, { createSnapshot, listCompactions })
+  return bindRoutes('Backups', DOCS, requireProvider, {
+    createSnapshot,
+    putBackupHold: holdRoute('PUT'),
+    deleteBackupHold: holdRoute('DELETE'),
+    listCompactions,
+  })
+}
+
+function holdRoute(method: 'PUT' | 'DELETE') {
+  return defineRoute(method, '/v1/backups/holds/:id', {
+    requires: { operation: 'cluster-action', type: 'cluster' },
+    parameters: HOLD_ID,
+    responseSchemas: { 200: HOLD },
+    async handle({ parameters: { id } }, getProvider: () => ClusterSnapshotProvider) {
+      await getProvider().setHold(id, method === 'PUT')
+      return jsonResponse(200, { id })
+    },
+  })
 }
 
 const listCompactions = defineRoute('GET', '/v1/backups/compactions', {

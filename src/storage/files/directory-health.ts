@@ -33,6 +33,8 @@ export class DirectoryHealth {
    * are then rejected, but internal topics stay writable.
    */
   isLowOnSpace = false
+  /** The bytes that could be written at the last poll before disk space would be critical. */
+  spareBytes = Number.POSITIVE_INFINITY
   /**
    * Whether the reserved disk space was released for internal topics. Followers of all other topics then stop
    * appending.

@@ -88,13 +88,16 @@ export class DiskSpaceMonitor {
   #updateLevel({ freeBytes, totalBytes }: DiskSpace): void {
     const { health, logger, environment } = this.#context
     const { lowPercent, criticalPercent } = this.#limits
+    const thresholdOf = (percent: number, bytesMax: number) =>
+      Math.min((totalBytes * percent) / 100 || 0, bytesMax)
     const isBelow = (percent: number, bytesMax: number, wasBelow: boolean): boolean =>
-      freeBytes < Math.min((totalBytes * percent) / 100, bytesMax) * (wasBelow ? HYSTERESIS_FACTOR : 1)
+      freeBytes < thresholdOf(percent, bytesMax) * (wasBelow ? HYSTERESIS_FACTOR : 1)
     const isCritical = isBelow(criticalPercent, CRITICAL_SPACE_BYTES_MAX, health.spaceLevel === 'critical')
     const isLow = isCritical || isBelow(lowPercent, LOW_SPACE_BYTES_MAX, health.spaceLevel !== 'normal')
     const level = isCritical ? 'critical' : isLow ? 'low' : 'normal'
     const previousLevel = health.spaceLevel
     health.spaceLevel = level
+    health.spareBytes = isCritical ? 0 : freeBytes - thresholdOf(criticalPercent, CRITICAL_SPACE_BYTES_MAX)
     if (level !== previousLevel) {
       const fields = { path: this.#directory, freeBytes, totalBytes }
       if (level === 'normal') logger.info('free disk space is back to normal', fields)

@@ -211,6 +211,11 @@ export class Log {
     return this.#context.health.isLowOnSpace
   }
 
+  /** The bytes that all logs together can grow before disk space is critical. Updated once per second. */
+  get spareDiskBytes(): number {
+    return this.#context.health.spareBytes
+  }
+
   /**
    * Appends a validated batch. Its base offset must be at least `endOffset`, and its leader epoch must be the
    * log's current term.

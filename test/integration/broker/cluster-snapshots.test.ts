@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { uuidToString } from '../../../src/base/uuid.ts'
 import { METADATA_TOPIC, METADATA_TOPIC_ID } from '../../../src/broker/metadata/internal-topics.ts'
+import { scheduler } from '../../../src/extensions/scheduler/service.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import type { Snapshot } from '../../../src/sdk/http/generated/paths.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
@@ -14,10 +15,10 @@ const validatedFetch = openApiFetch()
 
 beforeAll(async () => {
   const settings = { 'peer.listener': '127.0.0.1:0', 'http.listener': '127.0.0.1:0' }
-  const first = await MemoryBroker.start(settings)
+  const start = (more = {}) => MemoryBroker.start({ ...settings, ...more }, { services: [scheduler.clone()] })
+  const first = await start()
   brokers.push(first)
-  while (brokers.length < 3)
-    brokers.push(await MemoryBroker.start({ ...settings, 'peer.join': `127.0.0.1:${first.peerPort}` }))
+  while (brokers.length < 3) brokers.push(await start({ 'peer.join': `127.0.0.1:${first.peerPort}` }))
   clients = await Promise.all(brokers.map((broker) => broker.connect()))
   expect(await createTopics(clients[0]!, ['chain'], {}, { partitions: 3, replicationFactor: 3 })).toBe(0)
 }, 20_000)
@@ -56,6 +57,29 @@ describe('a cluster snapshot', () => {
       expect(metadata!.end_offset).toBeGreaterThan(0)
     }
   })
+
+  it('stays readable under a hold while a busy job queue writes checkpoints', async () => {
+    const send = async (method: string, path: string, body?: object) => {
+      const json = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
+      return (await validatedFetch(`${brokers[1]!.httpUrl}/v1/${path}`, { method, ...json })).ok
+    }
+    const topic = '__millrace_scheduler'
+    const startOffset = async () =>
+      (await takeSnapshot()).partitions.find((one) => one.topic === topic)!.start_offset
+    const fetchErrors = () =>
+      Promise.all(
+        clients.map(async (client) => (await fetchOne(client, topic, { fetchOffset: 0 })).errorCode),
+      )
+    await expect.poll(() => send('PUT', 'queues/busy', {}), { timeout: 10_000 }).toBe(true)
+    await send('PUT', 'backups/holds/slow')
+    for (let count = 0; count < 20; count++)
+      await send('POST', 'queues/busy/jobs', { payload: 'x'.repeat(250_000) })
+    await send('DELETE', 'queues/busy')
+    await expect.poll(startOffset, { timeout: 10_000 }).toBeGreaterThan(0)
+    expect(await fetchErrors()).not.toContain(ERROR_CODES.OFFSET_OUT_OF_RANGE)
+    await send('DELETE', 'backups/holds/slow')
+    await expect.poll(fetchErrors).toContain(ERROR_CODES.OFFSET_OUT_OF_RANGE)
+  }, 30_000)
 
   it('is causally consistent across partitions during concurrent writes', async () => {
     let isFinished = false

@@ -10,7 +10,6 @@ import { MetadataQuorumMonitor } from '../../../src/broker/cluster/metadata-quor
 import type { RequestContext } from '../../../src/broker/net/handler.ts'
 import type { PartitionRegistry } from '../../../src/broker/partition/partition-registry.ts'
 import { ReplicationThrottle } from '../../../src/broker/partition/replication-throttle.ts'
-import { StateMachinePartition } from '../../../src/broker/partition/state-machine-partition.ts'
 import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import {
@@ -22,6 +21,7 @@ import {
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { ANONYMOUS } from '../../../src/security/model/access-control.ts'
 import { ReplicaGroup, type TestReplica } from '../../support/fixtures/replica-group.ts'
+import { machineLogOf } from '../../support/fixtures/state-machine-log.ts'
 
 const { NOT_COORDINATOR, NOT_LEADER_OR_FOLLOWER } = ERROR_CODES
 const CONTEXT = {
@@ -64,7 +64,7 @@ describe('the end of a leadership', () => {
   it('notifies the state machine and removes its commit listener', async () => {
     const { group, first, second, partition } = await start()
     const listener = vi.fn()
-    new StateMachinePartition(partition).onCommit(listener)
+    machineLogOf(partition).onCommit(listener)
     await group.elect(second)
     expect(listener).toHaveBeenCalledTimes(1)
     await group.elect(first)

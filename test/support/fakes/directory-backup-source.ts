@@ -24,6 +24,7 @@ export class DirectorySource implements ClusterSource {
   /** Names of partitions without a leader. */
   readonly leaderless = new Set<string>()
   snapshotCount = 0
+  readonly holds = new Set<string>()
   /** Called before each read. */
   beforeRead: (partition: SnapshotPartition) => Promise<void> = async () => {}
   /** Every read so far, as `partition@offset`. */
@@ -63,6 +64,11 @@ export class DirectorySource implements ClusterSource {
       partitions,
       skippedPartitions: leftOut,
     }
+  }
+
+  async setHold(id: string, isHeld: boolean): Promise<void> {
+    if (isHeld) this.holds.add(id)
+    else this.holds.delete(id)
   }
 
   #logOf({ topic, partition }: SnapshotPartition): Log {

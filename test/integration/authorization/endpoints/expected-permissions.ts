@@ -84,6 +84,8 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /debug/profile/heap-snapshot', 'alter cluster'],
     ['POST /v1/cluster-key/rotate', 'alter cluster'],
     ['POST /v1/backups/snapshots', 'cluster-action cluster', { body: {} }],
+    ['PUT /v1/backups/holds/h', 'cluster-action cluster'],
+    ['DELETE /v1/backups/holds/h', 'cluster-action cluster'],
     ['GET /v1/backups/compactions', 'cluster-action cluster'],
     ['CL.THROTTLE k 1000 1000 1', 'write limit resp'],
     ['PING', ''],

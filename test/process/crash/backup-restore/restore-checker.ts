@@ -65,7 +65,11 @@ async function digest(
   const { nodeId } = await cluster.leader(entry.topic, entry.partition)
   const partition: SnapshotPartition = { ...entry, leader: nodeId }
   const unsupported = () => Promise.reject(new Error('cluster snapshots are not supported here'))
-  const source = new KafkaClusterSource(cluster, { takeSnapshot: unsupported, compactions: unsupported })
+  const source = new KafkaClusterSource(cluster, {
+    takeSnapshot: unsupported,
+    setHold: unsupported,
+    compactions: unsupported,
+  })
   const hash = createHash('sha256')
   let byteLength = 0
   for await (const { bytes } of source.read(partition, from, 0)) {
