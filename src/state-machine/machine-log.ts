@@ -41,6 +41,8 @@ export interface MachineLog {
   readonly highWatermark: number
   /** Whether the disk is nearly full. Appends still succeed. */
   readonly isLowOnSpace: boolean
+  /** The size that the log can reach before the disk is nearly full. Default: unlimited. */
+  readonly capacityBytes?: number
   /** Returns why an append would currently be rejected, or null if the log is writable. */
   rejection(): Rejection | null
   /**

@@ -38,7 +38,13 @@ function builtInConfigs(topic: string, options: BrokerOptions): Readonly<Record<
   // A service trims its own log after a checkpoint. Retention deletes a record in a `_copies` topic only once
   // the service has released it.
   const retentionMs = topic.endsWith('_copies') ? COPIES_RETENTION_MS : -1
-  return { ...common, 'retention.ms': retentionMs, 'segment.bytes': STATE_SEGMENT_BYTES }
+  return {
+    ...common,
+    'retention.ms': retentionMs,
+    'segment.bytes': STATE_SEGMENT_BYTES,
+    // A busy service can write gigabytes during the default delay.
+    'file.delete.delay.ms': 0,
+  }
 }
 
 function isAlterable(topic: string, config: string): boolean {

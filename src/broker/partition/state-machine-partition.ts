@@ -58,6 +58,11 @@ export class StateMachinePartition implements MachineLog {
     return this.#partition.log.isLowOnSpace
   }
 
+  get capacityBytes(): number {
+    const { log } = this.#partition
+    return log.sizeBytes + log.spareDiskBytes
+  }
+
   rejection(): Rejection | null {
     const partition = this.#partition
     if (partition.replica.leaderEpoch !== this.leaderEpoch || partition.replica.checkLeader(NO_EPOCH) !== 0)

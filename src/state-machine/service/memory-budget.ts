@@ -34,7 +34,13 @@ export interface MemorySplit {
   readonly backlog: number
 }
 
-type DiskState = Pick<MachineLog, 'isLowOnSpace'>
+type DiskState = Pick<MachineLog, 'isLowOnSpace' | 'capacityBytes'>
+
+/**
+ * The part of a log's capacity that live values may take. A checkpoint needs three times their size (ADR 63),
+ * and without a checkpoint no disk space is ever freed.
+ */
+const LIVE_VALUES_SHARE = 1 / 4
 
 type PoolName = 'state' | keyof MemorySplit
 
@@ -119,12 +125,14 @@ export class MemoryBudget {
 
   #diskLimits(log: DiskState): PoolLimits {
     const { storageBytes = UNLIMITED.totalBytes } = this.#config
+    const availableBytes = () =>
+      log.isLowOnSpace ? 0 : (log.capacityBytes ?? Number.POSITIVE_INFINITY) * LIVE_VALUES_SHARE
     return {
       ...this.#limitsOf('state'),
-      capacityBytes: () => (log.isLowOnSpace ? 0 : Math.floor(storageBytes() / this.#partitionCount)),
+      capacityBytes: () => Math.floor(Math.min(availableBytes(), storageBytes()) / this.#partitionCount),
       reject: (level, user, resource) =>
-        log.isLowOnSpace
-          ? `the broker that leads the ${this.#service} service is low on disk space`
+        availableBytes() < storageBytes()
+          ? `the broker that leads the ${this.#service} service is low on disk space (stored data may use a quarter of the available space)`
           : this.#describe(level, user, resource, 'disk space', `service.storage.bytes=${storageBytes()}`),
     }
   }

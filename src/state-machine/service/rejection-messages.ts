@@ -13,7 +13,7 @@ export function rejectionMessages(
   return {
     loading: `the broker is still loading ${subject}`,
     'not-leader': `the partition that stores ${subject} has no leader right now`,
-    unavailable: `the partition that stores ${subject} is temporarily unavailable`,
+    unavailable: `the partition that stores ${subject} is temporarily unavailable, for example because of a full disk or a leader change (see millrace cluster health)`,
     overloaded,
     truncated: `the log that stores ${subject} is truncated, and an operator must recover it (see millrace cluster health)`,
   }

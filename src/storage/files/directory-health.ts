@@ -35,6 +35,8 @@ export class DirectoryHealth {
   isLowOnSpace = false
   /** The bytes that could be written at the last poll before disk space would be critical. */
   spareBytes = Number.POSITIVE_INFINITY
+  /** The size of the file system. Infinite until the first poll. */
+  totalBytes = Number.POSITIVE_INFINITY
   /**
    * Whether the reserved disk space was released for internal topics. Followers of all other topics then stop
    * appending.

@@ -97,6 +97,7 @@ export class DiskSpaceMonitor {
     const level = isCritical ? 'critical' : isLow ? 'low' : 'normal'
     const previousLevel = health.spaceLevel
     health.spaceLevel = level
+    health.totalBytes = totalBytes
     health.spareBytes = isCritical ? 0 : freeBytes - thresholdOf(criticalPercent, CRITICAL_SPACE_BYTES_MAX)
     if (level !== previousLevel) {
       const fields = { path: this.#directory, freeBytes, totalBytes }

@@ -15,6 +15,9 @@ import type { SegmentSummaryStore } from './segment-summary-store.ts'
 import type { LogTailCache } from './tail-cache.ts'
 import { TransactionIndex } from './transaction-index.ts'
 
+const SEGMENT_BYTES_MIN = 1024 * 1024
+const INTERNAL_SEGMENT_DISK_SHARE = 1 / 32
+
 /**
  * The tail cache entries of an internal log, enough for its followers. Each small batch keeps a pooled buffer
  * alive, so a busy service would otherwise hold several times the cache's capacity.
@@ -195,10 +198,17 @@ export class LogBatches {
     return journal.append({ type: 'purged', ref: this.group.ref, endOffset: offset })
   }
 
+  /** An active segment cannot be deleted, so that of an internal log must not fill a small disk. */
+  #isLargeForDisk({ byteLength }: Segment): boolean {
+    const bytesMax = Math.max(SEGMENT_BYTES_MIN, this.context.health.totalBytes * INTERNAL_SEGMENT_DISK_SHARE)
+    return byteLength > bytesMax && hasInternalTopicPrefix(this.group.topic)
+  }
+
   /** Appends a batch, rolling first if needed, and returns the segment that received it. */
   #add(batch: Buffer): Segment {
     let segment = this.segments.active
-    if (segment.shouldRoll(batch, this.config)) segment = this.roll(this.#endOffset)
+    if (segment.shouldRoll(batch, this.config) || this.#isLargeForDisk(segment))
+      segment = this.roll(this.#endOffset)
     const position = segment.add(batch, 0, this.config.indexIntervalBytes)
     segment.recentBytes += batch.length
     this.#endOffset = segment.endOffset

@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
+import { scheduler } from '../../../src/extensions/scheduler/service.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
@@ -60,6 +61,23 @@ describe('low disk space', () => {
     await deleteLarge(single!)
     await cluster.pass(3000)
     expect((await produceTo(single!)).errorCode).toBe(NONE)
+  })
+
+  it('is not caused by a burst of jobs, whose space is freed with their queue', async () => {
+    cluster = await MemoryCluster.start({ 'http.listener': '127.0.0.1:0' }, 1, [scheduler])
+    const { fileSystem, httpUrl } = cluster.members[0]!.broker
+    fileSystem.capacityBytes = 24 * MIB
+    await cluster.pass(1000)
+    const url = `${httpUrl}/v1/queues/q`
+    const headers = { 'content-type': 'application/json' }
+    const body = JSON.stringify({ payload: 'x'.repeat(250_000) })
+    let response = await cluster.done(fetch(url, { method: 'PUT', headers, body: '{}' }))
+    while (response.ok) response = await cluster.done(fetch(`${url}/jobs`, { method: 'POST', headers, body }))
+    expect(await response.text()).toContain('low on disk space')
+    expect(fileSystem.usedBytes()).toBeLessThan(8 * MIB)
+    await cluster.done(fetch(url, { method: 'DELETE' }))
+    await cluster.pass(3000)
+    expect(fileSystem.usedBytes()).toBeLessThan(2 * MIB)
   })
 
   it('is reported as disk_full as soon as writes are rejected', async () => {
