@@ -387,6 +387,12 @@ export type Snapshot = {
   "skipped_partitions": (SkippedPartition)[]
 }
 
+/** A hold on the logs of built-in services. */
+export type BackupHold = {
+  /** A unique ID that the backup chooses for its hold. */
+  "id": string
+}
+
 export type Compaction = {
   /** The topic ID in base64url, as Kafka prints it. */
   "topic_id": string
@@ -3806,6 +3812,38 @@ export interface Paths {
       }
     }
     delete?: never
+  }
+  "/v1/backups/holds/{id}": {
+    get?: never
+    /** Create or renew a backup hold */
+    put: {
+      parameters: { query?: never; header?: never; path: {
+        /** A unique ID that the backup chooses for its hold. */
+        "id": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": BackupHold } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    post?: never
+    /** Release a backup hold */
+    delete: {
+      parameters: { query?: never; header?: never; path: {
+        /** A unique ID that the backup chooses for its hold. */
+        "id": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": BackupHold } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
   }
   "/v1/backups/compactions": {
     /** List compaction progress */
