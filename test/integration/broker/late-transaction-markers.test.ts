@@ -88,5 +88,5 @@ function commitOffset(partition: Partition, apiVersion: number, whileVerifying: 
   } as never)
   const topics = [{ name: 't', partitions: [defaultTxnOffsetCommitRequestTopicPartition()] }]
   const request = { ...defaultTxnOffsetCommitRequest(), groupId: 'g', ...PRODUCER, topics }
-  return handler(request, { apiVersion } as never)
+  return handler(request, { apiVersion, connection: { principal: { name: 'ann' } } } as never)
 }
