@@ -4,7 +4,7 @@ import sys
 import pytest
 from fake_broker import HANG, FakeBroker, problem
 
-from millrace import AsyncMillrace, HeldLock, LockLostError
+from millrace import AsyncMillrace, HeldLock, LockLostError, Millrace
 
 
 async def hold(client: AsyncMillrace, seconds: float) -> None:
@@ -92,3 +92,11 @@ async def test_a_loss_takes_precedence_over_the_error_that_it_causes(
 
     with pytest.raises(LockLostError):
         await work()
+
+
+def test_acquiring_without_a_with_statement_is_reported() -> None:
+    with Millrace() as client:
+        with pytest.raises(TypeError, match="not acquired"):
+            bool(client.locks.try_acquire("report"))
+        with pytest.warns(RuntimeWarning, match="not acquired"):
+            client.locks.acquire("report")

@@ -208,6 +208,8 @@ describe('mistakes in the application', () => {
     ['deduplication_id', ({ jobs }, options) => jobs.enqueueMany('mail', [{ payload: 1, ...options }])],
     ['timeout', ({ jobs }, options) => jobs.waitFor('mail', '1', options)],
     ['lease', ({ jobs }, options) => jobs.worker('mail', () => {}, options).done],
+    ['ttl', ({ locks }, options) => locks.acquire('report', options)],
+    ['points', ({ limits }, options) => limits.check('api', 'ann', options)],
     ['fail_closed', (client, options) => expressRateLimit(client, { limit: 'api', ...options })],
   ])('rejects the unknown option %s', async (option, call) => {
     const client = new Millrace(broker.httpUrl)

@@ -1,8 +1,9 @@
 """The blocking form of each service. Signatures and docstrings come from the asyncio form."""
 
 import os
+import warnings
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from functools import wraps
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
@@ -55,6 +56,39 @@ def _iterating(
             yield item
 
     return iterate
+
+
+class _LockScope(Generic[T]):
+    """Detects calls in the style of `threading.Lock.acquire`, which would silently hold no lock."""
+
+    _MISUSE = "the lock was not acquired: call acquire or try_acquire in a `with` statement"
+
+    def __init__(self, scope: AbstractContextManager[T]) -> None:
+        self._scope = scope
+        self._was_used = False
+
+    def __enter__(self) -> T:
+        self._was_used = True
+        return self._scope.__enter__()
+
+    def __exit__(self, *details: Any) -> None:
+        self._scope.__exit__(*details)
+
+    def __bool__(self) -> bool:
+        self._was_used = True
+        raise TypeError(self._MISUSE)
+
+    def __del__(self) -> None:
+        if not self._was_used:
+            warnings.warn(self._MISUSE, RuntimeWarning, stacklevel=2)
+
+
+def _lock_scope(method: Callable[P, Iterator[T]]) -> Callable[P, _LockScope[T]]:
+    @wraps(method)
+    def call(*args: P.args, **kwargs: P.kwargs) -> _LockScope[T]:
+        return _LockScope(contextmanager(method)(*args, **kwargs))
+
+    return call
 
 
 class _Runner(_Blocking[AsyncRunner]):
@@ -201,7 +235,7 @@ class Locks(_Blocking[AsyncLocks]):
     get = _blocking(AsyncLocks.get)
     list = _iterating(AsyncLocks.list)
 
-    @contextmanager
+    @_lock_scope
     def acquire(
         self, name: str, *, timeout: float | None = None, **options: Unpack[LockOptions]
     ) -> Iterator[HeldLock]:
@@ -226,7 +260,7 @@ class Locks(_Blocking[AsyncLocks]):
         if not was_held:
             raise lost_before_release(name)
 
-    @contextmanager
+    @_lock_scope
     def try_acquire(self, name: str, **options: Unpack[LockOptions]) -> Iterator[HeldLock | None]:
         """Like `acquire`, but does not wait: if another client holds the lock, the block receives None."""
         with ExitStack() as stack:

@@ -10,6 +10,7 @@ import type {
 import type { RequestInput } from '../http-client.ts'
 import { Batcher } from '../transport/batcher.ts'
 import { toJson } from '../transport/encoding.ts'
+import { rejectUnknownOptions } from '../transport/options.ts'
 import type { Transport } from '../transport/transport.ts'
 
 /** The result of a rate limit check. `headers` has the RateLimit headers for your own response. */
@@ -97,8 +98,9 @@ export class Limits {
    * Concurrent checks share a request.
    * @throws UnavailableError if no broker responds within 1 s
    */
-  check(name: string, key = '', { cost, domain }: CheckOptions = {}): Promise<LimitCheckResult> {
-    return this.#send({ name, key, cost }, domain)
+  async check(name: string, key = '', options: CheckOptions = {}): Promise<LimitCheckResult> {
+    rejectUnknownOptions(options, ['cost', 'domain'])
+    return await this.#send({ name, key, cost: options.cost }, options.domain)
   }
 
   /** Frees a slot of a `concurrency` limit. `lease` comes from the check that took the slot. */

@@ -11,6 +11,7 @@ import {
 import { DEFAULT_LEASE_MS, leaseTiming } from '../lease.ts'
 import { backoffMs, onAbort, sleep } from '../time.ts'
 import { logError, processName, uniqueId } from '../transport/node-runtime.ts'
+import { rejectUnknownOptions } from '../transport/options.ts'
 import { isPermanent, type ListFilter, LONG_POLL_MS_MAX, type Transport } from '../transport/transport.ts'
 
 /** The options for acquiring a distributed lock. */
@@ -71,6 +72,7 @@ export class Locks {
    * @throws LockTimeoutError if the lock is still held after `waitMs`
    */
   async acquire(name: string, options: AcquireOptions = {}): Promise<AcquiredLock & AsyncDisposable> {
+    rejectUnknownOptions(options, ['owner', 'data', 'ttlMs', 'delayMs', 'limit', 'waitMs', 'signal'])
     const { waitMs = Number.POSITIVE_INFINITY, signal } = options
     const { closed } = this.#transport
     const requests = this.#requestsFor(name, options)
@@ -123,12 +125,12 @@ export class Locks {
   }
 
   async #campaign(name: string, lead: LockedWork<unknown>, options: ElectionOptions): Promise<void> {
-    const { onError = (error) => logError(`election ${name}`, error) } = options
+    const { onError = (error) => logError(`election ${name}`, error), ...lockOptions } = options
     const stops = [options.signal, this.#transport.closed]
     for (let retryCount = 0; ; retryCount++) {
       let lock: AcquiredLock | undefined
       try {
-        lock = await this.acquire(name, options)
+        lock = await this.acquire(name, lockOptions)
         const term = new AbortController()
         const unsubscribe = onAbort([lock.signal, options.signal], (reason) => term.abort(reason))
         await runAndRelease(lock, ({ token }) => lead({ name, token, signal: term.signal })).finally(
