@@ -30,6 +30,7 @@ import type {
   TransactionAdmissionResult,
   TransactionVerifier,
 } from './transactions/transaction-verifier.ts'
+import { UserShares } from './user-shares.ts'
 
 interface TransactionCoordinatorOptions {
   readonly topic: InternalTopic
@@ -78,6 +79,7 @@ export class TransactionCoordinator implements TransactionVerifier {
     const { topic, config, environment, logger, batchBytesMax, topics } = options
     this.#options = options
     this.memory = new ByteAccount(config.memoryBytesMax)
+    const shares = new UserShares(this.memory, config.userMemoryPercent)
     this.host = new MachineHost({
       name: 'transaction coordinator',
       topic,
@@ -86,7 +88,7 @@ export class TransactionCoordinator implements TransactionVerifier {
       logger,
       batchBytesMax,
       createMachine: (coordinatorEpoch, { submit }) => {
-        const machine = new TransactionMachine(config, this.memory, topics.hasId)
+        const machine = new TransactionMachine(config, shares, topics.hasId)
         const onMarkersWritten = (effect: CompletionEffect) => reportMarkersWritten(effect, submit)
         const markerSender = new TransactionMarkerSender({ ...options, coordinatorEpoch, onMarkersWritten })
         const close = (): void => {

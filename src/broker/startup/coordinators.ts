@@ -52,7 +52,7 @@ export async function openCoordinators(
     topic: transactionTopic,
     targets: markerWriter,
     topics,
-    config: transactionConfigOf(options),
+    config: transactionConfigOf(options, metadata),
     isVerificationEnabled: dynamicOption('transaction.partition.verification.enable', options, metadata),
     environment,
     logger,
@@ -82,7 +82,7 @@ function knownTopicsOf({ image, barrier }: MetadataNode) {
   }
 }
 
-function transactionConfigOf(options: BrokerOptions): TransactionConfig {
+function transactionConfigOf(options: BrokerOptions, metadata: MetadataNode): TransactionConfig {
   return {
     ...TRANSACTION_CONFIG_DEFAULTS,
     timeoutMsMax: options.get('transaction.max.timeout.ms'),
@@ -91,6 +91,7 @@ function transactionConfigOf(options: BrokerOptions): TransactionConfig {
     expirationCheckMs: options.get('transaction.remove.expired.transaction.cleanup.interval.ms'),
     completionWaitMs: options.get('add.partitions.to.txn.retry.backoff.max.ms'),
     memoryBytesMax: options.get('transaction.coordinator.memory.max.bytes'),
+    userMemoryPercent: createUserShareConfig(options, metadata).userPercent,
   }
 }
 

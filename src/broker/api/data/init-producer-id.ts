@@ -27,7 +27,7 @@ export function initProducerIdHandler(
   ids: ProducerIdSource,
   transactions: TransactionCoordinator,
 ): Handler<'InitProducerId'> {
-  return async (request, { apiVersion }) => {
+  return async (request, { apiVersion, connection }) => {
     const { transactionalId, producerId, producerEpoch } = request
     if (transactionalId === '' || producerId < 0 !== producerEpoch < 0)
       return { ...NO_PRODUCER, errorCode: ERROR_CODES.INVALID_REQUEST }
@@ -39,6 +39,7 @@ export function initProducerIdHandler(
     const reply = await transactions.init({
       kind: 'init',
       transactionalId,
+      user: connection.principal.name,
       timeoutMs: request.transactionTimeoutMs,
       expected: producerId < 0 ? null : { producerId, producerEpoch },
     })

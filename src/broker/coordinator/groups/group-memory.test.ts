@@ -338,5 +338,5 @@ test('one user cannot take the memory that other users need to join and commit',
   expect(fixture.memory.total.usedBytes / MEMORY_BYTES).toBeCloseTo(0.5, 1)
   expect([join('mallory'), join('ann'), commit('ann')]).toEqual(['COORDINATOR_NOT_AVAILABLE', 'NONE', 'NONE'])
   fixture.machine.close()
-  expect(fixture.memory.fitsUser('mallory', MEMORY_BYTES / 2)).toBe(true)
+  expect(fixture.memory.users.fits('mallory', MEMORY_BYTES / 2)).toBe(true)
 })

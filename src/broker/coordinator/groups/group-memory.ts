@@ -1,5 +1,6 @@
 import { ByteAccount } from '../../../base/byte-account.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
+import { type UserPercent, UserShares } from '../user-shares.ts'
 import type { Member } from './classic/member.ts'
 import type { CommittedOffset, GroupRecord } from './group-types.ts'
 
@@ -40,26 +41,19 @@ export class GroupMemory {
   readonly total: ByteAccount
   /** The account for committed offsets, which also count towards the broker's total. */
   readonly offsets: ByteAccount
-  readonly #root: GroupMemory
-  readonly #userPercent: UserPercent
-  readonly #bytesByUser = new Map<string, number>()
+  readonly users: UserShares
 
-  private constructor(
-    total: ByteAccount,
-    offsets: ByteAccount,
-    userPercent: UserPercent,
-    root?: GroupMemory,
-  ) {
+  private constructor(total: ByteAccount, offsets: ByteAccount, users: UserShares) {
     this.total = total
     this.offsets = offsets
-    this.#userPercent = userPercent
-    this.#root = root ?? this
+    this.users = users
   }
 
   /** Creates the root account for all consumer groups of a broker. */
-  static create(bytesMax: number, userPercent: UserPercent = () => 100): GroupMemory {
+  static create(bytesMax: number, userPercent?: UserPercent): GroupMemory {
     const total = new ByteAccount(bytesMax)
-    return new GroupMemory(total, new ByteAccount(bytesMax * OFFSETS_SHARE, total), userPercent)
+    const offsets = new ByteAccount(bytesMax * OFFSETS_SHARE, total)
+    return new GroupMemory(total, offsets, new UserShares(total, userPercent))
   }
 
   /**
@@ -69,70 +63,50 @@ export class GroupMemory {
   createChild(): GroupMemory {
     const total = new ByteAccount(Number.POSITIVE_INFINITY, this.total)
     const offsets = new ByteAccount(Number.POSITIVE_INFINITY, this.offsets)
-    return new GroupMemory(total, offsets, this.#userPercent, this)
+    return new GroupMemory(total, offsets, this.users.createChild())
   }
 
   /** Creates the memory accounts of one group: for its members, its committed offsets, and everything else. */
   createGroupAccounts(): Readonly<Record<'members' | 'offsets' | 'overhead', GroupAccount>> {
-    const { capacityBytes } = this.#root.total
+    const { capacityBytes } = this.users.total
     return {
-      members: new GroupAccount(capacityBytes * GROUP_MEMBERS_SHARE, this.total, this),
-      offsets: new GroupAccount(capacityBytes * GROUP_OFFSETS_SHARE, this.offsets, this),
-      overhead: new GroupAccount(Number.POSITIVE_INFINITY, this.total, this),
+      members: new GroupAccount(capacityBytes * GROUP_MEMBERS_SHARE, this.total, this.users),
+      offsets: new GroupAccount(capacityBytes * GROUP_OFFSETS_SHARE, this.offsets, this.users),
+      overhead: new GroupAccount(Number.POSITIVE_INFINITY, this.total, this.users),
     }
-  }
-
-  /** Returns whether a user's groups on this broker may grow by `bytes`. */
-  fitsUser(user: string, bytes: number): boolean {
-    const { capacityBytes, usedBytes } = this.#root.total
-    const userBytes = this.#root.#bytesByUser.get(user) ?? 0
-    return userBytes + bytes <= ((capacityBytes - usedBytes + userBytes) * this.#userPercent(user)) / 100
-  }
-
-  /** Counts group memory towards a user's share, or releases it if `bytes` is negative. */
-  chargeUser(user: string, bytes: number): void {
-    const userBytes = (this.#bytesByUser.get(user) ?? 0) + bytes
-    if (userBytes === 0) this.#bytesByUser.delete(user)
-    else this.#bytesByUser.set(user, userBytes)
-    if (this.#root !== this) this.#root.chargeUser(user, bytes)
   }
 
   clear(): void {
     this.total.clear()
     this.offsets.clear()
-    for (const [user, bytes] of this.#bytesByUser) this.chargeUser(user, -bytes)
+    this.users.clear()
   }
 }
 
-/** Returns the percentage that a user may take of the group memory that other users leave free. */
-type UserPercent = (user: string) => number
-
 /** A memory account of one group, which also counts towards a user's share once that user is known. */
 export class GroupAccount extends ByteAccount {
-  readonly #memory: GroupMemory
-  #user: string | null = null
+  readonly #users: UserShares
+  #user: string | undefined
 
-  constructor(capacityBytes: number, parent: ByteAccount, memory: GroupMemory) {
+  constructor(capacityBytes: number, parent: ByteAccount, users: UserShares) {
     super(capacityBytes, parent)
-    this.#memory = memory
+    this.#users = users
   }
 
   /** Charges the account's current and future bytes to a user. Only the first call has an effect. */
   chargeTo(user: string): void {
-    if (this.#user !== null) return
+    if (this.#user !== undefined) return
     this.#user = user
-    this.#memory.chargeUser(user, this.usedBytes)
+    this.#users.add(user, this.usedBytes)
   }
 
   override fits(bytes: number): boolean {
-    return (
-      super.fits(bytes) && (bytes <= 0 || this.#user === null || this.#memory.fitsUser(this.#user, bytes))
-    )
+    return super.fits(bytes) && this.#users.fits(this.#user, bytes)
   }
 
   override add(bytes: number): void {
     super.add(bytes)
-    if (this.#user !== null) this.#memory.chargeUser(this.#user, bytes)
+    this.#users.add(this.#user, bytes)
   }
 }
 

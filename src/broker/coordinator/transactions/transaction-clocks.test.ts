@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { TransactionFixture } from '../../../../test/support/fixtures/transaction-fixture.ts'
-import { ByteAccount } from '../../../base/byte-account.ts'
 import { TRANSACTION_CONFIG_DEFAULTS } from './transaction-config.ts'
 import { TransactionMachine } from './transaction-machine.ts'
 
@@ -22,7 +21,7 @@ describe('transaction timeout', () => {
     const fixture = await TransactionFixture.start()
     await fixture.init()
     const [record] = fixture.machine.records.values()
-    const machine = new TransactionMachine(TRANSACTION_CONFIG_DEFAULTS, new ByteAccount(2 ** 30))
+    const machine = new TransactionMachine(TRANSACTION_CONFIG_DEFAULTS)
     const isAborted = (wallMs: number, monotonicMs: number): boolean => {
       const context = { wallMs, monotonicMs, uniqueId: () => '', random: () => 0 }
       return machine.decide({ kind: 'timeouts-due' }, -1, context).events.length > 0

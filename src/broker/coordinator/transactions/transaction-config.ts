@@ -1,3 +1,5 @@
+import type { UserPercent } from '../user-shares.ts'
+
 /** The configuration of the transaction coordinator. */
 export interface TransactionConfig {
   /** The longest transaction timeout that a producer may request (transaction.max.timeout.ms). */
@@ -24,6 +26,8 @@ export interface TransactionConfig {
    * transactions.
    */
   readonly memoryBytesMax: number
+  /** Limits each user's share of `memoryBytesMax`. Default: no limit. */
+  readonly userMemoryPercent?: UserPercent
 }
 
 export const TRANSACTION_CONFIG_DEFAULTS: TransactionConfig = {

@@ -3,6 +3,7 @@ import { TransactionFixture } from '../../../../test/support/fixtures/transactio
 import { until } from '../../../../test/support/runtime/wait.ts'
 import { ByteAccount } from '../../../base/byte-account.ts'
 import { encodeBatch } from '../../../protocol/records.ts'
+import { UserShares } from '../user-shares.ts'
 import { transactionCodec } from './transaction-codec.ts'
 import { TRANSACTION_CONFIG_DEFAULTS } from './transaction-config.ts'
 import { TransactionMachine } from './transaction-machine.ts'
@@ -471,6 +472,19 @@ describe('memory of transactional IDs', () => {
     expect(await fixture.submit(init('a'))).toMatchObject({ error: 'NONE' })
   })
 
+  it("leaves memory for other users, and frees a user's share when its IDs expire", async () => {
+    const fixture = await TransactionFixture.start({ memoryBytesMax: 6_000, userMemoryPercent: () => 50 })
+    const initAs = (user: string, id: string) => fixture.submit({ ...init(id), user })
+    expect(await initAs('mallory', 'a')).toMatchObject({ error: 'NONE' })
+    expect(await initAs('mallory', 't')).toMatchObject({ error: 'NONE' })
+    expect(await initAs('mallory', 'c')).toMatchObject({ error: 'COORDINATOR_NOT_AVAILABLE' })
+    const many = [{ topic: 't', partitions: Array.from({ length: 100 }, (_, index) => index) }]
+    expect(await fixture.add({ producerId: 7, producerEpoch: 0 }, many)).toBe('COORDINATOR_NOT_AVAILABLE')
+    expect(await initAs('alice', 'd')).toMatchObject({ error: 'NONE' })
+    fixture.machine.apply({ transactionalId: 'a', record: null })
+    expect(await initAs('mallory', 'c')).toMatchObject({ error: 'NONE' })
+  })
+
   it('counts the partitions of an open transaction, which can still end at the limit', async () => {
     const fixture = await TransactionFixture.start({ memoryBytesMax: 3_000 })
     const producer = await fixture.init()
@@ -484,7 +498,7 @@ describe('memory of transactional IDs', () => {
 
   it('is freed when an ID expires and when the state machine closes', async () => {
     const memory = new ByteAccount(1_000_000)
-    const machine = new TransactionMachine(TRANSACTION_CONFIG_DEFAULTS, memory)
+    const machine = new TransactionMachine(TRANSACTION_CONFIG_DEFAULTS, new UserShares(memory))
     const fixture = await TransactionFixture.start()
     await fixture.init()
     const record = fixture.machine.records.get('t')!
@@ -503,7 +517,7 @@ it('processes many transaction timeouts and ID expirations in bounded steps', as
   const fixture = await TransactionFixture.start()
   const { producerId } = await fixture.init()
   const [record] = fixture.machine.records.values()
-  const machine = new TransactionMachine(TRANSACTION_CONFIG_DEFAULTS, new ByteAccount(2 ** 30))
+  const machine = new TransactionMachine(TRANSACTION_CONFIG_DEFAULTS)
   const now = { wallMs: record!.updatedMs + 2 ** 40, monotonicMs: 0, uniqueId: () => '', random: () => 0 }
   const cases = [
     { state: 'Ongoing', kind: 'timeouts-due' },

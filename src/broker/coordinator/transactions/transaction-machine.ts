@@ -5,6 +5,7 @@ import type { Uuid } from '../../../base/uuid.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import type { HostedDecision, HostedMachine } from '../../../state-machine/machine-runtime.ts'
 import type { DecisionContext, RequestReply, TimerChange } from '../../../state-machine/state-machine.ts'
+import { UserShares } from '../user-shares.ts'
 import type { TransactionConfig } from './transaction-config.ts'
 import { transactionBytes } from './transaction-memory.ts'
 import type {
@@ -103,6 +104,9 @@ export class TransactionMachine
   readonly #epochChanges = new Map<string, EpochChange>()
   readonly #waiters = new Map<string, Waiter[]>()
   readonly #memory: ByteAccount
+  readonly #shares: UserShares
+  /** The user that is charged for each transactional ID. Not stored, so unknown after a coordinator change. */
+  readonly #users = new Map<string, string>()
   readonly #isKnownTopic: (topicId: Uuid) => boolean
   /**
    * The transactional IDs whose transaction may have written to a topic that this broker's metadata does not
@@ -112,22 +116,24 @@ export class TransactionMachine
 
   /**
    * Creates the state machine of one `__transaction_state` partition.
-   * @param memory The account that all transaction state machines of a broker share.
+   * @param shares The memory that all transaction state machines of a broker share.
    * @param isKnownTopic Returns whether a topic is in this broker's metadata image.
    */
   constructor(
     config: TransactionConfig,
-    memory = new ByteAccount(config.memoryBytesMax),
+    shares = new UserShares(new ByteAccount(config.memoryBytesMax), config.userMemoryPercent),
     isKnownTopic: (topicId: Uuid) => boolean = () => true,
   ) {
     this.#isKnownTopic = isKnownTopic
     this.#config = config
-    this.#memory = new ByteAccount(Number.POSITIVE_INFINITY, memory)
+    this.#memory = new ByteAccount(Number.POSITIVE_INFINITY, shares.total)
+    this.#shares = shares.createChild()
   }
 
   /** Releases this state machine's share of the transaction memory account. */
   close(): void {
     this.#memory.clear()
+    this.#shares.clear()
   }
 
   decide(command: TransactionCommand, requestId: number, context: DecisionContext): TransactionDecision {
@@ -142,8 +148,11 @@ export class TransactionMachine
   }
 
   apply({ transactionalId, record }: TransactionEvent): void {
-    this.#memory.add(this.#growthBytes(transactionalId, record ?? undefined))
+    const growthBytes = this.#growthBytes(transactionalId, record ?? undefined)
+    this.#memory.add(growthBytes)
+    this.#shares.add(this.#users.get(transactionalId), growthBytes)
     if (record === null) {
+      this.#users.delete(transactionalId)
       this.#records.delete(transactionalId)
       this.#ongoingStartMs.delete(transactionalId)
       this.#epochChanges.delete(transactionalId)
@@ -255,8 +264,9 @@ export class TransactionMachine
         this.#write(transactionalId, transition.record, decision)
         return this.#wait(command, requestId, decision)
       case 'write':
-        if (!this.#hasMemoryFor(transactionalId, transition.record))
+        if (!this.#hasMemoryFor(transactionalId, transition.record, command.user))
           return initReply('COORDINATOR_NOT_AVAILABLE')
+        this.#assignUser(transactionalId, command.user)
         this.#setEpochChange(transactionalId, expected?.producerEpoch ?? null, transition.record)
         this.#write(transactionalId, transition.record, decision)
         return initReply('NONE', transition.record)
@@ -343,8 +353,16 @@ export class TransactionMachine
    * Returns whether the new record fits in the memory limit. A record that does not grow always fits, so
    * transactions can always end.
    */
-  #hasMemoryFor(transactionalId: string, record: TransactionRecord): boolean {
-    return this.#memory.fits(this.#growthBytes(transactionalId, record))
+  #hasMemoryFor(transactionalId: string, record: TransactionRecord, newUser?: string): boolean {
+    const bytes = this.#growthBytes(transactionalId, record)
+    return this.#memory.fits(bytes) && this.#shares.fits(this.#users.get(transactionalId) ?? newUser, bytes)
+  }
+
+  /** Charges a transactional ID's current and future memory to the first user that initializes it. */
+  #assignUser(transactionalId: string, user: string | undefined): void {
+    if (user === undefined || this.#users.has(transactionalId)) return
+    this.#users.set(transactionalId, user)
+    this.#shares.add(user, transactionBytes(transactionalId, this.#records.get(transactionalId)))
   }
 
   #growthBytes(id: string, record: TransactionRecord | undefined): number {

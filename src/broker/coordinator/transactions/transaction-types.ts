@@ -88,6 +88,8 @@ export interface CompletionEffect extends TransactionalProducerId {
 export interface InitCommand {
   readonly kind: 'init'
   readonly transactionalId: string
+  /** The user whose share of the coordinator's memory is charged for the ID. */
+  readonly user?: string
   readonly timeoutMs: number
   /**
    * The producer's current ID and epoch if it is recovering from an error (KIP-360), or null for a new
