@@ -206,3 +206,14 @@ test('evicts only idle slots, and only when memory is short', () => {
     count + 2,
   ])
 })
+
+test('frees expired replies in bounded steps', () => {
+  const { responses } = limitedMemory(1_000_000)
+  const store = new IdempotencyStore(responses)
+  for (let index = 0; index < 1_500; index++)
+    store.apply({ kind: 'reply', user: 'ann', key: `${index}`, requestHash: '', atMs: 0, reply: null })
+  store.removeExpired(DAY_MS)
+  expect([...store.checkpoint()]).toHaveLength(500)
+  store.removeExpired(DAY_MS)
+  expect(responses.usedBytes).toBe(0)
+})

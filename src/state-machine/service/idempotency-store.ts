@@ -52,6 +52,8 @@ const SLOT_KEY = /^millrace-slot:([\w-]+):(\d{1,15})(?:\n|$)/
 const RETENTION_MS = 24 * 60 * 60 * 1000
 /** The minimum time between two scans for expired replies. */
 const EXPIRY_INTERVAL_MS = 60_000
+/** The number of replies that one call of `removeExpired` checks. */
+const EXPIRY_CHECKS_MAX = 1_000
 /** How long the reply in a slot is stored even if memory is short. */
 const SLOT_RETENTION_MS_MIN = 120_000
 /** These bound the time that is spent on evicting idle slots. */
@@ -84,6 +86,8 @@ export class IdempotencyStore<Reply> {
   readonly #slots = new Map<string, Slot>()
   #lastEvictionMs = Number.NEGATIVE_INFINITY
   #lastExpiryMs = Number.NEGATIVE_INFINITY
+  /** The rest of the scan for expired replies, if one is in progress. */
+  #expiryScan: Iterator<[string, StoredReply], void> | null = null
   /** The commands that have an Idempotency-Key and no reply yet. */
   readonly #pendingByKey = new Map<string, UserIdempotencyKey>()
   readonly #pendingByRequestId = new Map<number, UserIdempotencyKey>()
@@ -219,13 +223,24 @@ export class IdempotencyStore<Reply> {
   }
 
   /**
-   * Frees expired replies, at most once a minute. Clients see no change, because lookups already ignore
-   * expired replies.
+   * Continues the scan that frees expired replies, or starts one at most once a minute. Clients see no change,
+   * because lookups already ignore expired replies.
    */
   removeExpired(nowMs: number): void {
-    if (Math.abs(nowMs - this.#lastExpiryMs) < EXPIRY_INTERVAL_MS) return
-    this.#lastExpiryMs = nowMs
-    for (const [key, stored] of this.#stored.entries()) if (isExpired(stored, nowMs)) this.#remove(key)
+    if (this.#expiryScan === null) {
+      if (Math.abs(nowMs - this.#lastExpiryMs) < EXPIRY_INTERVAL_MS) return
+      this.#lastExpiryMs = nowMs
+      this.#expiryScan = this.#stored.checkpointEntries()
+    }
+    for (let count = 0; count < EXPIRY_CHECKS_MAX; count++) {
+      const next = this.#expiryScan.next()
+      if (next.done === true) {
+        this.#expiryScan = null
+        return
+      }
+      const [key, stored] = next.value
+      if (isExpired(stored, nowMs)) this.#remove(key)
+    }
   }
 
   #remove(key: string): void {
