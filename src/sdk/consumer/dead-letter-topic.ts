@@ -1,3 +1,4 @@
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { Cluster } from '../kafka/cluster.ts'
 import { fetchCommittedOffsets } from '../kafka/committed-offsets.ts'
 import { resolveOffsetRanges } from '../kafka/offset-lookup.ts'
@@ -112,12 +113,12 @@ function countReasons(samples: readonly ConsumedRecord[]): { reason: string; cou
 
 /**
  * Returns the redrive destinations that the name NAME.dlq implies. If NAME.retry exists, NAME is a consumer group,
- * whose members may have no access to a topic of the same name.
+ * whose members may have no access to a topic of the same name. A topic that the caller may not describe can exist.
  */
 export async function impliedDestinations(cluster: Cluster, topic: string): Promise<string[]> {
   const name = topic.replace(DEAD_LETTER_TOPIC_NAME, '')
   if (name === topic) return []
   const retryTopic = `${name}.retry`
   const [retry] = await cluster.describeTopics([retryTopic])
-  return retry?.errorCode === 0 ? [retryTopic] : [name, retryTopic]
+  return retry?.errorCode === ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION ? [name, retryTopic] : [retryTopic]
 }
