@@ -1,0 +1,84 @@
+import type { Environment, Timer } from './environment.ts'
+
+/**
+ * How long a group commit waits for more operations, as a fraction of the previous commit's duration. Waits
+ * below the timer resolution are skipped.
+ */
+const LINGER_FRACTION = 1 / 4
+const LINGER_MS_MIN = 1
+const LINGER_MS_MAX = 5
+/**
+ * The number of event loop iterations without a new operation after which the queue is flushed, unless a
+ * linger timer is running.
+ */
+const IDLE_ITERATIONS_MAX = 3
+
+/** The operations that wait for a group commit. */
+interface GroupQueue {
+  /** The queue length at which a group starts without waiting. */
+  readonly countMax: number
+  count(): number
+  /** Commits operations from the queue, and resolves to the number that completed. */
+  commit(): Promise<number>
+}
+
+/**
+ * Decides when a group commit starts. One group is in flight at a time.
+ *
+ * Clients often send their next command right after a reply, and would miss a group that was sent
+ * immediately. The next group therefore waits for as many operations as there were before, as long as more
+ * keep arriving. After a slow commit, it lingers for a fraction of that commit's duration.
+ */
+export class GroupCommitTrigger {
+  readonly #environment: Environment
+  readonly #queue: GroupQueue
+  #isCheckScheduled = false
+  #isInFlight = false
+  /** The number of operations expected in the next group commit. */
+  #expectedCount = 0
+  /** The queue length at the end of the previous event loop iteration. */
+  #lastCount = 0
+  #idleIterations = 0
+  #lingerTimer: Timer | null = null
+
+  constructor(environment: Environment, queue: GroupQueue) {
+    this.#environment = environment
+    this.#queue = queue
+  }
+
+  /** Checks the queue at the end of the event loop iteration. Call it after adding an operation. */
+  schedule(): void {
+    if (this.#isCheckScheduled || this.#isInFlight) return
+    this.#isCheckScheduled = true
+    this.#environment.defer(() => {
+      this.#isCheckScheduled = false
+      this.#flushIfReady()
+    })
+  }
+
+  #flushIfReady(): void {
+    const count = this.#queue.count()
+    this.#idleIterations = count === this.#lastCount ? this.#idleIterations + 1 : 0
+    this.#lastCount = count
+    const isIdle = this.#idleIterations >= IDLE_ITERATIONS_MAX
+    if (count >= this.#expectedCount || (isIdle && this.#lingerTimer === null)) void this.#flush()
+    else if (!isIdle) this.schedule()
+  }
+
+  async #flush(): Promise<void> {
+    this.#lingerTimer?.cancel()
+    this.#lingerTimer = null
+    this.#lastCount = 0
+    if (this.#isInFlight || this.#queue.count() === 0) return
+    this.#isInFlight = true
+    const startedMs = this.#environment.monotonicMs()
+    const count = await this.#queue.commit()
+    this.#isInFlight = false
+    this.#expectedCount = Math.min(this.#queue.countMax, count + this.#queue.count())
+    const lingerMs = Math.min(LINGER_MS_MAX, LINGER_FRACTION * (this.#environment.monotonicMs() - startedMs))
+    this.#idleIterations = 0
+    if (lingerMs >= LINGER_MS_MIN)
+      this.#lingerTimer = this.#environment.setTimer(lingerMs, () => void this.#flush())
+    this.schedule()
+  }
+}
