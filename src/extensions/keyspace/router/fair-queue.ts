@@ -1,0 +1,200 @@
+import { groupBy, sumBy } from '../../../base/collections.ts'
+import type { Environment } from '../../../base/environment.ts'
+import type { Owner } from '../../../security/model/owner.ts'
+import type { ByteString } from '../reply.ts'
+import type { Pipeline, Request } from '../state/keyspace-command.ts'
+
+export const BATCH_REQUESTS_MAX = 2_048
+/** A batch ends with the request that reaches this size. */
+const BATCH_BYTES_MAX = 512 * 1024
+const TURN_REQUESTS_MIN = 16
+/** A turn is expensive if it takes this many microseconds in total, and per request. */
+const EXPENSIVE_TURN_WORK = 2_000
+const EXPENSIVE_REQUEST_WORK = 200
+/** After an expensive turn, all expensive connections wait for this multiple of its duration. */
+const THROTTLE_FACTOR = 9
+/** Expensive connections are throttled only if another connection was served this recently. */
+const CONTENTION_MS = 100
+/** The limit on the queued requests of closed connections, which no listener accounts for. */
+const CLOSED_BYTES_MAX = 16 * 1024 * 1024
+const CLOSED = '-ERR the connection is closed: the command was not run\r\n'
+
+/** Receives a RESP-encoded reply. Must not throw. */
+export type Respond = (encoded: ByteString) => void
+
+/** The user and protocol of a request. `bytes` estimates the size of `caller`. */
+export interface Identity {
+  readonly caller: Owner
+  readonly isResp3: boolean
+  readonly bytes: number
+}
+
+interface QueuedRequest {
+  readonly identity: Identity
+  readonly request: Request
+  readonly bytes: number
+  readonly respond: Respond
+}
+
+/** The requests of one connection that have no reply yet. Only `FairQueue` uses the fields. */
+export class Lane {
+  queued: QueuedRequest[] = []
+  /** True if the lane is in the rotation. */
+  isListed = false
+  isPaused = false
+  isExpensive = false
+  /** The bytes that count against the limit for closed connections. */
+  closedBytes = 0
+  /** True if the queued requests must be discarded. */
+  isAbandoned = false
+}
+
+/** One connection's part of a batch. */
+export interface Turn {
+  readonly lane: Lane
+  readonly pipeline: Pipeline
+}
+
+/**
+ * Selects the requests of each batch: round-robin between users, and between the connections of a user.
+ *
+ * A script cannot be interrupted, so round-robin alone would put a slow script into every batch. Connections
+ * with expensive requests therefore share a tenth of the time while other connections are active.
+ */
+export class FairQueue {
+  readonly #environment: Environment
+  readonly #onReady: () => void
+  /** The lanes with requests, starting with the one that has waited longest. */
+  #lanes: Lane[] = []
+  /** When each user with requests was last served, as a value of `#turnCount`. */
+  readonly #lastTurns = new Map<string, number>()
+  #turnCount = 0
+  #isThrottling = false
+  #lastCheap: { readonly lane: Lane; readonly atMs: number } | null = null
+  #closedBytes = 0
+
+  /** `onReady` is called when `count` may have increased. */
+  constructor(environment: Environment, onReady: () => void) {
+    this.#environment = environment
+    this.#onReady = onReady
+  }
+
+  /** Returns the number of requests that may be sent now. */
+  count(): number {
+    return sumBy(this.#lanes, (lane) => (this.#isReady(lane) ? lane.queued.length : 0))
+  }
+
+  add(lane: Lane, request: QueuedRequest): void {
+    lane.queued.push(request)
+    this.#list(lane)
+    this.#onReady()
+  }
+
+  setPaused(lane: Lane, isPaused: boolean): void {
+    if (lane.isPaused === isPaused) return
+    lane.isPaused = isPaused
+    this.#onReady()
+  }
+
+  close(lane: Lane): void {
+    const bytes = sumBy(lane.queued, (request) => request.bytes)
+    lane.isAbandoned = lane.isExpensive || this.#closedBytes + bytes > CLOSED_BYTES_MAX
+    this.#closedBytes += bytes - lane.closedBytes
+    lane.closedBytes = bytes
+    this.setPaused(lane, false)
+  }
+
+  /** Selects the next batch. Its requests stay queued until `complete`, which must precede the next call. */
+  select(): Turn[] {
+    if (this.#closedBytes > 0) this.reject(CLOSED, (lane) => lane.isAbandoned)
+    const lanes = this.#interleaveUsers(this.#lanes.filter((lane) => this.#isReady(lane)))
+    const share = Math.max(TURN_REQUESTS_MIN, BATCH_REQUESTS_MAX / lanes.length)
+    const turns: Turn[] = []
+    let bytes = 0
+    let count = 0
+    for (const lane of lanes) {
+      if (bytes >= BATCH_BYTES_MAX || count >= BATCH_REQUESTS_MAX) break
+      const { identity } = lane.queued[0]!
+      const requests: Request[] = []
+      for (const queued of lane.queued) {
+        if (queued.identity !== identity || requests.length >= share || bytes >= BATCH_BYTES_MAX) break
+        requests.push(queued.request)
+        bytes += queued.bytes
+      }
+      bytes += identity.bytes
+      count += requests.length
+      turns.push({ lane, pipeline: { caller: identity.caller, isResp3: identity.isResp3, requests } })
+    }
+    return turns
+  }
+
+  /** Delivers the replies of a batch and returns their number. A lane that was served moves to the back. */
+  complete(turns: readonly Turn[], replies: readonly (readonly ByteString[])[], work: readonly number[] = []): number {
+    let expensiveWork = 0
+    let cheapLane: Lane | null = null
+    for (const [index, { length }] of replies.entries()) {
+      if (length === 0) continue
+      const { lane, pipeline } = turns[index]!
+      lane.isListed = false
+      lane.isExpensive = (work[index] ?? 0) >= Math.max(EXPENSIVE_TURN_WORK, length * EXPENSIVE_REQUEST_WORK)
+      if (lane.isExpensive) expensiveWork += work[index]!
+      else cheapLane = lane
+      this.#lastTurns.set(pipeline.caller.name, ++this.#turnCount)
+    }
+    if (cheapLane !== null) this.#lastCheap = { lane: cheapLane, atMs: this.#environment.monotonicMs() }
+    if (expensiveWork > 0) this.#throttle(expensiveWork)
+    this.#lanes = this.#lanes.filter((lane) => lane.isListed)
+    for (const [index, encoded] of replies.entries()) this.#respond(turns[index]!.lane, encoded)
+    return sumBy(replies, ({ length }) => length)
+  }
+
+  /** Responds to all requests of the matching lanes with an error. No batch may be in flight. */
+  reject(error: ByteString, matches: (lane: Lane) => boolean = () => true): void {
+    const rejected = this.#lanes.filter(matches)
+    for (const lane of rejected) lane.isListed = false
+    this.#lanes = this.#lanes.filter((lane) => lane.isListed)
+    for (const lane of rejected) this.#respond(lane, lane.queued.map(() => error))
+  }
+
+  #respond(lane: Lane, replies: readonly ByteString[]): void {
+    const { queued } = lane
+    lane.queued = queued.slice(replies.length)
+    if (lane.queued.length > 0) this.#list(lane)
+    else {
+      this.#closedBytes -= lane.closedBytes
+      lane.closedBytes = 0
+    }
+    for (let index = 0; index < replies.length; index++) queued[index]!.respond(replies[index]!)
+  }
+
+  #list(lane: Lane): void {
+    if (!lane.isListed) this.#lanes.push(lane)
+    lane.isListed = true
+  }
+
+  #isReady(lane: Lane): boolean {
+    return !lane.isPaused && !(lane.isExpensive && this.#isThrottling)
+  }
+
+  #throttle(work: number): void {
+    const cheap = this.#lastCheap
+    if (this.#isThrottling || cheap === null || cheap.lane.isExpensive) return
+    if (this.#environment.monotonicMs() - cheap.atMs > CONTENTION_MS) return
+    this.#isThrottling = true
+    this.#environment.setTimer((THROTTLE_FACTOR * work) / 1_000, () => {
+      this.#isThrottling = false
+      this.#onReady()
+    })
+  }
+
+  /** Orders the lanes so that users alternate, starting with the user that has waited longest. */
+  #interleaveUsers(lanes: Lane[]): Lane[] {
+    const byUser = groupBy(lanes, (lane) => lane.queued[0]!.identity.caller.name)
+    for (const user of this.#lastTurns.keys()) if (!byUser.has(user)) this.#lastTurns.delete(user)
+    if (byUser.size === 1) return lanes
+    return [...byUser]
+      .flatMap(([user, own]) => own.map((lane, rank) => ({ lane, rank, turn: this.#lastTurns.get(user) ?? 0 })))
+      .sort((a, b) => a.rank - b.rank || a.turn - b.turn)
+      .map(({ lane }) => lane)
+  }
+}

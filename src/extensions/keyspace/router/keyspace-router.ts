@@ -1,0 +1,136 @@
+import { GroupCommitTrigger } from '../../../base/group-commit-trigger.ts'
+import { sleep, withTimeout } from '../../../base/timing.ts'
+import { ANONYMOUS } from '../../../security/model/access-control.ts'
+import { ALLOW_ALL_CHECK } from '../../../security/model/permissions.ts'
+import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
+import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
+import { type Batch, type BatchResult, KEYSPACE_LEVEL, type KeyspacePort, MACHINE_KEY, type Pipeline } from '../state/keyspace-command.ts'
+import { readEmptyKeyspace } from '../state/read-empty-keyspace.ts'
+import { BATCH_REQUESTS_MAX, FairQueue } from './fair-queue.ts'
+import { RouterConnection } from './router-connection.ts'
+import { ScriptSources } from './script-sources.ts'
+
+/** How long a batch is retried. This covers an election and the replay of a large keyspace. */
+const HOLD_MS = 10_000
+/** A leader behind a network partition never responds, so a forwarded batch is sent again after this time. */
+const ATTEMPT_MS = 2_000
+const RETRY_MS = 20
+/** The delay before requests are submitted again while the leader loads the Lua VM. */
+const NO_PROGRESS_MS = 2
+const TIMED_OUT: Rejected = { rejected: 'unavailable' }
+const REJECTIONS = rejectionMessages('the keyspace', 'the keyspace has too many pending requests')
+const NOT_FINALIZED = `the keyspace needs millrace.version ${KEYSPACE_LEVEL}, so finish the rolling upgrade first`
+const ANONYMOUS_REQUEST = { principal: ANONYMOUS, clientHost: '', isAllowed: ALLOW_ALL_CHECK, isVisible: ALLOW_ALL_CHECK }
+
+/** Why a batch has no replies. `isOutage` is true if the next batch would probably fail too. */
+interface Failure {
+  readonly kind: 'failure'
+  readonly reason: string
+  readonly isOutage: boolean
+}
+
+/**
+ * Sends the requests of this broker's Redis clients to the keyspace's leader, one batch at a time. A batch is
+ * retried across a failover, and the leader deduplicates it.
+ */
+export class KeyspaceRouter {
+  readonly #port: KeyspacePort
+  readonly #scripts = new ScriptSources()
+  /** Created for the first connection, because the port has no environment before the service starts. */
+  #queue: FairQueue | null = null
+  #sender = ''
+  #sequence = 0
+  #watchCount = 0
+  #followsFailure = false
+  #mayBeUnused = true
+  #leaderId: string | null = null
+  /** The scripts that a new leader must load before it runs further requests. */
+  #scriptLoads: Pipeline[] = []
+
+  constructor(port: KeyspacePort) {
+    this.#port = port
+  }
+
+  connect(): RouterConnection {
+    this.#queue ??= this.#start()
+    return new RouterConnection(this.#queue, () => `${this.#sender} ${this.#watchCount++}`)
+  }
+
+  #start(): FairQueue {
+    const environment = this.#port.environment!
+    this.#sender = environment.randomBytes(9).toString('base64url')
+    const queue: FairQueue = new FairQueue(environment, () => trigger.schedule())
+    const trigger = new GroupCommitTrigger(environment, {
+      countMax: BATCH_REQUESTS_MAX,
+      count: () => queue.count(),
+      commit: () => this.#commit(queue),
+    })
+    return queue
+  }
+
+  async #commit(queue: FairQueue): Promise<number> {
+    if (!this.#port.isAtLevel(KEYSPACE_LEVEL)) queue.reject(notRunError(NOT_FINALIZED))
+    if (this.#scriptLoads.length > 0) await this.#loadScripts(queue)
+    const turns = queue.select()
+    if (turns.length === 0) return 0
+    const pipelines = turns.map(({ pipeline }) => pipeline)
+    const result = (this.#mayBeUnused && (await this.#readUnused(pipelines))) || (await this.#send(pipelines))
+    if (result.kind === 'batch') {
+      this.#scripts.record(pipelines, result)
+      return queue.complete(turns, result.replies, result.work)
+    }
+    // Clients retry LOADING and TRYAGAIN by themselves, which could run the command twice.
+    const error = `-ERR ${result.reason}: the command may or may not have been applied\r\n`
+    queue.complete(turns, pipelines.map(({ requests }) => requests.map(() => error)))
+    if (result.isOutage) queue.reject(notRunError(result.reason))
+    return 0
+  }
+
+  async #loadScripts(queue: FairQueue): Promise<void> {
+    while (this.#scriptLoads.length > 0) {
+      const loads = this.#scriptLoads
+      const result = await this.#send(loads)
+      if (result.kind === 'failure') return queue.reject(notRunError(result.reason))
+      // Another failover replaces the list.
+      if (loads === this.#scriptLoads) this.#scriptLoads = loads.filter((_, index) => !result.replies[index]?.length)
+    }
+  }
+
+  /** Serves reads without creating the keyspace's topic, if it does not exist and no ACLs must be checked. */
+  async #readUnused(pipelines: readonly Pipeline[]): Promise<BatchResult | null> {
+    const port = this.#port
+    const hasAuthorizer = port.authorize(ANONYMOUS_REQUEST, []) !== undefined
+    const result = !hasAuthorizer && (await port.isUnused()) ? readEmptyKeyspace(pipelines, port.environment!.wallMs()) : null
+    this.#mayBeUnused = result !== null
+    return result
+  }
+
+  async #send(pipelines: readonly Pipeline[]): Promise<BatchResult | Failure> {
+    const port = this.#port
+    const environment = port.environment!
+    const deadlineMs = environment.monotonicMs() + HOLD_MS
+    const sequence = ++this.#sequence
+    const leaderId = this.#scripts.isEmpty ? null : this.#leaderId
+    for (;;) {
+      const batch: Batch = { kind: 'batch', sender: this.#sender, sequence, followsFailure: this.#followsFailure, leaderId, pipelines }
+      const attempt = port.submit(MACHINE_KEY, batch)
+      const result = await (port.isLeaderFor(MACHINE_KEY) ? attempt : withTimeout(environment, ATTEMPT_MS, attempt, TIMED_OUT))
+      this.#followsFailure = isRejected(result)
+      if (isRejected(result)) {
+        if (result.rejected === 'truncated' || environment.monotonicMs() >= deadlineMs)
+          return { kind: 'failure', reason: REJECTIONS[result.rejected], isOutage: true }
+        await sleep(environment, RETRY_MS)
+        continue
+      }
+      if (result.kind !== 'batch') return { kind: 'failure', reason: "the reply of the keyspace's leader was lost", isOutage: false }
+      if (result.leaderId !== this.#leaderId) this.#scriptLoads = this.#scripts.loads()
+      else if (result.replies.every(({ length }) => length === 0)) await sleep(environment, NO_PROGRESS_MS)
+      this.#leaderId = result.leaderId
+      return result
+    }
+  }
+}
+
+function notRunError(reason: string): string {
+  return `-ERR ${reason}: the command was not run\r\n`
+}

@@ -1,0 +1,77 @@
+import { sumBy } from '../../../base/collections.ts'
+import type { Principal } from '../../../security/model/access-control.ts'
+import type { ByteString } from '../reply.ts'
+import { callerOf } from '../state/caller.ts'
+import type { Args, Request, WatchToken } from '../state/keyspace-command.ts'
+import { type FairQueue, type Identity, Lane, type Respond } from './fair-queue.ts'
+
+/** Approximates the memory and the forwarding cost of an argument or a scope rule, besides its characters. */
+const ITEM_BYTES = 24
+
+/** One client connection's access to the keyspace. Requests run, and get their replies, in order. */
+export class RouterConnection {
+  readonly #queue: FairQueue
+  readonly #uniqueId: () => string
+  readonly #lane = new Lane()
+  #principal: Principal | null = null
+  #identity: Identity | null = null
+  #watch: WatchToken | null = null
+
+  constructor(queue: FairQueue, uniqueId: () => string) {
+    this.#queue = queue
+    this.#uniqueId = uniqueId
+  }
+
+  /** Sets the user and the protocol of the requests that follow. Required before the first request. */
+  identify(principal: Principal, clientHost: string, isResp3: boolean): void {
+    if (principal === this.#principal && isResp3 === this.#identity!.isResp3) return
+    const caller = callerOf(principal, clientHost)
+    const bytes = sumBy(caller.scope ?? [], ({ name }) => name.length + ITEM_BYTES)
+    this.#principal = principal
+    this.#identity = { caller, isResp3, bytes }
+  }
+
+  command(args: Args, respond: Respond): void {
+    this.#add(args, bytesOf(args), respond)
+  }
+
+  /** Runs commands atomically, unless a watched key has changed. Ends the watch. */
+  exec(commands: readonly Args[], respond: Respond): void {
+    const watch = this.#watch
+    this.#watch = null
+    this.#add({ kind: 'exec', commands, watch }, sumBy(commands, bytesOf), respond)
+  }
+
+  /** Watches keys. If the reply is an error, the next `exec` may be aborted. */
+  watch(keys: readonly ByteString[], respond: Respond): void {
+    this.#watch = { id: this.#watch?.id ?? this.#uniqueId(), count: (this.#watch?.count ?? 0) + 1 }
+    this.#add({ kind: 'watch', keys, watch: this.#watch }, bytesOf(keys), respond)
+  }
+
+  unwatch(): void {
+    const watch = this.#watch
+    this.#watch = null
+    if (watch !== null) this.#add({ kind: 'unwatch', watch }, ITEM_BYTES, () => {})
+  }
+
+  /** Holds back the queued requests while the client does not read its replies. */
+  setPaused(isPaused: boolean): void {
+    this.#queue.setPaused(this.#lane, isPaused)
+  }
+
+  /** Ends the watch. Queued requests still run, within a limit, because a client need not wait for replies. */
+  close(): void {
+    this.unwatch()
+    this.#queue.close(this.#lane)
+  }
+
+  #add(request: Request, bytes: number, respond: Respond): void {
+    this.#queue.add(this.#lane, { identity: this.#identity!, request, bytes, respond })
+  }
+}
+
+function bytesOf(args: readonly ByteString[]): number {
+  let bytes = 0
+  for (const arg of args) bytes += arg.length + ITEM_BYTES
+  return bytes
+}

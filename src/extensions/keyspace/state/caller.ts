@@ -1,0 +1,35 @@
+import type { Principal, ScopeRule } from '../../../security/model/access-control.ts'
+import type { Owner } from '../../../security/model/owner.ts'
+import type { Permission, PermissionCheck } from '../../../security/model/permissions.ts'
+import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
+
+const RESOURCE_TYPES: readonly string[] = ['key', 'channel', 'cluster']
+
+/** Returns a client's identity as plain data, which can be forwarded to the leader. */
+export function callerOf({ name, scope }: Principal, clientHost: string): Owner {
+  const rules = scope?.rules?.filter(({ type }) => RESOURCE_TYPES.includes(type))
+  return rules === undefined ? { name, clientHost } : { name, clientHost, scope: rules }
+}
+
+/**
+ * Returns a check of the caller's current permissions. Names are text, not `ByteString`. An API key's scope is
+ * checked here, because `denialOf` ignores it if authorization is disabled.
+ */
+export function accessCheck(caller: Owner, { denialOf }: Pick<ServiceContext, 'denialOf'>): PermissionCheck {
+  const { scope, name: userName, clientHost } = caller
+  const user = { name: userName, clientHost }
+  return (operation, type, name) => {
+    const permission = { operation, type, name }
+    if (scope !== undefined && !scope.some((rule) => grants(rule, permission))) return false
+    return denialOf(user, permission, toList) === null
+  }
+}
+
+function grants(rule: ScopeRule, { operation, type, name }: Permission): boolean {
+  if (rule.type !== type || (rule.operation !== operation && rule.operation !== 'all')) return false
+  return rule.pattern === 'prefixed' ? name.startsWith(rule.name) : rule.name === name || rule.name === '*'
+}
+
+function toList(permission: Permission): readonly Permission[] {
+  return [permission]
+}

@@ -1,0 +1,32 @@
+import type { DecisionContext } from '../../../state-machine/state-machine.ts'
+
+type Clocks = Pick<DecisionContext, 'wallMs' | 'monotonicMs'>
+
+/** A smaller change of the wall clock's offset is jitter. Following it would make EXPIRETIME unstable. */
+const STEP_MS_MIN = 50
+
+/**
+ * The time against which keys expire. It starts at the last logged value and advances with the leader's
+ * monotonic clock. It never runs faster than real time, so neither a failover nor a clock step expires a key
+ * early.
+ */
+export class KeyspaceClock {
+  nowMs: number
+  /** Added to `nowMs` to get the Unix time in ms. */
+  wallOffsetMs: number
+  readonly #startMs: number
+  readonly #startMonotonicMs: number
+
+  constructor(loggedMs: number, { wallMs, monotonicMs }: Clocks) {
+    this.nowMs = loggedMs
+    this.wallOffsetMs = Math.floor(wallMs) - loggedMs
+    this.#startMs = loggedMs
+    this.#startMonotonicMs = monotonicMs
+  }
+
+  advance({ wallMs, monotonicMs }: Clocks): void {
+    this.nowMs = this.#startMs + Math.floor(monotonicMs - this.#startMonotonicMs)
+    const offsetMs = Math.floor(wallMs) - this.nowMs
+    if (Math.abs(offsetMs - this.wallOffsetMs) >= STEP_MS_MIN) this.wallOffsetMs = offsetMs
+  }
+}

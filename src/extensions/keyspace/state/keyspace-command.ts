@@ -1,0 +1,83 @@
+import type { Owner } from '../../../security/model/owner.ts'
+import type { ServicePort } from '../../../state-machine/service/define-service.ts'
+import type { ByteString, Reply } from '../reply.ts'
+
+/** A Redis command's name, followed by its arguments. */
+export type Args = ByteString[]
+
+/**
+ * The WATCH commands that a connection has sent since its last EXEC or UNWATCH. `id` is unique in the cluster.
+ * The leader compares `count` with its own, to detect a WATCH that an earlier leader received.
+ */
+export interface WatchToken {
+  readonly id: string
+  readonly count: number
+}
+
+/** A unit of work that runs atomically and has one reply. */
+export type Request =
+  | Args
+  | { readonly kind: 'exec'; readonly commands: readonly Args[]; readonly watch: WatchToken | null }
+  | { readonly kind: 'watch'; readonly keys: readonly ByteString[]; readonly watch: WatchToken }
+  | { readonly kind: 'unwatch'; readonly watch: WatchToken }
+
+/** Consecutive requests of one connection. */
+export interface Pipeline {
+  readonly caller: Owner
+  readonly isResp3: boolean
+  readonly requests: readonly Request[]
+}
+
+/** The requests that one broker submits together. A broker has one batch in flight. */
+export interface Batch {
+  readonly kind: 'batch'
+  /** Identifies the process that sent the batch. */
+  readonly sender: string
+  /** Increases with each batch of a sender. A retry keeps its number. */
+  readonly sequence: number
+  /** True if an earlier attempt may still arrive. The leader then logs `sequence` even if nothing changes. */
+  readonly followsFailure: boolean
+  /** If set, any other leader runs nothing, so that the sender can load its scripts first. */
+  readonly leaderId: string | null
+  readonly pipelines: readonly Pipeline[]
+}
+
+/** The outcome of a batch. A request without a reply did not run, and the sender submits it again. */
+export interface BatchResult {
+  readonly kind: 'batch'
+  /** Identifies the state machine instance. It changes with each failover. */
+  readonly leaderId: string
+  /** For each pipeline, the RESP-encoded replies of its first requests. Trailing pipelines may be absent. */
+  readonly replies: readonly (readonly ByteString[])[]
+  /** For each entry of `replies`, the estimated CPU time in microseconds. */
+  readonly work: readonly number[]
+}
+
+export type KeyspaceCommand =
+  | Batch
+  /** Runs commands atomically for an HTTP route. They must not be scripts. */
+  | { readonly kind: 'call'; readonly caller: Owner; readonly commands: readonly Args[] }
+  | { readonly kind: 'tick' }
+
+export type KeyspaceQuery = never
+
+export type KeyspaceReply =
+  | BatchResult
+  /** The batch has run before, and its replies were too large to store. */
+  | { readonly kind: 'replies-lost' }
+  /** One reply per command, or a single error if a limit was exceeded. */
+  | { readonly kind: 'call'; readonly replies: readonly Reply[] }
+
+export type KeyspacePort = ServicePort<KeyspaceCommand, KeyspaceReply, KeyspaceQuery>
+
+/** The partition key for `KeyspacePort`. The keyspace has one partition. */
+export const MACHINE_KEY = ''
+
+/** The level of `millrace.version` from which every broker can lead the keyspace (ADR 26). */
+export const KEYSPACE_LEVEL = 3
+
+/** Returns the Redis commands that a request runs. */
+export function commandsOf(request: Request): readonly Args[] {
+  if (Array.isArray(request)) return [request]
+  return request.kind === 'exec' ? request.commands : []
+}
