@@ -79,7 +79,7 @@ async function openResp(port: number): Promise<Add> {
     if (!/^:\d+\r\n$/.test(prefix)) throw new Error(prefix)
     return prefix.length
   })
-  return () => send('*2\r\n$4\r\nINCR\r\n$10\r\nbench:hits\r\n')
+  return () => send('*2\r\n$12\r\nCOUNTER.INCR\r\n$10\r\nbench:hits\r\n')
 }
 
 async function openNats(port: number, index: number): Promise<Add> {

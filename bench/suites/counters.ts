@@ -170,7 +170,7 @@ async function measureIncrements(plan: Plan, servers: Servers, samples: Samples)
   }
 }
 
-/** Measures INCR with redis-benchmark. */
+/** Measures COUNTER.INCR, or INCR on Redis, with redis-benchmark. */
 async function benchmarkIncr(
   subject: string,
   port: number,
@@ -179,10 +179,11 @@ async function benchmarkIncr(
   samples: Samples,
 ): Promise<void> {
   const load = ['-c', String(CONNECTIONS), '-n', String(commands), '-P', String(pipelined)]
-  const args = ['-p', String(port), ...load, '-t', 'incr', '--csv']
+  const command = subject === 'ours' ? 'COUNTER.INCR' : 'INCR'
+  const args = ['-p', String(port), ...load, '--csv', command, 'counter:hits']
   const { stdout } = await run('redis-benchmark', args, { timeoutMs: TIMEOUT_MS })
   // Columns: name, commands per second, then mean, min, p50, p95, p99 and max latency in ms.
-  const line = /^"INCR",(.*)$/m.exec(stdout)
+  const line = /INCR counter:hits",(.*)$/m.exec(stdout)
   if (line === null) throw new Error(`unexpected redis-benchmark output: ${stdout}`)
   const figures = line[1]!.split(',').map((text) => Number(text.slice(1, -1)))
   samples.add(subject, `INCR ${pipelined}`, figures[0]!)
@@ -323,7 +324,7 @@ function natsSection(samples: Samples, notes: readonly string[]): Section {
       },
     ],
     notes: [
-      'One counter. No pipelining: the same program sends INCR to Millrace and `Nats-Incr` to NATS. Pipelined: Millrace counts topic ' +
+      'One counter. No pipelining: the same program sends COUNTER.INCR to Millrace and `Nats-Incr` to NATS. Pipelined: Millrace counts topic ' +
         `records, and NATS has ${NATS_IN_FLIGHT} messages in flight, each synced separately. By default, NATS syncs every two minutes.`,
       ...notes,
     ],

@@ -23,15 +23,15 @@ const WORDS = [
   'MULTI',
   'EXEC',
   'QUIT',
-  'GET',
-  'INCR',
-  'DECRBY',
-  'mget',
-  'EXISTS',
-  'DEL',
-  'EXPIRE',
-  'ttl',
-  'PERSIST',
+  'COUNTER.GET',
+  'COUNTER.INCR',
+  'COUNTER.DECRBY',
+  'COUNTER.mget',
+  'COUNTER.EXISTS',
+  'COUNTER.DEL',
+  'COUNTER.EXPIRE',
+  'COUNTER.ttl',
+  'COUNTER.PERSIST',
   'web:home',
   '__proto__:',
   'HTTP/1.1',
@@ -130,7 +130,7 @@ export class RespTarget implements FuzzTarget {
     invariant(/^(?:$|[-+:$*%_])/.test(received), 'the response must be RESP')
     const healthyResponse = await send(port, [Buffer.from('CL.THROTTLE me 0 1 1 0\r\n')], true, ':0\r\n')
     invariant(healthyResponse.startsWith('*5\r\n:'), 'the broker must still serve other clients')
-    const counted = await send(port, [Buffer.from('INCR fuzz:own\r\n')], true, '\r\n')
+    const counted = await send(port, [Buffer.from('COUNTER.INCR fuzz:own\r\n')], true, '\r\n')
     invariant(counted === `:${++this.#count}\r\n`, `a counter is ${counted} after ${this.#count} additions`)
     return received === '' ? 'no response' : received.includes('Protocol error') ? 'refused' : 'answered'
   }

@@ -154,7 +154,7 @@ describe('Redis clients', () => {
       const environment = { REDISCLI_AUTH: password }
       const { stdout, stderr } = await runUnchecked(
         redisCli.command ?? 'redis-cli',
-        [...args, 'INCR', uniqueName('visits')],
+        [...args, 'COUNTER.INCR', uniqueName('visits')],
         { environment },
       )
       return `${stdout}${stderr}`
@@ -176,13 +176,13 @@ describe('Redis clients', () => {
         retryStrategy: () => null,
       }).on('error', () => {})
     const admin = connect('admin', passwordOf('admin'))
-    expect(await admin.incr(uniqueName('visits'))).toBe(1)
+    expect(await admin.call('COUNTER.COUNTER.INCR', uniqueName('visits'))).toBe(1)
     admin.disconnect()
     const bob = connect('bob', passwordOf('bob'))
-    await expect(bob.incr(uniqueName('visits'))).rejects.toThrow('NOPERM')
+    await expect(bob.call('COUNTER.COUNTER.INCR', uniqueName('visits'))).rejects.toThrow('NOPERM')
     bob.disconnect()
     const wrong = connect('admin', 'wrong')
-    await expect(wrong.incr(uniqueName('visits'))).rejects.toThrow('WRONGPASS')
+    await expect(wrong.call('COUNTER.COUNTER.INCR', uniqueName('visits'))).rejects.toThrow('WRONGPASS')
     wrong.disconnect()
   })
 })

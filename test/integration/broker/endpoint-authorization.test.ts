@@ -120,10 +120,10 @@ it('Kafka users and ACLs apply to Redis clients', async () => {
     retryStrategy: () => null,
   })
   try {
-    await expect(redis.incr('web:home')).rejects.toThrow('NOPERM')
+    await expect(redis.call('COUNTER.INCR', 'web:home')).rejects.toThrow('NOPERM')
     await allow('write', 'counter', 'web')
-    expect(await redis.incr('web:home')).toBe(1)
-    await expect(redis.del('web:home')).rejects.toThrow('NOPERM')
+    expect(await redis.call('COUNTER.INCR', 'web:home')).toBe(1)
+    await expect(redis.call('COUNTER.DEL', 'web:home')).rejects.toThrow('NOPERM')
   } finally {
     redis.disconnect()
   }

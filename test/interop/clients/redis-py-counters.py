@@ -12,18 +12,18 @@ def emit(reply):
     print(json.dumps(reply), flush=True)
 
 
-emit(client.incr("py:visits"))
-emit(client.incrby("py:visits", 41))
-emit(client.decr("py:visits", 2))
-emit(client.mget("py:visits", "py:nobody"))
+emit(client.execute_command("COUNTER.INCR", "py:visits"))
+emit(client.execute_command("COUNTER.INCRBY", "py:visits", 41))
+emit(client.execute_command("COUNTER.DECRBY", "py:visits", 2))
+emit(client.execute_command("COUNTER.MGET", "py:visits", "py:nobody"))
 pipeline = client.pipeline(transaction=False)
 for _ in range(100):
-    pipeline.incr("py:many")
+    pipeline.execute_command("COUNTER.INCR", "py:many")
 emit(pipeline.execute() == list(range(1, 101)))
-client.incrby("py:large", 2**63 - 1)
-emit(client.get("py:large"))
+client.execute_command("COUNTER.INCRBY", "py:large", 2**63 - 1)
+emit(client.execute_command("COUNTER.GET", "py:large"))
 try:
-    client.incr("py:large")
+    client.execute_command("COUNTER.INCR", "py:large")
 except redis.ResponseError as error:
     emit(str(error))
-emit(client.delete("py:visits", "py:many", "py:nobody"))
+emit(client.execute_command("COUNTER.DEL", "py:visits", "py:many", "py:nobody"))

@@ -63,7 +63,8 @@ async function loadsOf({ ports, kafkaPort }: SecuredBroker): Promise<Loads> {
   return {
     'limit checks over HTTP': () =>
       inParallel(20, () => send('POST', `/v1/limit-checks?domain=${USER}`, { name: 'api', key: 'k' })),
-    'INCR over Redis': () => inParallel(50, (connection) => redis(connection, `INCR ${USER}:${connection}`)),
+    'COUNTER.INCR over Redis': () =>
+      inParallel(50, (connection) => redis(connection, `COUNTER.INCR ${USER}:${connection}`)),
     'locks over HTTP': () =>
       inParallel(5, async (connection) => {
         const path = `/v1/locks/${USER}-${connection}`

@@ -36,7 +36,7 @@ async function probesOf(ports: Ports): Promise<Readonly<Record<string, Probe>>> 
       (await lock('PUT', `/v1/locks/${USER}-${++lockCount}`, { ttl_ms: 1_000 }))[0] < 300,
     'http produce': http('POST', `/v1/topics/${USER}/records`, { value: 'v' }),
     'http consume': http('GET', `/v1/topics/${USER}/records?limit=1`),
-    'redis counter': () => redis(`INCR ${USER}:c`),
+    'redis counter': () => redis(`COUNTER.INCR ${USER}:c`),
     'grpc limit check': () => checkByGrpc(session, USER),
   }
 }

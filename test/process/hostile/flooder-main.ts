@@ -76,7 +76,7 @@ const LOADS: Readonly<Record<string, (load: string) => void>> = {
   'http webhooks': http('GET', '/v1/webhooks'),
   'http produce': http('POST', `/v1/topics/${user}/records`, { value: 'x'.repeat(100_000) }, 2),
   'http consume': http('GET', `/v1/topics/${user}/records`, undefined, 1),
-  'redis counters': redis(`INCR ${user}:c`, '\n'),
+  'redis counters': redis(`COUNTER.INCR ${user}:c`, '\n'),
   'redis pings': redis('PING', '\n'),
   'grpc limit checks': grpc,
 }

@@ -20,26 +20,26 @@ afterAll(async () => {
 })
 
 it('does not create a counter or the internal topic on reads', async () => {
-  expect(await redis.get('web:home')).toBeNull()
-  expect(await redis.mget('web:home', 'about')).toEqual([null, null])
-  expect(await redis.exists('web:home')).toBe('0')
+  expect(await redis.call('COUNTER.GET', 'web:home')).toBeNull()
+  expect(await redis.call('COUNTER.MGET', 'web:home', 'about')).toEqual([null, null])
+  expect(await redis.call('COUNTER.EXISTS', 'web:home')).toBe('0')
   expect(await service.port.isUnused()).toBe(true)
 })
 
 it('responds to counter commands as Redis does', async () => {
-  expect(await redis.incr('visits')).toBe('1')
-  expect(await redis.incrby('visits', 41)).toBe('42')
-  expect(await redis.decr('visits')).toBe('41')
-  expect(await redis.decrby('visits', -1)).toBe('42')
-  expect(await redis.get('visits')).toBe('42')
-  expect(await redis.mget('visits', 'other')).toEqual(['42', null])
-  expect(await redis.exists('visits', 'other', 'visits')).toBe('2')
-  expect(await redis.del('visits', 'other')).toBe('1')
-  expect(await redis.get('visits')).toBeNull()
+  expect(await redis.call('COUNTER.INCR', 'visits')).toBe('1')
+  expect(await redis.call('COUNTER.INCRBY', 'visits', 41)).toBe('42')
+  expect(await redis.call('COUNTER.DECR', 'visits')).toBe('41')
+  expect(await redis.call('COUNTER.DECRBY', 'visits', -1)).toBe('42')
+  expect(await redis.call('COUNTER.GET', 'visits')).toBe('42')
+  expect(await redis.call('COUNTER.MGET', 'visits', 'other')).toEqual(['42', null])
+  expect(await redis.call('COUNTER.EXISTS', 'visits', 'other', 'visits')).toBe('2')
+  expect(await redis.call('COUNTER.DEL', 'visits', 'other')).toBe('1')
+  expect(await redis.call('COUNTER.GET', 'visits')).toBeNull()
 })
 
 it('parses a key as namespace:name, or as a name in the default namespace', async () => {
-  for (const key of ['stock:pears', 'stock:http://x', 'plain']) await redis.incr(key)
+  for (const key of ['stock:pears', 'stock:http://x', 'plain']) await redis.call('COUNTER.INCR', key)
   const counterAt = async (path: string) => (await fetch(`${broker.httpUrl}/v1/counters/${path}`)).json()
   expect(await counterAt('stock/pears')).toEqual({ name: 'pears', value: '1' })
   expect(await counterAt('stock/http%3A%2F%2Fx')).toEqual({ name: 'http://x', value: '1' })
@@ -48,23 +48,25 @@ it('parses a key as namespace:name, or as a name in the default namespace', asyn
 
 describe('integer arguments', () => {
   it('supports 64 bits and returns the Redis error on overflow', async () => {
-    expect(await redis.incrby('large', MAX)).toBe(MAX)
-    expect(await redis.get('large')).toBe(MAX)
-    await expect(redis.incr('large')).rejects.toThrow('ERR increment or decrement would overflow')
-    await expect(redis.decrby('large', '-9223372036854775808')).rejects.toThrow(
+    expect(await redis.call('COUNTER.INCRBY', 'large', MAX)).toBe(MAX)
+    expect(await redis.call('COUNTER.GET', 'large')).toBe(MAX)
+    await expect(redis.call('COUNTER.INCR', 'large')).rejects.toThrow(
+      'ERR increment or decrement would overflow',
+    )
+    await expect(redis.call('COUNTER.DECRBY', 'large', '-9223372036854775808')).rejects.toThrow(
       'ERR decrement would overflow',
     )
-    expect(await redis.decrby('large', MAX)).toBe('0')
-    expect(await redis.incrby('large', '-9223372036854775808')).toBe('-9223372036854775808')
+    expect(await redis.call('COUNTER.DECRBY', 'large', MAX)).toBe('0')
+    expect(await redis.call('COUNTER.INCRBY', 'large', '-9223372036854775808')).toBe('-9223372036854775808')
   })
 
   it.each(['x', '', '1.5', '+1', '01', '9223372036854775808', ' 1'])(
     'rejects the invalid integer %j',
     async (amount) => {
       const message = 'ERR value is not an integer or out of range'
-      await expect(redis.incrby('none', amount)).rejects.toThrow(message)
-      await expect(redis.decrby('none', amount)).rejects.toThrow(message)
-      expect(await redis.exists('none')).toBe('0')
+      await expect(redis.call('COUNTER.INCRBY', 'none', amount)).rejects.toThrow(message)
+      await expect(redis.call('COUNTER.DECRBY', 'none', amount)).rejects.toThrow(message)
+      expect(await redis.call('COUNTER.EXISTS', 'none')).toBe('0')
     },
   )
 })
@@ -72,15 +74,24 @@ describe('integer arguments', () => {
 it.each([':', 'web:', 'a b:c', 'k'.repeat(201), Buffer.of(0xff)])(
   'rejects an invalid counter key: %s',
   async (key) => {
-    await expect(redis.incr(key)).rejects.toThrow('ERR invalid counter key (expected namespace:name or name)')
-    await expect(redis.mget('visits', key)).rejects.toThrow('ERR invalid counter key')
-    await expect(redis.del('visits', key)).rejects.toThrow('ERR invalid counter key')
+    await expect(redis.call('COUNTER.INCR', key)).rejects.toThrow(
+      'ERR invalid counter key (expected namespace:name or name)',
+    )
+    await expect(redis.call('COUNTER.MGET', 'visits', key)).rejects.toThrow('ERR invalid counter key')
+    await expect(redis.call('COUNTER.DEL', 'visits', key)).rejects.toThrow('ERR invalid counter key')
   },
 )
 
 it('executes pipelined reads and writes in order', async () => {
   const pipeline = redis.pipeline()
-  pipeline.incr('order').get('order').incrby('order', 5).get('order').del('order').get('order').incr('order')
+  pipeline
+    .call('COUNTER.INCR', 'order')
+    .call('COUNTER.GET', 'order')
+    .call('COUNTER.INCRBY', 'order', 5)
+    .call('COUNTER.GET', 'order')
+    .call('COUNTER.DEL', 'order')
+    .call('COUNTER.GET', 'order')
+    .call('COUNTER.INCR', 'order')
   const responses = (await pipeline.exec())!.map(([, response]) => response)
   expect(responses).toEqual(['1', '1', '6', '6', '1', null, '1'])
 })
@@ -92,7 +103,7 @@ it('returns a distinct value for each concurrent increment', async () => {
       const received: string[] = []
       for (let round = 0; round < 10; round++) {
         const pipeline = client.pipeline()
-        for (let count = 0; count < 50; count++) pipeline.incr('many')
+        for (let count = 0; count < 50; count++) pipeline.call('COUNTER.INCR', 'many')
         for (const [, value] of (await pipeline.exec())!) received.push(value as string)
       }
       return received

@@ -18,7 +18,7 @@ const WRITE_FIRST_KEY = keyPermissions('write', 0, 1)
 const DECREMENT_OVERFLOW_ERROR = respError('ERR decrement would overflow')
 
 /**
- * Returns the Redis integer, expiration and HyperLogLog commands, implemented on counters; see
+ * Returns the `COUNTER.*` commands. Each replies like the Redis command that it is named after; see
  * docs/guides/redis-clients.md.
  */
 export function counterCommands(port: CounterPort): readonly RespCommand[] {
@@ -39,35 +39,35 @@ export function counterCommands(port: CounterPort): readonly RespCommand[] {
     },
   })
   return [
-    incrementCommand('INCR', 'key', 'Increments a counter by 1', () => 1),
-    incrementCommand('INCRBY', 'key increment', 'Increments a counter by a number', parseAmount),
-    incrementCommand('DECR', 'key', 'Decrements a counter by 1', () => -1),
-    incrementCommand('DECRBY', 'key decrement', 'Decrements a counter by a number', (call) =>
+    incrementCommand('COUNTER.INCR', 'key', 'Increments a counter by 1', () => 1),
+    incrementCommand('COUNTER.INCRBY', 'key increment', 'Increments a counter by a number', parseAmount),
+    incrementCommand('COUNTER.DECR', 'key', 'Decrements a counter by 1', () => -1),
+    incrementCommand('COUNTER.DECRBY', 'key decrement', 'Decrements a counter by a number', (call) =>
       negate(parseAmount(call)),
     ),
     {
-      name: 'GET',
+      name: 'COUNTER.GET',
       usage: 'key',
       summary: 'Returns the value of a counter',
       requires: READ_ALL_KEYS,
       handle: (call) => counters.submit(call, (name) => ({ kind: 'get', name }), String),
     },
     {
-      name: 'MGET',
+      name: 'COUNTER.MGET',
       usage: 'key ...',
       summary: 'Returns the values of one or more counters',
       requires: READ_ALL_KEYS,
       handle: (call) => counters.submitForEachKey(call, (name) => ({ kind: 'get', name }), String),
     },
     {
-      name: 'EXISTS',
+      name: 'COUNTER.EXISTS',
       usage: 'key ...',
       summary: 'Returns how many of the given counters exist',
       requires: READ_ALL_KEYS,
       handle: (call) => counters.count(call, 'get'),
     },
     {
-      name: 'DEL',
+      name: 'COUNTER.DEL',
       usage: 'key ...',
       summary: 'Deletes counters and returns the number deleted',
       requires: keyPermissions('delete'),

@@ -5,19 +5,16 @@ import { NOT_AN_INTEGER_ERROR, type RespCounters } from './resp-counters.ts'
 /** The largest duration that EXPIRE accepts: about 30,000 years. */
 const EXPIRE_SECONDS_MAX = 1e12
 const DELETE_FIRST_KEY = keyPermissions('delete', 0, 1)
-const INVALID_EXPIRE_TIME_ERROR = respError("ERR invalid expire time in 'expire' command")
+const INVALID_EXPIRE_TIME_ERROR = respError("ERR invalid expire time in 'counter.expire' command")
 /** The reply of the Redis TTL command for a key that never expires. */
 const TTL_NO_EXPIRATION = -1
 const TTL_NOT_FOUND = -2
 
-/**
- * Returns the Redis commands EXPIRE, PERSIST and TTL, implemented on counters; see
- * docs/guides/redis-clients.md.
- */
+/** Returns COUNTER.EXPIRE, COUNTER.PERSIST and COUNTER.TTL. */
 export function expirationCommands(counters: RespCounters): readonly RespCommand[] {
   return [
     {
-      name: 'EXPIRE',
+      name: 'COUNTER.EXPIRE',
       usage: 'key seconds',
       summary:
         'Sets the expiration time of a counter in seconds; returns 1, or 0 if the counter does not exist',
@@ -31,14 +28,14 @@ export function expirationCommands(counters: RespCounters): readonly RespCommand
         }),
     },
     {
-      name: 'PERSIST',
+      name: 'COUNTER.PERSIST',
       usage: 'key',
       summary: 'Removes the expiration time of a counter; returns 1 if it had one, otherwise 0',
       requires: DELETE_FIRST_KEY,
       handle: (call) => counters.change(call, (name) => [{ kind: 'persist', name }]),
     },
     {
-      name: 'TTL',
+      name: 'COUNTER.TTL',
       usage: 'key',
       summary: `Returns the seconds until a counter expires, ${TTL_NO_EXPIRATION} if it has no expiration, or ${TTL_NOT_FOUND} if it does not exist`,
       requires: keyPermissions('read'),

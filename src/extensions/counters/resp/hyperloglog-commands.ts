@@ -8,14 +8,11 @@ import type { RespCounters } from './resp-counters.ts'
 
 const WRITE_FIRST_KEY = keyPermissions('write', 0, 1)
 
-/**
- * Returns the Redis commands PFADD, PFCOUNT and PFMERGE, implemented on the distinct-count sketches of
- * counters; see docs/guides/redis-clients.md.
- */
+/** Returns the `COUNTER.PF*` commands, which use the distinct-count sketches of counters. */
 export function hyperLogLogCommands(counters: RespCounters, merger: SketchMerger): readonly RespCommand[] {
   return [
     {
-      name: 'PFADD',
+      name: 'COUNTER.PFADD',
       usage: 'key element ...',
       summary:
         "Adds elements to a counter's distinct count (HyperLogLog); returns 1 if the estimate changed, otherwise 0",
@@ -23,7 +20,7 @@ export function hyperLogLogCommands(counters: RespCounters, merger: SketchMerger
       handle: (call) => counters.change(call, (name) => elementUpdates(call, name)),
     },
     {
-      name: 'PFCOUNT',
+      name: 'COUNTER.PFCOUNT',
       usage: 'key ...',
       summary: 'Returns the approximate number of distinct elements in the union of the given counters',
       requires: keyPermissions('read'),
@@ -33,7 +30,7 @@ export function hyperLogLogCommands(counters: RespCounters, merger: SketchMerger
       },
     },
     {
-      name: 'PFMERGE',
+      name: 'COUNTER.PFMERGE',
       usage: 'key key ...',
       summary:
         'Merges the distinct elements of the other listed counters into the distinct count (HyperLogLog) of the first',
