@@ -1,0 +1,18 @@
+import type { ByteString } from '../reply.ts'
+
+/** Below this length, a loop is faster than a call into Node.js. */
+const NATIVE_WRITE_LENGTH_MIN = 24
+/** V8 copies shorter substrings and concatenations. */
+const SHARED_LENGTH_MIN = 13
+
+/** Copies `text` into `buffer`, which must have space for it. */
+export function writeByteString(buffer: Buffer, position: number, text: ByteString): void {
+  const { length } = text
+  if (length >= NATIVE_WRITE_LENGTH_MIN) buffer.write(text, position, length, 'latin1')
+  else for (let index = 0; index < length; index++) buffer[position + index] = text.charCodeAt(index)
+}
+
+/** Copies a string for long-term storage. In V8, a substring keeps its whole parent string in memory. */
+export function unsharedCopy(text: ByteString): ByteString {
+  return text.length < SHARED_LENGTH_MIN ? text : Buffer.from(text, 'latin1').toString('latin1')
+}

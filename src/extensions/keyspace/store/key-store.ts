@@ -1,0 +1,473 @@
+import { assert } from '../../../base/assert.ts'
+import type { HashSecret } from '../../../base/rate/key-hash.ts'
+import { MemoryPool, NO_USER } from '../../../state-machine/service/memory-account.ts'
+import { type ByteString, LimitError } from '../reply.ts'
+import { EntryTable, type ScanPage } from './entry-table.ts'
+import {
+  checkLimit,
+  ELEMENTS_MAX,
+  KEY_BYTES_MAX,
+  KEYS_MAX,
+  TRANSACTION_BYTES_MAX,
+  VALUE_BYTES_MAX,
+} from './limits.ts'
+import { type Entry, memoryBytesOf, NO_DEADLINE } from './record-slabs.ts'
+import { EventReader, EventWriter } from './store-event.ts'
+import {
+  type Collection,
+  Hash,
+  List,
+  NO_MEMBERS,
+  type ScoredMembers,
+  SortedSet,
+  type Value,
+} from './values.ts'
+
+export { NO_DEADLINE }
+
+/** Receives the committed changes of a store, including expiry. A replay does not call it. */
+interface ChangeListener {
+  onChange(key: ByteString): void
+  onFlush(existed: (key: ByteString) => boolean): void
+}
+
+/** Counts the work of a transaction, in units of about 1 µs. May throw a LimitError. */
+interface WorkMeter {
+  spend(work: number): void
+}
+
+/** An entry of the undo log. `target` is the changed key, or the table that a flush discarded. */
+interface Change {
+  readonly target: ByteString | EntryTable
+  readonly undo: () => void
+}
+
+const NO_SECRET: HashSecret = { low: 0, high: 0 }
+const CHECKPOINT_EVENT_BYTES = 4 * 1024
+const SCAN_KEYS_MAX = 1_000
+const SWEEP_PAGE_WORK = 4
+
+/**
+ * The keys of the Redis keyspace. Read and write between `begin` and `commit`. Any method, including
+ * `commit`, may throw a LimitError, after which you must call `rollback`.
+ *
+ * A method that changes a collection creates a missing key and deletes an empty one. The caller must first
+ * check the type of the key.
+ */
+export class KeyStore {
+  readonly #memory: MemoryPool
+  readonly #listener: ChangeListener | undefined
+  readonly #event = new EventWriter()
+  readonly #ownEvents = new WeakSet<Buffer>()
+  #table: EntryTable
+  #clockMs = 0
+  #expiredCount = 0
+  /** Set if a request saw a key expire. The clock is then logged even after a rollback. */
+  #mustLogClock = false
+  // The current transaction.
+  #user = NO_USER
+  #meter: WorkMeter | undefined
+  #changes: Change[] = []
+  #userBytesBefore = 0
+  #committedBytes = 0
+  #uncommittedExpiries = 0
+
+  constructor(memory = new MemoryPool(), listener?: ChangeListener) {
+    this.#memory = memory
+    this.#listener = listener
+    this.#table = new EntryTable(memory, NO_SECRET)
+  }
+
+  /** The latest time of a transaction, sweep or replayed event. It never decreases. */
+  get clockMs(): number {
+    return this.#clockMs
+  }
+
+  /** The number of keys. As in Redis, it includes expired keys that have not been deleted yet. */
+  get keyCount(): number {
+    return this.#table.keyCount
+  }
+
+  /** The number of keys that have a deadline. */
+  get expiringCount(): number {
+    return this.#table.expiringCount
+  }
+
+  /** The number of expired keys that this instance has deleted. */
+  get expiredCount(): number {
+    return this.#expiredCount
+  }
+
+  /** The size of the changes that `takeEvent` would return. */
+  get pendingBytes(): number {
+    return this.#event.length
+  }
+
+  /** Chooses the secret that prevents hash flooding, unless the log has one. Call it before the first event. */
+  seed(source: { uniqueId(): string }): void {
+    if (!this.#needsSecret) return
+    const bytes = Buffer.alloc(8, source.uniqueId(), 'base64url')
+    this.#table = new EntryTable(this.#memory, { low: bytes.readInt32BE(0), high: bytes.readInt32BE(4) })
+  }
+
+  /** Starts a transaction at the keyspace time `nowMs`. `user` is charged for the keys that it enlarges. */
+  begin(user: string, nowMs: number, meter?: WorkMeter): void {
+    assert(this.#changes.length === 0, 'the previous keyspace transaction is still open')
+    const account = this.#memory.users.get(user)
+    this.#user = account?.user ?? user
+    this.#userBytesBefore = account?.usedBytes ?? 0
+    this.#clockMs = Math.max(this.#clockMs, nowMs)
+    this.#meter = meter
+  }
+
+  /** Ends the transaction. Throws a LimitError if its net growth does not fit in the user's memory share. */
+  commit(): void {
+    const changes = this.#changes
+    if (changes.length > 0) this.#checkMemory()
+    this.#expiredCount += this.#uncommittedExpiries
+    this.#end()
+    for (const { target } of changes)
+      if (typeof target === 'string') this.#listener?.onChange(target)
+      else this.#listener?.onFlush((key) => target.get(key) !== undefined)
+  }
+
+  rollback(): void {
+    for (const { undo } of this.#changes.reverse()) undo()
+    this.#event.truncate(this.#committedBytes)
+    this.#end()
+  }
+
+  get(key: ByteString): Value | undefined {
+    return this.#find(key)?.value
+  }
+
+  has(key: ByteString): boolean {
+    return this.#find(key) !== undefined
+  }
+
+  /** Returns the last millisecond in which a key exists, NO_DEADLINE, or undefined if the key is missing. */
+  deadlineOf(key: ByteString): number | undefined {
+    return this.#find(key)?.deadlineMs
+  }
+
+  /**
+   * Returns about `count` keys, capped at about 1,000. An iteration starts and ends with cursor 0. It returns
+   * each key that exists throughout exactly once, even across a failover.
+   */
+  scan(cursor: number, count: number): ScanPage {
+    const page = this.#table.scan(cursor, Math.min(count, SCAN_KEYS_MAX))
+    for (const key of page.keys) this.#meter?.spend(workOf(key))
+    return { cursor: page.cursor, keys: page.keys.filter((key) => this.has(key)) }
+  }
+
+  /** Replaces a key of any type, including its deadline. */
+  setString(key: ByteString, value: ByteString, deadlineMs = NO_DEADLINE): void {
+    checkLimit('the string', value.length, 'bytes', VALUE_BYTES_MAX)
+    const previous = this.#find(key)
+    const keepsOwner =
+      previous !== undefined && memoryBytesOf(key, value) <= memoryBytesOf(key, previous.value)
+    this.#put(key, { value, deadlineMs, owner: keepsOwner ? previous.owner : this.#user })
+  }
+
+  /** Does nothing if the key is missing. */
+  setDeadline(key: ByteString, deadlineMs: number): void {
+    const entry = this.#find(key)
+    if (entry !== undefined) this.#setAttributes(key, { value: entry.value, deadlineMs, owner: entry.owner })
+  }
+
+  /** Returns whether the key existed. */
+  delete(key: ByteString): boolean {
+    if (!this.has(key)) return false
+    this.#remove(key)
+    return true
+  }
+
+  /** Moves a value and its deadline, and overwrites `to`. Does nothing if `from` is missing. */
+  rename(from: ByteString, to: ByteString): void {
+    const entry = this.#find(from)
+    if (entry === undefined || from === to) return
+    this.#remove(from)
+    this.#put(to, to.length > from.length ? { ...entry, owner: this.#user } : entry)
+  }
+
+  /** Deletes all keys, in time that does not depend on their number. */
+  flush(): void {
+    const previous = this.#table
+    if (previous.keyCount === 0) return
+    this.#table = previous.replaceWith(new EntryTable(this.#memory, previous.secret))
+    this.#event.flush()
+    this.#record(previous, 50, () => {
+      this.#table = this.#table.replaceWith(previous)
+    })
+  }
+
+  /** Sets a field of a hash. Returns whether the field is new. */
+  setField(key: ByteString, field: ByteString, value: ByteString): boolean {
+    const entry = this.#open(key, Hash)
+    const bytesBefore = entry.value.memoryBytes
+    const previous = entry.value.set(field, value)
+    this.#event.setFields(key, [[field, value]])
+    this.#finishEdit(key, entry, bytesBefore, 0, () => entry.value.set(field, previous))
+    return previous === undefined
+  }
+
+  /** Deletes a field of a hash. Returns whether the field existed. */
+  deleteField(key: ByteString, field: ByteString): boolean {
+    const entry = this.#findCollection(key, Hash)
+    if (entry?.value.get(field) === undefined) return false
+    const bytesBefore = entry.value.memoryBytes
+    const previous = entry.value.set(field, undefined)
+    this.#event.deleteField(key, field)
+    this.#finishEdit(key, entry, bytesBefore, 0, () => entry.value.set(field, previous))
+    return true
+  }
+
+  /** Replaces a range of a list, and returns the removed items. The range is clamped to the list. */
+  splice(
+    key: ByteString,
+    start: number,
+    deleteCount: number,
+    items: readonly ByteString[] = [],
+  ): ByteString[] {
+    const size = this.#findCollection(key, List)?.value.size ?? 0
+    const index = clamp(start, size)
+    const count = clamp(deleteCount, size - index)
+    const addedCount = items.length
+    if (count + addedCount === 0) return []
+    checkLimit('the collection', size - count + addedCount, 'elements', ELEMENTS_MAX)
+    const entry = this.#open(key, List)
+    const bytesBefore = entry.value.memoryBytes
+    this.#event.spliceList(key, index, count, items)
+    const removed = entry.value.splice(index, count, items)
+    const work = spliceWork(count + addedCount, size - index)
+    this.#finishEdit(key, entry, bytesBefore, work, () => entry.value.splice(index, addedCount, removed))
+    return removed.slice()
+  }
+
+  /** Adds a member to a sorted set or changes its score. Returns whether the member is new. */
+  setScore(key: ByteString, member: ByteString, score: number): boolean {
+    const entry = this.#open(key, SortedSet)
+    const set = entry.value
+    if (set.scoreOf(member) === score) return false
+    const bytesBefore = set.memoryBytes
+    const oldRank = set.rankOf(member)
+    const undoRemoval = oldRank === undefined ? null : this.#spliceSortedSet(key, set, oldRank, 1, NO_MEMBERS)
+    const rank = set.countBefore(member, score)
+    const undoInsertion = this.#spliceSortedSet(key, set, rank, 0, { members: [member], scores: [score] })
+    const work = spliceWork(1, 2 * set.size - rank - (oldRank ?? set.size))
+    this.#finishEdit(key, entry, bytesBefore, work, () => {
+      undoInsertion()
+      undoRemoval?.()
+    })
+    return oldRank === undefined
+  }
+
+  /** Deletes the members of a sorted set that have a rank in `[start, end)`. */
+  deleteRanks(key: ByteString, start: number, end: number): void {
+    const entry = this.#findCollection(key, SortedSet)
+    if (entry === undefined) return
+    const { size, memoryBytes } = entry.value
+    const rank = clamp(start, size)
+    const count = clamp(end, size) - rank
+    if (count <= 0) return
+    const undo = this.#spliceSortedSet(key, entry.value, rank, count, NO_MEMBERS)
+    this.#finishEdit(key, entry, memoryBytes, spliceWork(count, size - rank), undo)
+  }
+
+  /** Deletes a member of a sorted set. Returns whether the member existed. */
+  deleteMember(key: ByteString, member: ByteString): boolean {
+    const rank = this.#findCollection(key, SortedSet)?.value.rankOf(member)
+    if (rank !== undefined) this.deleteRanks(key, rank, rank + 1)
+    return rank !== undefined
+  }
+
+  /** Deletes expired keys for about `workMax` µs, in its own transaction. Returns true if more may remain. */
+  sweep(nowMs: number, workMax: number): boolean {
+    this.begin(NO_USER, nowMs)
+    let work = 0
+    for (const key of this.#table.expiredKeys(this.#clockMs)) {
+      if (key !== null) this.#expire(key)
+      work += key === null ? SWEEP_PAGE_WORK : 2 * workOf(key)
+      if (work >= workMax) break
+    }
+    this.commit()
+    return work >= workMax
+  }
+
+  /**
+   * Returns the changes since the last call as one event, or null if there are none. Reads can expire keys,
+   * so call it after reads too. With `isForced`, returns at least an event that holds the clock.
+   */
+  takeEvent(isForced = false): Buffer | null {
+    assert(this.#changes.length === 0, 'a keyspace transaction is still open')
+    if (this.#event.length === 0 && !this.#mustLogClock && !isForced) return null
+    const event = this.#event.take(this.#clockMs, this.#table.secret)
+    this.#ownEvents.add(event)
+    this.#mustLogClock = false
+    this.#committedBytes = 0
+    return event
+  }
+
+  /** Replays an event. Skips a Buffer that `takeEvent` of this store returned, which is already applied. */
+  apply(event: Buffer): void {
+    if (this.#ownEvents.delete(event)) return
+    const reader = new EventReader(event)
+    if (this.#needsSecret) this.#table = new EntryTable(this.#memory, reader.secret)
+    this.#clockMs = Math.max(this.#clockMs, reader.clockMs)
+    this.#table = reader.applyTo(this.#table, this.#memory)
+  }
+
+  /** Yields the clock and all keys. Transactions may run between two steps, if their event is taken. */
+  *checkpoint(): Generator<Buffer, void, undefined> {
+    const writer = new EventWriter()
+    let cursor = 0
+    do {
+      const page = this.#table.scan(cursor, 64)
+      for (const key of page.keys) {
+        assert(this.pendingBytes === 0, 'a keyspace checkpoint would include changes that are not logged')
+        const entry = this.#table.get(key)
+        if (entry !== undefined) writer.put(key, entry)
+        if (writer.length >= CHECKPOINT_EVENT_BYTES) yield writer.take(this.#clockMs, this.#table.secret)
+      }
+      cursor = page.cursor
+    } while (cursor !== 0)
+    yield writer.take(this.#clockMs, this.#table.secret)
+  }
+
+  get #needsSecret(): boolean {
+    const { secret, keyCount } = this.#table
+    return keyCount === 0 && secret.low === 0 && secret.high === 0
+  }
+
+  #end(): void {
+    if (this.#changes.length > 0) this.#changes = []
+    this.#committedBytes = this.#event.length
+    this.#uncommittedExpiries = 0
+    this.#meter = undefined
+  }
+
+  #checkMemory(): void {
+    const account = this.#memory.users.get(this.#user)
+    const addedBytes = (account?.usedBytes ?? 0) - this.#userBytesBefore
+    if (account === undefined || addedBytes <= 0 || account.freeBytes >= 0) return
+    // `rejection` expects bytes that are not charged yet.
+    account.add(-addedBytes)
+    const rejection = account.rejection(addedBytes)
+    account.add(addedBytes)
+    if (rejection !== null)
+      throw new LimitError(`OOM command not allowed: ${Buffer.from(rejection).toString('latin1')}`)
+  }
+
+  #find(key: ByteString): Entry | undefined {
+    const entry = key.length > KEY_BYTES_MAX ? undefined : this.#table.get(key)
+    if (entry === undefined || entry.deadlineMs >= this.#clockMs) return entry
+    this.#expire(key)
+    return undefined
+  }
+
+  #findCollection<Type extends Collection>(key: ByteString, type: new () => Type): Entry<Type> | undefined {
+    const entry = this.#find(key)
+    if (entry !== undefined && !(entry.value instanceof type))
+      throw new TypeError(`the key is not a ${type.name}`)
+    return entry as Entry<Type> | undefined
+  }
+
+  #open<Type extends Collection>(key: ByteString, type: new () => Type): Entry<Type> {
+    const existing = this.#findCollection(key, type)
+    if (existing !== undefined) return existing
+    const created = { value: new type(), deadlineMs: NO_DEADLINE, owner: this.#user }
+    this.#put(key, created)
+    return created
+  }
+
+  #expire(key: ByteString): void {
+    this.#mustLogClock = true
+    this.#uncommittedExpiries++
+    this.#remove(key)
+  }
+
+  #remove(key: ByteString): void {
+    this.#event.delete(key)
+    this.#replace(key, undefined, 0)
+  }
+
+  #put(key: ByteString, entry: Entry): void {
+    checkLimit('the key', key.length, 'bytes', KEY_BYTES_MAX)
+    const start = this.#event.length
+    this.#event.put(key, entry)
+    const elementWork = typeof entry.value === 'string' ? 0 : spliceWork(entry.value.size, 0)
+    this.#replace(key, entry, elementWork + ((this.#event.length - start) >> 10))
+    checkLimit('the keyspace', this.keyCount, 'keys', KEYS_MAX)
+  }
+
+  #setAttributes(key: ByteString, entry: Entry): void {
+    this.#event.setAttributes(key, entry)
+    this.#replace(key, entry, 0)
+  }
+
+  #replace(key: ByteString, entry: Entry | undefined, work: number): void {
+    const previous = this.#table.get(key)
+    this.#table.set(key, entry)
+    this.#record(key, workOf(key) + work, () => this.#table.set(key, previous))
+  }
+
+  /** Returns the function that reverts the change. */
+  #spliceSortedSet(
+    key: ByteString,
+    set: SortedSet,
+    rank: number,
+    count: number,
+    added: ScoredMembers,
+  ): () => void {
+    const removed = set.splice(rank, count, added)
+    this.#event.spliceSortedSet(key, rank, count, added)
+    return () => set.splice(rank, added.members.length, removed)
+  }
+
+  /** Charges and validates a collection that has just been changed in place. */
+  #finishEdit(
+    key: ByteString,
+    entry: Entry<Collection>,
+    bytesBefore: number,
+    work: number,
+    undo: () => void,
+  ): void {
+    const { value, owner } = entry
+    const addedBytes = value.memoryBytes - bytesBefore
+    this.#table.charge(owner, addedBytes)
+    this.#record(key, workOf(key) + work, () => {
+      undo()
+      this.#table.charge(owner, -addedBytes)
+    })
+    checkLimit('the collection', value.size, 'elements', ELEMENTS_MAX)
+    checkLimit('the collection', value.dataBytes, 'bytes', VALUE_BYTES_MAX)
+    if (value.size === 0) this.#remove(key)
+    else if (addedBytes > 0 && owner !== this.#user) this.#setAttributes(key, { ...entry, owner: this.#user })
+  }
+
+  /** Adds a change to the undo log. Nothing may throw between the change and this call. */
+  #record(target: Change['target'], work: number, undo: () => void): void {
+    this.#changes.push({ target, undo })
+    this.#meter?.spend(work)
+    checkLimit(
+      'the writes of the request',
+      this.#event.length - this.#committedBytes,
+      'bytes',
+      TRANSACTION_BYTES_MAX,
+    )
+  }
+}
+
+function clamp(value: number, max: number): number {
+  return Math.max(0, Math.min(value, max))
+}
+
+/** The cost of hashing and copying a key. */
+function workOf(key: ByteString): number {
+  return 0.5 + key.length / 256
+}
+
+/** The cost of adding or removing elements, and of shifting those that follow them. */
+function spliceWork(changedCount: number, shiftedCount: number): number {
+  return changedCount / 6 + shiftedCount / 1_000
+}

@@ -1,0 +1,224 @@
+import type { ByteString } from '../reply.ts'
+import { unsharedCopy, writeByteString } from './byte-strings.ts'
+import type { Value } from './values.ts'
+
+/** The deadline of a key without a TTL. */
+export const NO_DEADLINE = Number.POSITIVE_INFINITY
+
+/** The state of one key. */
+export interface Entry<Type extends Value = Value> {
+  readonly value: Type
+  /** The last millisecond of the keyspace clock in which the key exists. */
+  readonly deadlineMs: number
+  /** The user whose memory share is charged for the key. */
+  readonly owner: string
+}
+
+/** The location of a record: `slot << 5 | size class`. The records of class N have 8 * N bytes. */
+export type Address = number
+export const NO_ADDRESS: Address = 0
+
+// The layout of a record:
+//   0  float64  deadline
+//   8  int32    hash of the key
+//  12  int32    address of the next record in the hash chain
+//  16  uint8    key length
+//  17  uint8    value length
+//  18           key, value, and padding to a multiple of 8 bytes
+// A record of HEAP_CLASS ends at byte 16, and its key and value are on the JavaScript heap.
+const HASH = 8
+const NEXT = 12
+const KEY_LENGTH = 16
+const VALUE_LENGTH = 17
+const KEY = 18
+const HEAP_CLASS = 2
+const CLASS_BITS = 5
+const CLASS_MASK = 2 ** CLASS_BITS - 1
+const INLINE_BYTES_MAX = 8 * CLASS_MASK - KEY
+const PAGE_BITS = 8
+const PAGE_SLOTS = 2 ** PAGE_BITS
+const INT64_LENGTH_MAX = 20
+
+/** Estimates the memory of a key. All integers count the same, so INCR works in a full keyspace. */
+export function memoryBytesOf(key: ByteString, value: Value): number {
+  const bytes =
+    key.length + (typeof value === 'string' ? Math.max(INT64_LENGTH_MAX, value.length) : value.memoryBytes)
+  return bytes + (typeof value === 'string' && bytes <= INLINE_BYTES_MAX ? 32 : 112)
+}
+
+class Page {
+  readonly bytes: Buffer
+  readonly view: DataView
+  readonly owners = new Array<string>(PAGE_SLOTS)
+  readonly heapParts: ({ readonly key: ByteString; readonly value: Value } | undefined)[] = []
+  /** A lower bound of the deadlines in the page, so that the search for expired keys can skip it. */
+  deadlineMsMin = NO_DEADLINE
+
+  constructor(sizeClass: number) {
+    this.bytes = Buffer.alloc(PAGE_SLOTS * sizeClass * 8)
+    this.view = new DataView(this.bytes.buffer)
+  }
+}
+
+/**
+ * A slab allocator that keeps small keys outside the JavaScript heap. Each size class is a paged array
+ * without gaps, so growth copies nothing and deletion causes no fragmentation.
+ */
+export class RecordSlabs {
+  readonly #pages = Array.from({ length: CLASS_MASK + 1 }, (): Page[] => [])
+  readonly #counts = new Int32Array(CLASS_MASK + 1)
+
+  /** Allocates a record with space for the key and value. Call `write` and `setNext` to complete it. */
+  allocate(key: ByteString, hash: number, value: Value): Address {
+    const sizeClass = sizeClassOf(key, value)
+    const slot = this.#counts[sizeClass]!++
+    this.#pages[sizeClass]![slot >> PAGE_BITS] ??= new Page(sizeClass)
+    const address = (slot << CLASS_BITS) | sizeClass
+    const page = this.#pageOf(address)
+    const position = positionOf(address)
+    page.view.setInt32(position + HASH, hash, true)
+    if (sizeClass !== HEAP_CLASS) {
+      page.bytes[position + KEY_LENGTH] = key.length
+      writeByteString(page.bytes, position + KEY, key)
+    }
+    return address
+  }
+
+  /** Returns the record that `free(address)` would move to `address`. */
+  lastOfClass(address: Address): Address {
+    const sizeClass = address & CLASS_MASK
+    return ((this.#counts[sizeClass]! - 1) << CLASS_BITS) | sizeClass
+  }
+
+  /** Deletes a record by overwriting it with the last record of its size class. */
+  free(address: Address): void {
+    const sizeClass = address & CLASS_MASK
+    const last = this.lastOfClass(address)
+    const source = this.#pageOf(last)
+    const target = this.#pageOf(address)
+    for (let at = 0; at < sizeClass * 8; at += 4)
+      target.view.setInt32(positionOf(address) + at, source.view.getInt32(positionOf(last) + at, true), true)
+    target.owners[indexOf(address)] = source.owners[indexOf(last)]!
+    target.deadlineMsMin = Math.min(target.deadlineMsMin, this.#deadlineOf(address))
+    if (sizeClass === HEAP_CLASS) {
+      target.heapParts[indexOf(address)] = source.heapParts[indexOf(last)]
+      source.heapParts[indexOf(last)] = undefined
+    }
+    // A spare page avoids repeated allocation when the count moves around a page boundary.
+    const pages = this.#pages[sizeClass]!
+    if (pages.length > (--this.#counts[sizeClass]! >> PAGE_BITS) + 2) pages.pop()
+  }
+
+  /** Returns whether `write` can store the value in the existing record. */
+  fits(address: Address, key: ByteString, value: Value): boolean {
+    return (address & CLASS_MASK) === sizeClassOf(key, value)
+  }
+
+  write(address: Address, key: ByteString, { value, deadlineMs, owner }: Entry): void {
+    const page = this.#pageOf(address)
+    const position = positionOf(address)
+    const index = indexOf(address)
+    page.view.setFloat64(position, deadlineMs, true)
+    page.deadlineMsMin = Math.min(page.deadlineMsMin, deadlineMs)
+    page.owners[index] = owner
+    if (typeof value === 'string' && !isOnHeap(address)) {
+      page.bytes[position + VALUE_LENGTH] = value.length
+      writeByteString(page.bytes, position + KEY + key.length, value)
+    } else if (page.heapParts[index]?.value !== value)
+      page.heapParts[index] = {
+        key: page.heapParts[index]?.key ?? unsharedCopy(key),
+        value: typeof value === 'string' ? unsharedCopy(value) : value,
+      }
+  }
+
+  read(address: Address): Entry {
+    const owner = this.#pageOf(address).owners[indexOf(address)]!
+    return { value: this.#valueOf(address), deadlineMs: this.#deadlineOf(address), owner }
+  }
+
+  keyOf(address: Address): ByteString {
+    const { bytes, heapParts } = this.#pageOf(address)
+    if (isOnHeap(address)) return heapParts[indexOf(address)]!.key
+    const position = positionOf(address)
+    return bytes.latin1Slice(position + KEY, position + KEY + bytes[position + KEY_LENGTH]!)
+  }
+
+  /** Compares a record's key without creating a string. */
+  hasKey(address: Address, key: ByteString): boolean {
+    if (isOnHeap(address)) return this.keyOf(address) === key
+    const { bytes } = this.#pageOf(address)
+    const position = positionOf(address)
+    if (bytes[position + KEY_LENGTH] !== key.length) return false
+    for (let index = 0; index < key.length; index++)
+      if (bytes[position + KEY + index] !== key.charCodeAt(index)) return false
+    return true
+  }
+
+  hashOf(address: Address): number {
+    return this.#pageOf(address).view.getInt32(positionOf(address) + HASH, true)
+  }
+
+  nextOf(address: Address): Address {
+    return this.#pageOf(address).view.getInt32(positionOf(address) + NEXT, true)
+  }
+
+  setNext(address: Address, next: Address): void {
+    this.#pageOf(address).view.setInt32(positionOf(address) + NEXT, next, true)
+  }
+
+  /**
+   * Yields each key whose deadline is before `nowMs`, and null after each page that was searched. The caller
+   * must delete the key, and change nothing else, before it continues.
+   */
+  *expiredKeys(nowMs: number): Generator<ByteString | null, void, undefined> {
+    // The search runs backwards, so that a deletion moves only a record that has been checked.
+    for (const [sizeClass, pages] of this.#pages.entries())
+      for (let end = this.#counts[sizeClass]!, start = 0; end > 0; end = start) {
+        start = (end - 1) & -PAGE_SLOTS
+        const page = pages[start >> PAGE_BITS]!
+        if (page.deadlineMsMin >= nowMs) continue
+        let deadlineMsMin = NO_DEADLINE
+        for (let slot = end - 1; slot >= start; slot--) {
+          const address = (slot << CLASS_BITS) | sizeClass
+          if (this.#deadlineOf(address) < nowMs) yield this.keyOf(address)
+          if (slot < this.#counts[sizeClass]!)
+            deadlineMsMin = Math.min(deadlineMsMin, this.#deadlineOf(address))
+        }
+        page.deadlineMsMin = deadlineMsMin
+        yield null
+      }
+  }
+
+  #valueOf(address: Address): Value {
+    const { bytes, heapParts } = this.#pageOf(address)
+    if (isOnHeap(address)) return heapParts[indexOf(address)]!.value
+    const position = positionOf(address)
+    const start = position + KEY + bytes[position + KEY_LENGTH]!
+    return bytes.latin1Slice(start, start + bytes[position + VALUE_LENGTH]!)
+  }
+
+  #deadlineOf(address: Address): number {
+    return this.#pageOf(address).view.getFloat64(positionOf(address), true)
+  }
+
+  #pageOf(address: Address): Page {
+    return this.#pages[address & CLASS_MASK]![address >> (CLASS_BITS + PAGE_BITS)]!
+  }
+}
+
+function sizeClassOf(key: ByteString, value: Value): number {
+  if (typeof value !== 'string' || key.length + value.length > INLINE_BYTES_MAX) return HEAP_CLASS
+  return (KEY + key.length + value.length + 7) >> 3
+}
+
+function isOnHeap(address: Address): boolean {
+  return (address & CLASS_MASK) === HEAP_CLASS
+}
+
+function indexOf(address: Address): number {
+  return (address >> CLASS_BITS) & (PAGE_SLOTS - 1)
+}
+
+function positionOf(address: Address): number {
+  return indexOf(address) * (address & CLASS_MASK) * 8
+}

@@ -1,0 +1,222 @@
+import type { HashSecret } from '../../../base/rate/key-hash.ts'
+import { Reader } from '../../../protocol/reader.ts'
+import type { MemoryPool } from '../../../state-machine/service/memory-account.ts'
+import type { ByteString } from '../reply.ts'
+import { writeByteString } from './byte-strings.ts'
+import { EntryTable } from './entry-table.ts'
+import { type Entry, NO_DEADLINE } from './record-slabs.ts'
+import { Hash, List, type ScoredMembers, SortedSet, type Value } from './values.ts'
+
+// An event starts with the keyspace clock (float64) and the hash secret (two int32). Operations follow, each
+// with a code byte, a key and the fields below. Counts are unsigned varints, strings have such a count as a
+// prefix, and other numbers are big-endian. A deadline is the byte 0, or the byte 1 and a float64.
+const HEADER_BYTES = 16
+/** The key is a user name in UTF-8: the owner for the following operations that have a deadline field. */
+const OWNER = 0
+/** The key is empty. */
+const FLUSH = 1
+const DELETE = 2
+/** Deadline, value. */
+const PUT_STRING = 3
+/** Deadline. These three create an empty collection, which the rest of the event fills. */
+const PUT_COLLECTION = { hash: 4, list: 5, zset: 6 } as const
+/** Deadline. This operation and the following ones do nothing if the key is missing. */
+const SET_ATTRIBUTES = 7
+/** Count, then a field and a value for each element. */
+const SET_FIELDS = 8
+/** Field. */
+const DELETE_FIELD = 9
+/** Start, delete count, count, items. */
+const SPLICE_LIST = 10
+/** Start, delete count, count, members, float64 scores. */
+const SPLICE_SORTED_SET = 11
+
+const BUFFER_BYTES_MIN = 64 * 1024
+
+/** Packs changes of the store into one event. */
+export class EventWriter {
+  #buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES_MIN)
+  #position = HEADER_BYTES
+  #owner: string | null = null
+
+  /** The size of the operations written since the last `take`. */
+  get length(): number {
+    return this.#position - HEADER_BYTES
+  }
+
+  /** Returns to an earlier `length`. */
+  truncate(length: number): void {
+    this.#position = HEADER_BYTES + length
+    this.#owner = null
+  }
+
+  /** Returns the event and starts the next one. */
+  take(clockMs: number, secret: HashSecret): Buffer {
+    const event = Buffer.from(this.#buffer.subarray(0, this.#position))
+    event.writeDoubleBE(clockMs, 0)
+    event.writeInt32BE(secret.low, 8)
+    event.writeInt32BE(secret.high, 12)
+    if (this.#buffer.length > 4 * Math.max(BUFFER_BYTES_MIN, event.length))
+      this.#buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES_MIN)
+    this.truncate(0)
+    return event
+  }
+
+  flush(): void {
+    this.#start(FLUSH, '')
+  }
+
+  delete(key: ByteString): void {
+    this.#start(DELETE, key)
+  }
+
+  put(key: ByteString, entry: Entry): void {
+    const { value } = entry
+    this.#startEntry(typeof value === 'string' ? PUT_STRING : PUT_COLLECTION[value.type], key, entry)
+    if (typeof value === 'string') this.#string(value)
+    else if (value.size === 0) return
+    else if (value.type === 'hash') this.setFields(key, value.entries())
+    else if (value.type === 'list') this.spliceList(key, 0, 0, value.items)
+    else this.spliceSortedSet(key, 0, 0, value)
+  }
+
+  /** Writes the deadline and the owner of an entry. */
+  setAttributes(key: ByteString, entry: Entry): void {
+    this.#startEntry(SET_ATTRIBUTES, key, entry)
+  }
+
+  setFields(key: ByteString, fields: readonly (readonly [ByteString, ByteString])[]): void {
+    this.#start(SET_FIELDS, key)
+    this.#count(fields.length)
+    for (const [field, value] of fields) {
+      this.#string(field)
+      this.#string(value)
+    }
+  }
+
+  deleteField(key: ByteString, field: ByteString): void {
+    this.#start(DELETE_FIELD, key)
+    this.#string(field)
+  }
+
+  spliceList(key: ByteString, start: number, deleteCount: number, items: readonly ByteString[]): void {
+    this.#start(SPLICE_LIST, key)
+    this.#splice(start, deleteCount, items)
+  }
+
+  spliceSortedSet(key: ByteString, start: number, deleteCount: number, added: ScoredMembers): void {
+    this.#start(SPLICE_SORTED_SET, key)
+    this.#splice(start, deleteCount, added.members)
+    for (const score of added.scores) this.#float(score)
+  }
+
+  #splice(start: number, deleteCount: number, items: readonly ByteString[]): void {
+    this.#count(start)
+    this.#count(deleteCount)
+    this.#count(items.length)
+    for (const item of items) this.#string(item)
+  }
+
+  #startEntry(code: number, key: ByteString, { owner, deadlineMs }: Entry): void {
+    if (owner !== this.#owner) this.#start(OWNER, Buffer.from(owner).toString('latin1'))
+    this.#owner = owner
+    this.#start(code, key)
+    this.#count(deadlineMs === NO_DEADLINE ? 0 : 1)
+    if (deadlineMs !== NO_DEADLINE) this.#float(deadlineMs)
+  }
+
+  #start(code: number, key: ByteString): void {
+    this.#count(code)
+    this.#string(key)
+  }
+
+  #string(text: ByteString): void {
+    this.#count(text.length)
+    this.#reserve(text.length)
+    writeByteString(this.#buffer, this.#position, text)
+    this.#position += text.length
+  }
+
+  #count(count: number): void {
+    this.#reserve(5)
+    let rest = count
+    for (; rest > 0x7f; rest >>>= 7) this.#buffer[this.#position++] = rest | 0x80
+    this.#buffer[this.#position++] = rest
+  }
+
+  #float(value: number): void {
+    this.#reserve(8)
+    this.#position = this.#buffer.writeDoubleBE(value, this.#position)
+  }
+
+  #reserve(bytes: number): void {
+    if (this.#position + bytes <= this.#buffer.length) return
+    const larger = Buffer.allocUnsafeSlow(2 * (this.#position + bytes))
+    this.#buffer.copy(larger, 0, 0, this.#position)
+    this.#buffer = larger
+  }
+}
+
+/** Replays one event of an `EventWriter`. */
+export class EventReader extends Reader {
+  readonly clockMs = this.float64()
+  readonly secret: HashSecret = { low: this.int32(), high: this.int32() }
+  #owner = ''
+
+  /** Applies the operations, without checking limits or deadlines. Returns the table, which a flush replaces. */
+  applyTo(initial: EntryTable, memory: MemoryPool): EntryTable {
+    let table = initial
+    while (this.bytesLeft > 0) {
+      const code = this.int8()
+      const key = this.#string()
+      // All keys of a user share the name string of the account.
+      if (code === OWNER) this.#owner = memory.of(Buffer.from(key, 'latin1').toString()).user
+      else if (code === FLUSH) table = table.replaceWith(new EntryTable(memory, table.secret))
+      else if (code === DELETE) table.set(key, undefined)
+      else if (code >= PUT_STRING && code <= SET_ATTRIBUTES) {
+        const deadlineMs = this.bool() ? this.float64() : NO_DEADLINE
+        const value = code === SET_ATTRIBUTES ? table.get(key)?.value : this.#newValue(code)
+        if (value !== undefined) table.set(key, { value, deadlineMs, owner: this.#owner })
+      } else {
+        const entry = table.get(key)
+        if (typeof entry?.value !== 'object') this.#edit(code, undefined)
+        else {
+          const bytesBefore = entry.value.memoryBytes
+          this.#edit(code, entry.value)
+          table.charge(entry.owner, entry.value.memoryBytes - bytesBefore)
+        }
+      }
+    }
+    return table
+  }
+
+  #newValue(code: number): Value {
+    if (code === PUT_STRING) return this.#string()
+    if (code === PUT_COLLECTION.hash) return new Hash()
+    return code === PUT_COLLECTION.list ? new List() : new SortedSet()
+  }
+
+  #edit(code: number, target: Value | undefined): void {
+    if (code === SET_FIELDS || code === DELETE_FIELD) {
+      for (let count = code === SET_FIELDS ? this.unsignedVarint() : 1; count > 0; count--) {
+        const field = this.#string()
+        const value = code === SET_FIELDS ? this.#string() : undefined
+        if (target instanceof Hash) target.set(field, value)
+      }
+    } else if (code === SPLICE_LIST || code === SPLICE_SORTED_SET) {
+      const start = this.unsignedVarint()
+      const deleteCount = this.unsignedVarint()
+      const members: ByteString[] = []
+      for (let count = this.unsignedVarint(); count > 0; count--) members.push(this.#string())
+      const scores = code === SPLICE_LIST ? [] : members.map(() => this.float64())
+      if (target instanceof List) target.splice(start, deleteCount, members)
+      else if (target instanceof SortedSet) target.splice(start, deleteCount, { members, scores })
+    } else throw new Error(`a keyspace event has the unknown operation ${code}`)
+  }
+
+  #string(): ByteString {
+    const length = this.unsignedVarint()
+    this.position += length
+    return this.buffer.latin1Slice(this.position - length, this.position)
+  }
+}

@@ -1,0 +1,153 @@
+import type { ByteString } from '../reply.ts'
+import { unsharedCopy } from './byte-strings.ts'
+
+/** Only the store may call the methods that change a collection, because it must log each change. */
+export type Collection = Hash | List | SortedSet
+export type Value = ByteString | Collection
+
+/** A Redis hash. Fields keep their insertion order, as in a small hash of Redis. */
+export class Hash {
+  readonly type = 'hash'
+  /** The total length of all fields and values. */
+  dataBytes = 0
+  readonly #values = new Map<string, ByteString>()
+
+  get size(): number {
+    return this.#values.size
+  }
+
+  get memoryBytes(): number {
+    return 240 + 100 * this.size + this.dataBytes
+  }
+
+  get(field: ByteString): ByteString | undefined {
+    return this.#values.get(mapKeyOf(field))
+  }
+
+  entries(): [ByteString, ByteString][] {
+    const entries = [...this.#values]
+    for (const entry of entries) if (entry[0].charCodeAt(0) === 0) entry[0] = entry[0].slice(1)
+    return entries
+  }
+
+  /** Sets a field, or deletes it if `value` is undefined. Returns the previous value. */
+  set(field: ByteString, value: ByteString | undefined): ByteString | undefined {
+    const key = mapKeyOf(field)
+    const previous = this.#values.get(key)
+    if (previous !== undefined) this.dataBytes -= field.length + previous.length
+    if (value === undefined) this.#values.delete(key)
+    else {
+      this.#values.set(previous === undefined ? unsharedCopy(key) : key, unsharedCopy(value))
+      this.dataBytes += field.length + value.length
+    }
+    return previous
+  }
+}
+
+/** A Redis list. */
+export class List {
+  readonly type = 'list'
+  /** The total length of all items. */
+  dataBytes = 0
+  readonly #items: ByteString[] = []
+
+  get size(): number {
+    return this.#items.length
+  }
+
+  get memoryBytes(): number {
+    return 200 + 36 * this.size + this.dataBytes
+  }
+
+  get items(): readonly ByteString[] {
+    return this.#items
+  }
+
+  /** Works like `Array.prototype.splice`. */
+  splice(start: number, deleteCount: number, items: readonly ByteString[]): ByteString[] {
+    const removed = this.#items.splice(start, deleteCount, ...items.map(unsharedCopy))
+    for (const item of removed) this.dataBytes -= item.length
+    for (const item of items) this.dataBytes += item.length
+    return removed
+  }
+}
+
+/** Adjacent elements of a sorted set, as parallel arrays. */
+export interface ScoredMembers {
+  readonly members: readonly ByteString[]
+  readonly scores: readonly number[]
+}
+
+export const NO_MEMBERS: ScoredMembers = { members: [], scores: [] }
+
+/** A Redis sorted set, ordered by score and then by member. An element's rank is its index in both arrays. */
+export class SortedSet implements ScoredMembers {
+  readonly type = 'zset'
+  /** The total length of all members. */
+  dataBytes = 0
+  readonly #members: ByteString[] = []
+  readonly #scores: number[] = []
+  readonly #scoreByMember = new Map<string, number>()
+
+  get size(): number {
+    return this.#members.length
+  }
+
+  get memoryBytes(): number {
+    return 600 + 120 * this.size + this.dataBytes
+  }
+
+  get members(): readonly ByteString[] {
+    return this.#members
+  }
+
+  get scores(): readonly number[] {
+    return this.#scores
+  }
+
+  scoreOf(member: ByteString): number | undefined {
+    return this.#scoreByMember.get(mapKeyOf(member))
+  }
+
+  rankOf(member: ByteString): number | undefined {
+    const score = this.scoreOf(member)
+    return score === undefined ? undefined : this.countBefore(member, score)
+  }
+
+  /** Returns the number of elements that sort before the given one. */
+  countBefore(member: ByteString, score: number): number {
+    let low = 0
+    for (let high = this.size; low < high; ) {
+      const middle = (low + high) >> 1
+      const other = this.#scores[middle]!
+      if (other < score || (other === score && this.#members[middle]! < member)) low = middle + 1
+      else high = middle
+    }
+    return low
+  }
+
+  /** Works like `Array.prototype.splice`. The result must be sorted and free of duplicate members. */
+  splice(start: number, deleteCount: number, added: ScoredMembers): ScoredMembers {
+    const copies = added.members.map(unsharedCopy)
+    const members = this.#members.splice(start, deleteCount, ...copies)
+    const scores = this.#scores.splice(start, deleteCount, ...added.scores)
+    for (const member of members) {
+      this.#scoreByMember.delete(mapKeyOf(member))
+      this.dataBytes -= member.length
+    }
+    copies.forEach((member, index) => {
+      this.#scoreByMember.set(mapKeyOf(member), added.scores[index]!)
+      this.dataBytes += member.length
+    })
+    return { members, scores }
+  }
+}
+
+/**
+ * Prevents hash flooding: V8 hashes a string that is an array index without its random seed. Such a string
+ * gets the prefix NUL, and so does a string that starts with NUL.
+ */
+function mapKeyOf(text: ByteString): string {
+  const first = text.charCodeAt(0)
+  return first === 0 || (text.length <= 10 && first >= 0x30 && first <= 0x39) ? `\0${text}` : text
+}
