@@ -1,7 +1,12 @@
 import { connect } from 'node:net'
 import { counterService } from '../../src/extensions/counters/service.ts'
 import { rateLimiterService } from '../../src/extensions/rate-limiter/service.ts'
-import { CommandReader, READ_INCOMPLETE, READ_INVALID } from '../../src/gateway/resp/command-reader.ts'
+import {
+  CommandReader,
+  READ_INCOMPLETE,
+  READ_INVALID,
+  READ_TOO_LARGE,
+} from '../../src/gateway/resp/command-reader.ts'
 import { MemoryBroker } from '../support/brokers/memory-broker.ts'
 import { nextTurn } from '../support/runtime/wait.ts'
 import { mutated } from './mutate-bytes.ts'
@@ -85,7 +90,8 @@ function read(stream: Buffer, nextEnd: (end: number) => number) {
   let position = 0
   for (let end = Math.min(nextEnd(0), stream.length); ; ) {
     const next = reader.read(stream, position, end)
-    if (next === READ_INVALID) return { parsed: parsed + reader.errorMessage, count, end: 'refused' }
+    if (next === READ_INVALID || next === READ_TOO_LARGE)
+      return { parsed: parsed + reader.errorMessage, count, end: 'refused' }
     if (next === READ_INCOMPLETE) {
       if (end === stream.length) return { parsed, count, end: 'incomplete' }
       end = Math.min(nextEnd(end), stream.length)

@@ -1,5 +1,6 @@
 import type { Principal } from '../../security/model/access-control.ts'
 import type { Permission } from '../../security/model/permissions.ts'
+import type { RespPeer } from './resp-session.ts'
 
 /**
  * A single-line Redis protocol (RESP) reply: a status such as `+OK`, an error such as `-ERR no such key`, or
@@ -9,6 +10,8 @@ export interface RespLine {
   readonly sign: '+' | '-' | ':'
   /** The text after the sign. In an error, the first word is the uppercase error code. */
   readonly line: string
+  /** True if `line` has one character per byte. Default: it is encoded as UTF-8. */
+  readonly isLatin1?: boolean
 }
 
 /**
@@ -36,6 +39,10 @@ export interface RespCall {
   /** Returns the argument at the zero-based `index` as a string. */
   text(index: number): string
   bytes(index: number): Buffer
+  /** Returns a copy of an argument with one character per byte. */
+  latin1(index: number): string
+  /** The estimated memory for copies of all arguments, in bytes. */
+  readonly size: number
   /** Parses an argument as a safe integer, or returns null if it is not one. */
   integer(index: number): number | null
   /**
@@ -55,18 +62,36 @@ export interface RespCommand {
    */
   readonly usage: string
   readonly summary: string
+  /**
+   * Set for a command that Redis also has: the number of arguments including the name, or a negated minimum.
+   * Default: derived from `usage`, which the error then quotes.
+   */
+  readonly arity?: number
+  /** The first key, the last key and the step, for COMMAND INFO. Default: derived from `usage`. */
+  readonly keyPositions?: readonly [number, number, number]
+  /** Raises the limits of 1,024 arguments and 128 KiB. The handler must then limit its own work. */
+  readonly acceptsLargeInput?: boolean
+  /** Exempts the command from load shedding, because pipelined commands would be unsafe without it. */
+  readonly isNeverShed?: boolean
+  /** The command starts after the connection's earlier commands complete, and later ones wait for it. */
+  readonly isExclusive?: boolean
   /** Returns the permissions that a call requires. `nothing` allows every client that the listener admits. */
   readonly requires: 'nothing' | ((call: RespCall) => Iterable<Permission>)
   /**
    * Executes the command. Called in the order in which a client sent its commands, even while earlier replies
-   * are pending.
+   * are pending. Returns undefined only after calling `peer.replyLater`.
    */
-  handle(call: RespCall): RespValue | Promise<RespValue>
+  handle(call: RespCall, peer: RespPeer): RespValue | Promise<RespValue> | undefined
 }
 
 /** Creates a Redis error reply. The first word of `line` is the error code. */
 export function respError(line: string): RespLine {
   return { sign: '-', line }
+}
+
+/** Returns Redis's error for a wrong number of arguments. */
+export function wrongArity(name: string): RespLine {
+  return respError(`ERR wrong number of arguments for '${name.toLowerCase()}' command`)
 }
 
 export const RESP_OK: RespLine = { sign: '+', line: 'OK' }

@@ -4,8 +4,9 @@ import {
   CommandReader,
   READ_INCOMPLETE,
   READ_INVALID,
-  RESP_ARG_BYTES_MAX,
-  RESP_ARGS_MAX,
+  READ_TOO_LARGE,
+  type SkipState,
+  SMALL_INPUT,
 } from './command-reader.ts'
 
 function createReader(): CommandReader {
@@ -74,12 +75,11 @@ it('parses only safe decimal integers', () => {
 
 describe('protocol errors', () => {
   it.each([
-    ['*1025\r\n', `invalid multibulk length: the maximum is ${RESP_ARGS_MAX} arguments`],
-    [
-      `*1\r\n$${RESP_ARG_BYTES_MAX + 1}\r\n`,
-      `invalid bulk length: the maximum is ${RESP_ARG_BYTES_MAX} bytes`,
-    ],
-    ['*1\r\n$-1\r\n', `invalid bulk length: the maximum is ${RESP_ARG_BYTES_MAX} bytes`],
+    ['*9999999999\r\n', 'invalid multibulk length'],
+    ['*1\r\n$536870913\r\n', 'invalid bulk length'],
+    ['*1\r\n$-1\r\n', 'invalid bulk length'],
+    ['echo "a\r\n', 'unbalanced quotes in request'],
+    ['echo "a"b\r\n', 'unbalanced quotes in request'],
     [`*${'9'.repeat(30)}`, 'invalid length'],
     ['*\r\n', 'invalid length'],
     ['*-\r\n', 'invalid length'],
@@ -99,9 +99,33 @@ describe('protocol errors', () => {
       error: `Protocol error: ${error}`,
     })
   })
-
-  it('rejects a command whose arguments together exceed the size limit', () => {
-    const words = Array.from({ length: 3 }, () => 'x'.repeat(RESP_ARG_BYTES_MAX))
-    expect(parseCommands(encodeArray(words)).error).toMatch(/command too large/)
-  })
 })
+
+it('parses quotes and escapes in inline commands', () => {
+  const line = String.raw`echo "a\x41\n\q" 'a\'\n' a"b c" ""`
+  expect(parseCommands(Buffer.from(`${line}\r\n`)).commands).toEqual([['ECHO', 'aA\nq', "a'\\n", 'ab c', '']])
+})
+
+it.each([
+  ['too many arguments', SMALL_INPUT.argsMax, 0],
+  ['argument too large', 1, SMALL_INPUT.argBytesMax + 1],
+  ['command too large', 3, SMALL_INPUT.argBytesMax],
+])(
+  'reports "%s" unless the command accepts large input, and skips it byte by byte',
+  (error, count, length) => {
+    const reader = new CommandReader(
+      () => {},
+      (name) => name === 'LARGE',
+    )
+    const args = Array.from({ length: count }, () => 'x'.repeat(length))
+    const bytes = encodeArray(['small', ...args])
+    expect(reader.read(encodeArray(['large', ...args]), 0, bytes.length)).toBe(bytes.length)
+    expect(reader.read(bytes, 0, bytes.length)).toBe(READ_TOO_LARGE)
+    expect(reader.errorMessage).toContain(error)
+    const state: SkipState = { argCount: null, bytes: 0 }
+    let position = 0
+    for (let end = 1; end <= bytes.length; end++)
+      position = Math.max(position, reader.skip(state, bytes, position, end))
+    expect({ position, ...state }).toEqual({ position: bytes.length, argCount: 0, bytes: 0 })
+  },
+)

@@ -1,11 +1,16 @@
 import type { RespCall } from '../../extensions/api/resp-command.ts'
 import { ANONYMOUS } from '../../security/model/access-control.ts'
+import { splitInline } from './split-inline.ts'
 
-/** The maximum number of arguments in a Redis command, including the command name. */
-export const RESP_ARGS_MAX = 1_024
-/** The maximum size of one argument of a Redis command. */
-export const RESP_ARG_BYTES_MAX = 64 * 1024
-const COMMAND_BYTES_MAX = 128 * 1024
+/** The size limits of a command with `acceptsLargeInput`. `argsMax` includes the command name. */
+export const LARGE_INPUT = { argsMax: 16_384, argBytesMax: 1024 * 1024, bytesMax: 2 * 1024 * 1024 }
+/** The size limits of all other commands. */
+export const SMALL_INPUT = { argsMax: 1_024, argBytesMax: 64 * 1024, bytesMax: 128 * 1024 }
+/** A greater length prefix is a protocol error. This is the default of `proto-max-bulk-len` in Redis. */
+const LENGTH_MAX = 512 * 1024 * 1024
+const ARG_OVERHEAD_BYTES = 32
+/** No command has a longer name, so the rest of a name is ignored. */
+const NAME_BYTES_MAX = 128
 /** The maximum size of an inline (plain text) command. */
 const INLINE_BYTES_MAX = 4 * 1024
 /** The maximum characters in a length prefix, allowing for a sign and some leading zeros. */
@@ -18,6 +23,19 @@ export const READ_INCOMPLETE = -1
  * `errorMessage` has the reason.
  */
 export const READ_INVALID = -2
+/**
+ * Returned by `CommandReader.read` as soon as a command is known to exceed a size limit. `errorMessage` names
+ * the limit, and `skip` can discard the command.
+ */
+export const READ_TOO_LARGE = -3
+
+/** The part of an oversized command that has not been discarded yet. */
+export interface SkipState {
+  /** The arguments whose length prefix is still to come, or null before the array header. */
+  argCount: number | null
+  /** The rest of the current argument. */
+  bytes: number
+}
 
 const [LF, CR, SPACE, TAB, STAR, DOLLAR, MINUS, ZERO, NINE] = [10, 13, 32, 9, 42, 36, 45, 48, 57] as const
 /**
@@ -36,9 +54,15 @@ const HTTP_TOKEN = /^(?:POST|PUT|HEAD|OPTIONS|DELETE|PATCH|CONNECT|TRACE|HOST:)$
 export class CommandReader implements RespCall {
   readonly defer: RespCall['defer']
   #bytes: Buffer = Buffer.alloc(0)
-  readonly #starts = new Int32Array(RESP_ARGS_MAX)
-  readonly #ends = new Int32Array(RESP_ARGS_MAX)
+  readonly #starts = new Int32Array(LARGE_INPUT.argsMax)
+  readonly #ends = new Int32Array(LARGE_INPUT.argsMax)
   #number = 0
+  #limits = SMALL_INPUT
+  readonly #acceptsLargeInput: (name: string) => boolean
+  /** The name as the client sent it. */
+  rawName = ''
+  /** The name of the last parsed command, in upper case. */
+  name = ''
   /**
    * The number of arguments in the last command, including its name. 0 for an empty command, which is
    * skipped.
@@ -48,13 +72,14 @@ export class CommandReader implements RespCall {
   /** The authenticated user. The connection sets it before handling each command. */
   principal = ANONYMOUS
 
-  constructor(afterTurn: RespCall['defer']) {
+  constructor(afterTurn: RespCall['defer'], acceptsLargeInput: (name: string) => boolean = () => false) {
+    this.#acceptsLargeInput = acceptsLargeInput
     this.defer = afterTurn
   }
 
   /**
-   * Parses the command at `start`. Returns the position of the next command, `READ_INCOMPLETE` or
-   * `READ_INVALID`. The reader borrows `bytes` until the next call.
+   * Parses the command at `start`. Returns the position of the next command, or a negative `READ_`
+   * constant. The reader borrows `bytes` until the next call.
    */
   read(bytes: Buffer, start: number, end: number): number {
     this.#bytes = bytes
@@ -63,9 +88,30 @@ export class CommandReader implements RespCall {
     return bytes[start] === STAR ? this.#readArray(start, end) : this.#readInline(start, end)
   }
 
-  /** The name of the last parsed command, in upper case. */
-  get name(): string {
-    return this.#bytes.latin1Slice(this.#starts[0]!, this.#ends[0]!).toUpperCase()
+  /**
+   * Discards the next part of an oversized command and updates `state`. Returns the new position,
+   * `READ_INCOMPLETE` or `READ_INVALID`.
+   */
+  skip(state: SkipState, bytes: Buffer, start: number, end: number): number {
+    this.#bytes = bytes
+    this.tokenCount = 0
+    if (state.bytes > 0) {
+      const count = Math.min(state.bytes, end - start)
+      state.bytes -= count
+      return start + count
+    }
+    const next = state.argCount === null ? this.#readNumber(start + 1, end) : this.#readArgLength(start, end)
+    if (next < 0) return next
+    if (state.argCount === null) state.argCount = this.#number
+    else {
+      state.argCount--
+      state.bytes = this.#number + 2
+    }
+    return next
+  }
+
+  get size(): number {
+    return this.#ends[this.tokenCount - 1]! - this.#starts[0]! + this.tokenCount * ARG_OVERHEAD_BYTES
   }
 
   get count(): number {
@@ -78,6 +124,10 @@ export class CommandReader implements RespCall {
 
   bytes(index: number): Buffer {
     return this.#bytes.subarray(this.#starts[index + 1]!, this.#ends[index + 1]!)
+  }
+
+  latin1(index: number): string {
+    return this.#bytes.latin1Slice(this.#starts[index + 1]!, this.#ends[index + 1]!)
   }
 
   integer(index: number): number | null {
@@ -100,27 +150,52 @@ export class CommandReader implements RespCall {
     let position = this.#readNumber(start + 1, end)
     if (position < 0) return position
     const count = this.#number
-    if (count > RESP_ARGS_MAX)
-      return this.#fail(`invalid multibulk length: the maximum is ${RESP_ARGS_MAX} arguments`)
+    if (count > LENGTH_MAX) return this.#fail('invalid multibulk length')
+    let limits = SMALL_INPUT
     for (let index = 0; index < count; index++) {
-      if (position >= end) return READ_INCOMPLETE
-      if (this.#bytes[position] !== DOLLAR) return this.#fail("expected '$' and the length of an argument")
-      position = this.#readNumber(position + 1, end)
+      position = this.#readArgLength(position, end)
       if (position < 0) return position
       const length = this.#number
-      if (length < 0 || length > RESP_ARG_BYTES_MAX)
-        return this.#fail(`invalid bulk length: the maximum is ${RESP_ARG_BYTES_MAX} bytes`)
+      if (length > limits.argBytesMax)
+        return this.#tooLarge(`argument too large: ${length} bytes, but the maximum is ${limits.argBytesMax}`)
       this.#starts[index] = position
       this.#ends[index] = position + length
       position += length + 2
-      if (position - start > COMMAND_BYTES_MAX)
-        return this.#fail(`command too large: the maximum is ${COMMAND_BYTES_MAX} bytes`)
+      if (position - start > limits.bytesMax)
+        return this.#tooLarge(`command too large: the maximum is ${limits.bytesMax} bytes`)
       if (position > end) return READ_INCOMPLETE
       if (this.#bytes[position - 2] !== CR || this.#bytes[position - 1] !== LF)
         return this.#fail('an argument is longer than its declared length')
+      if (index > 0) continue
+      this.#readName()
+      limits = this.#limits
+      if (count > limits.argsMax)
+        return this.#tooLarge(`too many arguments: ${count}, but the maximum is ${limits.argsMax}`)
     }
     this.tokenCount = Math.max(0, count)
     return position
+  }
+
+  /** Sets the name and its limits. Consecutive commands often have the same name, which is then reused. */
+  #readName(): void {
+    const start = this.#starts[0]!
+    const length = Math.min(this.#ends[0]! - start, NAME_BYTES_MAX)
+    let isSame = length === this.rawName.length
+    for (let index = 0; isSame && index < length; index++)
+      isSame = this.#bytes[start + index] === this.rawName.charCodeAt(index)
+    if (isSame) return
+    this.rawName = this.#bytes.latin1Slice(start, start + length)
+    this.name = this.rawName.toUpperCase()
+    this.#limits = this.#acceptsLargeInput(this.name) ? LARGE_INPUT : SMALL_INPUT
+  }
+
+  #readArgLength(start: number, end: number): number {
+    if (start >= end) return READ_INCOMPLETE
+    if (this.#bytes[start] !== DOLLAR) return this.#fail("expected '$' and the length of an argument")
+    const next = this.#readNumber(start + 1, end)
+    return next >= 0 && (this.#number < 0 || this.#number > LENGTH_MAX)
+      ? this.#fail('invalid bulk length')
+      : next
   }
 
   /**
@@ -155,25 +230,27 @@ export class CommandReader implements RespCall {
       )
     const lineEnd = Math.min(end, start + INLINE_BYTES_MAX)
     let position = start
-    let count = 0
-    for (let tokenStart = -1; ; position++) {
-      if (position === lineEnd)
-        return position === end ? READ_INCOMPLETE : this.#fail('too big inline request')
-      const byte = bytes[position]!
-      const isSpace = byte === SPACE || byte === CR || byte === LF || byte === TAB
-      if (!isSpace && tokenStart < 0) tokenStart = position
-      if (isSpace && tokenStart >= 0) {
-        if (count === RESP_ARGS_MAX) return this.#fail('too big inline request')
-        this.#starts[count] = tokenStart
-        this.#ends[count++] = position
-        tokenStart = -1
-      }
-      if (byte === LF) break
+    while (position < lineEnd && bytes[position] !== LF) position++
+    if (position === lineEnd) return position === end ? READ_INCOMPLETE : this.#fail('too big inline request')
+    const words = splitInline(bytes.latin1Slice(start, position + 1))
+    if (words === null) return this.#fail('unbalanced quotes in request')
+    if (words.length > SMALL_INPUT.argsMax) return this.#fail('too big inline request')
+    if (words.length === 0) return position + 1
+    this.#bytes = Buffer.from(words.join(''), 'latin1')
+    for (const [index, word] of words.entries()) {
+      this.#starts[index] = this.#ends[index - 1] ?? 0
+      this.#ends[index] = this.#starts[index]! + word.length
     }
-    this.tokenCount = count
-    if (count > 0 && (HTTP_TOKEN.test(this.name) || this.text(count - 2).startsWith('HTTP/')))
+    this.tokenCount = words.length
+    this.#readName()
+    if (HTTP_TOKEN.test(this.name) || words.at(-1)!.startsWith('HTTP/'))
       return this.#fail("received an HTTP request on the Redis port; use the broker's HTTP port")
     return position + 1
+  }
+
+  #tooLarge(reason: string): number {
+    this.errorMessage = reason
+    return READ_TOO_LARGE
   }
 
   #fail(reason: string): number {

@@ -5,11 +5,20 @@ import {
   type RespLine,
   type RespValue,
   respError,
+  wrongArity,
 } from '../../extensions/api/resp-command.ts'
 import { type RespClient, type RespServerCommand, truncateForError } from './resp-command-table.ts'
 
 /** The Redis version reported to clients, which check it before they use newer features. */
 const REDIS_VERSION = '7.0.0'
+/** The Redis settings that tools and libraries check before they start. */
+const SETTINGS = {
+  appendonly: 'yes',
+  appendfsync: 'always',
+  save: '',
+  databases: '1',
+  'maxmemory-policy': 'noeviction',
+}
 const PONG: RespLine = { sign: '+', line: 'PONG' }
 /** Client names appear in space-separated output, so they may contain only printable ASCII without spaces. */
 const CLIENT_NAME_PATTERN = /^[!-~]{0,100}$/
@@ -24,13 +33,18 @@ const INVALID_NAME = respError(
 export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
   {
     name: 'PING',
+    arity: -1,
     usage: '[message]',
     summary: 'Returns PONG, or the given message',
     requires: 'nothing',
-    handle: (call) => (call.count === 0 ? PONG : call.bytes(0)),
+    handle(call) {
+      if (call.count > 1) return wrongArity('ping')
+      return call.count === 0 ? PONG : call.bytes(0)
+    },
   },
   {
     name: 'ECHO',
+    arity: 2,
     usage: 'message',
     summary: 'Returns the given message',
     requires: 'nothing',
@@ -38,6 +52,7 @@ export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
   },
   {
     name: 'HELLO',
+    isExclusive: true,
     usage: '[protocol] [option] ...',
     summary: 'Selects RESP version 2 or 3 and returns server information',
     requires: 'nothing',
@@ -57,14 +72,36 @@ export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
   },
   {
     name: 'SELECT',
+    arity: 2,
     usage: 'index',
     summary: 'Selects a database; only database 0 exists',
     requires: 'nothing',
-    handle: (call) =>
-      call.integer(0) === 0 ? RESP_OK : respError('ERR DB index is out of range: only database 0 exists'),
+    handle(call) {
+      if (call.text(0) === '0') return RESP_OK
+      const isInteger = String(call.integer(0)) === call.text(0)
+      return respError(
+        isInteger ? 'ERR DB index is out of range' : 'ERR value is not an integer or out of range',
+      )
+    },
+  },
+  {
+    name: 'CONFIG',
+    arity: -3,
+    usage: 'GET parameter ...',
+    summary: 'Returns the Redis settings that describe this server; patterns other than * are not supported',
+    requires: 'nothing',
+    handle(call) {
+      if (call.text(0).toUpperCase() !== 'GET')
+        return respError(
+          `ERR unknown subcommand '${truncateForError(call.text(0))}' for CONFIG; supported: GET`,
+        )
+      const names = Array.from({ length: call.count - 1 }, (_, index) => call.text(index + 1).toLowerCase())
+      return new Map(Object.entries(SETTINGS).filter(([name]) => names.includes(name) || names.includes('*')))
+    },
   },
   {
     name: 'CLIENT',
+    arity: -2,
     usage: 'subcommand [argument] ...',
     summary: 'Gets or sets properties of this connection: SETNAME, GETNAME, SETINFO, ID or INFO',
     requires: 'nothing',
@@ -72,6 +109,8 @@ export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
   },
   {
     name: 'QUIT',
+    isNeverShed: true,
+    arity: -1,
     usage: '',
     summary: 'Closes the connection after all pending replies are sent',
     requires: 'nothing',
@@ -83,13 +122,16 @@ export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
   },
   {
     name: 'RESET',
+    isExclusive: true,
+    isNeverShed: true,
+    arity: 1,
     usage: '',
     summary: 'Resets the connection to its initial state',
     requires: 'nothing',
-    handle(_call, client) {
+    async handle(_call, client) {
+      await client.session?.reset()
       client.protocol = 2
       client.name = ''
-      client.transaction.state = 'none'
       return client.login.logOut() ?? { sign: '+', line: 'RESET' }
     },
   },
@@ -190,11 +232,15 @@ export function serverInfo(port: number, uptimeMs: number, clientCount: number):
     '# Clients',
     `connected_clients:${clientCount}`,
     '',
+    '# Memory',
+    'maxmemory_policy:noeviction',
+    '',
     '# Persistence',
     'loading:0',
     '',
     '# Replication',
     'role:master',
+    'connected_slaves:0',
     '',
   ].join('\r\n')
 }

@@ -4,7 +4,7 @@ import type { RespValue } from '../../extensions/api/resp-command.ts'
 export type RespVersion = 2 | 3
 
 const NOT_PRINTABLE_ASCII = /[^ -~]/
-const LINE_ENDS = /[\r\n]+/g
+const LINE_ENDS = /[\r\n]/g
 
 /** Encodes a value as RESP. The result is a latin1 string with one character per byte. */
 export function encodeRespReply(value: RespValue, protocol: RespVersion): string {
@@ -18,7 +18,10 @@ export function encodeRespReply(value: RespValue, protocol: RespVersion): string
       reply += encodeRespReply(name, protocol) + encodeRespReply(item, protocol)
     return reply
   }
-  if ('sign' in value) return `${value.sign}${toByteString(value.line.replace(LINE_ENDS, ' '))}\r\n`
+  if ('sign' in value) {
+    const line = value.line.replace(LINE_ENDS, ' ')
+    return `${value.sign}${value.isLatin1 === true ? line : toByteString(line)}\r\n`
+  }
   const items = value as readonly RespValue[]
   let reply = `*${items.length}\r\n`
   for (const item of items)

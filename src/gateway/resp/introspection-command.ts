@@ -51,17 +51,15 @@ function commandInfo(commands: RespCommandTable, name: string): RespValue {
   const firstKeyIndex = command.usage.split(' ').indexOf('key') + 1
   const lastKeyIndex = command.usage.endsWith('key ...') ? -1 : firstKeyIndex
   return [
-    name,
+    name.toLowerCase(),
     min === max ? min + 1 : -(min + 1),
     [],
-    firstKeyIndex,
-    lastKeyIndex,
-    firstKeyIndex === 0 ? 0 : 1,
+    ...(command.keyPositions ?? [firstKeyIndex, lastKeyIndex, firstKeyIndex === 0 ? 0 : 1]),
   ]
 }
 
 function commandDocs({ usage, summary }: RespServerCommand): RespValue {
-  const words = usage.split(' ').filter((word) => word !== '' && word !== '...')
+  const words = (usage.match(/\[(?:[^[\]]|\[[^\]]*\])*\]|\S+/g) ?? []).filter((word) => word !== '...')
   const argumentDocs = words.map((word): RespValue => {
     const isOptional = word.startsWith('[')
     const name = isOptional ? word.slice(1, -1) : word

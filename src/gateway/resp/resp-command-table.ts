@@ -4,18 +4,19 @@ import {
   type RespLine,
   type RespValue,
   respError,
+  wrongArity,
 } from '../../extensions/api/resp-command.ts'
+import type { RespPeer } from '../../extensions/api/resp-session.ts'
+import type { CommandReader } from './command-reader.ts'
 import type { RespVersion } from './encode-reply.ts'
 import type { RespLogin } from './resp-login.ts'
-import type { RespTransaction } from './transaction.ts'
 
 /** The per-connection state that Redis commands such as HELLO and CLIENT read and change. */
-export interface RespClient {
+export interface RespClient extends RespPeer {
   readonly id: number
   /** The client's address as `host:port`. */
   readonly address: string
   readonly login: RespLogin
-  readonly transaction: RespTransaction
   protocol: RespVersion
   /** The name set by CLIENT SETNAME or HELLO, or an empty string. */
   name: string
@@ -26,14 +27,11 @@ export interface RespClient {
   quit(): void
 }
 
-/**
- * A Redis command whose handler also receives the connection state. The commands of built-in services ignore
- * that argument.
- */
+/** A Redis command of the listener itself, whose handler may change the connection state. */
 export interface RespServerCommand extends Omit<RespCommand, 'handle'> {
   /** Whether a client may run the command before it has authenticated. */
   readonly isAllowedBeforeAuth?: boolean
-  handle(call: RespCall, client: RespClient): RespValue | Promise<RespValue>
+  handle(call: RespCall, client: RespClient): RespValue | Promise<RespValue> | undefined
 }
 
 /** A command with its minimum and maximum number of arguments. */
@@ -45,14 +43,14 @@ interface CommandWithArity {
 
 /** The maximum number of characters of client input quoted in an error message. */
 const ECHOED_LENGTH_MAX = 60
+const QUOTED_ARGS_BYTES_MAX = 128
 
 /** The commands that a Redis listener supports, by name. */
 export class RespCommandTable {
   readonly #commands = new Map<string, CommandWithArity>()
 
   constructor(commands: readonly RespServerCommand[]) {
-    for (const command of commands)
-      this.#commands.set(command.name, { command, ...parseArity(command.usage) })
+    for (const command of commands) this.#commands.set(command.name, { command, ...parseArity(command) })
   }
 
   get names(): readonly string[] {
@@ -63,19 +61,28 @@ export class RespCommandTable {
     return this.#commands.get(name)
   }
 
-  /** Returns the named command, or an error reply if it is unknown or does not accept `count` arguments. */
-  find(name: string, count: number): RespServerCommand | RespLine {
+  /** Returns the parsed command, or an error reply if it is unknown or has the wrong number of arguments. */
+  find(call: CommandReader): RespServerCommand | RespLine {
+    const { name, count } = call
     const found = this.#commands.get(name)
-    if (found === undefined)
-      return respError(
-        `ERR unknown command '${truncateForError(name)}'; supported commands: ${this.names.join(', ')}`,
-      )
-    if (count < found.min || count > found.max)
-      return respError(
-        `ERR wrong number of arguments for '${name}'; expected: ${found.command.usage || 'no arguments'}`,
-      )
-    return found.command
+    if (found === undefined) return unknownCommand(call)
+    const { command, min, max } = found
+    if (count >= min && count <= max) return command
+    if (command.arity !== undefined) return wrongArity(name)
+    return respError(
+      `ERR wrong number of arguments for '${name}'; expected: ${command.usage || 'no arguments'}`,
+    )
   }
+}
+
+/** Uses Redis's wording, which clients match to detect features. Redis quotes a word up to its first NUL. */
+function unknownCommand(call: CommandReader): RespLine {
+  const quote = (word: string) => `'${word.split('\0', 1)[0]}'`
+  let args = ''
+  for (let index = 0; index < call.count && args.length < QUOTED_ARGS_BYTES_MAX; index++)
+    args += `${quote(call.latin1(index).slice(0, QUOTED_ARGS_BYTES_MAX - args.length))} `
+  const line = `ERR unknown command ${quote(call.rawName)}, with args beginning with: ${args}`
+  return { sign: '-', line, isLatin1: true }
 }
 
 /** Truncates client input for quoting in an error message. */
@@ -83,7 +90,9 @@ export function truncateForError(text: string): string {
   return text.length <= ECHOED_LENGTH_MAX ? text : `${text.slice(0, ECHOED_LENGTH_MAX)}…`
 }
 
-function parseArity(usage: string): { readonly min: number; readonly max: number } {
+function parseArity({ usage, arity }: RespServerCommand): { readonly min: number; readonly max: number } {
+  if (arity !== undefined)
+    return { min: Math.abs(arity) - 1, max: arity < 0 ? Number.POSITIVE_INFINITY : arity - 1 }
   const words = usage.split(' ').filter((word) => word !== '')
   const isVariadic = words.at(-1) === '...'
   const min = words.filter((word) => word !== '...' && !word.startsWith('[')).length

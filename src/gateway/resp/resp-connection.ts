@@ -5,24 +5,36 @@ import type { LogThrottle } from '../../base/log-throttle.ts'
 import { errorFields } from '../../base/logger.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { type DirectReader, enableDirectRead } from '../../base/socket-direct-read.ts'
-import { type RespValue, respError } from '../../extensions/api/resp-command.ts'
+import { type RespLine, type RespValue, respError } from '../../extensions/api/resp-command.ts'
+import type { RespSession } from '../../extensions/api/resp-session.ts'
 import type { Principal } from '../../security/model/access-control.ts'
 import type { ListenerAuth } from '../../security/model/permissions.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { UNIT_BYTES } from '../admission/fair-queue.ts'
-import type { UsageAccount } from '../admission/usage-account.ts'
-import { type CommandReader, READ_INCOMPLETE, READ_INVALID } from './command-reader.ts'
+import {
+  type CommandReader,
+  READ_INCOMPLETE,
+  READ_INVALID,
+  READ_TOO_LARGE,
+  type SkipState,
+} from './command-reader.ts'
 import { encodeRespReply, type RespVersion } from './encode-reply.ts'
-import type { RespClient, RespCommandTable } from './resp-command-table.ts'
+import { ReplyQueue } from './reply-queue.ts'
+import type { RespClient, RespCommandTable, RespServerCommand } from './resp-command-table.ts'
 import { RespInputBuffer } from './resp-input-buffer.ts'
 import { RespLogin } from './resp-login.ts'
-import { controlsTransaction, RespTransaction } from './transaction.ts'
 
 /**
  * The maximum number of commands awaiting a reply on one connection. At this limit, the connection stops
  * reading.
  */
 const PENDING_COMMANDS_MAX = 1_000
+/** The same limit for the size of those commands. */
+const PENDING_BYTES_MAX = 256 * 1024
+/** With less free request memory than this, each connection of a user runs one command at a time. */
+const PIPELINING_FREE_BYTES_MIN = 1024 * 1024
+/** Pushes have no back-pressure, so a client is disconnected if it has this many unsent bytes. */
+const PUSH_BACKLOG_BYTES_MAX = 8 * 1024 * 1024
 /** Command processing pauses while a connection has more than this many bytes of unsent replies. */
 const UNSENT_BYTES_MAX = 64 * 1024
 /** How long a client may leave a command incomplete or replies unread before it is disconnected. */
@@ -34,6 +46,7 @@ const LINGER_MS_MAX = 5_000
 
 const COMMANDS_LIMIT_NAME = 'Redis commands in progress'
 const OVERLOADED = respError(`BUSY too many ${COMMANDS_LIMIT_NAME}; try again`)
+const OUT_OF_MEMORY = `OOM too many commands and replies are buffered (${MEMORY_LIMIT_NAME})`
 const INTERNAL_ERROR = respError(
   'ERR internal error while running the command; see the broker log for details',
 )
@@ -57,18 +70,6 @@ interface NewClient {
   readonly slot: ClientSlot
 }
 
-/** A command whose reply has not been sent. `reply` is null until the command completes. */
-interface PendingCommand {
-  /**
-   * The RESP version of the reply, or null to use the connection's version at completion, which HELLO with
-   * AUTH may change.
-   */
-  readonly protocol: RespVersion | null
-  reply: string | null
-  /** The user account that the command is charged to until it completes. */
-  readonly account?: UsageAccount
-}
-
 /**
  * One Redis client connection. Commands start as they arrive, and replies are sent in command order. Replies
  * produced by one read or in one event loop iteration are batched into one write. Reading pauses while too
@@ -78,7 +79,7 @@ export class RespConnection implements RespClient, DirectReader {
   readonly id: number
   readonly address: string
   readonly login: RespLogin
-  readonly transaction = new RespTransaction()
+  session: RespSession | null = null
   protocol: RespVersion = 2
   name = ''
   library = ''
@@ -88,12 +89,12 @@ export class RespConnection implements RespClient, DirectReader {
   readonly #context: RespConnectionContext
   readonly #onClosed: (connection: RespConnection) => void
   readonly #input: RespInputBuffer
-  /** The oldest incomplete command and all commands after it, in order. */
-  #pending: PendingCommand[] = []
-  /** The size of completed replies that are queued behind an incomplete command. */
-  #queuedReplyBytes = 0
-  /** The replies for the next flush, as a latin1 string with one character per byte. */
-  #output = ''
+  readonly #replies = new ReplyQueue()
+  /** The size of the session's incomplete commands. */
+  #pendingBytes = 0
+  /** Whether input waits until all earlier commands complete. See `RespCommand.isExclusive`. */
+  #isDraining = false
+  #skipping: SkipState | null = null
   /** The bytes of unsent replies that are charged to the user's request memory. */
   #chargedBytes = 0
   #isFlushing = false
@@ -159,6 +160,30 @@ export class RespConnection implements RespClient, DirectReader {
     this.#runGuarded(() => this.#onData(this.#context.scratch, count))
   }
 
+  replyLater(extraBytes = 0): (encoded: string) => void {
+    return this.#startCommand(true, this.#context.reader.size + extraBytes)
+  }
+
+  push(encoded: string): void {
+    if (!this.#isAcceptingCommands) return
+    this.#replies.output += encoded
+    if (this.#unsentBytes > PUSH_BACKLOG_BYTES_MAX) this.disconnect('client read its messages too slowly')
+    else this.#scheduleFlush()
+  }
+
+  reserve(bytes: number): RespLine | null {
+    return this.#slot.reserve(bytes) ? null : respError(`${OUT_OF_MEMORY}; try again`)
+  }
+
+  release(bytes: number): void {
+    this.#slot.add(-bytes)
+  }
+
+  disconnect(reason: string): void {
+    if (!this.#isClosed) this.#logDisconnect(reason)
+    this.destroy()
+  }
+
   quit(): void {
     this.#isAcceptingCommands = false
   }
@@ -175,8 +200,9 @@ export class RespConnection implements RespClient, DirectReader {
     this.#isClosed = true
     this.#isAcceptingCommands = false
     this.#input.drop(this.#input.length)
-    this.#output = ''
+    this.#replies.output = ''
     this.#socket.destroy()
+    this.session?.close()
     this.#onClosed(this)
   }
 
@@ -188,13 +214,12 @@ export class RespConnection implements RespClient, DirectReader {
     const loginMsMax = this.login.isInProgress && !this.login.hasFailed ? STALL_MS_MAX : LOGIN_MS_MAX
     if (this.login.authError === null) this.#lastAuthenticatedMs = nowMs
     else if (nowMs - this.#lastAuthenticatedMs >= loginMsMax) {
-      this.#logDisconnect('client did not authenticate in time')
-      this.destroy()
+      this.disconnect('client did not authenticate in time')
       return
     }
     const { bytesRead, bytesWritten, writableLength } = this.#socket
     const transferredBytes = bytesRead + bytesWritten - writableLength
-    const isWaiting = this.#pending.length > 0 && writableLength === 0
+    const isWaiting = this.#replies.count > 0 && writableLength === 0
     if (transferredBytes !== this.#transferredBytes || isWaiting) {
       this.#transferredBytes = transferredBytes
       this.#lastActiveMs = nowMs
@@ -205,12 +230,11 @@ export class RespConnection implements RespClient, DirectReader {
       if (idleMs >= LINGER_MS_MAX) this.destroy()
     } else if (writableLength > 0) {
       if (idleMs < STALL_MS_MAX) return
-      this.#logDisconnect('client stopped reading replies')
-      this.destroy()
-    } else if (this.#input.length > 0) {
+      this.disconnect('client stopped reading replies')
+    } else if (this.#input.length > 0 || this.#skipping !== null) {
       if (idleMs >= STALL_MS_MAX)
-        this.#endWithError('Protocol error: timed out waiting for the rest of a command')
-    } else if (idleMs >= this.#context.idleMsMax) this.destroy()
+        this.#endWithError('ERR Protocol error: timed out waiting for the rest of a command')
+    } else if (idleMs >= this.#context.idleMsMax && this.session?.isListening !== true) this.destroy()
   }
 
   #onData(bytes: Buffer, count: number): void {
@@ -229,9 +253,7 @@ export class RespConnection implements RespClient, DirectReader {
 
   #onMemoryLimit(): void {
     this.#slot.recordRejection(MEMORY_LIMIT_NAME)
-    this.#endWithError(
-      `OOM too many commands and replies are buffered (${MEMORY_LIMIT_NAME}); reconnect and try again`,
-    )
+    this.#endWithError(`${OUT_OF_MEMORY}; reconnect and try again`)
   }
 
   #handleInput(): void {
@@ -240,10 +262,17 @@ export class RespConnection implements RespClient, DirectReader {
     this.#input.drop(this.#isAcceptingCommands ? position : this.#input.length)
   }
 
+  get #unsentBytes(): number {
+    return this.#replies.output.length + this.#replies.blockedBytes + this.#socket.writableLength
+  }
+
   get #canProceed(): boolean {
-    const unsentBytes = this.#output.length + this.#queuedReplyBytes + this.#socket.writableLength
-    const hasCapacity = this.#pending.length < PENDING_COMMANDS_MAX && unsentBytes <= UNSENT_BYTES_MAX
-    return hasCapacity && !this.login.isInProgress
+    if (this.#unsentBytes > UNSENT_BYTES_MAX || this.login.isInProgress) return false
+    const { count } = this.#replies
+    if (count === 0) return true
+    if (this.#isDraining || count >= PENDING_COMMANDS_MAX || this.#pendingBytes >= PENDING_BYTES_MAX)
+      return false
+    return this.#pendingBytes === 0 || this.#slot.fits(PIPELINING_FREE_BYTES_MIN)
   }
 
   /**
@@ -259,113 +288,124 @@ export class RespConnection implements RespClient, DirectReader {
         this.#hasDeferredInput = true
         return position
       }
-      const next = reader.read(bytes, position, end)
+      const skipping = this.#skipping
+      const next =
+        skipping === null ? reader.read(bytes, position, end) : reader.skip(skipping, bytes, position, end)
       if (next === READ_INCOMPLETE) return position
-      if (next === READ_INVALID) {
-        this.#endWithError(reader.errorMessage)
-        return end
+      if (next === READ_INVALID) this.#endWithError(`ERR ${reader.errorMessage}`)
+      else if (next === READ_TOO_LARGE) this.#rejectOversized(`ERR ${reader.errorMessage}`)
+      else if (reader.tokenCount === 0 || this.#handle()) {
+        if (skipping?.argCount === 0 && skipping.bytes === 0) this.#skipping = null
+        this.#slot.account.queue.spend(Math.floor((next - position) / UNIT_BYTES))
+        position = next
       }
-      this.#slot.account.queue.spend(Math.floor((next - position) / UNIT_BYTES))
-      position = next
-      if (reader.tokenCount > 0) this.#handle()
     }
     return this.#isAcceptingCommands ? position : end
   }
 
-  /** Runs the most recently parsed command and queues its reply. */
-  #handle(): void {
-    const reply = this.#execute()
-    if (!(reply instanceof Promise)) {
-      this.#queueReply(reply)
-      return
-    }
-    const { account } = this.#slot
-    const pending: PendingCommand = {
-      protocol: this.login.isInProgress ? null : this.protocol,
-      reply: null,
-      account,
-    }
-    this.#pending.push(pending)
-    account.waiting.add(1)
-    reply.then(
-      (value) => this.#runGuarded(() => this.#completeCommand(pending, value)),
-      (error: unknown) =>
-        this.#runGuarded(() => this.#completeCommand(pending, this.#internalErrorReply(error))),
-    )
+  /** Keeps an authenticated connection open, because its client would reconnect and send the command again. */
+  #rejectOversized(error: string): void {
+    this.#skipping = { argCount: null, bytes: 0 }
+    if (this.login.authError === null) this.#queueReply(this.#reject('', respError(error)))
+    else this.#endWithError(error)
   }
 
-  #execute(): RespValue | Promise<RespValue> {
+  /** Runs the most recently parsed command. Returns false if it must wait, and be parsed again. */
+  #handle(): boolean {
     const { commands, reader } = this.#context
-    const notQueued = this.transaction.reject(reader.name)
-    if (notQueued !== null) return notQueued
-    const command = commands.find(reader.name, reader.count)
-    if ('sign' in command) return command
-    const { isAllowedBeforeAuth, requires } = command
+    const command = commands.find(reader)
+    if ('sign' in command) {
+      this.#queueReply(this.#reject(reader.name, command))
+      return true
+    }
+    this.#isDraining = command.isExclusive === true
+    if (this.#isDraining && this.#replies.count > 0) return false
+    const reply = this.#execute(command)
+    if (reply instanceof Promise) this.#awaitReply(reply)
+    else if (reply !== undefined) this.#queueReply(reply)
+    return true
+  }
+
+  #execute(command: RespServerCommand): RespValue | Promise<RespValue> | undefined {
+    const { reader } = this.#context
+    const { count } = this.#replies
+    reader.principal = this.login.principal
+    try {
+      const rejection = this.#admit(command)
+      if (rejection !== null) return this.#reject(command.name, rejection)
+      const intercepted = this.session?.intercept(command.name, reader)
+      return intercepted === undefined ? command.handle(reader, this) : intercepted
+    } catch (error) {
+      // After `replyLater`, an error reply would be a second reply, so the connection must close.
+      if (this.#replies.count !== count) throw error
+      return this.#reject(command.name, this.#internalErrorReply(error))
+    }
+  }
+
+  /** Returns the error if authentication, load shedding or an ACL prevents the command. */
+  #admit({ isAllowedBeforeAuth, isNeverShed, requires }: RespServerCommand): RespLine | null {
     const authError = isAllowedBeforeAuth === true ? null : this.login.authError
     if (authError !== null) return authError
-    if (!this.#slot.account.waiting.fits(1) && !controlsTransaction(reader.name)) {
+    if (!this.#slot.account.waiting.fits(1) && isNeverShed !== true) {
       this.#slot.recordRejection(COMMANDS_LIMIT_NAME)
       return OVERLOADED
     }
-    reader.principal = this.login.principal
-    try {
-      const denial = requires === 'nothing' ? null : this.login.authorize(() => requires(reader))
-      return denial ?? command.handle(reader, this)
-    } catch (error) {
-      return this.#internalErrorReply(error)
-    }
+    return requires === 'nothing' ? null : this.login.authorize(() => requires(this.#context.reader))
+  }
+
+  #reject(name: string, error: RespLine): RespLine {
+    return this.session?.onRejected(name, error) ?? error
   }
 
   /** Queues a reply behind the replies of all earlier commands. */
   #queueReply(value: RespValue): void {
     const reply = encodeRespReply(value, this.protocol)
     this.#slot.account.queue.spend(Math.floor(reply.length / UNIT_BYTES))
-    if (this.#pending.length === 0) this.#output += reply
-    else {
-      this.#pending.push({ protocol: this.protocol, reply })
-      this.#queuedReplyBytes += reply.length
+    this.#replies.add(reply)
+  }
+
+  /** No other command can change the protocol before the reply, because HELLO and RESET are exclusive. */
+  #awaitReply(reply: Promise<RespValue>): void {
+    const respond = this.#startCommand(false, 0)
+    const complete = (value: RespValue) =>
+      this.#runGuarded(() => respond(encodeRespReply(value, this.protocol)))
+    reply.then(complete, (error: unknown) => complete(this.#internalErrorReply(error)))
+  }
+
+  /** Charges an incomplete command to the user, and returns the function that completes it. */
+  #startCommand(isFromSession: boolean, bytes: number): (encoded: string) => void {
+    const { account } = this.#slot
+    const pending = this.#replies.reserve(isFromSession)
+    account.waiting.add(1)
+    this.#slot.add(bytes)
+    this.#pendingBytes += bytes
+    return (encoded) => {
+      account.waiting.add(-1)
+      this.#slot.add(-bytes)
+      this.#pendingBytes -= bytes
+      if (account.slots.size === 0) this.#slot.endpoint.removeAccountIfUnused(account)
+      if (this.#isClosed) return
+      this.#replies.complete(pending, encoded)
+      this.#scheduleFlush()
     }
   }
 
-  #completeCommand(pending: PendingCommand, value: RespValue): void {
-    const account = pending.account!
-    account.waiting.add(-1)
-    if (account.slots.size === 0) this.#slot.endpoint.removeAccountIfUnused(account)
-    if (this.#isClosed) return
-    pending.reply = encodeRespReply(value, pending.protocol ?? this.protocol)
-    this.#queuedReplyBytes += pending.reply.length
-    // Flush in a microtask, so that replies that complete together share one write.
-    if (this.#isFlushing || this.#pending[0] !== pending) return
+  /** Flushes in a microtask, so that replies that complete together share one write. */
+  #scheduleFlush(): void {
+    if (this.#isFlushing) return
     this.#isFlushing = true
-    queueMicrotask(() => {
+    // Cheaper than `queueMicrotask`, which creates an async resource for each call.
+    void Promise.resolve().then(() => {
       this.#isFlushing = false
-      this.#runGuarded(() => {
-        this.#collectReadyReplies()
-        this.#flush()
-      })
+      this.#runGuarded(() => this.#flush())
     })
-  }
-
-  /** Moves replies to the output buffer, up to the first incomplete command. */
-  #collectReadyReplies(): void {
-    let count = 0
-    for (
-      let reply = this.#pending[0]?.reply ?? null;
-      reply !== null;
-      reply = this.#pending[++count]?.reply ?? null
-    ) {
-      this.#output += reply
-      this.#queuedReplyBytes -= reply.length
-    }
-    if (count === this.#pending.length) this.#pending = []
-    else this.#pending.splice(0, count)
   }
 
   /**
    * Logs a command's exception and returns the error reply. An `AssertionError` indicates a bug, and is
    * rethrown to crash the process.
    */
-  #internalErrorReply(error: unknown): RespValue {
+  #internalErrorReply(error: unknown): RespLine {
     if (error instanceof AssertionError) throw error
     this.#context.log.log('error', 'Redis command failed with an internal error', errorFields(error))
     return INTERNAL_ERROR
@@ -385,7 +425,7 @@ export class RespConnection implements RespClient, DirectReader {
   /** Sends a final error reply and ends the connection. */
   #endWithError(reason: string): void {
     this.#logDisconnect(reason)
-    this.#queueReply(respError(reason.startsWith('Protocol') ? `ERR ${reason}` : reason))
+    this.#queueReply(respError(reason))
     this.end()
   }
 
@@ -396,22 +436,26 @@ export class RespConnection implements RespClient, DirectReader {
   /** Writes buffered replies, updates the memory accounting, and pauses or resumes reading. */
   #flush(): void {
     if (this.#isClosed || this.#isEnded) return
-    if (this.#output !== '') {
-      this.#socket.write(this.#output, 'latin1')
-      this.#output = ''
+    if (this.#replies.output !== '') {
+      this.#socket.write(this.#replies.output, 'latin1')
+      this.#replies.output = ''
     }
     // Charge only above the socket's high-water mark, because only then does 'drain' fire to release the
     // charge.
     const unsentBytes = this.#socket.writableNeedDrain ? this.#socket.writableLength : 0
-    const additionalBytes = unsentBytes + this.#queuedReplyBytes - this.#chargedBytes
+    const additionalBytes = unsentBytes + this.#replies.blockedBytes - this.#chargedBytes
     if (!this.#slot.fits(additionalBytes)) {
       this.#slot.evict(MEMORY_LIMIT_NAME)
       return
     }
     this.#slot.add(additionalBytes)
     this.#chargedBytes += additionalBytes
+    // Pausing the session for replies that wait for the session itself would be a deadlock.
+    this.session?.setPaused(
+      (this.#replies.awaitsSession ? unsentBytes : this.#chargedBytes) > UNSENT_BYTES_MAX,
+    )
     if (this.#hasDeferredInput && this.#isAcceptingCommands && this.#canProceed) this.#scheduleResume()
-    if (!this.#isAcceptingCommands && !this.#isEnded && this.#pending.length === 0) {
+    if (!this.#isAcceptingCommands && !this.#isEnded && this.#replies.count === 0) {
       this.#isEnded = true
       this.#input.drop(this.#input.length)
       this.#socket.end()

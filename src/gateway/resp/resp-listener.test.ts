@@ -88,27 +88,26 @@ describe('RESP connection', () => {
     expect(connection.received).toBe('*2\r\n$5\r\nfirst\r\n$-1\r\n+PONG\r\n$6\r\nsecond\r\n$3\r\nend\r\n')
   })
 
-  it.each([
-    ['EXEC', '-EXECABORT Transaction discarded because of previous errors.'],
-    ['DISCARD', '+OK'],
-    ['RESET', '+RESET'],
-  ])('runs no command between MULTI and %s', async (end, reply) => {
-    const { pending, client } = await startListener()
-    const received = await client().send(
-      `multi\r\nSLOW a\r\nMULTI\r\nSLOW b\r\n${end}\r\nPING\r\n`,
-      '+PONG\r\n',
+  it('discards an oversized command without running its content, and stays open', async () => {
+    const { client, pending } = await startListener()
+    const payload = 'SLOW a\r\n'.repeat(50_000)
+    const command = `*3\r\n$4\r\nECHO\r\n$${payload.length}\r\n${payload}\r\n$6\r\nSLOW b\r\n`
+    expect(await client().send(`${command}${command}PING\r\n`, '+PONG\r\n')).toBe(
+      `${'-ERR argument too large: 400000 bytes, but the maximum is 65536\r\n'.repeat(2)}+PONG\r\n`,
     )
-    const rejected = expect.stringMatching(/^-ERR transactions are not supported/)
-    const nested = '-ERR MULTI calls can not be nested'
-    expect(received.split('\r\n')).toEqual(['+OK', rejected, nested, rejected, reply, '+PONG', ''])
     expect(pending).toEqual([])
   })
 
-  it('commits an empty transaction, and rejects EXEC and DISCARD outside one', async () => {
-    const { client } = await startListener()
-    expect(await client().send('MULTI\r\nEXEC\r\nEXEC\r\nDISCARD\r\nPING\r\n', '+PONG\r\n')).toBe(
-      '+OK\r\n*0\r\n-ERR EXEC without MULTI\r\n-ERR DISCARD without MULTI\r\n+PONG\r\n',
-    )
+  it('runs an exclusive command after earlier commands complete', async () => {
+    const { client, pending } = await startListener()
+    const received = client().send('SLOW a\r\nHELLO 3\r\nSLOW b\r\n', '_\r\n')
+    await until(() => pending.length > 0)
+    await settled()
+    expect(pending.length).toBe(1)
+    pending[0]!.respond(null)
+    await until(() => pending.length === 2)
+    pending[1]!.respond(null)
+    expect(await received).toMatch(/^\$-1\r\n%7/)
   })
 
   it('switches to RESP3 on HELLO 3 and restores the defaults on RESET', async () => {
@@ -124,7 +123,7 @@ describe('RESP connection', () => {
     const { client } = await startListener()
     const connection = client()
     expect(await connection.send('GET key\r\n', '\r\n')).toMatch(
-      /^-ERR unknown command 'GET'; supported commands: SLOW, PING/,
+      /^-ERR unknown command 'GET', with args beginning with: 'key' \r\n$/,
     )
     expect(await connection.send('SLOW\r\n', '\r\n')).toBe(
       "-ERR wrong number of arguments for 'SLOW'; expected: word\r\n",
@@ -252,9 +251,9 @@ describe('RESP listener', () => {
   it('supports COMMAND COUNT and COMMAND INFO for redis-cli', async () => {
     const { client } = await startListener()
     const connection = client()
-    expect(await connection.send('COMMAND COUNT\r\n', '\r\n')).toBe(':14\r\n')
+    expect(await connection.send('COMMAND COUNT\r\n', '\r\n')).toBe(':12\r\n')
     expect(await connection.send('COMMAND INFO slow none\r\n', '$-1\r\n')).toBe(
-      '*2\r\n*6\r\n$4\r\nSLOW\r\n:2\r\n*0\r\n:0\r\n:0\r\n:0\r\n$-1\r\n',
+      '*2\r\n*6\r\n$4\r\nslow\r\n:2\r\n*0\r\n:0\r\n:0\r\n:0\r\n$-1\r\n',
     )
   })
 })

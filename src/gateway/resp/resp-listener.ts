@@ -15,7 +15,6 @@ import { CONNECTION_COMMANDS, serverInfo } from './connection-commands.ts'
 import { introspectionCommand } from './introspection-command.ts'
 import { RespCommandTable, type RespServerCommand } from './resp-command-table.ts'
 import { RespConnection, type RespConnectionContext } from './resp-connection.ts'
-import { TRANSACTION_COMMANDS } from './transaction-commands.ts'
 
 interface RespListenerOptions extends SocketListenerOptions {
   /** The Redis commands provided by the built-in services. */
@@ -55,7 +54,6 @@ export class RespListener {
     this.#startMs = environment.monotonicMs()
     const builtInCommands = [
       ...CONNECTION_COMMANDS,
-      ...TRANSACTION_COMMANDS,
       this.#infoCommand(),
       introspectionCommand(() => this.#context.commands),
     ]
@@ -67,9 +65,10 @@ export class RespListener {
       waitingPerUserMax: Math.ceil(pendingCommandsMax / 2),
     })
     const afterTurn = (callback: () => void) => environment.defer(callback)
+    const table = new RespCommandTable([...commands, ...builtInCommands])
     this.#context = {
-      commands: new RespCommandTable([...commands, ...builtInCommands]),
-      reader: new CommandReader(afterTurn),
+      commands: table,
+      reader: new CommandReader(afterTurn, (name) => table.get(name)?.command.acceptsLargeInput === true),
       scratch: Buffer.allocUnsafeSlow(READ_BUFFER_BYTES),
       log: new LogThrottle(logger, environment),
       idleMsMax: IDLE_MS_MAX,

@@ -3,6 +3,7 @@ import { ANONYMOUS, type Caller, type Principal } from '../../security/model/acc
 import {
   ALLOW_ALL_CHECK,
   createPermissionCheck,
+  createVisibilityCheck,
   findMissingPermission,
   type ListenerAuth,
   type Permission,
@@ -70,6 +71,10 @@ export class RespLogin implements Caller {
     if (this.#isAllowed === ALLOW_ALL_CHECK) return null
     const missing = findMissingPermission(this.#isAllowed, requiredPermissions())
     return missing === null ? null : respError(`NOPERM ${permissionDeniedMessage(this, missing)}`)
+  }
+
+  isVisible(...permission: Parameters<PermissionCheck>): boolean {
+    return this.authError === null && createVisibilityCheck(this.#security.authorizer, this)(...permission)
   }
 
   /**

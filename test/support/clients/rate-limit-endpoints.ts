@@ -38,14 +38,19 @@ export async function callRoute<Body>(
 
 /** Calls a Redis command that replies in the format of CL.THROTTLE. */
 export async function callCommand(command: RespCommand, ...args: (string | number)[]): Promise<Outcome> {
-  const reply = await command.handle({
-    principal: ANONYMOUS,
-    count: args.length,
-    text: (index) => String(args[index]),
-    bytes: (index) => Buffer.from(String(args[index])),
-    integer: (index) => Number(args[index]),
-    defer: queueMicrotask,
-  })
+  const reply = await command.handle(
+    {
+      principal: ANONYMOUS,
+      count: args.length,
+      text: (index) => String(args[index]),
+      bytes: (index) => Buffer.from(String(args[index])),
+      integer: (index) => Number(args[index]),
+      latin1: (index) => String(args[index]),
+      size: 0,
+      defer: queueMicrotask,
+    },
+    null as never,
+  )
   const [rejected, , remaining] = reply as number[]
   return { allowed: rejected === 0, remaining: remaining! }
 }

@@ -1,0 +1,167 @@
+import { sumBy } from '../../../base/collections.ts'
+import { NO_CHANGE, replyWith, type ServiceDecision } from '../../../state-machine/service/service-machine.ts'
+import type { RequestReply } from '../../../state-machine/state-machine.ts'
+import { matchesGlob } from '../commands/glob.ts'
+import type { ByteString } from '../reply.ts'
+import {
+  type Delivery,
+  POLL_WAIT_MS,
+  type Poll,
+  type PubSubCommand,
+  type PubSubReply,
+  type Selector,
+} from './messages.ts'
+
+/** A broker that has not polled for this long loses its mailbox. */
+const EXPIRY_MS = 5_000
+const MAILBOX_BYTES_MAX = 4 * 1024 * 1024
+/** Only quiet selectors may use the last part of a mailbox, so a flood on one channel spares the others. */
+const RESERVED_BYTES = 1024 * 1024
+const QUIET_BYTES_MAX = 16 * 1024
+const DELIVERY_OVERHEAD_BYTES = 128
+/** Limits the number of pushes that one poll can cause. */
+const BYTES_PER_RECEIVER = 4
+const NONE = { kind: 'pubsub-none' } as const
+
+type Decision = ServiceDecision<PubSubCommand, never, PubSubReply>
+
+/** A message with its receivers. It has no effect until it is passed to `Mailboxes.send`. */
+export interface Publication {
+  readonly receiverCount: number
+  readonly targets: readonly {
+    readonly mailbox: Mailbox
+    readonly delivery: Delivery
+    readonly count: number
+  }[]
+}
+
+/** The leader's part of pub/sub: the subscriptions and undelivered messages of each broker. Nothing is logged. */
+export class Mailboxes {
+  readonly #mailboxes = new Map<string, Mailbox>()
+
+  /** The number of channel and pattern subscriptions in the cluster. */
+  get subscriptionCount(): number {
+    return sumBy([...this.#mailboxes.values()], (mailbox) => mailbox.subscriptionCount)
+  }
+
+  /** Finds the receivers of a message. `meter` is charged for the pattern matching, and may throw. */
+  address(channel: ByteString, message: ByteString, meter: { spend(work: number): void }): Publication {
+    const targets: Publication['targets'][number][] = []
+    for (const mailbox of this.#mailboxes.values()) {
+      const count = mailbox.channels.get(channel)
+      if (count !== undefined) targets.push({ mailbox, count, delivery: [`c${channel}`, channel, message] })
+      meter.spend(Math.floor(mailbox.patterns.size / 4))
+      for (const [pattern, count] of mailbox.patterns)
+        if (matchesGlob(pattern, channel, meter))
+          targets.push({ mailbox, count, delivery: [`p${pattern}`, channel, message] })
+    }
+    meter.spend(targets.length)
+    return { targets, receiverCount: sumBy(targets, ({ count }) => count) }
+  }
+
+  /** Queues messages. Returns the replies to waiting polls, which must be part of the publishing decision. */
+  send(publications: readonly Publication[]): RequestReply<PubSubReply>[] {
+    if (publications.length === 0) return []
+    for (const { targets } of publications)
+      for (const { mailbox, delivery, count } of targets) mailbox.add(delivery, count)
+    return [...this.#mailboxes.values()].flatMap((mailbox) => (mailbox.isEmpty ? [] : mailbox.endPoll()))
+  }
+
+  decide(command: PubSubCommand, requestId: number): Decision {
+    if (command.kind === 'pubsub-poll') return this.#poll(command, requestId)
+    if (command.kind === 'pubsub-count') {
+      const mailboxes = [...this.#mailboxes.values()]
+      const counts = command.channels.map((channel) =>
+        sumBy(mailboxes, ({ channels }) => channels.get(channel) ?? 0),
+      )
+      return replyWith(requestId, { kind: 'pubsub-count', counts })
+    }
+    const mailbox = this.#mailboxes.get(command.sender)
+    const isFromTimer = requestId < 0
+    if (mailbox === undefined) return isFromTimer ? NO_CHANGE : replyWith(requestId, NONE)
+    if (command.kind === 'pubsub-expire') this.#mailboxes.delete(command.sender)
+    else mailbox.wokenSequence = command.sequence
+    return {
+      events: [],
+      replies: [...mailbox.endPoll(), ...(isFromTimer ? [] : [{ requestId, reply: NONE }])],
+    }
+  }
+
+  #poll({ sender, sequence, isFirst, counts, mayWait }: Poll, requestId: number): Decision {
+    const previous = this.#mailboxes.get(sender)
+    const isNext = isFirst ? sequence > (previous?.sequence ?? 0) : sequence - 1 === previous?.sequence
+    if (!isNext) return replyWith(requestId, NONE)
+    const replies = previous?.endPoll() ?? []
+    const mailbox = isFirst ? new Mailbox() : previous!
+    this.#mailboxes.set(sender, mailbox)
+    mailbox.sequence = sequence
+    mailbox.requestId = requestId
+    if (!mayWait || !mailbox.isEmpty || mailbox.wokenSequence === sequence) replies.push(...mailbox.endPoll())
+    for (const [selector, count] of counts) mailbox.setCount(selector, count)
+    return {
+      events: [],
+      replies,
+      timers: [
+        { key: `wake ${sender}`, delayMs: POLL_WAIT_MS, command: { kind: 'pubsub-wake', sender, sequence } },
+        { key: `expire ${sender}`, delayMs: EXPIRY_MS, command: { kind: 'pubsub-expire', sender } },
+      ],
+    }
+  }
+}
+
+class Mailbox {
+  /** The number of subscribers by name. */
+  readonly channels = new Map<ByteString, number>()
+  readonly patterns = new Map<ByteString, number>()
+  subscriptionCount = 0
+  sequence = 0
+  wokenSequence = 0
+  /** The poll that has no reply yet. */
+  requestId: number | null = null
+  #deliveries: Delivery[] = []
+  #bytes = 0
+  readonly #selectorBytes = new Map<Selector, number>()
+  readonly #overflowed = new Set<Selector>()
+
+  get isEmpty(): boolean {
+    return this.#deliveries.length === 0 && this.#overflowed.size === 0
+  }
+
+  setCount(selector: Selector, count: number): void {
+    const counts = selector[0] === 'p' ? this.patterns : this.channels
+    const name = selector.slice(1)
+    this.subscriptionCount += count - (counts.get(name) ?? 0)
+    if (count === 0) counts.delete(name)
+    else counts.set(name, count)
+  }
+
+  add(delivery: Delivery, receiverCount: number): void {
+    const [selector] = delivery
+    const bytes =
+      sumBy(delivery, ({ length }) => length) + DELIVERY_OVERHEAD_BYTES + receiverCount * BYTES_PER_RECEIVER
+    const selectorBytes = (this.#selectorBytes.get(selector) ?? 0) + bytes
+    const bytesMax = MAILBOX_BYTES_MAX - (selectorBytes > QUIET_BYTES_MAX ? RESERVED_BYTES : 0)
+    if (this.#bytes + bytes > bytesMax) this.#overflowed.add(selector)
+    if (this.#overflowed.has(selector)) return
+    this.#bytes += bytes
+    this.#selectorBytes.set(selector, selectorBytes)
+    this.#deliveries.push(delivery)
+  }
+
+  /** If a poll is waiting, empties the mailbox into its reply. */
+  endPoll(): RequestReply<PubSubReply>[] {
+    const { requestId } = this
+    if (requestId === null) return []
+    const reply = {
+      kind: 'pubsub-poll',
+      deliveries: this.#deliveries,
+      overflowed: [...this.#overflowed],
+    } as const
+    this.requestId = null
+    this.#deliveries = []
+    this.#bytes = 0
+    this.#selectorBytes.clear()
+    this.#overflowed.clear()
+    return [{ requestId, reply }]
+  }
+}

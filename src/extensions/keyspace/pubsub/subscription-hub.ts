@@ -1,0 +1,189 @@
+import { addTo, getOrCreate, sumBy } from '../../../base/collections.ts'
+import { sleep, withTimeout } from '../../../base/timing.ts'
+import { isRejected } from '../../../state-machine/pending-requests.ts'
+import { KEYSPACE_LEVEL, type KeyspacePort, MACHINE_KEY } from '../state/keyspace-command.ts'
+import { type Delivery, POLL_WAIT_MS, type PollResult, type Selector } from './messages.ts'
+
+/** A leader behind a network partition never responds. */
+const POLL_TIMEOUT_MS = POLL_WAIT_MS + 2_000
+const RETRY_MS = 20
+/** How long a change may wait for a leader. */
+const HOLD_MS = 10_000
+const POLL_CHANGES_MAX = 512
+const TOTAL_BYTES_MAX = 16 * 1024 * 1024
+const USER_BYTES_MAX = TOTAL_BYTES_MAX / 4
+const CHANNEL_OVERHEAD_BYTES = 256
+/** A pattern is charged more than its memory, because every PUBLISH must be matched against it. */
+const PATTERN_BYTES = 16 * 1024
+/** Delivery yields to the event loop after this much work. A push costs 1, plus 1 for each 4 KiB. */
+const SLICE_WORK_MAX = 128
+
+export interface Receiver {
+  receive(delivery: Delivery): void
+  /** Called if messages of a selector were dropped. */
+  onOverflow(): void
+}
+
+interface Entry {
+  /** The first subscriber, which is charged for the entry. */
+  readonly user: string
+  /** The number of subscriptions, including changes that the leader has not confirmed. */
+  count: number
+}
+
+interface Waiter {
+  /** The number of selectors that the leader must still confirm. */
+  remaining: number
+  readonly deadlineMs: number
+  readonly done: (isConfirmed: boolean) => void
+}
+
+/**
+ * The subscriptions of one broker's clients. While there are any, the hub has one poll in flight to the leader.
+ * Changes and messages share that poll, so each client sees them in the leader's order.
+ */
+export class SubscriptionHub {
+  readonly #port: KeyspacePort
+  readonly #entries = new Map<Selector, Entry>()
+  readonly #receivers = new Map<Selector, Set<Receiver>>()
+  readonly #userBytes = new Map<string, number>()
+  #bytes = 0
+  /** The selectors whose count must be sent, oldest first. */
+  #changed = new Set<Selector>()
+  readonly #waiters = new Set<Waiter>()
+  #sender = ''
+  #sequence = 0
+  #isRunning = false
+  #isWaiting = false
+
+  constructor(port: KeyspacePort) {
+    this.#port = port
+  }
+
+  /** Counts one subscription for each of the distinct selectors. Returns an error instead if it cannot. */
+  add(user: string, selectors: readonly Selector[]): string | null {
+    if (!this.#port.isAtLevel(KEYSPACE_LEVEL))
+      return `ERR pub/sub needs millrace.version ${KEYSPACE_LEVEL}: finish the rolling upgrade first`
+    const bytes = sumBy(selectors, (selector) => (this.#entries.has(selector) ? 0 : bytesOf(selector)))
+    if (this.#bytes + bytes > TOTAL_BYTES_MAX || (this.#userBytes.get(user) ?? 0) + bytes > USER_BYTES_MAX)
+      return 'OOM too many different channels and patterns are subscribed on this broker: unsubscribe from some'
+    this.#charge(user, bytes)
+    for (const selector of selectors) {
+      getOrCreate(this.#entries, selector, () => ({ user, count: 0 })).count++
+      this.#changed.add(selector)
+    }
+    return null
+  }
+
+  remove(selector: Selector): void {
+    const entry = this.#entries.get(selector)!
+    this.#changed.add(selector)
+    if (--entry.count > 0) return
+    this.#entries.delete(selector)
+    this.#charge(entry.user, -bytesOf(selector))
+  }
+
+  /** Starts or stops the delivery of a selector's messages to a receiver. */
+  setReceiving(selector: Selector, receiver: Receiver, isReceiving: boolean): void {
+    const receivers = getOrCreate(this.#receivers, selector, () => new Set())
+    if (isReceiving) receivers.add(receiver)
+    else receivers.delete(receiver)
+    if (receivers.size === 0) this.#receivers.delete(selector)
+  }
+
+  /**
+   * Sends the changes so far to the leader. Calls `done` after the messages that were published before the
+   * changes are delivered, or with false if there is no leader for 10 s.
+   */
+  sync(done?: Waiter['done']): void {
+    const deadlineMs = this.#port.environment!.monotonicMs() + HOLD_MS
+    if (done !== undefined) this.#waiters.add({ remaining: this.#changed.size, deadlineMs, done })
+    if (this.#isWaiting)
+      void this.#port.submit(MACHINE_KEY, {
+        kind: 'pubsub-wake',
+        sender: this.#sender,
+        sequence: this.#sequence,
+      })
+    this.#isWaiting = false
+    if (!this.#isRunning) void this.#run()
+  }
+
+  #charge(user: string, bytes: number): void {
+    this.#bytes += bytes
+    addTo(this.#userBytes, user, bytes)
+  }
+
+  async #run(): Promise<void> {
+    const environment = this.#port.environment!
+    this.#sender ||= environment.randomBytes(9).toString('base64url')
+    this.#isRunning = true
+    for (let isFirst = true; this.#entries.size + this.#changed.size + this.#waiters.size > 0; ) {
+      isFirst = !(await this.#poll(isFirst))
+      if (!isFirst) continue
+      await sleep(environment, RETRY_MS)
+      this.#changed = new Set(this.#entries.keys())
+      for (const waiter of this.#waiters) {
+        waiter.remaining = this.#changed.size
+        if (environment.monotonicMs() >= waiter.deadlineMs) this.#finish(waiter, false)
+      }
+    }
+    this.#isRunning = false
+  }
+
+  /** Returns false if the state of the mailbox is unknown, so that all subscriptions must be sent again. */
+  async #poll(isFirst: boolean): Promise<boolean> {
+    const counts: [Selector, number][] = []
+    for (const selector of this.#changed) {
+      this.#changed.delete(selector)
+      if (counts.push([selector, this.#entries.get(selector)?.count ?? 0]) === POLL_CHANGES_MAX) break
+    }
+    const waiters = [...this.#waiters]
+    const mayWait = counts.length === 0 && waiters.length === 0
+    this.#isWaiting = mayWait
+    const poll = {
+      kind: 'pubsub-poll',
+      sender: this.#sender,
+      sequence: ++this.#sequence,
+      isFirst,
+      counts,
+      mayWait,
+    } as const
+    const result = await withTimeout(
+      this.#port.environment!,
+      POLL_TIMEOUT_MS,
+      this.#port.submit(MACHINE_KEY, poll),
+      null,
+    )
+    this.#isWaiting = false
+    if (result === null || isRejected(result) || result.kind !== 'pubsub-poll') return false
+    await this.#deliver(result)
+    for (const waiter of waiters) {
+      waiter.remaining -= counts.length
+      if (waiter.remaining <= 0) this.#finish(waiter, true)
+    }
+    return true
+  }
+
+  #finish(waiter: Waiter, isConfirmed: boolean): void {
+    this.#waiters.delete(waiter)
+    waiter.done(isConfirmed)
+  }
+
+  async #deliver({ deliveries, overflowed }: PollResult): Promise<void> {
+    for (const selector of overflowed)
+      for (const receiver of this.#receivers.get(selector) ?? []) receiver.onOverflow()
+    let work = 0
+    for (const delivery of deliveries)
+      for (const receiver of this.#receivers.get(delivery[0]) ?? []) {
+        receiver.receive(delivery)
+        work += 1 + delivery[2].length / 4_096
+        if (work < SLICE_WORK_MAX) continue
+        work = 0
+        await new Promise<void>((resolve) => this.#port.environment!.defer(resolve))
+      }
+  }
+}
+
+function bytesOf(selector: Selector): number {
+  return selector[0] === 'p' ? PATTERN_BYTES : selector.length + CHANNEL_OVERHEAD_BYTES
+}

@@ -1,0 +1,120 @@
+import type { Permission } from '../../../security/model/permissions.ts'
+import { isRejected } from '../../../state-machine/pending-requests.ts'
+import { type RespCall, type RespCommand, type RespValue, respError } from '../../api/resp-command.ts'
+import type { RespPeer } from '../../api/resp-session.ts'
+import type { Command } from '../commands/command.ts'
+import { SubscriptionHub } from '../pubsub/subscription-hub.ts'
+import { KeyspaceRouter } from '../router/keyspace-router.ts'
+import { type KeyspacePort, MACHINE_KEY } from '../state/keyspace-command.ts'
+import { KeyspaceSession, wordsOf } from './keyspace-session.ts'
+
+/** The leader runs these commands only inside a transaction or script. */
+const LOCAL_COMMANDS = ['ping', 'echo', 'select', 'unwatch']
+
+type SessionOf = (peer: RespPeer) => KeyspaceSession
+
+/** Returns the keyspace's commands for the Redis listener. `table` lists those that the leader runs. */
+export function keyspaceCommands(port: KeyspacePort, table: readonly Command<never>[]): RespCommand[] {
+  const router = new KeyspaceRouter(port)
+  const hub = new SubscriptionHub(port)
+  const byName = new Map(table.map((command) => [command.name.toUpperCase(), command]))
+  const sessionOf: SessionOf = (peer) => {
+    peer.session ??= new KeyspaceSession(peer, router.connect(), hub, byName)
+    return peer.session as KeyspaceSession
+  }
+  return [
+    ...table
+      .filter(({ name }) => !LOCAL_COMMANDS.includes(name))
+      .map((command) => leaderCommand(command, sessionOf)),
+    ...transactionCommands(sessionOf),
+    ...subscriptionCommands('channel', sessionOf),
+    ...subscriptionCommands('pattern', sessionOf),
+    {
+      name: 'PUBSUB',
+      arity: -2,
+      usage: 'NUMSUB [channel] ...',
+      summary: 'Returns the number of subscribers of each channel in the cluster',
+      requires: (call) => channelPermissions(call, 1),
+      isExclusive: true,
+      handle: (call) => countSubscribers(port, call),
+    },
+  ]
+}
+
+function leaderCommand({ name, arity, syntax, keys }: Command<never>, sessionOf: SessionOf): RespCommand {
+  return {
+    name: name.toUpperCase(),
+    arity,
+    usage: syntax,
+    summary: 'Works as in Redis, on the replicated keyspace',
+    keyPositions: [keys[0]?.first ?? 0, keys.at(-1)?.last ?? 0, keys[0]?.step ?? 0],
+    // The leader checks the ACLs.
+    requires: 'nothing',
+    acceptsLargeInput: true,
+    handle: (call, peer) => sessionOf(peer).run(name, call),
+  }
+}
+
+function transactionCommands(sessionOf: SessionOf): RespCommand[] {
+  const define = (
+    method: 'multi' | 'exec' | 'discard' | 'watch' | 'unwatch',
+    summary: string,
+  ): RespCommand => ({
+    name: method.toUpperCase(),
+    arity: method === 'watch' ? -2 : 1,
+    usage: method === 'watch' ? 'key ...' : '',
+    summary,
+    requires: 'nothing',
+    isNeverShed: true,
+    handle: (call, peer) => sessionOf(peer)[method](call),
+  })
+  return [
+    define('multi', 'Starts a transaction'),
+    define('exec', 'Runs the queued commands atomically'),
+    define('discard', 'Ends a transaction without running it'),
+    define('watch', 'Aborts the next transaction if a key changes first'),
+    define('unwatch', 'Stops watching all keys'),
+  ]
+}
+
+function subscriptionCommands(noun: 'channel' | 'pattern', sessionOf: SessionOf): RespCommand[] {
+  const [kind, prefix] = noun === 'pattern' ? (['p', 'P'] as const) : (['c', ''] as const)
+  return [
+    {
+      name: `${prefix}SUBSCRIBE`,
+      arity: -2,
+      usage: `${noun} ...`,
+      summary: `Subscribes to ${noun}s`,
+      requires: (call) => channelPermissions(call, 0),
+      isExclusive: true,
+      handle: (call, peer) => sessionOf(peer).subscriber.subscribe(kind, wordsOf(call)),
+    },
+    {
+      name: `${prefix}UNSUBSCRIBE`,
+      arity: -1,
+      usage: `[${noun}] ...`,
+      summary: `Unsubscribes from the given ${noun}s, or from all`,
+      requires: 'nothing',
+      isExclusive: true,
+      handle: (call, peer) => sessionOf(peer).subscriber.unsubscribe(kind, wordsOf(call)),
+    },
+  ]
+}
+
+function* channelPermissions(call: RespCall, start: number): Iterable<Permission> {
+  for (let index = start; index < call.count; index++)
+    yield { operation: 'read', type: 'channel', name: call.text(index) }
+}
+
+async function countSubscribers(port: KeyspacePort, call: RespCall): Promise<RespValue> {
+  if (call.text(0).toUpperCase() !== 'NUMSUB')
+    return respError(`ERR unknown subcommand '${call.text(0).slice(0, 60)}' for PUBSUB; supported: NUMSUB`)
+  const channels = wordsOf(call).slice(1)
+  const origin = { principal: call.principal }
+  const replyOf = (counts: readonly number[]) =>
+    channels.flatMap((channel, index) => [Buffer.from(channel, 'latin1'), counts[index] ?? 0])
+  if (await port.isUnused()) return replyOf([])
+  const result = await port.submit(MACHINE_KEY, { kind: 'pubsub-count', channels }, origin)
+  if (!isRejected(result) && result.kind === 'pubsub-count') return replyOf(result.counts)
+  return respError("TRYAGAIN the keyspace's leader is unavailable")
+}

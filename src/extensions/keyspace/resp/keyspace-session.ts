@@ -1,0 +1,164 @@
+import { RESP_OK, type RespCall, type RespLine, type RespValue, respError } from '../../api/resp-command.ts'
+import type { RespPeer, RespSession } from '../../api/resp-session.ts'
+import type { Command } from '../commands/command.ts'
+import { Subscriber } from '../pubsub/subscriber.ts'
+import type { SubscriptionHub } from '../pubsub/subscription-hub.ts'
+import type { RouterConnection } from '../router/router-connection.ts'
+import type { Args } from '../state/keyspace-command.ts'
+
+const TRANSACTION_BYTES_MAX = 2 * 1024 * 1024
+const TOO_LARGE = respError(
+  `ERR transaction too large: the maximum is ${TRANSACTION_BYTES_MAX} bytes; split it`,
+)
+const QUEUED: RespLine = { sign: '+', line: 'QUEUED' }
+const NEVER_QUEUED = new Set(['MULTI', 'EXEC', 'DISCARD', 'WATCH', 'RESET', 'QUIT'])
+const SUBSCRIBER_COMMANDS = new Set([
+  'SUBSCRIBE',
+  'UNSUBSCRIBE',
+  'PSUBSCRIBE',
+  'PUNSUBSCRIBE',
+  'PING',
+  'RESET',
+  'QUIT',
+])
+
+/** The commands that the leader runs, by their names in upper case. */
+export type LeaderCommands = ReadonlyMap<string, Command<never>>
+
+interface Transaction {
+  readonly commands: Args[]
+  bytes: number
+  /** True if a command could not be queued, so EXEC must run nothing. */
+  hasFailed: boolean
+}
+
+/** The transaction and the subscriptions of one Redis connection. */
+export class KeyspaceSession implements RespSession {
+  readonly subscriber: Subscriber
+  readonly #peer: RespPeer
+  readonly #connection: RouterConnection
+  readonly #commands: LeaderCommands
+  #transaction: Transaction | null = null
+
+  constructor(peer: RespPeer, connection: RouterConnection, hub: SubscriptionHub, commands: LeaderCommands) {
+    this.subscriber = new Subscriber(hub, peer)
+    this.#peer = peer
+    this.#connection = connection
+    this.#commands = commands
+  }
+
+  get isListening(): boolean {
+    return this.subscriber.count > 0
+  }
+
+  run(name: string, call: RespCall): undefined {
+    this.#identified().command(argsOf(name, call), this.#peer.replyLater())
+  }
+
+  multi(): RespLine {
+    if (this.#transaction !== null) return respError('ERR MULTI calls can not be nested')
+    this.#transaction = { commands: [], bytes: 0, hasFailed: false }
+    return RESP_OK
+  }
+
+  exec(): RespLine | undefined {
+    const transaction = this.#transaction
+    if (transaction === null) return respError('ERR EXEC without MULTI')
+    if (!transaction.hasFailed)
+      this.#identified().exec(transaction.commands, this.#peer.replyLater(transaction.bytes))
+    this.#endTransaction()
+    return transaction.hasFailed
+      ? respError('EXECABORT Transaction discarded because of previous errors.')
+      : undefined
+  }
+
+  discard(): RespLine {
+    if (this.#transaction === null) return respError('ERR DISCARD without MULTI')
+    this.#endTransaction()
+    return RESP_OK
+  }
+
+  watch(call: RespCall): RespLine | undefined {
+    if (this.#transaction !== null) return respError('ERR WATCH inside MULTI is not allowed')
+    this.#identified().watch(wordsOf(call), this.#peer.replyLater())
+    return undefined
+  }
+
+  unwatch(): RespLine {
+    this.#connection.unwatch()
+    return RESP_OK
+  }
+
+  intercept(name: string, call: RespCall): RespValue | undefined {
+    if (this.#transaction !== null && !NEVER_QUEUED.has(name)) {
+      const error = this.#enqueue(this.#transaction, name, call)
+      return error === null ? QUEUED : this.onRejected(name, error)
+    }
+    // RESP2 cannot distinguish a message from a reply.
+    if (!this.isListening || this.#peer.protocol === 3) return undefined
+    if (name === 'PING' && call.count <= 1) return ['pong', call.count === 0 ? '' : call.bytes(0)]
+    if (SUBSCRIBER_COMMANDS.has(name)) return undefined
+    const line = `ERR Can't execute '${name.toLowerCase()}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`
+    return this.onRejected(name, respError(line))
+  }
+
+  onRejected(name: string, error: RespLine): RespLine {
+    if (this.#transaction !== null) this.#transaction.hasFailed = true
+    if (name !== 'EXEC') return error
+    this.#endTransaction()
+    return respError(`EXECABORT Transaction discarded because of: ${error.line.replace(/^ERR /, '')}`)
+  }
+
+  setPaused(isPaused: boolean): void {
+    this.#connection.setPaused(isPaused)
+  }
+
+  async reset(): Promise<void> {
+    this.#endTransaction()
+    if (this.isListening) await new Promise<void>((resolve) => this.subscriber.clear(resolve))
+  }
+
+  close(): void {
+    this.#connection.close()
+    if (this.isListening) this.subscriber.clear()
+  }
+
+  #enqueue(transaction: Transaction, name: string, call: RespCall): RespLine | null {
+    const command = this.#commands.get(name)
+    if (command === undefined)
+      return respError(`ERR '${name}' cannot run inside a transaction: send it outside MULTI`)
+    const args = argsOf(command.name, call)
+    // DENIAL
+    if (transaction.hasFailed) return null
+    const error =
+      transaction.bytes + call.size > TRANSACTION_BYTES_MAX ? TOO_LARGE : this.#peer.reserve(call.size)
+    if (error !== null) return error
+    transaction.bytes += call.size
+    transaction.commands.push(args)
+    return null
+  }
+
+  #endTransaction(): void {
+    this.#peer.release(this.#transaction?.bytes ?? 0)
+    this.#transaction = null
+    this.#connection.unwatch()
+  }
+
+  #identified(): RouterConnection {
+    const { login, protocol } = this.#peer
+    this.#connection.identify(login.principal, login.clientHost, protocol === 3)
+    return this.#connection
+  }
+}
+
+/** Returns a copy of the arguments after the command name. */
+export function wordsOf(call: RespCall): Args {
+  return argsOf('', call).slice(1)
+}
+
+function argsOf(name: string, call: RespCall): Args {
+  const args: Args = new Array(call.count + 1)
+  args[0] = name
+  for (let index = 1; index < args.length; index++) args[index] = call.latin1(index - 1)
+  return args
+}
