@@ -7,7 +7,11 @@ const STEPS_PER_WORK_UNIT = 64
  * the cost is at most the product of both lengths. `meter.spend` may throw to end the match. As in Redis, an
  * empty text matches only the empty pattern.
  */
-export function matchesGlob(pattern: ByteString, text: ByteString, meter: { spend(work: number): void }): boolean {
+export function matchesGlob(
+  pattern: ByteString,
+  text: ByteString,
+  meter: { spend(work: number): void },
+): boolean {
   if (text === '') return pattern === ''
   let patternIndex = 0
   let textIndex = 0

@@ -129,7 +129,11 @@ export class FairQueue {
   }
 
   /** Delivers the replies of a batch and returns their number. A lane that was served moves to the back. */
-  complete(turns: readonly Turn[], replies: readonly (readonly ByteString[])[], work: readonly number[] = []): number {
+  complete(
+    turns: readonly Turn[],
+    replies: readonly (readonly ByteString[])[],
+    work: readonly number[] = [],
+  ): number {
     let expensiveWork = 0
     let cheapLane: Lane | null = null
     for (const [index, { length }] of replies.entries()) {
@@ -153,7 +157,11 @@ export class FairQueue {
     const rejected = this.#lanes.filter(matches)
     for (const lane of rejected) lane.isListed = false
     this.#lanes = this.#lanes.filter((lane) => lane.isListed)
-    for (const lane of rejected) this.#respond(lane, lane.queued.map(() => error))
+    for (const lane of rejected)
+      this.#respond(
+        lane,
+        lane.queued.map(() => error),
+      )
   }
 
   #respond(lane: Lane, replies: readonly ByteString[]): void {
@@ -193,7 +201,9 @@ export class FairQueue {
     for (const user of this.#lastTurns.keys()) if (!byUser.has(user)) this.#lastTurns.delete(user)
     if (byUser.size === 1) return lanes
     return [...byUser]
-      .flatMap(([user, own]) => own.map((lane, rank) => ({ lane, rank, turn: this.#lastTurns.get(user) ?? 0 })))
+      .flatMap(([user, own]) =>
+        own.map((lane, rank) => ({ lane, rank, turn: this.#lastTurns.get(user) ?? 0 })),
+      )
       .sort((a, b) => a.rank - b.rank || a.turn - b.turn)
       .map(({ lane }) => lane)
   }

@@ -4,7 +4,14 @@ import { ANONYMOUS } from '../../../security/model/access-control.ts'
 import { ALLOW_ALL_CHECK } from '../../../security/model/permissions.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
-import { type Batch, type BatchResult, KEYSPACE_LEVEL, type KeyspacePort, MACHINE_KEY, type Pipeline } from '../state/keyspace-command.ts'
+import {
+  type Batch,
+  type BatchResult,
+  KEYSPACE_LEVEL,
+  type KeyspacePort,
+  MACHINE_KEY,
+  type Pipeline,
+} from '../state/keyspace-command.ts'
 import { readEmptyKeyspace } from '../state/read-empty-keyspace.ts'
 import { BATCH_REQUESTS_MAX, FairQueue } from './fair-queue.ts'
 import { RouterConnection } from './router-connection.ts'
@@ -20,7 +27,12 @@ const NO_PROGRESS_MS = 2
 const TIMED_OUT: Rejected = { rejected: 'unavailable' }
 const REJECTIONS = rejectionMessages('the keyspace', 'the keyspace has too many pending requests')
 const NOT_FINALIZED = `the keyspace needs millrace.version ${KEYSPACE_LEVEL}, so finish the rolling upgrade first`
-const ANONYMOUS_REQUEST = { principal: ANONYMOUS, clientHost: '', isAllowed: ALLOW_ALL_CHECK, isVisible: ALLOW_ALL_CHECK }
+const ANONYMOUS_REQUEST = {
+  principal: ANONYMOUS,
+  clientHost: '',
+  isAllowed: ALLOW_ALL_CHECK,
+  isVisible: ALLOW_ALL_CHECK,
+}
 
 /** Why a batch has no replies. `isOutage` is true if the next batch would probably fail too. */
 interface Failure {
@@ -81,7 +93,10 @@ export class KeyspaceRouter {
     }
     // Clients retry LOADING and TRYAGAIN by themselves, which could run the command twice.
     const error = `-ERR ${result.reason}: the command may or may not have been applied\r\n`
-    queue.complete(turns, pipelines.map(({ requests }) => requests.map(() => error)))
+    queue.complete(
+      turns,
+      pipelines.map(({ requests }) => requests.map(() => error)),
+    )
     if (result.isOutage) queue.reject(notRunError(result.reason))
     return 0
   }
@@ -92,7 +107,8 @@ export class KeyspaceRouter {
       const result = await this.#send(loads)
       if (result.kind === 'failure') return queue.reject(notRunError(result.reason))
       // Another failover replaces the list.
-      if (loads === this.#scriptLoads) this.#scriptLoads = loads.filter((_, index) => !result.replies[index]?.length)
+      if (loads === this.#scriptLoads)
+        this.#scriptLoads = loads.filter((_, index) => !result.replies[index]?.length)
     }
   }
 
@@ -100,7 +116,10 @@ export class KeyspaceRouter {
   async #readUnused(pipelines: readonly Pipeline[]): Promise<BatchResult | null> {
     const port = this.#port
     const hasAuthorizer = port.authorize(ANONYMOUS_REQUEST, []) !== undefined
-    const result = !hasAuthorizer && (await port.isUnused()) ? readEmptyKeyspace(pipelines, port.environment!.wallMs()) : null
+    const result =
+      !hasAuthorizer && (await port.isUnused())
+        ? readEmptyKeyspace(pipelines, port.environment!.wallMs())
+        : null
     this.#mayBeUnused = result !== null
     return result
   }
@@ -112,9 +131,18 @@ export class KeyspaceRouter {
     const sequence = ++this.#sequence
     const leaderId = this.#scripts.isEmpty ? null : this.#leaderId
     for (;;) {
-      const batch: Batch = { kind: 'batch', sender: this.#sender, sequence, followsFailure: this.#followsFailure, leaderId, pipelines }
+      const batch: Batch = {
+        kind: 'batch',
+        sender: this.#sender,
+        sequence,
+        followsFailure: this.#followsFailure,
+        leaderId,
+        pipelines,
+      }
       const attempt = port.submit(MACHINE_KEY, batch)
-      const result = await (port.isLeaderFor(MACHINE_KEY) ? attempt : withTimeout(environment, ATTEMPT_MS, attempt, TIMED_OUT))
+      const result = await (port.isLeaderFor(MACHINE_KEY)
+        ? attempt
+        : withTimeout(environment, ATTEMPT_MS, attempt, TIMED_OUT))
       this.#followsFailure = isRejected(result)
       if (isRejected(result)) {
         if (result.rejected === 'truncated' || environment.monotonicMs() >= deadlineMs)
@@ -122,7 +150,8 @@ export class KeyspaceRouter {
         await sleep(environment, RETRY_MS)
         continue
       }
-      if (result.kind !== 'batch') return { kind: 'failure', reason: "the reply of the keyspace's leader was lost", isOutage: false }
+      if (result.kind !== 'batch')
+        return { kind: 'failure', reason: "the reply of the keyspace's leader was lost", isOutage: false }
       if (result.leaderId !== this.#leaderId) this.#scriptLoads = this.#scripts.loads()
       else if (result.replies.every(({ length }) => length === 0)) await sleep(environment, NO_PROGRESS_MS)
       this.#leaderId = result.leaderId

@@ -30,7 +30,8 @@ export class ScriptSources {
       for (let index = 0; index < encoded.length; index++) {
         const request = requests[index]!
         if (Array.isArray(request)) this.#recordCommand(caller, request, encoded[index]!)
-        else if (request.kind === 'exec') for (const args of request.commands) this.#recordCommand(caller, args, '')
+        else if (request.kind === 'exec')
+          for (const args of request.commands) this.#recordCommand(caller, args, '')
       }
     }
   }

@@ -4,6 +4,7 @@ import type { Permission, PermissionCheck } from '../../../security/model/permis
 import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
 
 const RESOURCE_TYPES: readonly string[] = ['key', 'channel', 'cluster']
+const PROBE: Permission = { operation: 'read', type: 'key', name: '' }
 
 /** Returns a client's identity as plain data, which can be forwarded to the leader. */
 export function callerOf({ name, scope }: Principal, clientHost: string): Owner {
@@ -23,6 +24,14 @@ export function accessCheck(caller: Owner, { denialOf }: Pick<ServiceContext, 'd
     if (scope !== undefined && !scope.some((rule) => grants(rule, permission))) return false
     return denialOf(user, permission, toList) === null
   }
+}
+
+/**
+ * Returns false while the broker cannot confirm that its ACLs are current. `denialOf` then denies everything
+ * for a reason that is not about the owner, and a request should wait rather than fail with NOPERM.
+ */
+export function hasCurrentAcls({ denialOf }: Pick<ServiceContext, 'denialOf'>): boolean {
+  return denialOf(undefined, PROBE, toList)?.startsWith('the owner') ?? true
 }
 
 function grants(rule: ScopeRule, { operation, type, name }: Permission): boolean {

@@ -1,4 +1,5 @@
 import type { Owner } from '../../../security/model/owner.ts'
+import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
 import type { ByteString, Reply } from '../reply.ts'
 
@@ -63,6 +64,7 @@ export type KeyspaceQuery = never
 
 export type KeyspaceReply =
   | BatchResult
+  | Rejected
   /** The batch has run before, and its replies were too large to store. */
   | { readonly kind: 'replies-lost' }
   /** One reply per command, or a single error if a limit was exceeded. */

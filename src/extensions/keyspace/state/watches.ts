@@ -33,7 +33,11 @@ export class Watches {
    * @throws LimitError if the connection watches too many keys
    */
   add(user: string, { id, count }: WatchToken, keys: readonly ByteString[]): void {
-    const watcher = this.#watchers.get(user, id) ?? { count: 0, bytes: ENTRY_OVERHEAD_BYTES, versions: new Map() }
+    const watcher = this.#watchers.get(user, id) ?? {
+      count: 0,
+      bytes: ENTRY_OVERHEAD_BYTES,
+      versions: new Map(),
+    }
     if (watcher.count !== count - 1) return
     const added = [...new Set(keys)].filter((key) => !watcher.versions.has(key))
     const bytes = watcher.bytes + sumBy(added, (key) => key.length + ENTRY_OVERHEAD_BYTES)
@@ -70,7 +74,9 @@ export class Watches {
   remove(user: string, { id, count }: WatchToken): boolean {
     const watcher = this.#watchers.delete(user, id)
     if (watcher === undefined) return false
-    const isUnchanged = [...watcher.versions].every(([key, version]) => this.#keys.get(key)!.version === version)
+    const isUnchanged = [...watcher.versions].every(
+      ([key, version]) => this.#keys.get(key)!.version === version,
+    )
     this.#release(watcher)
     return isUnchanged && watcher.count === count
   }

@@ -1,0 +1,20 @@
+import { defineService } from '../../state-machine/service/define-service.ts'
+import { keyspaceManifest } from './manifest.ts'
+import type { KeyspaceCommand, KeyspaceQuery, KeyspaceReply } from './state/keyspace-command.ts'
+import { type KeyspaceEvent, keyspaceCodec } from './state/keyspace-event.ts'
+import { BrokerState, KeyspaceMachine } from './state/keyspace-machine.ts'
+
+const broker = new BrokerState()
+
+/** The built-in Redis keyspace. */
+export const keyspaceService = defineService<
+  KeyspaceCommand,
+  KeyspaceEvent,
+  KeyspaceReply,
+  KeyspaceQuery,
+  KeyspaceMachine
+>({
+  ...keyspaceManifest,
+  codec: keyspaceCodec,
+  createMachine: (_timerQueue, _tokenFloor, memory) => new KeyspaceMachine(memory, broker),
+})

@@ -1,0 +1,228 @@
+import { sumBy } from '../../../base/collections.ts'
+import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
+import {
+  replyWith,
+  type ServiceContext,
+  type ServiceDecision,
+  type ServiceMachine,
+} from '../../../state-machine/service/service-machine.ts'
+import type { DecisionContext, TimerChange } from '../../../state-machine/state-machine.ts'
+import { encodeReply } from '../encode-reply.ts'
+import type { ByteString, Reply } from '../reply.ts'
+import { KeyStore } from '../store/key-store.ts'
+import { hasCurrentAcls } from './caller.ts'
+import { KeyspaceClock } from './keyspace-clock.ts'
+import type {
+  Batch,
+  BatchResult,
+  KeyspaceCommand,
+  KeyspaceQuery,
+  KeyspaceReply,
+  Request,
+} from './keyspace-command.ts'
+import type { BatchReceipt, KeyspaceEvent } from './keyspace-event.ts'
+import { type KeyspaceState, RequestRunner } from './request-runner.ts'
+import { Watches } from './watches.ts'
+
+type Context = DecisionContext & Pick<ServiceContext, 'denialOf'>
+type KeyspaceDecision = ServiceDecision<KeyspaceCommand, KeyspaceEvent, KeyspaceReply>
+
+/** A batch starts no further request after this much work (about 4 ms), or these bytes of changes and replies. */
+const BATCH_WORK_MAX = 4_000
+const BATCH_BYTES_MAX = 1024 * 1024
+/** Each start of a broker adds a sender. The receipt of the sender that has been idle longest is dropped. */
+const RECEIPTS_MAX = 256
+const RECEIPT_REPLY_BYTES_MAX = 32 * 1024
+const SWEEP_INTERVAL_MS = 100
+const SWEEP_WORK_MAX = 1_000
+/**
+ * A failover delays expiry by the age of the last logged time. Without writes, the clock is logged at intervals
+ * of a tenth of the idle time, within these bounds.
+ */
+const CLOCK_INTERVAL_MS_MIN = 500
+const CLOCK_INTERVAL_MS_MAX = 60_000
+const INTERNAL_ERROR: Reply = {
+  error: "ERR internal error: the command changed nothing, see the leader's log",
+}
+
+/** What a broker keeps when its state machine is rebuilt from the log. */
+export class BrokerState {
+  /** The request that last threw an unexpected error. A retry skips it and the rest of its pipeline. */
+  poisonPill: {
+    readonly sender: string
+    readonly sequence: number
+    readonly position: number
+    readonly index: number
+  } | null = null
+}
+
+/**
+ * The state machine of the Redis keyspace. Unlike other services, it changes its store in `decide`, because
+ * each request must see the writes of the previous one. The store skips its own event in `apply`.
+ */
+export class KeyspaceMachine
+  implements ServiceMachine<KeyspaceCommand, KeyspaceEvent, KeyspaceReply, KeyspaceQuery>, KeyspaceState
+{
+  readonly store: KeyStore
+  readonly watches = new Watches()
+  readonly stats = { commandCount: 0 }
+  readonly #broker: BrokerState
+  /** The latest receipt of each sender, oldest first. */
+  readonly #receipts = new Map<string, BatchReceipt>()
+  #clock!: KeyspaceClock
+  #leaderId = ''
+  #isTicking = false
+  #lastWriteMs = 0
+  #lastLoggedMs = 0
+
+  constructor(memory: PartitionMemory, broker = new BrokerState()) {
+    const { watches } = this
+    this.#broker = broker
+    this.store = new KeyStore(memory.state, {
+      onChange: (key) => watches.onChange(key),
+      onFlush(existed) {
+        for (const key of watches.keys()) if (existed(key)) watches.onChange(key)
+      },
+    })
+  }
+
+  resume(context: Context): KeyspaceDecision {
+    this.#leaderId = context.uniqueId()
+    this.#clock = new KeyspaceClock(this.store.clockMs, context)
+    this.#lastWriteMs = this.#lastLoggedMs = this.#clock.nowMs
+    return { events: [], timers: this.#scheduleTick() }
+  }
+
+  decide(command: KeyspaceCommand, requestId: number, context: Context): KeyspaceDecision {
+    this.#clock.advance(context)
+    if (command.kind === 'tick') return this.#tick()
+    if (!hasCurrentAcls(context)) return replyWith(requestId, { rejected: 'unavailable' })
+    this.store.seed(context)
+    const runner = new RequestRunner(this, this.#clock, context)
+    if (command.kind === 'batch') return this.#decideBatch(command, requestId, runner)
+    runner.setCaller(command.caller)
+    const reply = runner.run({ kind: 'exec', commands: command.commands, watch: null })
+    const replies = Array.isArray(reply) ? reply : [reply]
+    return {
+      ...replyWith(requestId, { kind: 'call', replies }, this.#takeChanges()),
+      timers: this.#scheduleTick(),
+    }
+  }
+
+  apply(event: KeyspaceEvent): void {
+    if (Buffer.isBuffer(event)) this.store.apply(event)
+    else {
+      this.#receipts.delete(event.sender)
+      this.#receipts.set(event.sender, event)
+      if (this.#receipts.size > RECEIPTS_MAX) this.#receipts.delete(this.#receipts.keys().next().value!)
+    }
+  }
+
+  *checkpoint(): Generator<KeyspaceEvent | null, void, undefined> {
+    for (const sender of [...this.#receipts.keys()]) yield this.#receipts.get(sender) ?? null
+    yield* this.store.checkpoint()
+  }
+
+  receiverCount(_channel: ByteString): number {
+    return 0
+  }
+
+  #decideBatch(batch: Batch, requestId: number, runner: RequestRunner): KeyspaceDecision {
+    const { sender, sequence } = batch
+    const receipt = this.#receipts.get(sender)
+    if (receipt !== undefined && sequence <= receipt.sequence)
+      return replyWith(
+        requestId,
+        (sequence === receipt.sequence && receipt.result) || { kind: 'replies-lost' },
+      )
+    const result = this.#runBatch(batch, runner)
+    const events = this.#takeChanges()
+    if (events.length > 0 || runner.published.length > 0 || batch.followsFailure) {
+      const bytes = sumBy(result.replies, (replies) => sumBy(replies, ({ length }) => length))
+      events.push({ sender, sequence, result: bytes <= RECEIPT_REPLY_BYTES_MAX ? result : null })
+    }
+    return { events, replies: [{ requestId, reply: result }], timers: this.#scheduleTick() }
+  }
+
+  #runBatch(batch: Batch, runner: RequestRunner): BatchResult {
+    const replies: ByteString[][] = []
+    const work: number[] = []
+    const result = { kind: 'batch', leaderId: this.#leaderId, replies, work } as const
+    if (batch.leaderId !== null && batch.leaderId !== this.#leaderId) return result
+    let replyBytes = 0
+    const isFull = () =>
+      runner.work >= BATCH_WORK_MAX || replyBytes + this.store.pendingBytes >= BATCH_BYTES_MAX
+    for (const { caller, isResp3, requests } of batch.pipelines) {
+      if (isFull()) break
+      const startWork = runner.work
+      const encoded: ByteString[] = []
+      runner.setCaller(caller)
+      for (const request of requests) {
+        if (isFull()) break
+        const reply = encodeReply(
+          this.#runRequest(runner, request, batch, replies.length, encoded.length),
+          isResp3,
+        )
+        replyBytes += reply.length
+        encoded.push(reply)
+      }
+      replies.push(encoded)
+      work.push(Math.ceil(runner.work - startWork))
+    }
+    return result
+  }
+
+  /** Runs the request at `index` of the pipeline at `position`, unless it is the poison pill. */
+  #runRequest(
+    runner: RequestRunner,
+    request: Request,
+    { sender, sequence }: Batch,
+    position: number,
+    index: number,
+  ): Reply {
+    const pill = this.#broker.poisonPill
+    if (
+      pill?.sequence === sequence &&
+      pill.sender === sender &&
+      pill.position === position &&
+      index >= pill.index
+    )
+      return INTERNAL_ERROR
+    try {
+      return runner.run(request)
+    } catch (error) {
+      this.#broker.poisonPill = { sender, sequence, position, index }
+      throw error
+    }
+  }
+
+  #takeChanges(): KeyspaceEvent[] {
+    const event = this.store.takeEvent()
+    if (event === null) return []
+    this.#lastWriteMs = this.#lastLoggedMs = this.#clock.nowMs
+    return [event]
+  }
+
+  /** Deletes expired keys, and logs the clock if that is due. */
+  #tick(): KeyspaceDecision {
+    const { nowMs } = this.#clock
+    const hasMore = this.store.sweep(nowMs, SWEEP_WORK_MAX)
+    const intervalMs = Math.min(
+      CLOCK_INTERVAL_MS_MAX,
+      Math.max(CLOCK_INTERVAL_MS_MIN, (nowMs - this.#lastWriteMs) / 10),
+    )
+    const event = this.store.takeEvent(nowMs - this.#lastLoggedMs >= intervalMs)
+    if (event !== null) this.#lastLoggedMs = nowMs
+    this.#isTicking = false
+    return {
+      events: event === null ? [] : [event],
+      timers: this.#scheduleTick(hasMore ? 1 : SWEEP_INTERVAL_MS),
+    }
+  }
+
+  #scheduleTick(delayMs = SWEEP_INTERVAL_MS): TimerChange<KeyspaceCommand>[] {
+    if (this.#isTicking || this.store.expiringCount === 0) return []
+    this.#isTicking = true
+    return [{ key: 'tick', delayMs, command: { kind: 'tick' } }]
+  }
+}

@@ -1,0 +1,155 @@
+import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
+import type { Owner } from '../../../security/model/owner.ts'
+import type { PermissionCheck } from '../../../security/model/permissions.ts'
+import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
+import type { CommandContext } from '../commands/command.ts'
+import { findCommand } from '../commands/command-table.ts'
+import { checkAccess, execute, hasValidArity } from '../commands/execute.ts'
+import { type ByteString, LimitError, NULL_ARRAY, OK, type Reply } from '../reply.ts'
+import type { KeyStore } from '../store/key-store.ts'
+import { accessCheck } from './caller.ts'
+import type { KeyspaceClock } from './keyspace-clock.ts'
+import type { Args, Request, WatchToken } from './keyspace-command.ts'
+import type { Watches } from './watches.ts'
+
+/** The work that one request may do, in units of about 1 µs. Replies count too, which limits their size. */
+export const REQUEST_WORK_MAX = 10_000
+const SCOPE_RULES_PER_WORK = 32
+const NON_ASCII = /[\x80-\xff]/
+
+/** The parts of a state machine that requests use. */
+export interface KeyspaceState {
+  readonly store: KeyStore
+  readonly watches: Watches
+  readonly stats: { commandCount: number }
+  receiverCount(channel: ByteString): number
+}
+
+/** Runs the requests of one decision, each in its own transaction of the store. Time is frozen meanwhile. */
+export class RequestRunner implements CommandContext {
+  readonly store: KeyStore
+  readonly nowMs: number
+  readonly wallOffsetMs: number
+  /** The messages of the requests that were not rolled back. */
+  readonly published: [channel: ByteString, message: ByteString][] = []
+  /** The work of all requests so far. */
+  work = 0
+  user = ''
+  readonly #state: KeyspaceState
+  readonly #access: Pick<ServiceContext, 'denialOf'>
+  #isAllowed: PermissionCheck = () => false
+  #checkWork = 0
+  #workMax = 0
+
+  constructor(state: KeyspaceState, clock: KeyspaceClock, access: Pick<ServiceContext, 'denialOf'>) {
+    this.store = state.store
+    this.nowMs = clock.nowMs
+    this.wallOffsetMs = clock.wallOffsetMs
+    this.#state = state
+    this.#access = access
+  }
+
+  /** Sets the client of the requests that follow. */
+  setCaller(caller: Owner): void {
+    this.user = caller.name
+    this.#isAllowed = accessCheck(caller, this.#access)
+    this.#checkWork = (caller.scope?.length ?? 0) / SCOPE_RULES_PER_WORK
+  }
+
+  /** Runs a request. If it exceeds a limit, it changes nothing and its reply is an error. */
+  run(request: Request): Reply {
+    const { store, published } = this
+    if (!Array.isArray(request) && request.kind === 'exec' && !this.#endWatch(request.watch))
+      return NULL_ARRAY
+    const publishedCount = published.length
+    this.#workMax = this.work + REQUEST_WORK_MAX
+    store.begin(this.user, this.nowMs, this)
+    try {
+      const reply = Array.isArray(request) ? this.#execute(request) : this.#runCompound(request)
+      store.commit()
+      return reply
+    } catch (error) {
+      if (!(error instanceof LimitError)) throw error
+      store.rollback()
+      published.length = publishedCount
+      // The charge that exceeded the limit was for work that was not done.
+      this.work = Math.min(this.work, this.#workMax)
+      return { error: error.message }
+    }
+  }
+
+  denial(...[operation, type, name]: Parameters<CommandContext['denial']>): string | undefined {
+    this.spend(this.#checkWork)
+    const text = NON_ASCII.test(name) ? Buffer.from(name, 'latin1').toString() : name
+    if (this.#isAllowed(operation, type, type === 'cluster' ? CLUSTER_RESOURCE_NAME : text)) return undefined
+    const resource = type === 'cluster' ? 'the cluster' : `${type} ${name.slice(0, 128)}`
+    return `this user does not have the '${operation}' permission on ${resource}`
+  }
+
+  spend(work: number): void {
+    this.work += work
+    if (this.work > this.#workMax)
+      throw new LimitError(
+        'ERR the command, transaction or script exceeded the work limit (about 10 ms) and changed nothing: split it into smaller requests',
+      )
+  }
+
+  publish(channel: ByteString, message: ByteString): number {
+    this.published.push([channel, message])
+    return this.#state.receiverCount(channel)
+  }
+
+  #execute(args: Args): Reply {
+    this.#state.stats.commandCount++
+    return execute(args, this)
+  }
+
+  #runCompound(request: Exclude<Request, Args>): Reply {
+    switch (request.kind) {
+      case 'exec':
+        return this.#exec(request.commands)
+      case 'watch':
+        return this.#watch(request.watch, request.keys)
+      case 'unwatch':
+        this.#state.watches.remove(this.user, request.watch)
+        return OK
+    }
+  }
+
+  #exec(commands: readonly Args[]): Reply {
+    for (const args of commands) {
+      const command = findCommand(args[0]!)
+      const denied = command && hasValidArity(command, args.length) && checkAccess(command, args, this)
+      if (denied) return { error: `EXECABORT Transaction discarded because of: ${denied.error}` }
+    }
+    return commands.map((args) => this.#execute(args))
+  }
+
+  #watch(token: WatchToken, keys: readonly ByteString[]): Reply {
+    const { store } = this
+    for (const key of keys) {
+      this.spend(1 + key.length / 256)
+      const denial = this.denial('read', 'key', key)
+      if (denial !== undefined) return { error: `NOPERM ${denial}` }
+      store.has(key)
+    }
+    // Commits the expiry of the keys first. Otherwise, it would count as a change after WATCH.
+    store.commit()
+    store.begin(this.user, this.nowMs, this)
+    this.#state.watches.add(this.user, token, keys)
+    return OK
+  }
+
+  /** Returns false if a watched key has changed or expired. */
+  #endWatch(token: WatchToken | null): boolean {
+    if (token === null) return true
+    const { store, watches } = this.#state
+    store.begin(this.user, this.nowMs)
+    for (const key of watches.keysOf(this.user, token)) {
+      this.work++
+      store.has(key)
+    }
+    store.commit()
+    return watches.remove(this.user, token)
+  }
+}
