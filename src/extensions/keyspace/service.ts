@@ -1,5 +1,7 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
+import { COMMANDS } from './commands/command-table.ts'
 import { keyspaceManifest } from './manifest.ts'
+import { keyspaceCommands } from './resp/keyspace-commands.ts'
 import type { KeyspaceCommand, KeyspaceQuery, KeyspaceReply } from './state/keyspace-command.ts'
 import { type KeyspaceEvent, keyspaceCodec } from './state/keyspace-event.ts'
 import { BrokerState, KeyspaceMachine } from './state/keyspace-machine.ts'
@@ -17,4 +19,5 @@ export const keyspaceService = defineService<
   ...keyspaceManifest,
   codec: keyspaceCodec,
   createMachine: (_timerQueue, _tokenFloor, memory) => new KeyspaceMachine(memory, broker),
+  endpoints: (port) => ({ commands: keyspaceCommands(port, COMMANDS) }),
 })

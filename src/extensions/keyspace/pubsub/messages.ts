@@ -42,3 +42,7 @@ export type PubSubReply =
   | { readonly kind: 'pubsub-none' }
 
 export const POLL_WAIT_MS = 1_000
+
+export function isPubSubCommand(command: { readonly kind: string }): command is PubSubCommand {
+  return command.kind.startsWith('pubsub-')
+}

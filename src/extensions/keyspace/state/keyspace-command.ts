@@ -1,6 +1,7 @@
 import type { Owner } from '../../../security/model/owner.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
+import type { PubSubCommand, PubSubReply } from '../pubsub/messages.ts'
 import type { ByteString, Reply } from '../reply.ts'
 
 /** A Redis command's name, followed by its arguments. */
@@ -56,6 +57,7 @@ export interface BatchResult {
 
 export type KeyspaceCommand =
   | Batch
+  | PubSubCommand
   /** Runs commands atomically for an HTTP route. They must not be scripts. */
   | { readonly kind: 'call'; readonly caller: Owner; readonly commands: readonly Args[] }
   | { readonly kind: 'tick' }
@@ -64,6 +66,7 @@ export type KeyspaceQuery = never
 
 export type KeyspaceReply =
   | BatchResult
+  | PubSubReply
   | Rejected
   /** The batch has run before, and its replies were too large to store. */
   | { readonly kind: 'replies-lost' }

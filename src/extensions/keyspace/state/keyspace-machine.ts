@@ -8,6 +8,8 @@ import {
 } from '../../../state-machine/service/service-machine.ts'
 import type { DecisionContext, TimerChange } from '../../../state-machine/state-machine.ts'
 import { encodeReply } from '../encode-reply.ts'
+import { Mailboxes } from '../pubsub/mailboxes.ts'
+import { isPubSubCommand } from '../pubsub/messages.ts'
 import type { ByteString, Reply } from '../reply.ts'
 import { KeyStore } from '../store/key-store.ts'
 import { hasCurrentAcls } from './caller.ts'
@@ -65,6 +67,7 @@ export class KeyspaceMachine
 {
   readonly store: KeyStore
   readonly watches = new Watches()
+  readonly mailboxes = new Mailboxes()
   readonly stats = { commandCount: 0 }
   readonly #broker: BrokerState
   /** The latest receipt of each sender, oldest first. */
@@ -94,6 +97,7 @@ export class KeyspaceMachine
   }
 
   decide(command: KeyspaceCommand, requestId: number, context: Context): KeyspaceDecision {
+    if (isPubSubCommand(command)) return this.mailboxes.decide(command, requestId)
     this.#clock.advance(context)
     if (command.kind === 'tick') return this.#tick()
     if (!hasCurrentAcls(context)) return replyWith(requestId, { rejected: 'unavailable' })
@@ -123,10 +127,6 @@ export class KeyspaceMachine
     yield* this.store.checkpoint()
   }
 
-  receiverCount(_channel: ByteString): number {
-    return 0
-  }
-
   #decideBatch(batch: Batch, requestId: number, runner: RequestRunner): KeyspaceDecision {
     const { sender, sequence } = batch
     const receipt = this.#receipts.get(sender)
@@ -141,7 +141,8 @@ export class KeyspaceMachine
       const bytes = sumBy(result.replies, (replies) => sumBy(replies, ({ length }) => length))
       events.push({ sender, sequence, result: bytes <= RECEIPT_REPLY_BYTES_MAX ? result : null })
     }
-    return { events, replies: [{ requestId, reply: result }], timers: this.#scheduleTick() }
+    const replies = [...this.mailboxes.send(runner.published), { requestId, reply: result }]
+    return { events, replies, timers: this.#scheduleTick() }
   }
 
   #runBatch(batch: Batch, runner: RequestRunner): BatchResult {

@@ -5,6 +5,7 @@ import type { ServiceContext } from '../../../state-machine/service/service-mach
 import type { CommandContext } from '../commands/command.ts'
 import { findCommand } from '../commands/command-table.ts'
 import { checkAccess, execute, hasValidArity } from '../commands/execute.ts'
+import type { Mailboxes, Publication } from '../pubsub/mailboxes.ts'
 import { type ByteString, LimitError, NULL_ARRAY, OK, type Reply } from '../reply.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import { accessCheck } from './caller.ts'
@@ -22,7 +23,7 @@ export interface KeyspaceState {
   readonly store: KeyStore
   readonly watches: Watches
   readonly stats: { commandCount: number }
-  receiverCount(channel: ByteString): number
+  readonly mailboxes: Mailboxes
 }
 
 /** Runs the requests of one decision, each in its own transaction of the store. Time is frozen meanwhile. */
@@ -31,7 +32,7 @@ export class RequestRunner implements CommandContext {
   readonly nowMs: number
   readonly wallOffsetMs: number
   /** The messages of the requests that were not rolled back. */
-  readonly published: [channel: ByteString, message: ByteString][] = []
+  readonly published: Publication[] = []
   /** The work of all requests so far. */
   work = 0
   user = ''
@@ -95,8 +96,9 @@ export class RequestRunner implements CommandContext {
   }
 
   publish(channel: ByteString, message: ByteString): number {
-    this.published.push([channel, message])
-    return this.#state.receiverCount(channel)
+    const publication = this.#state.mailboxes.address(channel, message, this)
+    this.published.push(publication)
+    return publication.receiverCount
   }
 
   #execute(args: Args): Reply {
