@@ -1,6 +1,6 @@
 import type { ByteString } from '../reply.ts'
 
-const STEPS_PER_WORK_UNIT = 64
+const STEPS_PER_WORK_UNIT = 32
 
 /**
  * Matches a Redis glob pattern: `*`, `?`, `[a-c]`, `[^a]` and `\` escapes. Only the latest `*` is retried, so
@@ -13,6 +13,7 @@ export function matchesGlob(
   meter: { spend(work: number): void },
 ): boolean {
   if (text === '') return pattern === ''
+  meter.spend(1 / 4)
   let patternIndex = 0
   let textIndex = 0
   let retryPatternIndex = -1

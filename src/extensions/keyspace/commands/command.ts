@@ -1,0 +1,101 @@
+import type { ByteString, ErrorReply, Reply } from '../reply.ts'
+import type { KeyStore } from '../store/key-store.ts'
+
+/** What a command may use. One context covers one request: a command, a transaction or a script. */
+export interface CommandContext {
+  /** The caller begins, commits and rolls back the store's transaction. */
+  readonly store: KeyStore
+  /** The keyspace clock, which deadlines refer to. An integer that is constant during a request. */
+  readonly nowMs: number
+  /** The integer to add to a time of the keyspace clock to get a Unix time. */
+  readonly wallOffsetMs: number
+  /** Returns why the ACLs deny the operation, or undefined if they allow it. `name` is empty for `cluster`. */
+  denial(
+    operation: 'read' | 'write' | 'alter',
+    type: 'key' | 'channel' | 'cluster',
+    name: ByteString,
+  ): string | undefined
+  /** Charges work, in units of about 1 µs. Throws `LimitError` if the request exceeds its budget. */
+  spend(work: number): void
+  /** Queues a message for delivery after the commit, and returns the number of receivers. */
+  publish(channel: ByteString, message: ByteString): number
+}
+
+/** The arguments that are keys, and the permission that each needs. A negative `last` counts from the end. */
+interface KeyRange {
+  readonly first: number
+  readonly last: number
+  readonly step: number
+  readonly access: 'read' | 'write' | 'read-write'
+}
+
+/** The name of a command, followed by its arguments. */
+export type Arguments = readonly ByteString[]
+
+/** An entry of the command table. */
+export interface Command<Context = CommandContext> {
+  /** In lower case. */
+  readonly name: string
+  /** The arguments after the name, for the command reference. */
+  readonly syntax: string
+  /** The number of arguments including the name. A negative number is a minimum. */
+  readonly arity: number
+  readonly keys: readonly KeyRange[]
+  /** Whether read-only scripts must reject the command. */
+  readonly isWrite: boolean
+  /** Checks a permission that `keys` cannot express. */
+  readonly checkOtherAccess?:
+    | ((args: Arguments, context: Pick<CommandContext, 'denial'>) => ErrorReply | undefined)
+    | undefined
+  /** May throw `CommandError` before the first write, and `LimitError` at any time. */
+  run(args: Arguments, context: Context): Reply
+}
+
+/** Ends a command with an error reply. It is not an `Error`, because a stack trace costs more than a command. */
+export class CommandError {
+  readonly error: ByteString
+
+  constructor(error: ByteString) {
+    this.error = error
+  }
+}
+
+/** How a command uses its keys. A command that returns data from a key that it changes needs both permissions. */
+export type Usage = Pick<Command, 'keys' | 'isWrite' | 'checkOtherAccess'>
+
+/** Describes the keys of a command. A range covers one argument unless it specifies `last`. */
+export function usage(...ranges: (Partial<KeyRange> & Pick<KeyRange, 'access'>)[]): Usage {
+  return {
+    keys: ranges.map(({ first = 1, last = first, step = 1, access }) => ({ first, last, step, access })),
+    isWrite: ranges.some(({ access }) => access !== 'read'),
+  }
+}
+
+export const NO_KEYS = usage()
+export const READ = usage({ access: 'read' })
+export const WRITE = usage({ access: 'write' })
+export const READ_WRITE = usage({ access: 'read-write' })
+export const READ_ALL = usage({ access: 'read', last: -1 })
+/** A source key that is read and changed, followed by a destination key. */
+export const MOVE = usage({ access: 'read-write' }, { access: 'write', first: 2 })
+
+/** Defines a command. The name and arity follow from the synopsis, whose optional arguments are in brackets. */
+export function command(
+  synopsis: string,
+  { keys, isWrite, checkOtherAccess }: Usage,
+  run: Command['run'],
+): Command {
+  const [name, ...words] = synopsis.split(' ')
+  const required = synopsis.replace(/ \[[^\]]*\]/g, '')
+  const arity = required.split(' ').length * (required === synopsis ? 1 : -1)
+  return { name: name!.toLowerCase(), syntax: words.join(' '), arity, keys, isWrite, checkOtherAccess, run }
+}
+
+/** Returns a NOPERM error if the ACLs deny the operation. */
+export function accessError(
+  context: Pick<CommandContext, 'denial'>,
+  ...request: Parameters<CommandContext['denial']>
+): ErrorReply | undefined {
+  const denial = context.denial(...request)
+  return denial === undefined ? undefined : { error: `NOPERM ${denial}` }
+}

@@ -1,0 +1,66 @@
+import type { ErrorReply, Reply } from '../reply.ts'
+import { arityError } from './arguments.ts'
+import { type Arguments, accessError, type Command, type CommandContext, CommandError } from './command.ts'
+import { findCommand } from './command-table.ts'
+
+const WORK_PER_ITEM = 1 / 8
+const WORK_PER_BYTE = 1 / 1024
+
+/**
+ * Checks the arity and the ACLs of a command, and runs it. A command that returns an error has changed nothing.
+ * If it throws `LimitError`, the caller must roll back the store.
+ */
+export function execute<Context extends CommandContext>(
+  args: Arguments,
+  context: Context,
+  command: Command<Context> | undefined = findCommand(args[0]!),
+): Reply {
+  context.spend(workOf(args))
+  if (command === undefined) return { error: `ERR unknown command '${args[0]!.slice(0, 128)}'` }
+  try {
+    if (!hasValidArity(command, args.length)) throw arityError(command.name)
+    const reply = checkAccess(command, args, context) ?? command.run(args, context)
+    context.spend(workOf(reply))
+    return reply
+  } catch (thrown) {
+    if (!(thrown instanceof CommandError)) throw thrown
+    context.spend(2)
+    return { error: thrown.error }
+  }
+}
+
+/** `argumentCount` includes the name of the command. */
+export function hasValidArity({ arity }: Pick<Command, 'arity'>, argumentCount: number): boolean {
+  return arity < 0 ? argumentCount >= -arity : argumentCount === arity
+}
+
+/** Returns a NOPERM error unless the caller has every permission that the command needs. */
+export function checkAccess(
+  command: Pick<Command, 'keys' | 'checkOtherAccess'>,
+  args: Arguments,
+  context: Pick<CommandContext, 'denial'>,
+): ErrorReply | undefined {
+  for (const { first, last, step, access } of command.keys) {
+    const end = Math.min((last < 0 ? args.length + last : last) + 1, args.length)
+    for (let index = first; index < end; index += step) {
+      const error =
+        (access === 'read' ? undefined : accessError(context, 'write', 'key', args[index]!)) ??
+        (access === 'write' ? undefined : accessError(context, 'read', 'key', args[index]!))
+      if (error !== undefined) return error
+    }
+  }
+  return command.checkOtherAccess?.(args, context)
+}
+
+/** The cost of handling arguments or encoding a reply. Charging it also limits the size of a reply. */
+function workOf(value: Reply): number {
+  if (typeof value === 'string') return WORK_PER_ITEM + value.length * WORK_PER_BYTE
+  if (typeof value !== 'object' || value === null) return WORK_PER_ITEM
+  if ('length' in value) {
+    let work = WORK_PER_ITEM
+    for (const item of value) work += workOf(item)
+    return work
+  }
+  if ('map' in value) return workOf(value.map)
+  return 'pairs' in value ? workOf(value.pairs) : WORK_PER_ITEM
+}

@@ -1,0 +1,99 @@
+import { type ByteString, OK, type Reply } from '../reply.ts'
+import type { Hash } from '../store/values.ts'
+import { arityError, countIf, NOT_A_FLOAT, OVERFLOW, toInteger } from './arguments.ts'
+import {
+  type Arguments,
+  type Command,
+  type CommandContext,
+  CommandError,
+  command,
+  READ,
+  READ_WRITE,
+  WRITE,
+} from './command.ts'
+import { formatSum, parseLongDouble } from './long-double.ts'
+import { lookUp } from './lookup.ts'
+import { addIntegers } from './numbers.ts'
+import { scanCollection } from './scan.ts'
+
+export const HASH_COMMANDS: readonly Command[] = [
+  command('HSET key field value [field value ...]', WRITE, setFields),
+  command('HMSET key field value [field value ...]', WRITE, (args, context) => {
+    setFields(args, context)
+    return OK
+  }),
+  command('HSETNX key field value', WRITE, (args, context) =>
+    getField(args, context) === null ? setFields(args, context) : 0,
+  ),
+  command('HDEL key field [field ...]', WRITE, deleteFields),
+  command('HGET key field', READ, getField),
+  command('HMGET key field [field ...]', READ, getFields),
+  command('HEXISTS key field', READ, (args, context) => (getField(args, context) === null ? 0 : 1)),
+  command('HSTRLEN key field', READ, (args, context) => getField(args, context)?.length ?? 0),
+  command('HLEN key', READ, (args, context) => hashOf(args, context)?.size ?? 0),
+  command('HGETALL key', READ, getAll),
+  command('HKEYS key', READ, (args, context) => Array.from(entriesOf(args, context), (entry) => entry[0])),
+  command('HVALS key', READ, (args, context) => Array.from(entriesOf(args, context), (entry) => entry[1])),
+  command('HINCRBY key field amount', READ_WRITE, increment),
+  command('HINCRBYFLOAT key field amount', READ_WRITE, incrementFloat),
+  command('HSCAN key cursor [MATCH pattern] [COUNT count]', READ, (args, context) =>
+    scanCollection(args, context, () => hashOf(args, context)?.entries()),
+  ),
+]
+
+function hashOf(args: Arguments, context: CommandContext): Hash | undefined {
+  return lookUp(context, args[1]!, 'hash')
+}
+
+function entriesOf(args: Arguments, context: CommandContext): Iterable<readonly [ByteString, ByteString]> {
+  return hashOf(args, context)?.entries() ?? []
+}
+
+function getField(args: Arguments, context: CommandContext): ByteString | null {
+  return hashOf(args, context)?.get(args[2]!) ?? null
+}
+
+function getFields(args: Arguments, context: CommandContext): Reply {
+  const hash = hashOf(args, context)
+  return args.slice(2).map((field) => hash?.get(field) ?? null)
+}
+
+function getAll(args: Arguments, context: CommandContext): Reply {
+  const map: ByteString[] = []
+  for (const [field, value] of entriesOf(args, context)) map.push(field, value)
+  return { map }
+}
+
+function setFields(args: Arguments, context: CommandContext): Reply {
+  if (args.length % 2 === 1) throw arityError(args[0]!)
+  lookUp(context, args[1]!, 'hash')
+  let addedCount = 0
+  for (let index = 2; index < args.length; index += 2)
+    if (context.store.setField(args[1]!, args[index]!, args[index + 1]!)) addedCount++
+  return addedCount
+}
+
+function deleteFields(args: Arguments, context: CommandContext): Reply {
+  if (hashOf(args, context) === undefined) return 0
+  return countIf(args.slice(2), (field) => context.store.deleteField(args[1]!, field))
+}
+
+function increment(args: Arguments, context: CommandContext): Reply {
+  const amount = toInteger(args[3]!)
+  const sum = addIntegers(
+    toInteger(getField(args, context) ?? '0', 'ERR hash value is not an integer'),
+    amount,
+  )
+  if (sum === undefined) throw OVERFLOW
+  context.store.setField(args[1]!, args[2]!, String(sum))
+  return sum
+}
+
+function incrementFloat(args: Arguments, context: CommandContext): Reply {
+  const amount = parseLongDouble(args[3]!, NOT_A_FLOAT, context)
+  if (amount === 'infinite') throw new CommandError('ERR value is NaN or Infinity')
+  const value = parseLongDouble(getField(args, context) ?? '0', 'ERR hash value is not a float', context)
+  const sum = formatSum(value, amount)
+  context.store.setField(args[1]!, args[2]!, sum)
+  return sum
+}

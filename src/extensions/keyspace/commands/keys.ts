@@ -1,0 +1,99 @@
+import { type ByteString, OK, type Reply } from '../reply.ts'
+import { countIf, keyword, NO_SUCH_KEY, SYNTAX_ERROR } from './arguments.ts'
+import {
+  type Arguments,
+  accessError,
+  type Command,
+  type CommandContext,
+  command,
+  MOVE,
+  NO_KEYS,
+  READ,
+  READ_ALL,
+  type Usage,
+  usage,
+} from './command.ts'
+import { typeOf } from './lookup.ts'
+import { isSelected, parseCursor, parseScanOptions } from './scan.ts'
+
+const KEYS_PER_PAGE = 256
+const WRITE_ALL = usage({ access: 'write', last: -1 })
+const ALTER_CLUSTER: Usage = {
+  keys: [],
+  isWrite: true,
+  checkOtherAccess: (_, context) => accessError(context, 'alter', 'cluster', ''),
+}
+
+export const KEY_COMMANDS: readonly Command[] = [
+  command('DEL key [key ...]', WRITE_ALL, deleteKeys),
+  command('UNLINK key [key ...]', WRITE_ALL, deleteKeys),
+  command('EXISTS key [key ...]', READ_ALL, (args, { store }) =>
+    countIf(args.slice(1), (key) => store.has(key)),
+  ),
+  command('TYPE key', READ, (args, { store }) => ({ status: typeOf(store.get(args[1]!)) })),
+  command('RENAME source destination', MOVE, rename),
+  command('RENAMENX source destination', MOVE, renameIfMissing),
+  command('SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]', NO_KEYS, scan),
+  command('KEYS pattern', NO_KEYS, (args, context) => visibleKeys(args[1]!, context)),
+  command('DBSIZE', NO_KEYS, countKeys),
+  command('FLUSHDB [SYNC|ASYNC]', ALTER_CLUSTER, flush),
+  command('FLUSHALL [SYNC|ASYNC]', ALTER_CLUSTER, flush),
+]
+
+function deleteKeys(args: Arguments, { store }: CommandContext): Reply {
+  return countIf(args.slice(1), (key) => store.delete(key))
+}
+
+function rename(args: Arguments, { store }: CommandContext): Reply {
+  if (!store.has(args[1]!)) throw NO_SUCH_KEY
+  if (args[1] !== args[2]) store.rename(args[1]!, args[2]!)
+  return OK
+}
+
+function renameIfMissing(args: Arguments, { store }: CommandContext): Reply {
+  if (!store.has(args[1]!)) throw NO_SUCH_KEY
+  if (store.has(args[2]!)) return 0
+  store.rename(args[1]!, args[2]!)
+  return 1
+}
+
+/** The ACL check comes first. Otherwise the cost of a crafted pattern could reveal the name of a hidden key. */
+function isVisible(pattern: ByteString, key: ByteString, context: CommandContext): boolean {
+  return context.denial('read', 'key', key) === undefined && isSelected(pattern, key, context)
+}
+
+function scan(args: Arguments, context: CommandContext): Reply {
+  const cursor = parseCursor(args[1]!)
+  const { pattern, count, type } = parseScanOptions(args.slice(2), 'keys')
+  const page = context.store.scan(cursor, count)
+  const keys = page.keys.filter(
+    (key) =>
+      isVisible(pattern, key, context) && (type === undefined || typeOf(context.store.get(key)) === type),
+  )
+  return [String(page.cursor), keys]
+}
+
+function visibleKeys(pattern: ByteString, context: CommandContext): ByteString[] {
+  const keys: ByteString[] = []
+  let cursor = 0
+  do {
+    const page = context.store.scan(cursor, KEYS_PER_PAGE)
+    for (const key of page.keys) if (isVisible(pattern, key, context)) keys.push(key)
+    cursor = page.cursor
+  } while (cursor !== 0)
+  return keys
+}
+
+/** The total is only for users who can change the ACLs, and so could read every key. */
+function countKeys(_: Arguments, context: CommandContext): Reply {
+  return context.denial('alter', 'cluster', '') === undefined
+    ? context.store.keyCount
+    : visibleKeys('*', context).length
+}
+
+function flush(args: Arguments, { store }: CommandContext): Reply {
+  const mode = keyword(args[1] ?? 'sync')
+  if (args.length > 2 || (mode !== 'sync' && mode !== 'async')) throw SYNTAX_ERROR
+  store.flush()
+  return OK
+}

@@ -1,0 +1,153 @@
+import { type ByteString, NULL_ARRAY, OK, type Reply } from '../reply.ts'
+import { arityError, indexRange, keyword, NO_SUCH_KEY, SYNTAX_ERROR, toCount, toNumber } from './arguments.ts'
+import {
+  type Arguments,
+  type Command,
+  type CommandContext,
+  CommandError,
+  command,
+  MOVE,
+  READ,
+  READ_WRITE,
+  WRITE,
+} from './command.ts'
+import { lookUp } from './lookup.ts'
+
+type Side = 'left' | 'right'
+
+export const LIST_COMMANDS: readonly Command[] = [
+  command('LPUSH key item [item ...]', WRITE, push('left', 'create')),
+  command('RPUSH key item [item ...]', WRITE, push('right', 'create')),
+  command('LPUSHX key item [item ...]', WRITE, push('left', 'skip')),
+  command('RPUSHX key item [item ...]', WRITE, push('right', 'skip')),
+  command('LPOP key [count]', READ_WRITE, pop('left')),
+  command('RPOP key [count]', READ_WRITE, pop('right')),
+  command('LLEN key', READ, (args, context) => itemsOf(args, context).length),
+  command('LINDEX key index', READ, getItem),
+  command('LRANGE key first last', READ, getRange),
+  command('LSET key index item', WRITE, setItem),
+  command('LINSERT key BEFORE|AFTER pivot item', WRITE, insert),
+  command('LREM key count item', WRITE, remove),
+  command('LTRIM key first last', WRITE, trim),
+  command('LMOVE source destination LEFT|RIGHT LEFT|RIGHT', MOVE, (args, context) =>
+    move(args, context, toSide(args[3]!), toSide(args[4]!)),
+  ),
+  command('RPOPLPUSH source destination', MOVE, (args, context) => move(args, context, 'right', 'left')),
+]
+
+/** The result is valid until the next write. It is empty only if the key is missing. */
+function itemsOf(args: Arguments, context: CommandContext): readonly ByteString[] {
+  return lookUp(context, args[1]!, 'list')?.items ?? []
+}
+
+function push(side: Side, ifMissing: 'create' | 'skip'): Command['run'] {
+  return (args, context) => {
+    const { length } = itemsOf(args, context)
+    if (length === 0 && ifMissing === 'skip') return 0
+    const items = args.slice(2)
+    if (side === 'left') context.store.splice(args[1]!, 0, 0, items.reverse())
+    else context.store.splice(args[1]!, length, 0, items)
+    return length + items.length
+  }
+}
+
+function pop(side: Side): Command['run'] {
+  return (args, context) => {
+    if (args.length > 3) throw arityError(args[0]!)
+    const countMax = toCount(args[2] ?? '1')
+    const { length } = itemsOf(args, context)
+    if (length === 0) return args.length === 2 ? null : NULL_ARRAY
+    const count = Math.min(countMax, length)
+    if (count === 0) return []
+    const items = context.store.splice(args[1]!, side === 'left' ? 0 : length - count, count)
+    if (args.length === 2) return items[0]!
+    return side === 'left' ? items : items.toReversed()
+  }
+}
+
+function getItem(args: Arguments, context: CommandContext): Reply {
+  const items = itemsOf(args, context)
+  return items.length === 0 ? null : (items.at(toNumber(args[2]!)) ?? null)
+}
+
+function rangeOf(args: Arguments, context: CommandContext): [start: number, end: number] {
+  return indexRange(toNumber(args[2]!), toNumber(args[3]!), itemsOf(args, context).length)
+}
+
+function getRange(args: Arguments, context: CommandContext): Reply {
+  const [start, end] = rangeOf(args, context)
+  return itemsOf(args, context).slice(start, end)
+}
+
+function trim(args: Arguments, context: CommandContext): Reply {
+  const [start, end] = rangeOf(args, context)
+  const { length } = itemsOf(args, context)
+  const { store } = context
+  // In Redis, LTRIM aborts a WATCH even if it removes nothing.
+  if (length > 0 && end - start === length) store.setDeadline(args[1]!, store.deadlineOf(args[1]!)!)
+  store.splice(args[1]!, end, length - end)
+  store.splice(args[1]!, 0, start)
+  return OK
+}
+
+function setItem(args: Arguments, context: CommandContext): Reply {
+  const { length } = itemsOf(args, context)
+  if (length === 0) throw NO_SUCH_KEY
+  const index = toNumber(args[2]!)
+  if (index < -length || index >= length) throw new CommandError('ERR index out of range')
+  context.store.splice(args[1]!, index < 0 ? length + index : index, 1, [args[3]!])
+  return OK
+}
+
+function indexesOf(items: readonly ByteString[], item: ByteString, context: CommandContext): number[] {
+  const indexes: number[] = []
+  let comparedBytes = 0
+  for (let index = 0; index < items.length; index++) {
+    if (items[index]!.length === item.length) comparedBytes += item.length
+    if (items[index] === item) indexes.push(index)
+  }
+  context.spend(items.length / 32 + comparedBytes / 1024)
+  return indexes
+}
+
+function insert(args: Arguments, context: CommandContext): Reply {
+  const distance = ['before', 'after'].indexOf(keyword(args[2]))
+  if (distance === -1) throw SYNTAX_ERROR
+  const items = itemsOf(args, context)
+  const { length } = items
+  const [pivot] = indexesOf(items, args[3]!, context)
+  if (pivot === undefined) return length === 0 ? 0 : -1
+  context.store.splice(args[1]!, pivot + distance, 0, [args[4]!])
+  return length + 1
+}
+
+function remove(args: Arguments, context: CommandContext): Reply {
+  const count = toNumber(args[2]!)
+  const items = itemsOf(args, context)
+  const matches = indexesOf(items, args[3]!, context)
+  const removed = count > 0 ? matches.slice(0, count) : matches.slice(count)
+  if (removed.length === 0) return 0
+  // One splice per match would take quadratic time.
+  const span = items.slice(removed[0], removed.at(-1)! + 1)
+  const kept = span.filter((item) => item !== args[3])
+  context.store.splice(args[1]!, removed[0]!, span.length, kept)
+  return removed.length
+}
+
+function toSide(text: ByteString): Side {
+  const side = keyword(text)
+  if (side !== 'left' && side !== 'right') throw SYNTAX_ERROR
+  return side
+}
+
+function move(args: Arguments, context: CommandContext, from: Side, to: Side): Reply {
+  const items = itemsOf(args, context)
+  if (items.length === 0) return null
+  const index = from === 'left' ? 0 : items.length - 1
+  const item = items[index]!
+  const destinationSize = lookUp(context, args[2]!, 'list')?.size ?? 0
+  // Pushing first keeps the deadline when a list with one item is rotated.
+  context.store.splice(args[2]!, to === 'left' ? 0 : destinationSize, 0, [item])
+  context.store.splice(args[1]!, args[1] === args[2] && to === 'left' ? index + 1 : index, 1)
+  return item
+}
