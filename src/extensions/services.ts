@@ -2,6 +2,7 @@ import type { BuiltInService, HostingManifest } from '../state-machine/service/d
 import type { ServiceManifest } from './api/service-manifest.ts'
 import { counterManifest } from './counters/manifest.ts'
 import { delayedManifest } from './delayed/manifest.ts'
+import { keyspaceManifest } from './keyspace/manifest.ts'
 import { lockManifest } from './locks/manifest.ts'
 import { rateLimiterManifest } from './rate-limiter/manifest.ts'
 import { schedulerManifest } from './scheduler/manifest.ts'
@@ -27,6 +28,7 @@ export const SERVICES: readonly ServiceEntry[] = [
   { manifest: delayedManifest, load: async () => (await import('./delayed/service.ts')).delayedService },
   { manifest: schedulerManifest, load: async () => (await import('./scheduler/service.ts')).scheduler },
   { manifest: webhookManifest, load: async () => (await import('./webhooks/service.ts')).webhooks },
+  { manifest: keyspaceManifest, load: async () => (await import('./keyspace/service.ts')).keyspaceService },
 ]
 
 /** The manifests of the built-in services. */
