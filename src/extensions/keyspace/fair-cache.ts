@@ -54,9 +54,9 @@ export class FairCache<Value> {
     return entry.value
   }
 
-  clear(): void {
-    this.#shares.clear()
-    this.#bytes = 0
+  deleteUser(user: string): void {
+    this.#bytes -= this.#shares.get(user)?.bytes ?? 0
+    this.#shares.delete(user)
   }
 
   *values(): Generator<Value, void, undefined> {

@@ -41,7 +41,7 @@ export class ScriptSources {
     else if (SCRIPT.test(args[0]!)) {
       const subcommand = args[1]?.toUpperCase()
       if (subcommand === 'LOAD') this.#add(caller, args[2])
-      else if (subcommand === 'FLUSH' && reply.startsWith('+')) this.#loads.clear()
+      else if (subcommand === 'FLUSH' && reply.startsWith('+')) this.#loads.deleteUser(caller.name)
     }
   }
 

@@ -1,0 +1,156 @@
+import { assert } from '../../../base/assert.ts'
+import type { Steps } from '../../../base/time-slice.ts'
+
+// The binary format is defined in chapter 5 of the WebAssembly 1.0 specification.
+const HEADER_BYTES = 8
+const SECTION = { global: 6, code: 10 } as const
+const OP = {
+  block: 0x02,
+  loop: 0x03,
+  if: 0x04,
+  end: 0x0b,
+  br: 0x0c,
+  brIf: 0x0d,
+  brTable: 0x0e,
+  call: 0x10,
+  callIndirect: 0x11,
+  localGet: 0x20,
+  globalGet: 0x23,
+  globalSet: 0x24,
+  firstLoad: 0x28,
+  lastStore: 0x3e,
+  i32Const: 0x41,
+  i64Const: 0x42,
+  f32Const: 0x43,
+  f64Const: 0x44,
+  i32LessThan: 0x48,
+  i32Subtract: 0x6b,
+  lastNumeric: 0xc4,
+} as const
+const MUTABLE_I32 = [0x7f, 1]
+const NO_RESULT = 0x40
+
+/** One pass through a long body skips most of its branches. The value also fits a one-byte signed LEB128. */
+const COST_MAX = 63
+
+/**
+ * Rewrites a WebAssembly module so that every function call and loop iteration consumes fuel, about one unit
+ * per instruction. When no fuel is left, the module calls the function at `refuelIndex`, which returns more
+ * fuel or throws. Only for trusted modules that have a global section and import no globals.
+ */
+export function* addMetering(module: Buffer, refuelIndex: number): Steps<Buffer> {
+  const reader = new Reader(module)
+  const output = [reader.bytes(HEADER_BYTES)]
+  let fuelIndex = 0
+  while (!reader.isAtEnd) {
+    const id = reader.byte()
+    const section = new Reader(reader.bytes(reader.integer()))
+    const parts: Buffer[] = []
+    if (id === SECTION.global) {
+      fuelIndex = section.integer()
+      parts.push(leb128(fuelIndex + 1), section.rest(), Buffer.of(...MUTABLE_I32, OP.i32Const, 0, OP.end))
+    } else if (id === SECTION.code) {
+      const charges = Array.from({ length: COST_MAX + 1 }, (_, cost) => charge(cost, fuelIndex, refuelIndex))
+      parts.push(leb128(section.integer()))
+      while (!section.isAtEnd) {
+        parts.push(withLength(meterFunction(section.bytes(section.integer()), charges)))
+        yield
+      }
+    } else parts.push(section.rest())
+    output.push(Buffer.of(id), withLength(parts))
+  }
+  return Buffer.concat(output)
+}
+
+/** Encodes `fuel -= cost; if (fuel < 0) fuel = refuel()`. */
+function charge(cost: number, fuelIndex: number, refuelIndex: number): Buffer {
+  const getFuel = [OP.globalGet, ...leb128(fuelIndex)]
+  const setFuel = [OP.globalSet, ...leb128(fuelIndex)]
+  return Buffer.of(
+    ...[...getFuel, OP.i32Const, cost, OP.i32Subtract, ...setFuel],
+    ...[...getFuel, OP.i32Const, 0, OP.i32LessThan],
+    ...[OP.if, NO_RESULT, OP.call, ...leb128(refuelIndex), ...setFuel, OP.end],
+  )
+}
+
+/** Inserts a charge at the start of the function and of each loop, for the instructions directly inside. */
+function meterFunction(body: Buffer, charges: readonly Buffer[]): Buffer[] {
+  const reader = new Reader(body)
+  reader.skipIntegers(2 * reader.integer())
+  const regions = [{ position: reader.position, cost: 0 }]
+  const open = [...regions]
+  while (open.length > 0) {
+    const region = open.at(-1)!
+    const opcode = reader.instruction()
+    region.cost++
+    if (opcode === OP.end) open.pop()
+    else if (opcode === OP.block || opcode === OP.if) open.push(region)
+    else if (opcode === OP.loop) {
+      regions.push({ position: reader.position, cost: 0 })
+      open.push(regions.at(-1)!)
+    }
+  }
+  const parts = regions.flatMap(({ position, cost }, index) => [
+    charges[Math.min(cost, COST_MAX)]!,
+    body.subarray(position, regions[index + 1]?.position),
+  ])
+  return [body.subarray(0, regions[0]!.position), ...parts]
+}
+
+function withLength(parts: readonly Buffer[]): Buffer {
+  return Buffer.concat([leb128(parts.reduce((sum, part) => sum + part.length, 0)), ...parts])
+}
+
+function leb128(value: number): Buffer {
+  return value < 0x80 ? Buffer.of(value) : Buffer.of((value & 0x7f) | 0x80, ...leb128(value >>> 7))
+}
+
+class Reader {
+  readonly #source: Buffer
+  position = 0
+
+  constructor(source: Buffer) {
+    this.#source = source
+  }
+
+  get isAtEnd(): boolean {
+    return this.position >= this.#source.length
+  }
+
+  byte(): number {
+    return this.#source[this.position++]!
+  }
+
+  bytes(count: number): Buffer {
+    this.position += count
+    return this.#source.subarray(this.position - count, this.position)
+  }
+
+  rest(): Buffer {
+    return this.#source.subarray(this.position)
+  }
+
+  integer(): number {
+    const byte = this.byte()
+    return byte < 0x80 ? byte : byte - 0x80 + 0x80 * this.integer()
+  }
+
+  skipIntegers(count: number): void {
+    for (let index = 0; index < count; index++) this.integer()
+  }
+
+  /** Returns the opcode, and skips its operands. */
+  instruction(): number {
+    const opcode = this.byte()
+    // Bulk memory instructions would do unbounded work for one unit of fuel.
+    assert(opcode <= OP.lastNumeric, 'the module has an instruction that cannot be metered')
+    if (opcode === OP.callIndirect || (opcode >= OP.firstLoad && opcode <= OP.lastStore)) this.skipIntegers(2)
+    else if (opcode >= OP.localGet && opcode <= OP.i64Const) this.integer()
+    else if (opcode >= OP.block && opcode <= OP.if) this.integer()
+    else if (opcode === OP.br || opcode === OP.brIf || opcode === OP.call) this.integer()
+    else if (opcode === OP.brTable) this.skipIntegers(this.integer() + 1)
+    else if (opcode === OP.f32Const) this.position += 4
+    else if (opcode === OP.f64Const) this.position += 8
+    return opcode
+  }
+}
