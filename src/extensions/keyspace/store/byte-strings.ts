@@ -8,11 +8,12 @@ const SHARED_LENGTH_MIN = 13
 /** Copies `text` into `buffer`, which must have space for it. */
 export function writeByteString(buffer: Buffer, position: number, text: ByteString): void {
   const { length } = text
-  if (length >= NATIVE_WRITE_LENGTH_MIN) buffer.write(text, position, length, 'latin1')
+  if (length >= NATIVE_WRITE_LENGTH_MIN) buffer.latin1Write(text, position, length)
   else for (let index = 0; index < length; index++) buffer[position + index] = text.charCodeAt(index)
 }
 
 /** Copies a string for long-term storage. In V8, a substring keeps its whole parent string in memory. */
 export function unsharedCopy(text: ByteString): ByteString {
-  return text.length < SHARED_LENGTH_MIN ? text : Buffer.from(text, 'latin1').toString('latin1')
+  // Unlike `+`, `join` writes its parts into a new string.
+  return text.length < SHARED_LENGTH_MIN ? text : [text[0], text.slice(1)].join('')
 }

@@ -2,6 +2,7 @@ import { assert } from '../../../base/assert.ts'
 import type { HashSecret } from '../../../base/rate/key-hash.ts'
 import { MemoryPool, NO_USER } from '../../../state-machine/service/memory-account.ts'
 import { type ByteString, LimitError } from '../reply.ts'
+import { unsharedCopy } from './byte-strings.ts'
 import { EntryTable, type ScanPage } from './entry-table.ts'
 import {
   checkLimit,
@@ -205,7 +206,7 @@ export class KeyStore {
   setField(key: ByteString, field: ByteString, value: ByteString): boolean {
     const entry = this.#open(key, Hash)
     const bytesBefore = entry.value.memoryBytes
-    const previous = entry.value.set(field, value)
+    const previous = entry.value.set(unsharedCopy(field), unsharedCopy(value))
     this.#event.setFields(key, [[field, value]])
     this.#finishEdit(key, entry, bytesBefore, 0, () => entry.value.set(field, previous))
     return previous === undefined
@@ -218,7 +219,7 @@ export class KeyStore {
     const bytesBefore = entry.value.memoryBytes
     const previous = entry.value.set(field, undefined)
     this.#event.deleteField(key, field)
-    this.#finishEdit(key, entry, bytesBefore, 0, () => entry.value.set(field, previous))
+    this.#finishEdit(key, entry, bytesBefore, 0, () => entry.value.set(unsharedCopy(field), previous))
     return true
   }
 
@@ -238,7 +239,7 @@ export class KeyStore {
     const entry = this.#open(key, List)
     const bytesBefore = entry.value.memoryBytes
     this.#event.spliceList(key, index, count, items)
-    const removed = entry.value.splice(index, count, items)
+    const removed = entry.value.splice(index, count, items.map(unsharedCopy))
     const work = spliceWork(count + addedCount, size - index)
     this.#finishEdit(key, entry, bytesBefore, work, () => entry.value.splice(index, addedCount, removed))
     return removed.slice()
@@ -253,7 +254,10 @@ export class KeyStore {
     const oldRank = set.rankOf(member)
     const undoRemoval = oldRank === undefined ? null : this.#spliceSortedSet(key, set, oldRank, 1, NO_MEMBERS)
     const rank = set.countBefore(member, score)
-    const undoInsertion = this.#spliceSortedSet(key, set, rank, 0, { members: [member], scores: [score] })
+    const undoInsertion = this.#spliceSortedSet(key, set, rank, 0, {
+      members: [unsharedCopy(member)],
+      scores: [score],
+    })
     const work = spliceWork(1, 2 * set.size - rank - (oldRank ?? set.size))
     this.#finishEdit(key, entry, bytesBefore, work, () => {
       undoInsertion()
@@ -469,5 +473,5 @@ function workOf(key: ByteString): number {
 
 /** The cost of adding or removing elements, and of shifting those that follow them. */
 function spliceWork(changedCount: number, shiftedCount: number): number {
-  return changedCount / 6 + shiftedCount / 1_000
+  return changedCount / 6 + shiftedCount / 500
 }

@@ -1,9 +1,11 @@
 import type { ByteString } from '../reply.ts'
-import { unsharedCopy } from './byte-strings.ts'
 
 /** Only the store may call the methods that change a collection, because it must log each change. */
 export type Collection = Hash | List | SortedSet
 export type Value = ByteString | Collection
+
+/** A character that no byte string contains. See `mapKeyOf`. */
+const INDEX_PREFIX = '\u0100'
 
 /** A Redis hash. Fields keep their insertion order, as in a small hash of Redis. */
 export class Hash {
@@ -25,8 +27,9 @@ export class Hash {
   }
 
   entries(): [ByteString, ByteString][] {
-    const entries = [...this.#values]
-    for (const entry of entries) if (entry[0].charCodeAt(0) === 0) entry[0] = entry[0].slice(1)
+    const entries: [ByteString, ByteString][] = []
+    for (const [key, value] of this.#values)
+      entries.push([key[0] === INDEX_PREFIX ? key.slice(1) : key, value])
     return entries
   }
 
@@ -37,7 +40,7 @@ export class Hash {
     if (previous !== undefined) this.dataBytes -= field.length + previous.length
     if (value === undefined) this.#values.delete(key)
     else {
-      this.#values.set(previous === undefined ? unsharedCopy(key) : key, unsharedCopy(value))
+      this.#values.set(key, value)
       this.dataBytes += field.length + value.length
     }
     return previous
@@ -65,7 +68,7 @@ export class List {
 
   /** Works like `Array.prototype.splice`. */
   splice(start: number, deleteCount: number, items: readonly ByteString[]): ByteString[] {
-    const removed = this.#items.splice(start, deleteCount, ...items.map(unsharedCopy))
+    const removed = spliceArray(this.#items, start, deleteCount, items)
     for (const item of removed) this.dataBytes -= item.length
     for (const item of items) this.dataBytes += item.length
     return removed
@@ -128,14 +131,13 @@ export class SortedSet implements ScoredMembers {
 
   /** Works like `Array.prototype.splice`. The result must be sorted and free of duplicate members. */
   splice(start: number, deleteCount: number, added: ScoredMembers): ScoredMembers {
-    const copies = added.members.map(unsharedCopy)
-    const members = this.#members.splice(start, deleteCount, ...copies)
-    const scores = this.#scores.splice(start, deleteCount, ...added.scores)
+    const members = spliceArray(this.#members, start, deleteCount, added.members)
+    const scores = spliceArray(this.#scores, start, deleteCount, added.scores)
     for (const member of members) {
       this.#scoreByMember.delete(mapKeyOf(member))
       this.dataBytes -= member.length
     }
-    copies.forEach((member, index) => {
+    added.members.forEach((member, index) => {
       this.#scoreByMember.set(mapKeyOf(member), added.scores[index]!)
       this.dataBytes += member.length
     })
@@ -143,11 +145,25 @@ export class SortedSet implements ScoredMembers {
   }
 }
 
-/**
- * Prevents hash flooding: V8 hashes a string that is an array index without its random seed. Such a string
- * gets the prefix NUL, and so does a string that starts with NUL.
- */
+/** Like `array.splice`, but faster at the front, and releases the capacity of an array that has shrunk. */
+function spliceArray<Item>(
+  array: Item[],
+  start: number,
+  deleteCount: number,
+  items: readonly Item[],
+): Item[] {
+  const length = array.length - deleteCount + items.length
+  let removed: Item[] = []
+  if (start === 0 && deleteCount === 0) array.unshift(...items)
+  else if (start === 0 && deleteCount === 1 && items.length === 0) removed = [array.shift()!]
+  else removed = array.splice(start, deleteCount, ...items)
+  // In V8, `splice` keeps the capacity, but an assignment to `length` trims it.
+  if (deleteCount > items.length) array.length = length
+  return removed
+}
+
+/** Prevents hash flooding: V8 hashes a string that is an array index without its random seed. */
 function mapKeyOf(text: ByteString): string {
   const first = text.charCodeAt(0)
-  return first === 0 || (text.length <= 10 && first >= 0x30 && first <= 0x39) ? `\0${text}` : text
+  return text.length <= 10 && first >= 0x30 && first <= 0x39 ? INDEX_PREFIX + text : text
 }

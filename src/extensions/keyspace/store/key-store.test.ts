@@ -1,0 +1,332 @@
+import { describe, expect, it } from 'vitest'
+import { seededRandom } from '../../../../test/support/data/seeded-random.ts'
+import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
+import { MemoryPool } from '../../../state-machine/service/memory-account.ts'
+import { LimitError } from '../reply.ts'
+import { KeyStore, NO_DEADLINE } from './key-store.ts'
+import { ELEMENTS_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX } from './limits.ts'
+import type { Value } from './values.ts'
+
+/** A store that keeps its events in `log`. */
+class LoggedStore extends KeyStore {
+  readonly log: Buffer[] = []
+
+  /** Runs and logs one transaction. Returns the message of its LimitError, or null if it was committed. */
+  run(
+    body: () => unknown,
+    { user = 'ann', nowMs = 0, workMax = Number.POSITIVE_INFINITY, isBatched = false } = {},
+  ): string | null {
+    let spent = 0
+    this.begin(user, nowMs, {
+      spend(work) {
+        spent += work
+        if (spent > workMax) throw new LimitError('too much work')
+      },
+    })
+    try {
+      body()
+      this.commit()
+      return null
+    } catch (error) {
+      if (!(error instanceof LimitError)) throw error
+      this.rollback()
+      return error.message
+    } finally {
+      const event = isBatched ? null : this.takeEvent()
+      if (event !== null) {
+        this.log.push(event)
+        this.apply(event)
+      }
+    }
+  }
+}
+
+function replay(events: Iterable<Buffer>, memory?: MemoryPool): LoggedStore {
+  const store = new LoggedStore(memory)
+  for (const event of events) store.apply(event)
+  return store
+}
+
+function names(prefix: string, count: number): string[] {
+  return Array.from({ length: count }, (_, index) => `${prefix}${index}`)
+}
+
+function setAll(
+  store: LoggedStore,
+  keys: readonly string[],
+  deadlineOf = (_index: number) => NO_DEADLINE,
+): void {
+  store.run(() => keys.map((key, index) => store.setString(key, key, deadlineOf(index))))
+}
+
+function chargesOf(memory: MemoryPool) {
+  return Object.fromEntries([...memory.users].map(([user, { usedBytes }]) => [user, usedBytes]))
+}
+
+type Row = readonly [text: string, detail?: string | number]
+type Model = Map<string, { type: string; rows: readonly Row[]; deadlineMs: number }>
+
+const byText = (a: Row, b: Row) => (a[0] < b[0] ? -1 : 1)
+
+function rowsOf(value: Value): Row[] {
+  if (typeof value === 'string') return [[value]]
+  if (value.type === 'hash') return value.entries().sort(byText)
+  if (value.type === 'list') return value.items.map((item) => [item])
+  return value.members.map((member, rank) => [member, value.scores[rank]!])
+}
+
+function contentsOf(store: LoggedStore): Model {
+  const model: Model = new Map()
+  store.run(() => {
+    for (const key of store.scan(0, 1_000).keys) {
+      const value = store.get(key)!
+      const type = typeof value === 'string' ? 'string' : value.type
+      model.set(key, { type, rows: rowsOf(value), deadlineMs: store.deadlineOf(key)! })
+    }
+  })
+  return model
+}
+
+const KEYS = ['', ...names('\xff\0', 30), ...names('k'.repeat(222), 20)]
+const TEXTS = ['', '7', '\x007', '\xfe', 'abcdefg', 'x'.repeat(30), 'y'.repeat(600)]
+const SCORES = [Number.NEGATIVE_INFINITY, 0, 0.1, 2]
+
+/** Makes the same random change in a store and in its model. */
+function changeBoth(store: KeyStore, model: Model, below: (end: number) => number): void {
+  const pick = <Item>(items: readonly Item[]) => items[below(items.length)]!
+  const [key, text, action] = [pick(KEYS), pick(TEXTS), below(1_000)]
+  let { type, rows, deadlineMs } = model.get(key) ?? {
+    type: pick(['string', 'hash', 'list', 'zset']),
+    rows: [],
+    deadlineMs: NO_DEADLINE,
+  }
+  const others = rows.filter((row) => row[0] !== text)
+  const exists = others.length < rows.length
+  const [start, count] = [below(rows.length + 2), below(3)]
+  if (action === 0) {
+    store.flush()
+    model.clear()
+    rows = []
+  } else if (action < 40) {
+    expect(store.delete(key)).toBe(model.has(key))
+    rows = []
+  } else if (action < 100) {
+    const target = pick(KEYS)
+    store.rename(key, target)
+    if (model.delete(key)) model.set(target, { type, rows, deadlineMs })
+    return
+  } else if (action < 200) {
+    deadlineMs = pick([NO_DEADLINE, store.clockMs + below(50)])
+    store.setDeadline(key, deadlineMs)
+  } else if (action < 220 || type === 'string') {
+    store.setString(key, text, deadlineMs)
+    type = 'string'
+    rows = [[text]]
+  } else if (type === 'list') {
+    const items = Array.from({ length: below(4) }, () => pick(TEXTS))
+    expect(store.splice(key, start, count, items)).toEqual(rows.slice(start, start + count).flat())
+    rows = rows.toSpliced(start, count, ...items.map((item): Row => [item]))
+  } else if (action < 400) {
+    expect(type === 'hash' ? store.deleteField(key, text) : store.deleteMember(key, text)).toBe(exists)
+    rows = others
+  } else if (type === 'hash') {
+    const row = [text, pick(TEXTS)] as const
+    expect(store.setField(key, ...row)).toBe(!exists)
+    rows = [...others, row].sort(byText)
+  } else if (action < 500) {
+    store.deleteRanks(key, start, start + count)
+    rows = rows.toSpliced(start, count)
+  } else {
+    const row = [text, pick(SCORES)] as const
+    expect(store.setScore(key, ...row)).toBe(!exists)
+    rows = [...others, row].sort((a, b) => Number(a[1]) - Number(b[1]) || byText(a, b))
+  }
+  if (rows.length === 0) model.delete(key)
+  else model.set(key, { type, rows, deadlineMs })
+}
+
+it.each([1, 2, 3])('matches a model through rollbacks, expiry and rolling checkpoints (seed %i)', (seed) => {
+  const random = seededRandom(seed)
+  const below = (end: number) => Math.floor(random() * end)
+  const memory = new MemoryPool()
+  const store = new LoggedStore(memory)
+  let model: Model = new Map()
+  let nowMs = 0
+  for (let round = 0; round < 40; round++) {
+    store.log.length = 0
+    for (const event of store.checkpoint()) {
+      store.log.push(event)
+      for (let left = 10; left >= 0; left--) {
+        nowMs++
+        for (const [key, { deadlineMs }] of model) if (deadlineMs < nowMs) model.delete(key)
+        if (below(10) === 0) store.sweep(nowMs, below(30))
+        const changed = new Map(model)
+        const options = {
+          user: below(2) === 0 ? 'ann' : '李',
+          nowMs,
+          workMax: below(20),
+          isBatched: left > 0,
+        }
+        const error = store.run(() => {
+          for (let count = below(8); count > 0; count--) changeBoth(store, changed, below)
+        }, options)
+        if (error === null) model = changed
+      }
+    }
+    expect(contentsOf(store)).toEqual(model)
+    const replayedMemory = new MemoryPool()
+    expect(contentsOf(replay(store.log, replayedMemory))).toEqual(model)
+    expect(chargesOf(replayedMemory)).toEqual(chargesOf(memory))
+    expect(store.expiringCount).toBe([...model.values()].filter((key) => key.deadlineMs < NO_DEADLINE).length)
+  }
+  store.run(() => KEYS.map((key) => store.delete(key)))
+  expect([store.keyCount, chargesOf(memory)]).toEqual([0, {}])
+})
+
+it('keeps the event format stable', () => {
+  const store = new LoggedStore()
+  store.run(
+    () => {
+      store.setString('a', 'b', 2)
+      store.flush()
+      store.setField('h', 'f', 'v')
+      store.deleteField('h', 'f')
+      store.splice('l', 0, 0, ['i'])
+      store.setScore('z', 'm', 1)
+      store.setDeadline('z', 2)
+    },
+    { nowMs: 1 },
+  )
+  expect(store.log[0]!.toString('hex')).toMatchInlineSnapshot(
+    `"3ff000000000000000000000000000000003616e6e03016101400000000000000001620100040168000801680101660176090168016602016805016c000a016c000001016906017a000b017a000001016d3ff000000000000007017a014000000000000000"`,
+  )
+  expect(() => replay([Buffer.from([...store.log[0]!, 99, 0])])).toThrow('unknown operation 99')
+})
+
+it('reports only committed changes', () => {
+  const changes: unknown[] = []
+  const store = new LoggedStore(undefined, {
+    onChange: (key) => changes.push(key),
+    onFlush: (existed) => changes.push(['a', 'b'].filter(existed)),
+  })
+  store.run(() => store.setString('undone', ''), { workMax: 0 })
+  store.run(() => [store.deleteField('x', 'f'), store.splice('x', 0, 1), store.delete('x')])
+  setAll(store, ['a', 'b'], (index) => index)
+  store.sweep(1, 100)
+  store.run(() => store.flush())
+  expect(changes).toEqual(['a', 'b', 'a', ['b']])
+})
+
+describe('scan', () => {
+  it('returns each lasting key once while the table grows, shrinks and fails over', () => {
+    let store = new LoggedStore()
+    store.seed({ uniqueId: () => 'first-leader' })
+    const [lasting, temporary] = [names('lasting', 200), names('temporary', 4_000)]
+    setAll(store, lasting)
+    const seen: string[] = []
+    let step = 0
+    for (let cursor = 0; step === 0 || cursor !== 0; step++) {
+      const batch = temporary.slice((step % 40) * 100, ((step % 40) + 1) * 100)
+      if (step % 80 < 40) setAll(store, batch)
+      else store.run(() => batch.map((key) => store.delete(key)))
+      if (step === 100) store = replay(store.checkpoint())
+      store.seed({ uniqueId: () => 'second-leader' })
+      const page = store.scan(cursor, 3)
+      seen.push(...page.keys.filter((key) => key.startsWith('lasting')))
+      cursor = page.cursor
+    }
+    expect(step).toBeGreaterThan(200)
+    expect(seen.sort()).toEqual(lasting.sort())
+  })
+
+  it('orders keys by a secret hash', () => {
+    const [first, second] = ['first-secret', 'second-secret'].map((id) => {
+      const store = new LoggedStore()
+      store.seed({ uniqueId: () => id })
+      setAll(store, names('key', 20))
+      return store.scan(0, 100).keys
+    })
+    expect(first).not.toEqual(second)
+  })
+})
+
+describe('expiry', () => {
+  it('does not revive a key that a rolled-back request found expired', () => {
+    const store = new LoggedStore()
+    setAll(store, ['lock'], () => 10)
+    store.run(() => expect(store.has('lock')).toBe(true), { nowMs: 10 })
+    expect(store.log).toHaveLength(1)
+    expect(store.run(() => store.has('lock'), { nowMs: 11, workMax: 0 })).toBe('too much work')
+    expect(contentsOf(replay(store.log)).size).toBe(0)
+  })
+
+  it('sweeps exactly the expired keys, in bounded steps', () => {
+    const store = new LoggedStore()
+    setAll(store, names('key', 5_000), (index) => (index * 37) % 5_000)
+    for (let nowMs = 250; nowMs <= 5_000; nowMs += 250) {
+      let stepCount = 1
+      while (store.sweep(nowMs, 50)) stepCount++
+      expect(stepCount).toBeGreaterThanOrEqual(5)
+      expect([store.keyCount, store.expiredCount]).toEqual([5_000 - nowMs, nowMs])
+    }
+  })
+
+  it('sweeps a key that a deletion has moved among keys without a deadline', () => {
+    const store = new LoggedStore()
+    setAll(store, names('key', 1_000), (index) => (index === 999 ? 1 : NO_DEADLINE))
+    store.run(() => store.delete('key100'))
+    store.sweep(2, 100)
+    expect(store.expiredCount).toBe(1)
+  })
+
+  it('keeps the clock in the checkpoint of an empty store', () => {
+    const store = new KeyStore()
+    store.sweep(77, 1)
+    expect(replay(store.checkpoint()).clockMs).toBe(77)
+  })
+})
+
+describe('limits', () => {
+  const large = 'x'.repeat(VALUE_BYTES_MAX)
+
+  it.each<[string, (store: KeyStore) => unknown]>([
+    ['key would have 4097 bytes', (store) => store.rename('a', 'k'.repeat(KEY_BYTES_MAX + 1))],
+    ['string would have 1048577 bytes', (store) => store.setString('a', `${large}x`)],
+    ['collection would have 1048577 bytes', (store) => store.setField('b', 'f', large)],
+    ['500000 elements', (store) => store.splice('b', 0, 0, Array(500_000).fill(''))],
+    [
+      '12001 elements',
+      (store) => names('m', ELEMENTS_MAX + 1).map((name, rank) => store.setScore('b', name, rank)),
+    ],
+    ['writes of the request', (store) => names('k', 5).map((key) => store.setString(key, large))],
+  ])('rejects a write and changes nothing: %s', (message, write) => {
+    const store = new LoggedStore()
+    setAll(store, ['a'])
+    const before = contentsOf(store)
+    expect(store.run(() => write(store))).toContain(message)
+    expect(contentsOf(store)).toEqual(before)
+    expect(store.log).toHaveLength(1)
+  })
+
+  it('accepts transactions that do not grow when the memory is full', () => {
+    const first = new LoggedStore()
+    first.run(() => [first.setString('count', '9'), first.splice('window', 0, 0, ['1', '2'])])
+    const store = replay(first.log, limitedMemory(1).state)
+    const push = () => store.splice('window', 0, 0, ['3'])
+    expect(store.run(push)).toMatch(/^OOM .*service.memory.bytes/)
+    expect(store.run(() => [push(), store.splice('window', 2, 1)])).toBeNull()
+    expect(store.run(() => store.setString('count', '-9223372036854775808', 5), { user: 'bob' })).toBeNull()
+    expect(store.run(() => store.delete('window'), { user: 'bob' })).toBeNull()
+  })
+
+  it('charges a key to the user who enlarges it', () => {
+    const memory = new MemoryPool()
+    const store = new LoggedStore(memory)
+    store.run(() => [store.setString('a', ''), store.setString('b', ''), store.setField('c', 'f', '')])
+    store.run(
+      () => [store.setString('a', large), store.rename('b', 'longer'), store.setField('c', 'g', '')],
+      { user: 'bob' },
+    )
+    expect([...memory.users.keys()]).toEqual(['bob'])
+  })
+})
