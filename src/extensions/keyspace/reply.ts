@@ -1,6 +1,11 @@
 /** Binary data as a latin1 string, with one character per byte. All keys, values and arguments have this form. */
 export type ByteString = string
 
+/** Decodes bytes as UTF-8, which is how ACLs name keys and channels. */
+export function textOf(bytes: ByteString): string {
+  return /[\x80-\xff]/.test(bytes) ? Buffer.from(bytes, 'latin1').toString() : bytes
+}
+
 /** A Redis error reply. The first word is the error code, such as `WRONGTYPE`. */
 export interface ErrorReply {
   readonly error: ByteString

@@ -2,7 +2,7 @@ import { sumBy } from '../../../base/collections.ts'
 import { type RespLine, respError } from '../../api/resp-command.ts'
 import type { RespPeer } from '../../api/resp-session.ts'
 import { encodeReply } from '../encode-reply.ts'
-import type { ByteString, Reply } from '../reply.ts'
+import { type ByteString, type Reply, textOf } from '../reply.ts'
 import type { Delivery, Selector, SelectorKind } from './messages.ts'
 import type { Receiver, SubscriptionHub } from './subscription-hub.ts'
 
@@ -84,8 +84,7 @@ export class Subscriber implements Receiver {
   }
 
   #mayRead(name: ByteString): boolean {
-    const text = /[\x80-\xff]/.test(name) ? Buffer.from(name, 'latin1').toString() : name
-    return this.#peer.login.isVisible('read', 'channel', text)
+    return this.#peer.login.isVisible('read', 'channel', textOf(name))
   }
 
   #remove(selector: Selector): boolean {

@@ -1,8 +1,11 @@
+import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import { RESP_OK, type RespCall, type RespLine, type RespValue, respError } from '../../api/resp-command.ts'
 import type { RespPeer, RespSession } from '../../api/resp-session.ts'
 import type { Command } from '../commands/command.ts'
+import { checkAccess } from '../commands/execute.ts'
 import { Subscriber } from '../pubsub/subscriber.ts'
 import type { SubscriptionHub } from '../pubsub/subscription-hub.ts'
+import { textOf } from '../reply.ts'
 import type { RouterConnection } from '../router/router-connection.ts'
 import type { Args } from '../state/keyspace-command.ts'
 
@@ -128,7 +131,8 @@ export class KeyspaceSession implements RespSession {
     if (command === undefined)
       return respError(`ERR '${name}' cannot run inside a transaction: send it outside MULTI`)
     const args = argsOf(command.name, call)
-    // DENIAL
+    const denial = this.#checkAccess(command, args)
+    if (denial !== null) return denial
     if (transaction.hasFailed) return null
     const error =
       transaction.bytes + call.size > TRANSACTION_BYTES_MAX ? TOO_LARGE : this.#peer.reserve(call.size)
@@ -136,6 +140,20 @@ export class KeyspaceSession implements RespSession {
     transaction.bytes += call.size
     transaction.commands.push(args)
     return null
+  }
+
+  /** Redis reports a denial when the command is queued. The leader checks the ACLs again for EXEC. */
+  #checkAccess(command: Command<never>, args: Args): RespLine | null {
+    let error: RespLine | null = null
+    checkAccess(command, args, {
+      denial: (operation, type, name) => {
+        error = this.#peer.login.authorize(() => [
+          { operation, type, name: type === 'cluster' ? CLUSTER_RESOURCE_NAME : textOf(name) },
+        ])
+        return error?.line
+      },
+    })
+    return error
   }
 
   #endTransaction(): void {

@@ -1,0 +1,262 @@
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { ManualEnvironment } from '../../../src/base/environment.ts'
+import { COMMANDS } from '../../../src/extensions/keyspace/commands/command-table.ts'
+import { keyspaceCommands } from '../../../src/extensions/keyspace/resp/keyspace-commands.ts'
+import { keyspaceService } from '../../../src/extensions/keyspace/service.ts'
+import { RespListener } from '../../../src/gateway/resp/resp-listener.ts'
+import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
+import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
+import { type Frame, RespSocket } from '../../support/clients/resp-socket.ts'
+import { fakeAccessControl } from '../../support/fakes/fake-access-control.ts'
+import { recordingLogger } from '../../support/fakes/recording-logger.ts'
+import { settled } from '../../support/runtime/wait.ts'
+
+const ABORTED = 'EXECABORT Transaction discarded because of previous errors.'
+const LARGE = 'x'.repeat(900_000)
+
+function show({ text, items }: Frame): string {
+  return text ?? items.map(show).join(' ')
+}
+
+/** Pipelines commands that are separated by semicolons, and reads `count` frames. Default: one per command. */
+async function send(client: RespSocket, script: string, count?: number): Promise<string[]> {
+  const commands = script.split('; ').map((line) => line.split(' '))
+  client.send(commands)
+  return (await client.read(count ?? commands.length)).map(show)
+}
+
+async function openSocket(port: number): Promise<RespSocket> {
+  const client = await RespSocket.open('127.0.0.1', port)
+  onTestFinished(() => client.close())
+  return client
+}
+
+/** Starts a broker, and a listener with its own clock and ACLs. The leader allows everything. */
+async function start(limits: { readonly pendingCommandsMax?: number } = {}) {
+  const service = keyspaceService.clone()
+  const broker = await MemoryBroker.start({}, { services: [service] })
+  const permissions = new Set([
+    'ann read key *',
+    'ann write key k',
+    'ann read channel *',
+    'ann write channel *',
+    'bob read channel a*',
+    'bob read channel a1',
+  ])
+  const environment = new ManualEnvironment()
+  const { logger, lines } = recordingLogger('warn')
+  const commands = keyspaceCommands(service.port, COMMANDS)
+  const security = fakeAccessControl(permissions)
+  const listener = await RespListener.open({
+    host: '127.0.0.1',
+    port: 0,
+    commands,
+    environment,
+    logger,
+    security,
+    ...limits,
+  })
+  onTestFinished(async () => {
+    const closed = listener.close(0)
+    environment.advance(0)
+    await closed
+    await broker.stop()
+  })
+  const open = async (user = 'ann') => {
+    const client = await openSocket(listener.port)
+    await client.call('AUTH', user, user)
+    return client
+  }
+  const openUnread = (input: string) => {
+    const socket = connect(listener.port, '127.0.0.1').on('error', () => {})
+    onTestFinished(() => void socket.destroy())
+    socket.write(`AUTH ann ann\r\n${input}`)
+    return socket
+  }
+  return { client: await open(), open, openUnread, permissions, environment, lines }
+}
+
+async function untilReply(client: RespSocket, command: string, expected: string): Promise<void> {
+  while ((await send(client, command))[0] !== expected) await settled()
+}
+
+describe('transactions', () => {
+  it('runs queued commands on EXEC, and none on DISCARD or RESET', async () => {
+    const { client } = await start()
+    await send(client, 'MULTI; INCR k; DISCARD; MULTI; INCR k; RESET; AUTH ann ann')
+    expect(await send(client, 'MULTI; INCR k; MULTI; WATCH k; PING; EXEC; EXEC; DISCARD')).toEqual([
+      'OK',
+      'QUEUED',
+      'ERR MULTI calls can not be nested',
+      'ERR WATCH inside MULTI is not allowed',
+      'QUEUED',
+      '1 PONG',
+      'ERR EXEC without MULTI',
+      'ERR DISCARD without MULTI',
+    ])
+  })
+
+  it.each([
+    ['ERR unknown command', 'NOPE'],
+    ['ERR wrong number of arguments', 'GET'],
+    ['NOPERM', 'SET other 1'],
+    ['cannot run inside a transaction', 'SUBSCRIBE a'],
+    ['ERR argument too large', `SET k ${LARGE}${LARGE}`],
+    ['ERR transaction too large', `SET k ${LARGE}; SET k ${LARGE}; SET k ${LARGE}`],
+  ])('aborts after "%s"', async (error, commands) => {
+    const { client } = await start()
+    const replies = await send(client, `MULTI; INCR k; ${commands}; INCR k; EXEC; EXISTS k`)
+    expect(replies.slice(-4)).toEqual([expect.stringContaining(error), 'QUEUED', ABORTED, '0'])
+  })
+
+  it('aborts after load shedding, which spares WATCH, MULTI and EXEC', async () => {
+    const { client } = await start({ pendingCommandsMax: 1 })
+    expect(await send(client, 'INCR k; WATCH k; MULTI; INCR k; EXEC')).toEqual([
+      '1',
+      'OK',
+      'OK',
+      expect.stringMatching(/^BUSY/),
+      ABORTED,
+    ])
+  })
+
+  it.each([
+    ['PING', ''],
+    ['UNWATCH', '2'],
+    ['MULTI; DISCARD', '2'],
+    ['MULTI; NOPE; EXEC', '2'],
+    ['MULTI; EXEC extra', '2'],
+  ])('after a watched key changes and "%s", EXEC returns "%s"', async (commands, result) => {
+    const { client } = await start()
+    expect((await send(client, `WATCH k; INCR k; ${commands}; MULTI; INCR k; EXEC`)).at(-1)).toBe(result)
+  })
+
+  it('limits the memory of open transactions, and frees it when they end', async () => {
+    const { client, open } = await start()
+    const queue = `MULTI; EXISTS ${LARGE}; EXISTS ${LARGE}`
+    for (let count = 0; count < 20; count++) expect((await send(client, `${queue}; EXEC`))[2]).toBe('QUEUED')
+    let replies = ''
+    for (let count = 0; count < 40 && !replies.includes('OOM'); count++)
+      replies += await send(await open(), `MULTI; EXISTS ${LARGE}`)
+    expect(replies).toContain('OOM')
+  })
+})
+
+it('holds back pipelined commands while their replies are unread', async () => {
+  const { client, openUnread } = await start()
+  await client.call('SET', 'k', LARGE)
+  const socket = openUnread('GET k\r\nINCR n\r\n'.repeat(60))
+  await once(socket, 'readable')
+  for (let count = 0; count < 100; count++) expect(Number(await send(client, 'GET n'))).toBeLessThan(30)
+  socket.resume()
+  await untilReply(client, 'GET n', '60')
+})
+
+describe('pub/sub', () => {
+  it('restricts a RESP2 connection while it has subscriptions', async () => {
+    const { client, open } = await start()
+    expect(await send(client, 'SUBSCRIBE a a; PSUBSCRIBE ?; PING x; GET k', 5)).toEqual([
+      'subscribe a 1',
+      'subscribe a 1',
+      'psubscribe ? 2',
+      'pong x',
+      expect.stringMatching(/^ERR Can't execute 'get'/),
+    ])
+    expect(await send(await open(), 'PUBLISH a \xff')).toEqual(['2'])
+    expect(await send(client, 'UNSUBSCRIBE; PUNSUBSCRIBE ?; PING', 5)).toEqual([
+      'message a \xff',
+      'pmessage ? a \xff',
+      'unsubscribe a 1',
+      'punsubscribe ? 0',
+      'PONG',
+    ])
+  })
+
+  it('pushes exactly the messages between SUBSCRIBE and UNSUBSCRIBE in a RESP3 pipeline', async () => {
+    const { client, open } = await start()
+    await send(await open(), 'SUBSCRIBE a')
+    await send(client, 'HELLO 3; PUBLISH a 1; SUBSCRIBE a; PUBLISH a 2; UNSUBSCRIBE; PUBLISH a 3', 1)
+    const frames = await client.read(6)
+    const ofType = (type: string) => frames.filter(({ raw }) => raw[0] === type).map(show)
+    expect(ofType('>')).toEqual(['subscribe a 1', 'message a 2', 'unsubscribe a 0'])
+    expect(ofType(':')).toEqual(['1', '2', '1'])
+  })
+
+  it('delivers no message of a transaction that was rolled back', async () => {
+    const { client, open } = await start()
+    await send(client, 'SUBSCRIBE a')
+    await send(await open(), `MULTI; PUBLISH a lost; SET k ${LARGE}; APPEND k ${LARGE}; EXEC; PUBLISH a kept`)
+    expect((await client.read(1)).map(show)).toEqual(['message a kept'])
+  })
+
+  it('ends subscriptions on RESET and on disconnect, but not when idle', async () => {
+    const { client, open, environment } = await start()
+    const other = await open()
+    for (const each of [client, other]) await send(each, 'SUBSCRIBE a')
+    environment.advance(2 * 3_600_000)
+    expect((await send(client, 'RESET; AUTH ann ann; PUBLISH a x')).at(-1)).toBe('1')
+    other.close()
+    await untilReply(client, 'PUBSUB NUMSUB a', 'a 0')
+  })
+
+  it('checks the ACLs on subscription and for each message', async () => {
+    const { client, open, permissions } = await start()
+    const bob = await open('bob')
+    for (const reply of await send(bob, 'SUBSCRIBE a1 b; PSUBSCRIBE *; PUBSUB NUMSUB b'))
+      expect(reply).toMatch(/^NOPERM/)
+    await send(bob, 'PSUBSCRIBE a*')
+    await send(client, 'PUBLISH a2 denied; PUBLISH a1 allowed')
+    expect((await bob.read(1)).map(show)).toEqual(['pmessage a* a1 allowed'])
+    permissions.delete('bob read channel a*')
+    await send(client, 'PUBLISH a1 revoked')
+    await expect(bob.read(1)).rejects.toThrow('closed')
+  })
+
+  it('limits names, subscriptions per connection, and patterns per user', async () => {
+    const { client, open } = await start()
+    const names = (prefix: number, length: number) =>
+      Array.from({ length }, (_, index) => `${prefix}:${index}`).join(' ')
+    expect((await client.call('SUBSCRIBE', 'x'.repeat(1_025))).text).toContain('too long')
+    await send(client, `PSUBSCRIBE ${names(0, 256)}`, 256)
+    expect((await client.call('PSUBSCRIBE', 'more')).text).toMatch(/^OOM/)
+    expect(await send(await open('bob'), 'PSUBSCRIBE a*')).toEqual(['psubscribe a* 1'])
+    await send(client, 'PUNSUBSCRIBE', 256)
+    for (const prefix of [1, 2, 3, 4]) await send(client, `SUBSCRIBE ${names(prefix, 1_000)}`, 1_000)
+    expect(String(await send(client, `SUBSCRIBE ${names(5, 97)}`))).toContain('too many subscriptions')
+    expect(await send(await open(), 'PUBLISH 4:999 x')).toEqual(['1'])
+  })
+
+  it('disconnects a subscriber that does not read', async () => {
+    const { client, openUnread, lines } = await start()
+    openUnread('SUBSCRIBE a\r\n')
+    await untilReply(client, 'PUBSUB NUMSUB a', 'a 1')
+    await untilReply(client, `PUBLISH a ${LARGE}`, '0')
+    expect(lines.join()).toContain('client read its messages too slowly')
+  })
+
+  it('delivers in order on every broker, and again after a failover', async () => {
+    const cluster = await MemoryCluster.start({ 'resp.listener': '127.0.0.1:0' }, 3, [keyspaceService])
+    onTestFinished(() => cluster.stop())
+    const openAll = () =>
+      Promise.all(cluster.members.map(({ broker }) => openSocket(broker.broker.resp!.port)))
+    const [subscribers, publishers] = [await openAll(), await openAll()]
+    for (const subscriber of subscribers) await cluster.done(send(subscriber, 'SUBSCRIBE a'))
+    const leader = await cluster.leaderOf('__millrace_keyspace')
+    const leaderIndex = cluster.members.indexOf(leader)
+    const publisher = publishers[(leaderIndex + 1) % 3]!
+    const expectDelivery = async (messages: readonly string[]) => {
+      const counts = await send(publisher, messages.map((message) => `PUBLISH a ${message}`).join('; '))
+      expect(counts).toEqual(messages.map(() => String(subscribers.length)))
+      for (const subscriber of subscribers)
+        expect((await subscriber.read(messages.length)).map(({ items }) => items[2]!.text)).toEqual(messages)
+    }
+    await cluster.pass(6_000)
+    await cluster.done(expectDelivery(Array.from({ length: 2_000 }, (_, index) => `\xff${index}`)))
+    await cluster.done(leader.broker.stop())
+    subscribers.splice(leaderIndex, 1)
+    await cluster.done(untilReply(publisher, 'PUBSUB NUMSUB a', 'a 2'))
+    await cluster.done(expectDelivery(['after']))
+  })
+})
