@@ -30,7 +30,9 @@ function handleSubcommand(call: RespCall, commands: RespCommandTable): RespValue
       return (names.length === 0 ? commands.names : names).map((name) => commandInfo(commands, name))
     case 'DOCS': {
       const supported =
-        names.length === 0 ? commands.names : names.filter((name) => commands.get(name) !== undefined)
+        names.length === 0
+          ? commands.names
+          : [...new Set(names)].filter((name) => commands.get(name) !== undefined)
       return new Map(supported.map((name) => [name, commandDocs(commands.get(name)!.command)]))
     }
     default:
