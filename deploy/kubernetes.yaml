@@ -107,9 +107,9 @@ spec:
           resources:
             requests:
               cpu: "1"
-              memory: 1280Mi
+              memory: 1536Mi
             limits:
-              memory: 1280Mi
+              memory: 1536Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -32,6 +32,8 @@ const PAGES = {
   'counters/shop/visits': '4,242',
   locks: 'import',
   'locks/import': 'importer',
+  keyspace: 'lock:import',
+  'keyspace/key?name=lock:import': 'holder-1',
   cluster: 'Broker 3',
   'cluster/brokers/2': '127.0.0.1',
   access: 'alice',
@@ -73,8 +75,13 @@ const SETUP: readonly (readonly [method: string, path: string, body?: object])[]
 const open = useBrowser()
 let api: AdminApi
 beforeAll(async () => {
-  const settings = { 'egress.allowed.networks': '127.0.0.0/8', 'group.initial.rebalance.delay.ms': '0' }
+  const settings = {
+    'egress.allowed.networks': '127.0.0.0/8',
+    'group.initial.rebalance.delay.ms': '0',
+    'resp.listener': '127.0.0.1:0',
+  }
   api = await AdminApi.start({ brokerCount: 3, isSecured: true, services: BUILT_IN_SERVICES, settings })
+  await api.redis().set('lock:import', 'holder-1')
   const kafka = await api.kafka()
   await createConsumedTopic(kafka, 'orders', { billing: 4 }, { partitions: 1, replicationFactor: 3 })
   await new GroupMember(kafka, { groupId: 'billing', topics: ['orders'], sessionTimeoutMs: 600_000 }).join()

@@ -35,8 +35,8 @@ export const serviceOptions = {
     { isMillraceOnly: true, dynamic: true },
   ),
   'service.memory.bytes': long(
-    '566231040',
-    'Memory for the state of all built-in services (rate limits, counters, schedules, jobs, delayed records, webhooks and locks) in the whole cluster. One broker holds all of it after a failover, so use the same value on every broker. When it is used up, new state is rejected; existing state still loads and can be deleted. The default fits a broker with 1 GiB of memory, or 1.25 GiB if the job queues fill up too.',
+    '650117120',
+    'Memory for the state of all built-in services (rate limits, counters, schedules, jobs, delayed records, webhooks, locks and Redis keys) in the whole cluster. One broker holds all of it after a failover, so use the same value on every broker. When it is used up, new state is rejected; existing state still loads and can be deleted. The default fits a broker with 1 GiB of memory, or 1.5 GiB if the job queues and the Redis keyspace fill up too.',
     { isMillraceOnly: true, min: 1_048_576, dynamic: true },
   ),
   'service.storage.bytes': long(

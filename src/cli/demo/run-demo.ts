@@ -27,6 +27,7 @@ const SETTINGS = {
   'super.users': 'User:ANONYMOUS',
   'egress.allowed.networks': '127.0.0.0/8',
   'peer.listener': `${HOST}:0`,
+  'resp.listener': `${HOST}:0`,
   'log.segment.bytes': 8 * 2 ** 20,
   'log.retention.bytes': 16 * 2 ** 20,
 }
@@ -106,13 +107,16 @@ async function runSetupCommand(command: string, broker: EmbeddedBroker, io: Io, 
     throw new CliError(`failed to set up the demo with "${command}": ${messages.join('; ')}`)
 }
 
-function printAddresses({ io, json }: CommandContext, { bootstrap, httpUrl, dataDirectory }: EmbeddedBroker) {
+function printAddresses({ io, json }: CommandContext, broker: EmbeddedBroker) {
+  const { bootstrap, httpUrl, redisAddress: redis, dataDirectory } = broker
   const url = `${httpUrl}/console/`
-  if (json) return io.out(`${JSON.stringify({ console: url, bootstrap, http: httpUrl, dataDirectory })}\n`)
+  if (json)
+    return io.out(`${JSON.stringify({ console: url, bootstrap, http: httpUrl, redis, dataDirectory })}\n`)
   return io.out(`The Millrace demo is running a simulated online shop.
 
   Console  ${url}
   Kafka    ${bootstrap}
+  Redis    ${redis}
 
 Try to find out why the group "analytics" lags, and why the webhook "crm-sync" fails.
 Press Ctrl-C to stop the demo and delete its data.

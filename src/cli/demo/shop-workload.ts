@@ -1,4 +1,5 @@
-import { setMaxListeners } from 'node:events'
+import { once, setMaxListeners } from 'node:events'
+import { connect } from 'node:net'
 import { sleep } from '../../base/timing.ts'
 import { Consumer, type Handler } from '../../sdk/consumer/consumer.ts'
 import type { EmbeddedBroker } from '../../sdk/embedded/embedded-broker.ts'
@@ -69,6 +70,7 @@ export class ShopWorkload {
     this.#repeat('cart reminders', 4_000, () => this.#remind(producer))
     this.#repeat('stock updates', 1_000, () => this.#updateStock(cluster))
     this.#repeat('rate limit checks', 250, () => this.#checkLimits())
+    this.#repeat('Redis commands', 1_000, () => this.#writeRedisKeys())
     this.#repeat('scheduled jobs', 0, () => this.#work('jobs', (run) => this.#runSchedule(run)))
     this.#repeat('emails', 2_000, () => this.#enqueueEmails())
     this.#repeat('email workers', 0, () =>
@@ -187,6 +189,23 @@ export class ShopWorkload {
       { name: 'search', key: pick(CUSTOMERS) },
     ]
     return this.#http.POST('/v1/limit-checks', { body })
+  }
+
+  /** Writes the kinds of keys that Redis rate-limit and lock libraries use. */
+  async #writeRedisKeys(): Promise<void> {
+    const customer = pick(CUSTOMERS)
+    const commands = [
+      `INCR coupon-attempts:${customer}`,
+      `EXPIRE coupon-attempts:${customer} 60 NX`,
+      `SET checkout-lock:${customer} order-${this.#orderNumber} NX PX 30000`,
+      `HINCRBY reserved-stock ${pick(PRODUCTS)} 1`,
+      `ZADD semaphore:exports ${Date.now()} worker-${1 + skewed(3)}`,
+      'QUIT',
+    ]
+    const { hostname, port } = new URL(`redis://${this.#broker.redisAddress}`)
+    const socket = connect(Number(port), hostname).resume()
+    socket.write(`${commands.join('\r\n')}\r\n`)
+    await once(socket, 'close')
   }
 
   /** Runs a worker until the demo stops or the user deletes its queue. */

@@ -5,6 +5,7 @@ import { COUNTERS_SECTION } from '../pages/counters/section.tsx'
 import { DEAD_LETTERS_SECTION } from '../pages/dead-letters/section.tsx'
 import { DELAYED_SECTION } from '../pages/delayed/section.tsx'
 import { GROUPS_SECTION } from '../pages/groups/section.tsx'
+import { KEYSPACE_SECTION } from '../pages/keyspace/section.tsx'
 import { LIMITS_SECTION } from '../pages/limits/section.tsx'
 import { LOCKS_SECTION } from '../pages/locks/section.tsx'
 import { OVERVIEW_SECTION } from '../pages/overview/section.tsx'
@@ -26,6 +27,7 @@ export const NAVIGATION = [
       LIMITS_SECTION,
       COUNTERS_SECTION,
       LOCKS_SECTION,
+      KEYSPACE_SECTION,
     ],
   },
   { heading: 'Administration', sections: [CLUSTER_SECTION, ACCESS_SECTION] },

@@ -1,4 +1,5 @@
 import type { HostingManifest } from '../../state-machine/service/define-service.ts'
+import { KEYSPACE_METRICS } from './keyspace-metrics.ts'
 
 /** The Redis keyspace. It has one partition, so that a transaction or script can use any keys. */
 export const keyspaceManifest = {
@@ -10,6 +11,15 @@ export const keyspaceManifest = {
     { name: 'channel', description: 'Redis pub/sub channel', order: 6 },
   ],
   memorySplit: { responses: 1, fences: 1, outbox: 0 },
+  openApiTags: [
+    { name: 'Keyspace', description: 'List, inspect and delete the keys of Redis clients.', order: 7 },
+  ],
+  metricsSection: {
+    title: 'Redis keyspace',
+    prefix: 'keyspace',
+    intro: 'The broker that leads the keyspace reports these metrics.',
+  },
+  metrics: KEYSPACE_METRICS,
 } satisfies HostingManifest
 
 declare module '../../security/model/access-control.ts' {

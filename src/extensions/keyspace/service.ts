@@ -1,5 +1,6 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { COMMANDS } from './commands/command-table.ts'
+import { keyspaceRoutes } from './http/keyspace-routes.ts'
 import { keyspaceManifest } from './manifest.ts'
 import { keyspaceCommands } from './resp/keyspace-commands.ts'
 import type { KeyspaceCommand, KeyspaceQuery, KeyspaceReply } from './state/keyspace-command.ts'
@@ -19,5 +20,5 @@ export const keyspaceService = defineService<
   ...keyspaceManifest,
   codec: keyspaceCodec,
   createMachine: (_timerQueue, _tokenFloor, memory) => new KeyspaceMachine(memory, broker),
-  endpoints: (port) => ({ commands: keyspaceCommands(port, COMMANDS) }),
+  endpoints: (port) => ({ routes: keyspaceRoutes(port), commands: keyspaceCommands(port, COMMANDS) }),
 })

@@ -123,6 +123,12 @@ export class EmbeddedBroker {
     return address && `http://${formatHostAndPort(address)}`
   }
 
+  /** The `host:port` for Redis clients, or null unless `resp.listener` is set. Use `127.0.0.1:0` for a free port. */
+  get redisAddress(): string | null {
+    const address = this.#broker.resp
+    return address && formatHostAndPort(address)
+  }
+
   /**
    * The address that other brokers set as `peer.join` to join this broker's cluster. Null unless
    * `peer.listener` is set. Use `127.0.0.1:0` for a free port.

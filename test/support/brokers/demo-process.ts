@@ -21,6 +21,7 @@ export const DEMO_PAGES = [
   ['limit', 'limits/api', 'bruno'],
   ['counter', 'counters/page-views/home', 'espresso-beans'],
   ['lock', 'locks/reindex-catalog', 'worker-3'],
+  ['keyspace', 'keyspace', 'semaphore:exports'],
   ['transactions', 'cluster?tab=transactions', 'stock-updater'],
   ['access', 'access', 'checkout-service'],
 ] as const

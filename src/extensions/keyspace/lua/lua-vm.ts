@@ -89,7 +89,10 @@ export class LuaVm {
       return action()
     } catch (error) {
       if (!isTrap(error)) throw error
-      throw new LimitError(`ERR script exceeded the stack limit and changed nothing (${error.message})`)
+      throw new LimitError(
+        `ERR script exceeded the stack limit and changed nothing (${error.message})`,
+        'lua',
+      )
     } finally {
       // A retained context would keep the keyspace in memory after this broker loses the leadership.
       this.#wasm.meter = idleMeter

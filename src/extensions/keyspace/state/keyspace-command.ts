@@ -62,10 +62,20 @@ export type KeyspaceCommand =
   | { readonly kind: 'call'; readonly caller: Owner; readonly commands: readonly Args[] }
   | { readonly kind: 'tick' }
 
-export type KeyspaceQuery = never
+export type KeyspaceQuery = { readonly kind: 'size' }
+
+/** The number of keys of all users, and the service memory that they use and may use. */
+interface KeyspaceSize {
+  readonly kind: 'size'
+  readonly keyCount: number
+  readonly expiringCount: number
+  readonly bytes: number
+  readonly bytesMax: number
+}
 
 export type KeyspaceReply =
   | BatchResult
+  | KeyspaceSize
   | PubSubReply
   | Rejected
   /** The batch has run before, and its replies were too large to store. */

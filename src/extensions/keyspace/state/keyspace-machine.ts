@@ -6,8 +6,10 @@ import {
   type ServiceDecision,
   type ServiceMachine,
 } from '../../../state-machine/service/service-machine.ts'
+import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
 import type { DecisionContext, TimerChange } from '../../../state-machine/state-machine.ts'
 import { encodeReply } from '../encode-reply.ts'
+import { KEYSPACE_METRICS } from '../keyspace-metrics.ts'
 import { Mailboxes } from '../pubsub/mailboxes.ts'
 import { isPubSubCommand } from '../pubsub/messages.ts'
 import type { ByteString, Reply } from '../reply.ts'
@@ -68,7 +70,8 @@ export class KeyspaceMachine
   readonly store: KeyStore
   readonly watches = new Watches()
   readonly mailboxes = new Mailboxes()
-  readonly stats = { commandCount: 0 }
+  readonly stats = { commandCount: 0, rollbacks: { work: 0, size: 0, memory: 0, lua: 0 } }
+  readonly #memory: PartitionMemory
   readonly #broker: BrokerState
   /** The latest receipt of each sender, oldest first. */
   readonly #receipts = new Map<string, BatchReceipt>()
@@ -81,6 +84,7 @@ export class KeyspaceMachine
   constructor(memory: PartitionMemory, broker = new BrokerState()) {
     const { watches } = this
     this.#broker = broker
+    this.#memory = memory
     this.store = new KeyStore(memory.state, {
       onChange: (key) => watches.onChange(key),
       onFlush(existed) {
@@ -111,6 +115,26 @@ export class KeyspaceMachine
       ...replyWith(requestId, { kind: 'call', replies }, this.#takeChanges()),
       timers: this.#scheduleTick(),
     }
+  }
+
+  query(): KeyspaceReply {
+    const { keyCount, expiringCount } = this.store
+    const { usedBytes: bytes, freeBytes } = this.#memory.state
+    return { kind: 'size', keyCount, expiringCount, bytes, bytesMax: Math.floor(bytes + freeBytes) }
+  }
+
+  samples(metric: string): ServiceSample[] {
+    const { field } = KEYSPACE_METRICS.find(({ name }) => name === metric)!
+    if (field === 'rollbacks')
+      return Object.entries(this.stats.rollbacks).map(([limit, value]) => ({ labels: { limit }, value }))
+    const values = {
+      keys: this.store.keyCount,
+      expiring: this.store.expiringCount,
+      expired: this.store.expiredCount,
+      commands: this.stats.commandCount,
+      subscriptions: this.mailboxes.subscriptionCount,
+    }
+    return [{ labels: {}, value: values[field] }]
   }
 
   apply(event: KeyspaceEvent): void {

@@ -22,7 +22,7 @@ const NON_ASCII = /[\x80-\xff]/
 export interface KeyspaceState {
   readonly store: KeyStore
   readonly watches: Watches
-  readonly stats: { commandCount: number }
+  readonly stats: { commandCount: number; readonly rollbacks: Record<LimitError['limit'], number> }
   readonly mailboxes: Mailboxes
 }
 
@@ -72,6 +72,7 @@ export class RequestRunner implements CommandContext {
     } catch (error) {
       if (!(error instanceof LimitError)) throw error
       store.rollback()
+      this.#state.stats.rollbacks[error.limit]++
       published.length = publishedCount
       // The charge that exceeded the limit was for work that was not done.
       this.work = Math.min(this.work, this.#workMax)
@@ -92,6 +93,7 @@ export class RequestRunner implements CommandContext {
     if (this.work > this.#workMax)
       throw new LimitError(
         'ERR the command, transaction or script exceeded the work limit (about 10 ms) and changed nothing: split it into smaller requests',
+        'work',
       )
   }
 

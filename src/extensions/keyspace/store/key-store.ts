@@ -359,7 +359,7 @@ export class KeyStore {
     const rejection = account.rejection(addedBytes)
     account.add(addedBytes)
     if (rejection !== null)
-      throw new LimitError(`OOM command not allowed: ${Buffer.from(rejection).toString('latin1')}`)
+      throw new LimitError(`OOM command not allowed: ${Buffer.from(rejection).toString('latin1')}`, 'memory')
   }
 
   #find(key: ByteString): Entry | undefined {

@@ -117,7 +117,7 @@ export type RecordPage = {
 /** An ACL: allows or denies one operation on matching resources for a principal. */
 export type AccessRule = {
   /** The resource type of the ACL. */
-  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock"
+  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock" | "key" | "channel"
   /** Whether `name` is an exact name (`literal`) or a prefix (`prefixed`). */
   "pattern": "literal" | "prefixed"
   /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
@@ -142,7 +142,7 @@ export type AccessRulePage = {
 /** An ACL to add. */
 export type NewAccessRule = {
   /** The resource type of the ACL. */
-  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock"
+  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock" | "key" | "channel"
   /** Whether `name` is an exact name (`literal`) or a prefix (`prefixed`). */
   "pattern"?: "literal" | "prefixed"
   /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
@@ -198,7 +198,7 @@ export type RoleMember = {
 /** An operation that the API key can perform on a resource, provided that the key's owner can too. */
 export type ApiKeyPermission = {
   /** The resource type of the ACL. */
-  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock"
+  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock" | "key" | "channel"
   /** Whether `name` is an exact name (`literal`) or a prefix (`prefixed`). */
   "pattern"?: "literal" | "prefixed"
   /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
@@ -306,7 +306,7 @@ export type AccessCheck = {
   /** The operation. */
   "operation": "read" | "write" | "create" | "delete" | "alter" | "describe" | "cluster-action" | "describe-configs" | "alter-configs" | "idempotent-write" | "create-tokens" | "describe-tokens" | "two-phase-commit"
   /** The resource type. */
-  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock"
+  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock" | "key" | "channel"
   /** The resource name. If omitted, any resource of the type is sufficient. */
   "name"?: string
 }
@@ -3302,6 +3302,66 @@ export type AttemptPage = {
   "next": string | null
 }
 
+/** The size of the Redis keyspace, for all users together. */
+export type Keyspace = {
+  /** The number of keys. */
+  "keys": number
+  /** The number of keys that have a TTL. */
+  "expiring_keys": number
+  /** The service memory that the keys use. */
+  "memory_bytes": number
+  /** The service memory that the keys may use. Omitted before the first write. */
+  "memory_limit_bytes"?: number
+}
+
+/** A Redis key without its value. */
+export type RedisKeySummary = {
+  /** The key as UTF-8 text, in which `\xHH` stands for one byte. */
+  "name": string
+  /** The Redis data type. */
+  "type": "string" | "hash" | "list" | "zset"
+  /** The time until the key expires. Omitted if it never expires. */
+  "expires_in_ms"?: number
+}
+
+/** One page of Redis keys. */
+export type RedisKeyPage = {
+  /** The keys, sorted within this page only. */
+  "keys": (RedisKeySummary)[]
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
+/** A string value, or one element of a collection. `\xHH` stands for one byte. */
+export type RedisElement = {
+  /** The value. For a sorted set, the score. */
+  "value": string
+  /** The field of a hash, or the member of a sorted set. */
+  "name"?: string
+}
+
+/** A Redis key and the start of its value. */
+export type RedisKey = {
+  /** The key as UTF-8 text, in which `\xHH` stands for one byte. */
+  "name": string
+  /** The Redis data type. */
+  "type": "string" | "hash" | "list" | "zset"
+  /** The bytes of a string, or the number of elements of a collection. */
+  "size": number
+  /** The first 100 elements. A string has one. */
+  "elements": (RedisElement)[]
+  /** Whether elements were omitted, or shortened to fit 32 KiB in total. */
+  "truncated": boolean
+  /** The time until the key expires. Omitted if it never expires. */
+  "expires_in_ms"?: number
+}
+
+/** The key was deleted. */
+export type DeletedRedisKey = {
+  /** The key as UTF-8 text, in which `\xHH` stands for one byte. */
+  "name": string
+}
+
 /** The paths of the HTTP API, with the request and response types of each operation. */
 export interface Paths {
   "/health/live": {
@@ -3516,7 +3576,7 @@ export interface Paths {
     get: {
       parameters: { query?: {
         /** The resource type of the ACL. */
-        "type"?: "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock"
+        "type"?: "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock" | "key" | "channel"
         /** How the `name` filter is compared with ACL resource names. `match` selects every ACL that applies to the named resource, including prefix and wildcard ACLs. The other values select ACLs with exactly this name. */
         "pattern"?: "literal" | "prefixed" | "any" | "match"
         /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
@@ -3558,7 +3618,7 @@ export interface Paths {
     delete: {
       parameters: { query?: {
         /** The resource type of the ACL. */
-        "type"?: "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock"
+        "type"?: "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock" | "key" | "channel"
         /** How the `name` filter is compared with ACL resource names. `match` selects every ACL that applies to the named resource, including prefix and wildcard ACLs. The other values select ACLs with exactly this name. */
         "pattern"?: "literal" | "prefixed" | "any" | "match"
         /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
@@ -6669,6 +6729,84 @@ export interface Paths {
     put?: never
     post?: never
     delete?: never
+  }
+  "/v1/keyspace": {
+    /** Get the size of the keyspace */
+    get: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Keyspace } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/keyspace/keys": {
+    /** List Redis keys */
+    get: {
+      parameters: { query?: {
+        /** Return only keys that start with this prefix. `\xHH` stands for one byte. */
+        "prefix"?: string
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The scan stops after it has found this many keys. A page can have more or fewer. */
+        "limit"?: number
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": RedisKeyPage } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/keyspace/key": {
+    /** Inspect a Redis key */
+    get: {
+      parameters: { query?: {
+        /** The key as UTF-8 text, in which `\xHH` stands for one byte. */
+        "name"?: string
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": RedisKey } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    /** Delete a Redis key */
+    delete: {
+      parameters: { query?: {
+        /** The key as UTF-8 text, in which `\xHH` stands for one byte. */
+        "name"?: string
+      }; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": DeletedRedisKey } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
   }
   "/openapi.json": {
     /** Get the OpenAPI document */

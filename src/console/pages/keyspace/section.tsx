@@ -1,0 +1,173 @@
+import { Database } from 'lucide'
+import type { RedisKey, RedisKeySummary } from '../../../sdk/http/client.ts'
+import { api } from '../../lib/api.ts'
+import { shellQuote } from '../../lib/cli-command.ts'
+import { formatBytes, formatCount, formatDuration, formatNumber, ifKnown } from '../../lib/format.ts'
+import { type Permission, useAllowed } from '../../lib/permissions.ts'
+import { href, navigate, parameter } from '../../lib/router.ts'
+import type { Section } from '../../lib/section.ts'
+import { useQuery } from '../../lib/use-query.ts'
+import { Action } from '../../ui/action.tsx'
+import { Card, Page, Stat, Stats } from '../../ui/layout.tsx'
+import { Empty, Loaded } from '../../ui/status.tsx'
+import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { Code } from '../../ui/values.tsx'
+
+const TYPE_LABELS = { string: 'String', hash: 'Hash', list: 'List', zset: 'Sorted set' }
+const NAME_HEADERS = { hash: 'Field', list: 'Index', zset: 'Member' }
+const EMPTY_KEY_LABEL = '(empty key)'
+/** How the API writes a byte that is not text. */
+const ESCAPE = /\\x[0-9a-fA-F]{2}/
+
+/** Keys are not in the global search, because each search would scan the keyspace. */
+export const KEYSPACE_SECTION: Section = {
+  path: 'keyspace',
+  label: 'Redis keys',
+  icon: Database,
+  pagePermission: () => keyPermission('read', parameter('name')),
+  View: ({ segments: [page] }) => (page ? <KeyPage name={parameter('name')} /> : <KeyList />),
+}
+
+function KeyList() {
+  const { filter: prefix, ...page } = listParameters()
+  const query = useQuery([prefix, page], (signal) =>
+    api.GET('/v1/keyspace/keys', { params: { query: { prefix, ...page } }, signal }),
+  )
+  const seesTotals = useAllowed(['describe', 'cluster'])
+  return (
+    <Page
+      title="Redis keys"
+      description="The keys that Redis clients have stored, such as rate limits and locks."
+    >
+      {seesTotals && <Totals />}
+      <Filter label="Filter by key prefix" />
+      <Loaded query={query}>
+        {({ keys, next }) => (
+          <Table
+            label="Keys"
+            rows={keys}
+            rowKey={({ name }) => name}
+            empty={
+              next || page.cursor ? (
+                <Empty title="No matches in this part of the keyspace">
+                  {next && <p>Select Next to continue the scan.</p>}
+                  {prefix && <a href={keyHref(prefix)}>Open the key with exactly this name</a>}
+                </Empty>
+              ) : (
+                <EmptyList title="No keys yet">
+                  <p>
+                    Set <code>resp.listener</code> on the broker, and connect a Redis client to that address.
+                  </p>
+                </EmptyList>
+              )
+            }
+            columns={[
+              {
+                header: 'Key',
+                kind: 'fill',
+                cell: ({ name }) => <a href={keyHref(name)}>{name || EMPTY_KEY_LABEL}</a>,
+              },
+              { header: 'Type', cell: ({ type }) => TYPE_LABELS[type] },
+              { header: 'Expires in', kind: 'number', cell: formatExpiry },
+            ]}
+          />
+        )}
+      </Loaded>
+      <Pager next={query.data?.next} />
+    </Page>
+  )
+}
+
+function Totals() {
+  const query = useQuery([], (signal) => api.GET('/v1/keyspace', { signal }))
+  return (
+    <Loaded query={query}>
+      {(size) => (
+        <Stats>
+          <Stat label="Keys" value={formatNumber(size.keys)} />
+          <Stat label="Keys with a TTL" value={formatNumber(size.expiring_keys)} />
+          <Stat label="Memory" value={formatBytes(size.memory_bytes)} />
+          <Stat label="Memory limit" value={ifKnown(size.memory_limit_bytes, formatBytes)} />
+        </Stats>
+      )}
+    </Loaded>
+  )
+}
+
+function KeyPage({ name }: { readonly name: string }) {
+  const params = { query: { name } }
+  const query = useQuery([name], (signal) => api.GET('/v1/keyspace/key', { params, signal }))
+  return (
+    <Page
+      title={name || EMPTY_KEY_LABEL}
+      parents={[['Redis keys', href(['keyspace'])]]}
+      actions={
+        <Action
+          label="Delete key"
+          variant="danger"
+          description="You cannot undo this. If the key is a lock, another client can acquire it while its holder is still running."
+          permission={keyPermission('write', name)}
+          command={() => deleteCommand(name)}
+          submit={() => api.DELETE('/v1/keyspace/key', { params })}
+          success="Key deleted"
+          onDone={() => navigate(['keyspace'])}
+        />
+      }
+    >
+      <Loaded query={query}>
+        {(key) => (
+          <>
+            <Stats>
+              <Stat label="Type" value={TYPE_LABELS[key.type]} />
+              <Stat
+                label="Size"
+                value={key.type === 'string' ? formatBytes(key.size) : formatCount(key.size, 'element')}
+              />
+              <Stat label="Expires in" value={formatExpiry(key)} />
+            </Stats>
+            {key.truncated && (
+              <p class="muted">This preview is shortened. Use a Redis client to read the whole value.</p>
+            )}
+            <Card title="Value">
+              <Value {...key} />
+            </Card>
+          </>
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+function Value({ type, elements }: RedisKey) {
+  if (type === 'string') return <Code label="value" text={elements[0]!.value} isJson />
+  return (
+    <Table
+      label="Elements"
+      rows={[...elements.entries()]}
+      rowKey={([index]) => index}
+      columns={[
+        { header: NAME_HEADERS[type], kind: 'wrap', cell: ([index, { name }]) => name ?? index },
+        { header: type === 'zset' ? 'Score' : 'Value', kind: 'wrap', cell: ([, { value }]) => value },
+      ]}
+    />
+  )
+}
+
+function keyHref(name: string): string {
+  return href(['keyspace', 'key'], { name })
+}
+
+/** An empty, escaped or very long key is not a valid ACL name, so only the request itself can check it. */
+function keyPermission(operation: string, name: string): Permission {
+  return /^[^\\]{1,200}$/.test(name) ? [operation, 'key', name] : [operation, 'key']
+}
+
+function formatExpiry({ expires_in_ms }: RedisKeySummary): string {
+  return ifKnown(expires_in_ms, formatDuration) ?? 'Never'
+}
+
+function deleteCommand(name: string): string {
+  if (!ESCAPE.test(name)) return `redis-cli DEL ${shellQuote(name)}`
+  const quoted = name.replace(/"|\\(?!x[0-9a-fA-F]{2})/g, '\\$&')
+  return `redis-cli --quoted-input DEL ${shellQuote(`"${quoted}"`)}`
+}

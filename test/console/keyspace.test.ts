@@ -1,0 +1,36 @@
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { BUILT_IN_SERVICES } from '../../src/broker/service-host/hosted-services.ts'
+import { MARKUP, useBrowser } from '../support/browser/console-page.ts'
+import { AdminApi } from '../support/fixtures/admin-api.ts'
+
+const open = useBrowser()
+let api: AdminApi
+beforeAll(async () => {
+  api = await AdminApi.start({ services: BUILT_IN_SERVICES, settings: { 'resp.listener': '127.0.0.1:0' } })
+})
+afterAll(() => api.stop())
+
+test('lists, inspects and deletes Redis keys, and shows a hostile value as text', async () => {
+  const ui = await open(api.httpUrl, 'keyspace')
+  await ui.see('No keys yet')
+  const redis = api.redis()
+  await redis.set(Buffer.from('lock:"\xff', 'latin1'), MARKUP, 'EX', 7_200)
+  await redis.zadd('semaphore:exports', 1.5, 'worker-1', 2, 'worker-2')
+  await ui.page.reload()
+  await ui.see('Sorted set', ui.row('semaphore:exports'))
+  await ui.audit('keyspace')
+  await ui.click('semaphore:exports')
+  await ui.see('1.5', ui.row('worker-1'))
+  await ui.audit('keyspace-key')
+
+  await ui.goto('keyspace?filter=lock')
+  await ui.click('lock:"\\xff')
+  await ui.see(MARKUP)
+  await ui.click('Delete key')
+  await ui.see(`redis-cli --quoted-input DEL '"lock:\\"\\xff"'`)
+  // A poll can arrive between the deletion and the return to the list.
+  ui.allowFailures(404)
+  await ui.click('Delete key', ui.dialog)
+  await ui.see('semaphore:exports')
+  expect(await redis.keys('*')).toEqual(['semaphore:exports'])
+})
