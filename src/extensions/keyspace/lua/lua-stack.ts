@@ -43,9 +43,9 @@ export class LuaStack {
     this.#wasm = wasm
   }
 
-  /** Charges work that JavaScript does for the script. */
+  /** Charges work that JavaScript does for the script. A count from corrupt memory must not refund work. */
   spend(work: number): void {
-    this.#wasm.meter.spend(work)
+    this.#wasm.meter.spend(Math.abs(work))
   }
 
   get top(): number {

@@ -3,7 +3,7 @@ import type { Steps } from '../../../base/time-slice.ts'
 
 // The binary format is defined in chapter 5 of the WebAssembly 1.0 specification.
 const HEADER_BYTES = 8
-const SECTION = { global: 6, code: 10 } as const
+const SECTION = { import: 2, global: 6, code: 10 } as const
 const OP = {
   block: 0x02,
   loop: 0x03,
@@ -24,6 +24,7 @@ const OP = {
   f32Const: 0x43,
   f64Const: 0x44,
   i32LessThan: 0x48,
+  i32Add: 0x6a,
   i32Subtract: 0x6b,
   lastNumeric: 0xc4,
 } as const
@@ -32,20 +33,30 @@ const NO_RESULT = 0x40
 
 /** One pass through a long body skips most of its branches. The value also fits a one-byte signed LEB128. */
 const COST_MAX = 63
+/** The cost of the charge itself. */
+const COST_MIN = 16
+
+/** The global in which a C compiler keeps the pointer to the C stack. */
+const STACK_POINTER = 0
+/** The C stack space that is added to each recursive call. */
+export const FRAME_BYTES = 16
 
 /**
  * Rewrites a WebAssembly module so that every function call and loop iteration consumes fuel, about one unit
  * per instruction. When no fuel is left, the module calls the function at `refuelIndex`, which returns more
- * fuel or throws. Only for trusted modules that have a global section and import no globals.
+ * fuel or throws. Each recursive call also takes space on the C stack, so that the host can measure the depth.
+ * Only for trusted modules that were compiled from C and import only functions.
  */
 export function* addMetering(module: Buffer, refuelIndex: number): Steps<Buffer> {
   const reader = new Reader(module)
   const output = [reader.bytes(HEADER_BYTES)]
   let fuelIndex = 0
+  let functionIndex = 0
   while (!reader.isAtEnd) {
     const id = reader.byte()
     const section = new Reader(reader.bytes(reader.integer()))
     const parts: Buffer[] = []
+    if (id === SECTION.import) functionIndex = new Reader(section.rest()).integer()
     if (id === SECTION.global) {
       fuelIndex = section.integer()
       parts.push(leb128(fuelIndex + 1), section.rest(), Buffer.of(...MUTABLE_I32, OP.i32Const, 0, OP.end))
@@ -53,7 +64,7 @@ export function* addMetering(module: Buffer, refuelIndex: number): Steps<Buffer>
       const charges = Array.from({ length: COST_MAX + 1 }, (_, cost) => charge(cost, fuelIndex, refuelIndex))
       parts.push(leb128(section.integer()))
       while (!section.isAtEnd) {
-        parts.push(withLength(meterFunction(section.bytes(section.integer()), charges)))
+        parts.push(withLength(meterFunction(section.bytes(section.integer()), functionIndex++, charges)))
         yield
       }
     } else parts.push(section.rest())
@@ -74,27 +85,36 @@ function charge(cost: number, fuelIndex: number, refuelIndex: number): Buffer {
 }
 
 /** Inserts a charge at the start of the function and of each loop, for the instructions directly inside. */
-function meterFunction(body: Buffer, charges: readonly Buffer[]): Buffer[] {
+function meterFunction(body: Buffer, functionIndex: number, charges: readonly Buffer[]): Buffer[] {
   const reader = new Reader(body)
+  const parts: Buffer[] = []
+  let copied = 0
+  const insert = (code: Buffer, position = reader.position) => {
+    parts.push(body.subarray(copied, position))
+    copied = position
+    return parts.push(code) - 1
+  }
+  const startRegion = () => ({ chargeIndex: insert(charges[0]!), cost: COST_MIN })
   reader.skipIntegers(2 * reader.integer())
-  const regions = [{ position: reader.position, cost: 0 }]
-  const open = [...regions]
+  const open = [startRegion()]
   while (open.length > 0) {
     const region = open.at(-1)!
+    const start = reader.position
     const opcode = reader.instruction()
-    region.cost++
+    if (region.cost < COST_MAX) parts[region.chargeIndex] = charges[++region.cost]!
     if (opcode === OP.end) open.pop()
     else if (opcode === OP.block || opcode === OP.if) open.push(region)
-    else if (opcode === OP.loop) {
-      regions.push({ position: reader.position, cost: 0 })
-      open.push(regions.at(-1)!)
+    else if (opcode === OP.loop) open.push(startRegion())
+    else if (opcode === OP.call && new Reader(body.subarray(start + 1)).integer() === functionIndex) {
+      insert(moveStackPointer(OP.i32Subtract), start)
+      insert(moveStackPointer(OP.i32Add))
     }
   }
-  const parts = regions.flatMap(({ position, cost }, index) => [
-    charges[Math.min(cost, COST_MAX)]!,
-    body.subarray(position, regions[index + 1]?.position),
-  ])
-  return [body.subarray(0, regions[0]!.position), ...parts]
+  return [...parts, body.subarray(copied)]
+}
+
+function moveStackPointer(opcode: number): Buffer {
+  return Buffer.of(OP.globalGet, STACK_POINTER, OP.i32Const, FRAME_BYTES, opcode, OP.globalSet, STACK_POINTER)
 }
 
 function withLength(parts: readonly Buffer[]): Buffer {

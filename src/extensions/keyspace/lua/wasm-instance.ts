@@ -3,7 +3,7 @@ import { createRequire } from 'node:module'
 import { assert } from '../../../base/assert.ts'
 import type { TimeSlice } from '../../../base/time-slice.ts'
 import { LimitError } from '../reply.ts'
-import { addMetering } from './metering.ts'
+import { addMetering, FRAME_BYTES } from './metering.ts'
 
 type WasmFunction = (...args: number[]) => number
 
@@ -48,6 +48,9 @@ const STATIC_END = 30_272
 const HEAP_START = 4_224_576
 /** The static variable in which `sbrk` stores the end of the heap. */
 const HEAP_END_POINTER = 26_556
+export const HEAP_BYTES_MAX = 12 * 1024 * 1024
+export const OUT_OF_MEMORY =
+  'ERR script exceeded the memory limit of 12 MiB and changed nothing: process less data per call'
 export const SCRATCH_BYTES = 256
 /** Space for arguments and results of the C API, taken from the top of the C stack. */
 export const SCRATCH = HEAP_START - SCRATCH_BYTES
@@ -56,10 +59,9 @@ const ERASED_STACK_BYTES = 8192
 /** Only `os.clock` uses this import, and its type fits. A new import would renumber every function. */
 const REFUEL = { name: '_emscripten_get_now_is_monotonic', index: 5 }
 const WORK_PER_REFUEL = 10
-const FUEL_PER_WORK = 8000
+const FUEL_PER_WORK = 6000
 const COPIED_BYTES_PER_WORK = 4096
 const LONGJMP_WORK = 15
-const UNWOUND_BYTES_PER_WORK = 16
 const LONGJMP = Symbol('longjmp')
 
 /** `(module (func (export "f") (import "m" "f") (param i32) (result i32)))`. Tables reject plain functions. */
@@ -160,10 +162,7 @@ export class WasmInstance {
         this.meter.spend((count >>> 0) / COPIED_BYTES_PER_WORK)
         this.memory.copyWithin(target, source >>> 0, (source >>> 0) + (count >>> 0))
       },
-      emscripten_resize_heap: () =>
-        abort(
-          'ERR script exceeded the memory limit of 12 MiB and changed nothing; process less data per call',
-        ),
+      emscripten_resize_heap: () => abort(OUT_OF_MEMORY),
       // Lua raises errors with longjmp, which Emscripten implements as a JavaScript exception.
       _emscripten_throw_longjmp: () => {
         throw LONGJMP
@@ -174,7 +173,8 @@ export class WasmInstance {
           this.functionAt(pointer)(first, second)
         } catch (error) {
           if (error !== LONGJMP) throw error
-          this.meter.spend(LONGJMP_WORK + (stack - this.api.stackSave()) / UNWOUND_BYTES_PER_WORK)
+          // Unwinding takes about 1 µs per frame, far longer than the calls did.
+          this.meter.spend(LONGJMP_WORK + Math.abs(stack - this.api.stackSave()) / FRAME_BYTES)
           this.api.stackRestore(stack)
           this.api.setThrew(1, 0)
         }

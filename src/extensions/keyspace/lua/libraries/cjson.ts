@@ -3,7 +3,7 @@ import type { Library, LuaStack } from '../lua-stack.ts'
 
 const DEPTH_MAX = 1000
 const VALUE_WORK = 0.5
-const BYTES_PER_WORK = 32
+const BYTES_PER_WORK = 16
 const TOKEN =
   /[ \t\r\n]*([{}[\]:,]|"[^"\\]*(?:\\.[^"\\]*)*"|true|false|null|0x[\da-fA-F]+|[-+]?\d+\.?\d*(?:[eE][-+]?\d+)?|)/sy
 const ESCAPES = /(?:\\u[\da-fA-F]{4}|\\["\\/bfnrt])+|\\/g

@@ -7,6 +7,7 @@ import { formatNumber, pushReply, pushTagged } from '../replies.ts'
 import { sha1Hex } from '../script.ts'
 
 const ARGUMENT_WORK = 0.2
+const COMMAND_WORK = 1
 const HASH_WORK = 3
 const CONNECTION_COMMAND =
   /^(?:auth|client|config|discard|eval(?:sha)?(?:_ro)?|exec|hello|multi|p?(?:un)?subscribe|quit|reset|script|(?:un)?watch)$/i
@@ -105,7 +106,7 @@ function callCommand(lua: LuaStack, run: ScriptRun): Reply {
 function readArguments(lua: LuaStack): ByteString[] | ErrorReply {
   const count = lua.top
   if (count === 0) return { error: 'ERR Please specify at least one argument for this redis lib call' }
-  lua.spend(count * ARGUMENT_WORK)
+  lua.spend(COMMAND_WORK + count * ARGUMENT_WORK)
   const args: ByteString[] = []
   for (let index = 1; index <= count; index++) {
     const type = lua.type(index)

@@ -1,5 +1,6 @@
-import type { ByteString } from '../../reply.ts'
+import { type ByteString, LimitError } from '../../reply.ts'
 import type { HostFunction, Library, LuaStack } from '../lua-stack.ts'
+import { HEAP_BYTES_MAX, OUT_OF_MEMORY } from '../wasm-instance.ts'
 import type { ScriptRun } from './redis.ts'
 
 const ALL_RESULTS = -1
@@ -68,10 +69,18 @@ function protectedCall(lua: LuaStack, index: number): boolean {
   return hasSucceeded
 }
 
-/** Gives `string.format` 64-bit integers. The original has 32, too few for a time in milliseconds. */
+/** Replacements for functions of the `string` table. */
 export function stringOverrides(original: (name: string) => HostFunction): Library {
   const format = original('format')
   return {
+    // The original copies byte by byte, and would reach the work limit before 1 MB.
+    rep(lua) {
+      const text = lua.string(1)
+      const count = Math.max(0, Number(lua.int64(2)))
+      if (text.length * count > HEAP_BYTES_MAX) throw new LimitError(OUT_OF_MEMORY)
+      return lua.push(text.repeat(count))
+    },
+    // The original formats integers with 32 bits, too few for a time in milliseconds.
     format(lua) {
       let index = 1
       const template = lua.string(1)
