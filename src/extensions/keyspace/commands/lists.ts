@@ -106,7 +106,7 @@ function indexesOf(items: readonly ByteString[], item: ByteString, context: Comm
     if (items[index]!.length === item.length) comparedBytes += item.length
     if (items[index] === item) indexes.push(index)
   }
-  context.spend(items.length / 32 + comparedBytes / 1024)
+  context.spend(items.length / 64 + comparedBytes / 1024)
   return indexes
 }
 

@@ -17,6 +17,7 @@ const DECIMAL_PLACES = 17
 /** Throws `error` as a `CommandError` if the text is not a number in the range of the format. */
 export function parseLongDouble(text: ByteString, error: ByteString, context: CommandContext): LongDouble {
   if (isInfinityLiteral(text)) return 'infinite'
+  context.spend(text.length / 128)
   const literal = parseFloatLiteral(text)
   if (literal === undefined) throw new CommandError(error)
   if (Number(literal.digits) === 0) return [0n, 1n]

@@ -70,11 +70,12 @@ export function formatDouble(value: number): ByteString {
   if (value < 0 || Object.is(value, -0)) return `-${formatDouble(-value)}`
   if (Number.isSafeInteger(value)) return String(value)
   if (!Number.isFinite(value)) return Number.isNaN(value) ? 'nan' : 'inf'
-  // JavaScript rounds a tie up, and C rounds it to even. A tie has at most 25 binary places.
-  const isTie = Number.isInteger(value * 2 ** 25) && /^.{17}[02468]50*e/.test(value.toExponential(50))
-  const text = value.toExponential(isTie ? 17 : 16)
-  const digits = text[0] + text.slice(2, 18)
-  const exponent = Number(text.slice(text.indexOf('e') + 1))
+  const text = value.toExponential(16)
+  const exponent = Number(text.slice(19))
+  // JavaScript rounds a tie up, and C rounds it to even. A fraction has as many decimal as binary places, and
+  // ends in 5. So a tie is a value whose last binary place is the 18th digit.
+  const isTie = (value * 2 ** (17 - exponent)) % 2 === 1
+  const digits = `${text[0]}${text.slice(2, 17)}${isTie ? Number(text[17]) & ~1 : text[17]}`
   if (exponent < -4 || exponent >= 17)
     return `${withDecimalPoint(digits, 16)}e${exponent < 0 ? '-' : '+'}${String(Math.abs(exponent)).padStart(2, '0')}`
   return withDecimalPoint(digits, 16 - exponent)

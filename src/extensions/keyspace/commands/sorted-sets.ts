@@ -57,7 +57,7 @@ function setOf(args: Arguments, context: CommandContext): SortedSet | undefined 
 }
 
 function formatScore(score: number, context: CommandContext): ByteString {
-  context.spend(Number.isSafeInteger(score) ? 1 / 8 : 1)
+  context.spend(Number.isSafeInteger(score) ? 1 / 4 : 1)
   return formatDouble(score)
 }
 
@@ -126,8 +126,13 @@ function getRank(direction: Direction): Command['run'] {
   }
 }
 
+function spendOnBounds(args: Arguments, context: CommandContext): void {
+  context.spend(1 + (args[2]!.length + args[3]!.length) / 128)
+}
+
 function countRange(kind: RangeKind, action: 'keep' | 'delete'): Command['run'] {
   return (args, context) => {
+    spendOnBounds(args, context)
     const range = parseRange(kind, args[2]!, args[3]!)
     const set = setOf(args, context)
     if (set === undefined) return 0
@@ -148,6 +153,7 @@ function pairsOf(set: SortedSet, start: number, end: number, direction: Directio
 
 function getRange(impliedKind?: RangeKind, impliedDirection?: Direction): Command['run'] {
   return (args, context) => {
+    spendOnBounds(args, context)
     const { range, direction, hasScores } = parseRangeQuery(args, impliedKind, impliedDirection)
     const set = setOf(args, context)
     if (set === undefined) return []

@@ -1,0 +1,187 @@
+import { readFileSync } from 'node:fs'
+import { describe, expect, it } from 'vitest'
+import { encodeReply } from '../encode-reply.ts'
+import { isErrorReply, LimitError, type Reply } from '../reply.ts'
+import { KeyStore } from '../store/key-store.ts'
+import type { CommandContext } from './command.ts'
+import { COMMANDS } from './command-table.ts'
+import { execute } from './execute.ts'
+
+/** Commands with the RESP3 replies of Redis 7.0.15. Spaces replace the line breaks of a reply. */
+const TRANSCRIPTS = readFileSync(new URL('redis-replies.txt', import.meta.url), 'latin1')
+  .split(/^# /m)
+  .slice(1)
+  .map((section) => {
+    const [title, ...lines] = section.trim().split('\n')
+    return { title, steps: lines.map((line) => line.split(' => ') as [string, string]) }
+  })
+const WALL_OFFSET_MS = 1_700_000_000_000
+const NOPERM = { error: 'NOPERM denied' }
+
+function createKeyspace() {
+  const store = new KeyStore()
+  function run(line: string, overrides: Partial<CommandContext> = {}): Reply {
+    const context = {
+      store,
+      nowMs: 0,
+      wallOffsetMs: WALL_OFFSET_MS,
+      denial: () => undefined,
+      spend() {},
+      publish: () => 0,
+      ...overrides,
+    }
+    store.takeEvent()
+    store.begin('user', context.nowMs, context)
+    const reply = execute(line.split(' '), context)
+    store.commit()
+    return reply
+  }
+  return { store, run }
+}
+
+function deny(permissions: RegExp): Partial<CommandContext> {
+  return { denial: (...request) => (permissions.test(request.join(' ')) ? 'denied' : undefined) }
+}
+
+function numbers(count: number): string {
+  return Array.from({ length: count }, (_, index) => index).join(' ')
+}
+
+describe('replies recorded from Redis', () => {
+  it.each(TRANSCRIPTS)('$title', ({ steps }) => {
+    const { store, run } = createKeyspace()
+    for (const [line, expected] of steps) {
+      const reply = run(line)
+      expect(encodeReply(reply, true).replaceAll('\r\n', ' ').trim(), line).toBe(expected)
+      if (isErrorReply(reply)) expect(store.pendingBytes, line).toBe(0)
+    }
+  })
+
+  it('cover every command but TIME', () => {
+    const names = TRANSCRIPTS.flatMap(({ steps }) => steps.map(([line]) => line.split(' ')[0]!.toLowerCase()))
+    expect(COMMANDS.map(({ name }) => name).filter((name) => !names.includes(name))).toEqual(['time'])
+  })
+})
+
+describe('permissions', () => {
+  it('let no command change a key without write permission', () => {
+    for (const { steps } of TRANSCRIPTS) {
+      const { store, run } = createKeyspace()
+      for (const [line] of steps) {
+        // Deletes expired keys, which any command may do.
+        run('keys *')
+        run(line, deny(/^(write|alter)/))
+        expect(store.pendingBytes, line).toBe(0)
+        run(line)
+      }
+    }
+  })
+
+  it('cover exactly the keys in the synopsis of each command', () => {
+    for (const { name, syntax } of COMMANDS) {
+      const words = syntax.replace(/[[\]]| \.\.\./g, '').match(/\S+/g) ?? []
+      const args = words.map((word, index) => `${word}${index}`)
+      const checked = new Set<string>()
+      createKeyspace().run([name, ...args].join(' '), {
+        denial: (_, type, key) => void (type === 'key' && checked.add(key)),
+      })
+      expect([...checked], name).toEqual(args.filter((word) => /^(key|source|destination)/.test(word)))
+    }
+  })
+
+  it.each([
+    'set k v GET',
+    'getset k v',
+    'getdel k',
+    'getex k',
+    'incrby k 0',
+    'hincrby k f 0',
+    'lpop k',
+    'zadd k xx INCR 0 m',
+    'zpopmin k',
+    'rename k mine',
+    'rpoplpush k mine',
+    'pfmerge mine k',
+  ])('deny `%s` without read permission', (line) => {
+    expect(createKeyspace().run(line, deny(/^read key k$/))).toEqual(NOPERM)
+  })
+
+  it('deny PUBLISH without write permission for the channel', () => {
+    expect(createKeyspace().run('publish news a', deny(/^write channel news$/))).toEqual(NOPERM)
+  })
+
+  it('hide unreadable keys from SCAN, KEYS and DBSIZE', () => {
+    const { run } = createKeyspace()
+    run('mset mine 1 secret 2')
+    const replies = ['scan 0', 'keys *', 'dbsize'].map((line) => run(line, deny(/secret|cluster/)))
+    expect(replies).toEqual([['0', ['mine']], ['mine'], 1])
+  })
+})
+
+describe('time', () => {
+  it('keeps the remaining time of a key when the wall clock steps', () => {
+    const { run } = createKeyspace()
+    run(`set k v pxat ${WALL_OFFSET_MS + 500}`)
+    const later = { nowMs: 100, wallOffsetMs: WALL_OFFSET_MS + 60_000 }
+    expect(run('pttl k', later)).toBe(400)
+    expect(run('time', later)).toEqual(['1700000060', '100000'])
+  })
+
+  it('caps a deadline at the largest exact number', () => {
+    const { run } = createKeyspace()
+    run('set k v pxat 9223372036854775807')
+    expect(run('pexpiretime k')).toBe(Number.MAX_SAFE_INTEGER)
+  })
+})
+
+describe('the work limit', () => {
+  function budget(): Partial<CommandContext> {
+    let remaining = 10_000
+    return {
+      spend(work) {
+        remaining -= work
+        if (remaining < 0) throw new LimitError('ERR too much work')
+      },
+    }
+  }
+
+  it.each([
+    ['a large reply', `set k ${'v'.repeat(1_000_000)}`, `mget${' k'.repeat(100)}`],
+    ['a quadratic pattern', `set ${'a'.repeat(4000)} v`, `keys *${'a'.repeat(2000)}b`],
+    ['a union of many sketches', `pfadd k ${numbers(5000)}`, `pfcount${' k'.repeat(500)}`],
+  ])('stops %s', (_, setup, line) => {
+    const { run } = createKeyspace()
+    run(setup)
+    expect(() => run(line, budget())).toThrow(LimitError)
+  })
+
+  it('allows a pattern with many stars', () => {
+    const { run } = createKeyspace()
+    run(`set ${'a'.repeat(4000)} v`)
+    expect(run(`keys ${'a*'.repeat(100)}b`, budget())).toEqual([])
+  })
+
+  it.each([
+    ['rpush', 'lrange k 0 -1'],
+    ['hset', 'hgetall k'],
+    ['zadd', 'zrange k 0 -1 withscores'],
+  ])('allows reading 20,000 items of %s', (name, line) => {
+    const { run } = createKeyspace()
+    run(`${name} k ${numbers(20_000)}`)
+    expect(encodeReply(run(line, budget()), false).slice(0, 8)).toBe('*20000\r\n')
+  })
+})
+
+describe('HyperLogLog', () => {
+  it('estimates a large count', () => {
+    const { run } = createKeyspace()
+    run(`pfadd k ${numbers(20_000)}`)
+    expect(Number(run('pfcount k')) / 20_000).toBeCloseTo(1, 1)
+  })
+
+  it('returns an integer for forged registers', () => {
+    const { run } = createKeyspace()
+    run(`set k MHL1${'\xff'.repeat(12 * 1024)}`)
+    expect(run('pfcount k')).toSatisfy(Number.isSafeInteger)
+  })
+})
