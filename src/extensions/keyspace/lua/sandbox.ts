@@ -34,6 +34,8 @@ setfenv(0, _G)
 collectgarbage('setpause', 1000)
 collectgarbage()
 collectgarbage('setpause', 200)
+-- Finish each cycle in one step. Incremental steps fall behind large strings, which then fill the memory.
+collectgarbage('setstepmul', 0)
 return KEYS, ARGV`
 
 /** Creates the globals of a script in a new VM. Leaves the tables KEYS and ARGV on the stack. */

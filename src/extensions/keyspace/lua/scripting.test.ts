@@ -1,5 +1,5 @@
-import fc from 'fast-check'
 import { beforeAll, describe, expect, it } from 'vitest'
+import fc from '../../../../test/support/data/seeded-fast-check.ts'
 import { ScriptRunner } from '../../../../test/support/fixtures/script-runner.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
