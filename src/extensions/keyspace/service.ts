@@ -1,6 +1,9 @@
+import { systemEnvironment } from '../../base/environment.ts'
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { COMMANDS } from './commands/command-table.ts'
 import { keyspaceRoutes } from './http/keyspace-routes.ts'
+import { SCRIPT_COMMANDS } from './lua/script-commands.ts'
+import { Scripting } from './lua/scripting.ts'
 import { keyspaceManifest } from './manifest.ts'
 import { keyspaceCommands } from './resp/keyspace-commands.ts'
 import type { KeyspaceCommand, KeyspaceQuery, KeyspaceReply } from './state/keyspace-command.ts'
@@ -19,6 +22,10 @@ export const keyspaceService = defineService<
 >({
   ...keyspaceManifest,
   codec: keyspaceCodec,
-  createMachine: (_timerQueue, _tokenFloor, memory) => new KeyspaceMachine(memory, broker),
-  endpoints: (port) => ({ routes: keyspaceRoutes(port), commands: keyspaceCommands(port, COMMANDS) }),
+  createMachine: (_timerQueue, _tokenFloor, memory) =>
+    new KeyspaceMachine(memory, new Scripting(systemEnvironment), broker),
+  endpoints: (port) => ({
+    routes: keyspaceRoutes(port),
+    commands: keyspaceCommands(port, [...COMMANDS, ...SCRIPT_COMMANDS]),
+  }),
 })

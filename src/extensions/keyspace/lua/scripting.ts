@@ -15,6 +15,8 @@ const ENTRY_OVERHEAD_BYTES = 1024
  * can detect, run or flush those of another.
  */
 export class Scripting {
+  /** Why the last `load` failed. */
+  loadError: string | undefined
   readonly #environment: Environment
   readonly #scripts = new FairCache<Script>(CACHE_BYTES_MAX)
   #loading: Promise<void> | undefined
@@ -31,7 +33,7 @@ export class Scripting {
   /** Throws `CommandError` until `load` has succeeded. */
   get vm(): LuaVm {
     if (this.#vm === undefined)
-      throw new CommandError('ERR the Lua VM is not loaded: see the log of the broker')
+      throw new CommandError(`ERR failed to load the Lua VM (${this.loadError}): try again`)
     return this.#vm
   }
 
@@ -43,6 +45,7 @@ export class Scripting {
       })
       .catch((error) => {
         this.#loading = undefined
+        this.loadError = String(error)
         throw error
       })
     return this.#loading

@@ -117,9 +117,7 @@ export class KeyspaceRouter {
     const port = this.#port
     const hasAuthorizer = port.authorize(ANONYMOUS_REQUEST, []) !== undefined
     const result =
-      !hasAuthorizer && (await port.isUnused())
-        ? readEmptyKeyspace(pipelines, port.environment!.wallMs())
-        : null
+      !hasAuthorizer && (await port.isUnused()) ? readEmptyKeyspace(pipelines, port.environment!) : null
     this.#mayBeUnused = result !== null
     return result
   }

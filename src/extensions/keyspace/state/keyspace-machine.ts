@@ -10,19 +10,22 @@ import type { ServiceSample } from '../../../state-machine/service/service-metri
 import type { DecisionContext, TimerChange } from '../../../state-machine/state-machine.ts'
 import { encodeReply } from '../encode-reply.ts'
 import { KEYSPACE_METRICS } from '../keyspace-metrics.ts'
+import { findScriptCommand } from '../lua/script-commands.ts'
+import type { Scripting } from '../lua/scripting.ts'
 import { Mailboxes } from '../pubsub/mailboxes.ts'
 import { isPubSubCommand } from '../pubsub/messages.ts'
-import type { ByteString, Reply } from '../reply.ts'
+import { type ByteString, LimitError, type Reply } from '../reply.ts'
 import { KeyStore } from '../store/key-store.ts'
 import { hasCurrentAcls } from './caller.ts'
 import { KeyspaceClock } from './keyspace-clock.ts'
-import type {
-  Batch,
-  BatchResult,
-  KeyspaceCommand,
-  KeyspaceQuery,
-  KeyspaceReply,
-  Request,
+import {
+  type Batch,
+  type BatchResult,
+  commandsOf,
+  type KeyspaceCommand,
+  type KeyspaceQuery,
+  type KeyspaceReply,
+  type Request,
 } from './keyspace-command.ts'
 import type { BatchReceipt, KeyspaceEvent } from './keyspace-event.ts'
 import { type KeyspaceState, RequestRunner } from './request-runner.ts'
@@ -34,6 +37,8 @@ type KeyspaceDecision = ServiceDecision<KeyspaceCommand, KeyspaceEvent, Keyspace
 /** A batch starts no further request after this much work (about 4 ms), or these bytes of changes and replies. */
 const BATCH_WORK_MAX = 4_000
 const BATCH_BYTES_MAX = 1024 * 1024
+/** The largest collection fits, and the replies of a batch fit in a message between brokers. */
+const REPLY_BYTES_MAX = 4 * 1024 * 1024
 /** Each start of a broker adds a sender. The receipt of the sender that has been idle longest is dropped. */
 const RECEIPTS_MAX = 256
 const RECEIPT_REPLY_BYTES_MAX = 32 * 1024
@@ -45,9 +50,7 @@ const SWEEP_WORK_MAX = 1_000
  */
 const CLOCK_INTERVAL_MS_MIN = 500
 const CLOCK_INTERVAL_MS_MAX = 60_000
-const INTERNAL_ERROR: Reply = {
-  error: "ERR internal error: the command changed nothing, see the leader's log",
-}
+const INTERNAL_ERROR = "-ERR internal error (see the leader's log): the command was not run\r\n"
 
 /** What a broker keeps when its state machine is rebuilt from the log. */
 export class BrokerState {
@@ -68,6 +71,7 @@ export class KeyspaceMachine
   implements ServiceMachine<KeyspaceCommand, KeyspaceEvent, KeyspaceReply, KeyspaceQuery>, KeyspaceState
 {
   readonly store: KeyStore
+  readonly scripting: Scripting
   readonly watches = new Watches()
   readonly mailboxes = new Mailboxes()
   readonly stats = { commandCount: 0, rollbacks: { work: 0, size: 0, memory: 0, lua: 0 } }
@@ -81,8 +85,9 @@ export class KeyspaceMachine
   #lastWriteMs = 0
   #lastLoggedMs = 0
 
-  constructor(memory: PartitionMemory, broker = new BrokerState()) {
+  constructor(memory: PartitionMemory, scripting: Scripting, broker = new BrokerState()) {
     const { watches } = this
+    this.scripting = scripting
     this.#broker = broker
     this.#memory = memory
     this.store = new KeyStore(memory.state, {
@@ -109,7 +114,7 @@ export class KeyspaceMachine
     const runner = new RequestRunner(this, this.#clock, context)
     if (command.kind === 'batch') return this.#decideBatch(command, requestId, runner)
     runner.setCaller(command.caller)
-    const reply = runner.run({ kind: 'exec', commands: command.commands, watch: null })
+    const reply = runner.run({ kind: 'exec', commands: command.commands, watch: null }, (plain) => plain)
     const replies = Array.isArray(reply) ? reply : [reply]
     return {
       ...replyWith(requestId, { kind: 'call', replies }, this.#takeChanges()),
@@ -174,6 +179,9 @@ export class KeyspaceMachine
     const work: number[] = []
     const result = { kind: 'batch', leaderId: this.#leaderId, replies, work } as const
     if (batch.leaderId !== null && batch.leaderId !== this.#leaderId) return result
+    const { sender, sequence } = batch
+    const { poisonPill } = this.#broker
+    const pill = poisonPill?.sender === sender && poisonPill.sequence === sequence ? poisonPill : null
     let replyBytes = 0
     const isFull = () =>
       runner.work >= BATCH_WORK_MAX || replyBytes + this.store.pendingBytes >= BATCH_BYTES_MAX
@@ -181,15 +189,20 @@ export class KeyspaceMachine
       if (isFull()) break
       const startWork = runner.work
       const encoded: ByteString[] = []
+      const encode = (reply: Reply) => encodeWithinLimit(reply, isResp3)
       runner.setCaller(caller)
-      for (const request of requests) {
-        if (isFull()) break
-        const reply = encodeReply(
-          this.#runRequest(runner, request, batch, replies.length, encoded.length),
-          isResp3,
-        )
-        replyBytes += reply.length
-        encoded.push(reply)
+      const position = replies.length
+      try {
+        for (const request of requests) {
+          if (isFull() || (!this.scripting.isLoaded && this.#mustWaitForLua(request))) break
+          const isSkipped = pill?.position === position && encoded.length >= pill.index
+          const reply = isSkipped ? INTERNAL_ERROR : runner.run(request, encode)
+          replyBytes += reply.length
+          encoded.push(reply)
+        }
+      } catch (error) {
+        this.#broker.poisonPill = { sender, sequence, position, index: encoded.length }
+        throw error
       }
       replies.push(encoded)
       work.push(Math.ceil(runner.work - startWork))
@@ -197,28 +210,11 @@ export class KeyspaceMachine
     return result
   }
 
-  /** Runs the request at `index` of the pipeline at `position`, unless it is the poison pill. */
-  #runRequest(
-    runner: RequestRunner,
-    request: Request,
-    { sender, sequence }: Batch,
-    position: number,
-    index: number,
-  ): Reply {
-    const pill = this.#broker.poisonPill
-    if (
-      pill?.sequence === sequence &&
-      pill.sender === sender &&
-      pill.position === position &&
-      index >= pill.index
-    )
-      return INTERNAL_ERROR
-    try {
-      return runner.run(request)
-    } catch (error) {
-      this.#broker.poisonPill = { sender, sequence, position, index }
-      throw error
-    }
+  /** Starts to load the Lua VM if the request needs it. After a failed load, the request runs and gets the error. */
+  #mustWaitForLua(request: Request): boolean {
+    if (!commandsOf(request).some((args) => findScriptCommand(args[0]!))) return false
+    this.scripting.load().catch(() => {})
+    return this.scripting.loadError === undefined
   }
 
   #takeChanges(): KeyspaceEvent[] {
@@ -250,4 +246,12 @@ export class KeyspaceMachine
     this.#isTicking = true
     return [{ key: 'tick', delayMs, command: { kind: 'tick' } }]
   }
+}
+
+function encodeWithinLimit(reply: Reply, isResp3: boolean): ByteString {
+  const encoded = encodeReply(reply, isResp3)
+  if (encoded.length <= REPLY_BYTES_MAX) return encoded
+  throw new LimitError(
+    `ERR the reply has ${encoded.length} bytes, and the limit is ${REPLY_BYTES_MAX}: nothing was changed, read less data at once`,
+  )
 }

@@ -1,10 +1,15 @@
-import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
+import {
+  CLUSTER_RESOURCE_NAME,
+  type Operation,
+  type ResourceType,
+} from '../../../security/model/access-control.ts'
 import type { Owner } from '../../../security/model/owner.ts'
 import type { PermissionCheck } from '../../../security/model/permissions.ts'
 import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
-import type { CommandContext } from '../commands/command.ts'
 import { findCommand } from '../commands/command-table.ts'
 import { checkAccess, execute, hasValidArity } from '../commands/execute.ts'
+import { findScriptCommand, type ScriptContext } from '../lua/script-commands.ts'
+import type { Scripting } from '../lua/scripting.ts'
 import type { Mailboxes, Publication } from '../pubsub/mailboxes.ts'
 import { type ByteString, LimitError, NULL_ARRAY, OK, type Reply } from '../reply.ts'
 import type { KeyStore } from '../store/key-store.ts'
@@ -13,7 +18,7 @@ import type { KeyspaceClock } from './keyspace-clock.ts'
 import type { Args, Request, WatchToken } from './keyspace-command.ts'
 import type { Watches } from './watches.ts'
 
-/** The work that one request may do, in units of about 1 µs. Replies count too, which limits their size. */
+/** The work that one request may do, in units of about 1 µs. */
 export const REQUEST_WORK_MAX = 10_000
 const SCOPE_RULES_PER_WORK = 32
 const NON_ASCII = /[\x80-\xff]/
@@ -21,13 +26,15 @@ const NON_ASCII = /[\x80-\xff]/
 /** The parts of a state machine that requests use. */
 export interface KeyspaceState {
   readonly store: KeyStore
+  readonly scripting: Scripting
   readonly watches: Watches
   readonly stats: { commandCount: number; readonly rollbacks: Record<LimitError['limit'], number> }
   readonly mailboxes: Mailboxes
 }
 
 /** Runs the requests of one decision, each in its own transaction of the store. Time is frozen meanwhile. */
-export class RequestRunner implements CommandContext {
+export class RequestRunner implements ScriptContext {
+  readonly scripting: Scripting
   readonly store: KeyStore
   readonly nowMs: number
   readonly wallOffsetMs: number
@@ -44,6 +51,7 @@ export class RequestRunner implements CommandContext {
 
   constructor(state: KeyspaceState, clock: KeyspaceClock, access: Pick<ServiceContext, 'denialOf'>) {
     this.store = state.store
+    this.scripting = state.scripting
     this.nowMs = clock.nowMs
     this.wallOffsetMs = clock.wallOffsetMs
     this.#state = state
@@ -57,16 +65,16 @@ export class RequestRunner implements CommandContext {
     this.#checkWork = (caller.scope?.length ?? 0) / SCOPE_RULES_PER_WORK
   }
 
-  /** Runs a request. If it exceeds a limit, it changes nothing and its reply is an error. */
-  run(request: Request): Reply {
+  /** Runs a request. If the request or `encode` exceeds a limit, nothing changes and the reply is an error. */
+  run<Result>(request: Request, encode: (reply: Reply) => Result): Result {
     const { store, published } = this
     if (!Array.isArray(request) && request.kind === 'exec' && !this.#endWatch(request.watch))
-      return NULL_ARRAY
+      return encode(NULL_ARRAY)
     const publishedCount = published.length
     this.#workMax = this.work + REQUEST_WORK_MAX
     store.begin(this.user, this.nowMs, this)
     try {
-      const reply = Array.isArray(request) ? this.#execute(request) : this.#runCompound(request)
+      const reply = encode(Array.isArray(request) ? this.#execute(request) : this.#runCompound(request))
       store.commit()
       return reply
     } catch (error) {
@@ -76,11 +84,11 @@ export class RequestRunner implements CommandContext {
       published.length = publishedCount
       // The charge that exceeded the limit was for work that was not done.
       this.work = Math.min(this.work, this.#workMax)
-      return { error: error.message }
+      return encode({ error: error.message })
     }
   }
 
-  denial(...[operation, type, name]: Parameters<CommandContext['denial']>): string | undefined {
+  denial(operation: Operation, type: ResourceType, name: ByteString): string | undefined {
     this.spend(this.#checkWork)
     const text = NON_ASCII.test(name) ? Buffer.from(name, 'latin1').toString() : name
     if (this.#isAllowed(operation, type, type === 'cluster' ? CLUSTER_RESOURCE_NAME : text)) return undefined
@@ -105,7 +113,7 @@ export class RequestRunner implements CommandContext {
 
   #execute(args: Args): Reply {
     this.#state.stats.commandCount++
-    return execute(args, this)
+    return execute<ScriptContext>(args, this, findCommand(args[0]!) ?? findScriptCommand(args[0]!))
   }
 
   #runCompound(request: Exclude<Request, Args>): Reply {

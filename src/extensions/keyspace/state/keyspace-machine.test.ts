@@ -1,0 +1,149 @@
+import { describe, expect, it } from 'vitest'
+import { FakeKeyspaceCluster } from '../../../../test/support/fakes/fake-keyspace-cluster.ts'
+import { createApiKeyScope } from '../../../security/api-keys/key-scope.ts'
+
+const HOUR_MS = 3_600_000
+
+function setUp() {
+  const cluster = new FakeKeyspaceCluster()
+  return { cluster, environment: cluster.environment, client: cluster.connect(), other: cluster.connect() }
+}
+
+describe('expiry', () => {
+  it.each([HOUR_MS, -HOUR_MS])('ignores a clock step of %i ms, except for absolute times', async (stepMs) => {
+    const { cluster, environment, client } = setUp()
+    await client.send('SET lock a PX 1000')
+    cluster.wallStepMs = stepMs
+    environment.advance(400)
+    expect(await client.send('PTTL lock')).toBe(':600')
+    expect(await client.send('PEXPIRETIME lock')).toBe(`:${environment.wallMs() + stepMs + 600}`)
+    environment.advance(601)
+    expect(await client.send('EXISTS lock')).toBe(':0')
+  })
+
+  it('resumes from the logged time on a leader whose clock is ahead', async () => {
+    const { cluster, environment, client } = setUp()
+    await client.send('SET lock a PX 5000')
+    environment.advance(2_200)
+    cluster.wallStepMs = HOUR_MS
+    cluster.failOver(700)
+    expect(await client.send('PTTL lock')).toBe(':3000')
+  })
+
+  it('never restores a key that a client has seen expire', async () => {
+    const { cluster, environment, client } = setUp()
+    await client.send('SET lock a PX 10')
+    environment.advance(11)
+    expect(await client.send('EXISTS lock')).toBe(':0')
+    cluster.failOver()
+    expect(await client.send('EXISTS lock')).toBe(':0')
+  })
+
+  it('deletes unread keys after a failover, writes little while idle, and then stops', async () => {
+    const { cluster, environment, client } = setUp()
+    await client.exec('SET kept a', `SET expiring a PX ${HOUR_MS}`)
+    cluster.failOver()
+    environment.advance(HOUR_MS + 10_000)
+    expect(cluster.machine.store.keyCount).toBe(1)
+    expect(cluster.log.length).toBeLessThan(150)
+    expect(environment.pendingTimers).toBe(0)
+  })
+})
+
+describe('transactions', () => {
+  it('keeps the other writes if a command fails', async () => {
+    expect(await setUp().client.exec('SET a x', 'INCR a', 'GET a')).toMatch(/^\*3 \+OK -ERR .* \$1 x$/)
+  })
+
+  it('changes nothing if the replies exceed the limit', async () => {
+    const { cluster, client } = setUp()
+    await client.send('SET large', 'x'.repeat(500_000))
+    const reply = await client.exec('SET a 1', ...Array(10).fill('GET large'))
+    expect(reply.slice(0, 100)).toMatch(/^-ERR the reply .*limit/)
+    expect(await client.send('EXISTS a')).toBe(':0')
+    cluster.failOver()
+    expect(await client.send('EXISTS a')).toBe(':0')
+  })
+
+  it.each([
+    ['SET a 1', '*-1'],
+    ['DEL a', '*-1'],
+    ['FLUSHALL', '*-1'],
+    ['SET a 2 NX', '*1 :1'],
+    ['SET unrelated 1', '*1 :1'],
+  ])('after WATCH a and %s, EXEC returns %s', async (line, expected) => {
+    const { client, other } = setUp()
+    await other.send('SET a 1')
+    await client.watch('a')
+    await other.send(line)
+    await client.watch('a', 'b')
+    expect(await client.exec('INCR n')).toBe(expected)
+    expect(await client.exec('INCR m')).toBe('*1 :1')
+  })
+
+  it('aborts only if the key expires after WATCH', async () => {
+    const { environment, client } = setUp()
+    await client.exec('SET early 1 PX 5', 'SET late 1 PX 15')
+    environment.advance(10)
+    expect(await Promise.all([client.watch('early'), client.exec('INCR n')])).toEqual(['+OK', '*1 :1'])
+    await client.watch('late')
+    environment.advance(10)
+    expect(await client.exec('INCR n')).toBe('*-1')
+  })
+
+  it('aborts if an earlier leader received one of the WATCH commands', async () => {
+    const { cluster, client } = setUp()
+    await client.watch('a')
+    cluster.failOver()
+    await client.watch('b')
+    expect(await client.exec('INCR n')).toBe('*-1')
+  })
+
+  it('releases the watches of a closed connection', async () => {
+    const { cluster, client, other } = setUp()
+    await client.watch('a')
+    client.connection.close()
+    await other.send('GET a')
+    expect([...cluster.machine.watches.keys()]).toEqual([])
+  })
+
+  it('evicts only the watches of the user that fills the memory', async () => {
+    const { cluster, client } = setUp()
+    const keys = Array.from({ length: 100 }, (_, index) => `${index}`.padEnd(4_000))
+    const hogs = Array.from({ length: 50 }, () => cluster.connect({ name: 'hog', scope: null }))
+    await client.watch('a')
+    for (const hog of hogs) expect(await hog.watch(...keys.slice(50))).toBe('+OK')
+    expect(await hogs[49]!.watch(...keys)).toMatch(/watch fewer keys/)
+    expect(await hogs[0]!.exec('INCR n')).toBe('*-1')
+    expect(await client.exec('INCR n')).toBe('*1 :1')
+  })
+})
+
+describe('authorization', () => {
+  it('checks the UTF-8 names of keys against the ACLs', async () => {
+    const { cluster, client } = setUp()
+    cluster.denialOf = (_owner, definition, permissionsOf) =>
+      permissionsOf(definition)[0]!.name === 'é' ? 'the owner lacks a permission' : null
+    const key = Buffer.from('é').toString('latin1')
+    expect(await client.send(`SET ${key} 1`)).toMatch(/^-NOPERM/)
+    expect(await client.exec('SET a 1', `GET ${key}`)).toMatch(/^-EXECABORT .*NOPERM/)
+    expect(await client.send('EXISTS a')).toBe(':0')
+    expect(await client.watch(key)).toMatch(/^-NOPERM/)
+  })
+
+  it("enforces an API key's scope without an authorizer, also in scripts", async () => {
+    const { cluster } = setUp()
+    const scope = createApiKeyScope([{ type: 'key', pattern: 'prefixed', name: 'app:', operation: 'write' }])
+    const client = cluster.connect({ name: 'app', scope })
+    expect(await client.send('SET app:a 1')).toBe('+OK')
+    for (const line of ['GET app:a', 'SET b 1', 'FLUSHALL', 'PUBLISH app:a x'])
+      expect(await client.send(line)).toMatch(/^-NOPERM/)
+    expect(await cluster.until(client.send('EVAL', "redis.call('SET', 'b', 1)", '0'))).toMatch(/permission/)
+  })
+
+  it("holds a command while the leader's ACLs may be stale", async () => {
+    const { cluster, environment, client } = setUp()
+    cluster.denialOf = () => (environment.monotonicMs() < 100 ? 'the broker cannot confirm its ACLs' : null)
+    expect(await cluster.until(client.send('INCR n'))).toBe(':1')
+  })
+})
