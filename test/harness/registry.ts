@@ -84,6 +84,12 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
     load: () => import('../fuzz/differential/harness.ts'),
     short: [''],
   },
+  'redis-differential': {
+    summary: 'compare the replies to random commands, transactions and scripts with those of Redis',
+    load: () => import('../fuzz/redis/harness.ts'),
+    short: ['--operations 20000 --seed 1'],
+    long: ['', '--operations 50000 --mutants'],
+  },
   owners: {
     summary: "check that services enforce their owners' permissions",
     load: () => import('../integration/authorization/harness.ts'),
@@ -134,9 +140,15 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
     load: () => import('../process/chaos/harness.ts'),
     short: [
       '--runs 1 --seed 12 --secure --lasting 0 --no-deletions',
-      '--runs 1 --seed 8 --power --lasting 0 --no-deletions',
+      '--runs 1 --seed 8 --power --services webhooks,limits,keyspace --lasting 0 --no-deletions',
     ],
     long: ['--minutes 10', '--secure', '--power', '--mutants'],
+  },
+  'redis-failover': {
+    summary: 'check Redis locks and counters for linearizability under leader kills and network partitions',
+    load: () => import('../process/chaos/keyspace/harness.ts'),
+    short: ['--runs 1 --seed 1'],
+    long: ['', '--runs 8 --seed 1 --mutants'],
   },
   hostile: {
     summary: "measure a client's latency while another client abuses the broker",

@@ -9,6 +9,7 @@ import { compareReplicas } from './compare-replicas.ts'
 import { FaultRecorder } from './fault-recorder.ts'
 import type { Fault } from './fault-types.ts'
 import { chooseFaults } from './faults.ts'
+import { KEYSPACE_SETTINGS } from './keyspace/workload.ts'
 import type { ChaosNetwork } from './linux-namespaces.ts'
 import type { PowerFailures } from './power/power-loss-injector.ts'
 import { rackOf } from './restart-faults.ts'
@@ -106,6 +107,7 @@ export async function runChaos(plan: ChaosPlan): Promise<ChaosReport> {
     settings: {
       ...SETTINGS,
       ...(hasServices && { ...HTTP_SETTINGS, ...webhookSettings(network.clientHost) }),
+      ...(services.includes('keyspace') && KEYSPACE_SETTINGS),
     },
     // The debug log shows when a broker became the leader of a state machine.
     ...(hasServices && { logLevel: 'debug' }),

@@ -23,6 +23,9 @@ export interface FaultContext {
   readonly clocks: Clocks | null
 }
 
+/** The controls that kills, pauses and network faults need. */
+export type BasicFaultContext = Pick<FaultContext, 'cluster' | 'network' | 'random'>
+
 /** A temporary fault: `begin` injects it and `end` removes it. */
 export interface Fault {
   readonly name: string
@@ -39,4 +42,4 @@ export interface Fault {
 }
 
 /** Creates a fault. A fault that affects a single broker targets `victim`. */
-export type FaultFactory = (context: FaultContext, victim: number) => Fault
+export type FaultFactory<Context = FaultContext> = (context: Context, victim: number) => Fault

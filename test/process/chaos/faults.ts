@@ -1,4 +1,4 @@
-import type { Fault, FaultContext, FaultFactory } from './fault-types.ts'
+import type { BasicFaultContext, Fault, FaultContext, FaultFactory } from './fault-types.ts'
 import { CLIENTS } from './linux-namespaces.ts'
 import { churnTopics, drainBroker, skewClock, wipeDisk } from './operational-faults.ts'
 import type { PowerFailures } from './power/power-loss-injector.ts'
@@ -14,7 +14,7 @@ import {
 const KILL_WHILE_STARTING_PROBABILITY = 0.2
 const STARTING_MS_MAX = 600
 
-const kill: FaultFactory = ({ cluster, random }, victim) => ({
+export const kill: FaultFactory<BasicFaultContext> = ({ cluster, random }, victim) => ({
   name: `kill -9 of ${victim}`,
   measuresFailover: true,
   allowsProgress: true,
@@ -47,7 +47,7 @@ const stop: FaultFactory = ({ cluster }, victim) => ({
   end: () => cluster.start(victim),
 })
 
-const pause: FaultFactory = ({ cluster }, victim) => ({
+export const pause: FaultFactory<BasicFaultContext> = ({ cluster }, victim) => ({
   name: `SIGSTOP of ${victim}`,
   allowsProgress: true,
   victims: [victim],
@@ -70,7 +70,7 @@ type Link = readonly [from: number, to: number]
 
 function networkPartition(
   name: string,
-  { network }: FaultContext,
+  { network }: BasicFaultContext,
   links: readonly Link[],
   victims: readonly number[],
 ): Fault {
@@ -88,7 +88,7 @@ function networkPartition(
   }
 }
 
-const othersOf = ({ cluster }: FaultContext, victim: number): number[] =>
+const othersOf = ({ cluster }: BasicFaultContext, victim: number): number[] =>
   cluster.ids.filter((id) => id !== victim)
 const bothDirections = (one: number, others: readonly number[]): Link[] =>
   others.flatMap((other): Link[] => [
@@ -106,22 +106,22 @@ const blockPair: FaultFactory = (context, victim) => {
   )
 }
 
-const blockOneDirection: FaultFactory = (context, victim) => {
+export const blockOneDirection: FaultFactory<BasicFaultContext> = (context, victim) => {
   const [other = 0] = othersOf(context, victim).sort(() => context.random() - 0.5)
   return networkPartition(`no link from ${victim} to ${other}`, context, [[victim, other]], [])
 }
 
-const blockOutbound: FaultFactory = (context, victim) => {
+export const blockOutbound: FaultFactory<BasicFaultContext> = (context, victim) => {
   const links = othersOf(context, victim).map((other): Link => [victim, other])
   return networkPartition(`nothing from ${victim} to other brokers`, context, links, [victim])
 }
 
-const blockInbound: FaultFactory = (context, victim) => {
+export const blockInbound: FaultFactory<BasicFaultContext> = (context, victim) => {
   const links = othersOf(context, victim).map((other): Link => [other, victim])
   return networkPartition(`nothing to ${victim} from other brokers`, context, links, [victim])
 }
 
-const isolate: FaultFactory = (context, victim) =>
+export const isolate: FaultFactory<BasicFaultContext> = (context, victim) =>
   networkPartition(
     `${victim} apart from other brokers`,
     context,

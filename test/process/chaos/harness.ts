@@ -13,7 +13,7 @@ import { builtFile } from '../../support/runtime/package-root.ts'
 import { buildMutantBroker } from '../crash/build-mutant.ts'
 import { runChaos, TOPIC } from './chaos-runner.ts'
 import { prepareClocks } from './clocks/clock-skew-injector.ts'
-import { createNetwork, isInNamespace, rerunInNamespace } from './linux-namespaces.ts'
+import { createNetwork, runInNamespace } from './linux-namespaces.ts'
 import { CHAOS_MUTANTS, type ChaosMutant } from './mutants.ts'
 import { preparePower } from './power/power-loss-injector.ts'
 import { SERVICE_NAMES, servicesForSeed } from './service-workloads.ts'
@@ -37,12 +37,7 @@ const OPTIONS = {
 export const harness = defineHarness({
   details: "The service 'scheduling' covers delayed records and schedules.",
   options: OPTIONS,
-  async run(options) {
-    if (isInNamespace) return await run(options)
-    const code = rerunInNamespace()
-    if (code === null) console.log('skipped: cannot create network namespaces (unshare)')
-    return code === null || code === 0
-  },
+  run: (options) => runInNamespace(() => run(options)),
   mutants: ({ seed }) => ({ list: CHAOS_MUTANTS, detect: (mutant: ChaosMutant) => detect(mutant, seed) }),
 })
 
@@ -59,8 +54,6 @@ async function detect(mutant: ChaosMutant, seed: number): Promise<string | null>
 }
 
 async function run(options: Values<typeof OPTIONS>): Promise<boolean> {
-  // PID 1 of a namespace ignores signals that it has no handler for. Its exit kills all other processes.
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(1))
   const { seed, runs, brokers } = options
   const services = options.services ?? (options.secure ? [] : servicesForSeed(seed))
   const directory = await mkdtemp(join(tmpdir(), 'millrace-chaos-'))

@@ -28,13 +28,23 @@ const USER_NAMESPACE = ['--user', '--map-root-user']
 const BLOCK_PRIORITY = '50'
 const LOCAL_PRIORITY = '100'
 
-export const isInNamespace = process.env[INSIDE] !== undefined
+/** Runs a harness in new namespaces, and resolves to whether it passed. Skips it if they are unavailable. */
+export async function runInNamespace(run: () => Promise<boolean>): Promise<boolean> {
+  if (process.env[INSIDE] === undefined) {
+    const code = rerunInNamespace()
+    if (code === null) console.log('skipped: cannot create network namespaces (unshare)')
+    return code === null || code === 0
+  }
+  // PID 1 of a namespace ignores signals that it has no handler for. Its exit kills all other processes.
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(1))
+  return await run()
+}
 
 /**
  * Reruns this program in new network, PID and mount namespaces, which are removed when it exits. Returns its
  * exit code, or null if namespaces are unavailable.
  */
-export function rerunInNamespace(): number | null {
+function rerunInNamespace(): number | null {
   const candidates = [UNSHARE, [...USER_NAMESPACE, ...UNSHARE]]
   const flags = candidates.find((options) => spawnSync('unshare', [...options, 'ip', 'netns']).status === 0)
   if (flags === undefined) return null
@@ -48,7 +58,7 @@ export function rerunInNamespace(): number | null {
 
 /**
  * Creates one network namespace per broker, connected by a router that also hosts the clients. The program
- * must have been started by `rerunInNamespace`.
+ * must have been started by `runInNamespace`.
  */
 export function createNetwork(brokers: number): ChaosNetwork {
   command('mount', '-t', 'tmpfs', 'tmpfs', '/run')

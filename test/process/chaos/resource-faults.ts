@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { sleep } from '../../support/runtime/wait.ts'
-import type { FaultFactory } from './fault-types.ts'
+import type { BasicFaultContext, FaultFactory } from './fault-types.ts'
 
 const STORM_KILLS = 3
 const STORM_MS_MAX = 1_000
@@ -81,7 +81,7 @@ export const slowLink: FaultFactory = ({ network }, victim) => ({
 })
 
 /** Repeatedly resets all TCP connections of a broker, including client connections. */
-export const resetConnections: FaultFactory = ({ network }, victim) => ({
+export const resetConnections: FaultFactory<BasicFaultContext> = ({ network }, victim) => ({
   name: `all connections of ${victim} are reset`,
   victims: [],
   begin: async () => {

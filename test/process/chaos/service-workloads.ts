@@ -7,6 +7,7 @@ import { startSchedulingWorkload } from '../crash/scheduling/workload.ts'
 import type { ServiceWorkload, ServiceWorkloadContext } from '../crash/service-workload.ts'
 import type { Violation } from '../crash/violations.ts'
 import { startWebhookWorkload } from '../crash/webhooks/workload.ts'
+import { KeyspaceWorkload } from './keyspace/workload.ts'
 
 /** The workload of each service. `scheduling` covers delayed records and schedules. */
 const SERVICES: Readonly<Record<string, (brokers: ServiceWorkloadContext) => Promise<ServiceWorkload>>> = {
@@ -15,17 +16,18 @@ const SERVICES: Readonly<Record<string, (brokers: ServiceWorkloadContext) => Pro
   scheduling: startSchedulingWorkload,
   webhooks: startWebhookWorkload,
   locks: startLockWorkload,
+  keyspace: async (brokers) => new KeyspaceWorkload(brokers),
 }
 export const SERVICE_NAMES = Object.keys(SERVICES)
 
 /**
- * Picks two services, so that ten consecutive seeds cover every pair. More at once would need more than two
+ * Picks two services, so that 18 consecutive seeds cover every pair. More at once would need more than two
  * CPU cores.
  */
 export function servicesForSeed(seed: number): readonly string[] {
   const count = SERVICE_NAMES.length
   const first = seed % count
-  const distance = 1 + (Math.floor(seed / count) % 2)
+  const distance = 1 + (Math.floor(seed / count) % Math.floor(count / 2))
   return [SERVICE_NAMES[first]!, SERVICE_NAMES[(first + distance) % count]!]
 }
 

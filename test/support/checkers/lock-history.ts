@@ -36,9 +36,13 @@ interface SearchNode extends LockState {
 /**
  * Checks one lock's history for linearizability, with the search of Wing and Gong. A lease may expire no
  * earlier than `ttlMs` after its grant or renewal. Returns a violation message, or null if the history is
- * linearizable.
+ * linearizable. Fencing tokens must be `increasing`; tokens that clients choose are only `unique`.
  */
-export function findLockViolation(history: readonly LockOperation[], ttlMs: number): string | null {
+export function findLockViolation(
+  history: readonly LockOperation[],
+  ttlMs: number,
+  tokens: 'increasing' | 'unique' = 'increasing',
+): string | null {
   const steps = stepsOf(history)
   const visited = new Set<string>()
   const stack: SearchNode[] = [{ holder: 0, untilMs: 0, lastToken: 0, nowMs: 0, from: 0, more: [] }]
@@ -59,7 +63,7 @@ export function findLockViolation(history: readonly LockOperation[], ttlMs: numb
     }
     if (endMs === Number.POSITIVE_INFINITY) return null
     for (const index of open.reverse()) {
-      const next = applyStep(node, steps[index]!, ttlMs)
+      const next = applyStep(tokens === 'unique' ? { ...node, lastToken: 0 } : node, steps[index]!, ttlMs)
       if (next !== null) stack.push({ ...next, ...markApplied(from, more, index) })
     }
   }

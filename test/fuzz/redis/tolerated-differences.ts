@@ -1,0 +1,44 @@
+import type { Frame } from '../../support/clients/resp-socket.ts'
+
+/** Two replies to one command that are not byte for byte equal. */
+export interface Mismatch {
+  /** In upper case. */
+  readonly command: string
+  readonly millrace: Frame
+  readonly redis: Frame
+  /** The most by which the two servers' times can differ, because they do not run a command simultaneously. */
+  readonly skewMs: number
+}
+
+const TIME_UNITS_MS: Readonly<Record<string, number>> = {
+  TTL: 1_000,
+  PTTL: 1,
+  EXPIRETIME: 1_000,
+  PEXPIRETIME: 1,
+}
+
+/** Every difference that the fuzzer accepts, by name. docs/internals/test-harnesses.md explains each one. */
+export const TOLERATED_DIFFERENCES: Readonly<Record<string, (mismatch: Mismatch) => boolean>> = {
+  'clock readings': ({ command, millrace, redis, skewMs }) => {
+    if (command === 'TIME') return Math.abs(timeMsOf(millrace) - timeMsOf(redis)) <= skewMs
+    const unitMs = TIME_UNITS_MS[command]
+    if (unitMs === undefined || ![millrace, redis].every(({ raw }) => /^:\d/.test(raw))) return false
+    return Math.abs(Number(millrace.text) - Number(redis.text)) <= Math.ceil(skewMs / unitMs)
+  },
+  'order of keys': ({ command, millrace, redis }) =>
+    command === 'KEYS' &&
+    millrace.raw.length === redis.raw.length &&
+    redis.items.length > 1 &&
+    sorted(millrace) === sorted(redis),
+}
+
+function timeMsOf({ items: [seconds, microseconds] }: Frame): number {
+  return Number(seconds?.text) * 1_000 + Number(microseconds?.text) / 1_000
+}
+
+function sorted({ items }: Frame): string {
+  return items
+    .map(({ raw }) => raw)
+    .sort()
+    .join('')
+}
