@@ -4,7 +4,7 @@ import type { Owner } from '../../../security/model/owner.ts'
 import type { ByteString } from '../reply.ts'
 import type { Pipeline, Request } from '../state/keyspace-command.ts'
 
-export const BATCH_REQUESTS_MAX = 2_048
+export const BATCH_REQUESTS_MAX = 1_024
 /** A batch ends with the request that reaches this size. */
 const BATCH_BYTES_MAX = 512 * 1024
 const TURN_REQUESTS_MIN = 16

@@ -5,6 +5,8 @@ import type { ServiceContext } from '../../../state-machine/service/service-mach
 
 const RESOURCE_TYPES: readonly string[] = ['key', 'channel', 'cluster']
 const PROBE: Permission = { operation: 'read', type: 'key', name: '' }
+/** Any authorizer denies this owner, because no account has its ID. */
+const UNKNOWN_OWNER: Owner = { name: '', clientHost: '', accountId: '' }
 
 /** Returns a client's identity as plain data, which can be forwarded to the leader. */
 export function callerOf({ name, scope }: Principal, clientHost: string): Owner {
@@ -27,11 +29,14 @@ export function accessCheck(caller: Owner, { denialOf }: Pick<ServiceContext, 'd
 }
 
 /**
- * Returns false while the broker cannot confirm that its ACLs are current. `denialOf` then denies everything
- * for a reason that is not about the owner, and a request should wait rather than fail with NOPERM.
+ * Returns 'stale' while the broker cannot confirm that its ACLs are current. `denialOf` then denies everything
+ * for a reason that is not about the owner, and a request should wait rather than fail with NOPERM. Never use
+ * the result to skip a check.
  */
-export function hasCurrentAcls({ denialOf }: Pick<ServiceContext, 'denialOf'>): boolean {
-  return denialOf(undefined, PROBE, toList)?.startsWith('the owner') ?? true
+export function aclState({ denialOf }: Pick<ServiceContext, 'denialOf'>): 'disabled' | 'current' | 'stale' {
+  const denial = denialOf(UNKNOWN_OWNER, PROBE, toList)
+  if (denial === null) return 'disabled'
+  return denial.startsWith('the owner') ? 'current' : 'stale'
 }
 
 function grants(rule: ScopeRule, { operation, type, name }: Permission): boolean {

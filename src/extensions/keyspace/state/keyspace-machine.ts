@@ -16,7 +16,7 @@ import { Mailboxes } from '../pubsub/mailboxes.ts'
 import { isPubSubCommand } from '../pubsub/messages.ts'
 import { type ByteString, LimitError, type Reply } from '../reply.ts'
 import { KeyStore } from '../store/key-store.ts'
-import { hasCurrentAcls } from './caller.ts'
+import { aclState } from './caller.ts'
 import { KeyspaceClock } from './keyspace-clock.ts'
 import {
   type Batch,
@@ -109,7 +109,7 @@ export class KeyspaceMachine
     if (isPubSubCommand(command)) return this.mailboxes.decide(command, requestId)
     this.#clock.advance(context)
     if (command.kind === 'tick') return this.#tick()
-    if (!hasCurrentAcls(context)) return replyWith(requestId, { rejected: 'unavailable' })
+    if (aclState(context) === 'stale') return replyWith(requestId, { rejected: 'unavailable' })
     this.store.seed(context)
     const runner = new RequestRunner(this, this.#clock, context)
     if (command.kind === 'batch') return this.#decideBatch(command, requestId, runner)

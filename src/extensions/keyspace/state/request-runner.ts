@@ -13,13 +13,14 @@ import type { Scripting } from '../lua/scripting.ts'
 import type { Mailboxes, Publication } from '../pubsub/mailboxes.ts'
 import { type ByteString, LimitError, NULL_ARRAY, OK, type Reply } from '../reply.ts'
 import type { KeyStore } from '../store/key-store.ts'
-import { accessCheck } from './caller.ts'
+import { accessCheck, aclState } from './caller.ts'
 import type { KeyspaceClock } from './keyspace-clock.ts'
 import type { Args, Request, WatchToken } from './keyspace-command.ts'
 import type { Watches } from './watches.ts'
 
 /** The work that one request may do, in units of about 1 µs. */
 export const REQUEST_WORK_MAX = 10_000
+const ACL_CHECK_WORK = 1
 const SCOPE_RULES_PER_WORK = 32
 const NON_ASCII = /[\x80-\xff]/
 
@@ -45,6 +46,7 @@ export class RequestRunner implements ScriptContext {
   user = ''
   readonly #state: KeyspaceState
   readonly #access: Pick<ServiceContext, 'denialOf'>
+  readonly #aclWork: number
   #isAllowed: PermissionCheck = () => false
   #checkWork = 0
   #workMax = 0
@@ -56,13 +58,14 @@ export class RequestRunner implements ScriptContext {
     this.wallOffsetMs = clock.wallOffsetMs
     this.#state = state
     this.#access = access
+    this.#aclWork = aclState(access) === 'disabled' ? 0 : ACL_CHECK_WORK
   }
 
   /** Sets the client of the requests that follow. */
   setCaller(caller: Owner): void {
     this.user = caller.name
     this.#isAllowed = accessCheck(caller, this.#access)
-    this.#checkWork = (caller.scope?.length ?? 0) / SCOPE_RULES_PER_WORK
+    this.#checkWork = this.#aclWork + (caller.scope?.length ?? 0) / SCOPE_RULES_PER_WORK
   }
 
   /** Runs a request. If the request or `encode` exceeds a limit, nothing changes and the reply is an error. */
