@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { encodeReply } from '../encode-reply.ts'
 import { isErrorReply, LimitError, type Reply } from '../reply.ts'
 import { KeyStore } from '../store/key-store.ts'
+import { ELEMENTS_MAX } from '../store/limits.ts'
 import type { CommandContext } from './command.ts'
 import { COMMANDS } from './command-table.ts'
 import { execute } from './execute.ts'
@@ -165,10 +166,11 @@ describe('the work limit', () => {
     ['rpush', 'lrange k 0 -1'],
     ['hset', 'hgetall k'],
     ['zadd', 'zrange k 0 -1 withscores'],
-  ])('allows reading 20,000 items of %s', (name, line) => {
+  ])('allows reading the largest collection of %s', (name, line) => {
     const { run } = createKeyspace()
-    run(`${name} k ${numbers(20_000)}`)
-    expect(encodeReply(run(line, budget()), false).slice(0, 8)).toBe('*20000\r\n')
+    const count = name === 'rpush' ? ELEMENTS_MAX : 2 * ELEMENTS_MAX
+    run(`${name} k ${numbers(count)}`)
+    expect(encodeReply(run(line, budget()), false).split('\r', 1)).toEqual([`*${count}`])
   })
 })
 
