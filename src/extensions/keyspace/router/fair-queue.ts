@@ -50,7 +50,7 @@ export class Lane {
 }
 
 /** One connection's part of a batch. */
-export interface Turn {
+interface Turn {
   readonly lane: Lane
   readonly pipeline: Pipeline
 }

@@ -52,7 +52,7 @@ const CLOCK_INTERVAL_MS_MIN = 500
 const CLOCK_INTERVAL_MS_MAX = 60_000
 const INTERNAL_ERROR = "-ERR internal error (see the leader's log): the command was not run\r\n"
 
-/** What a broker keeps when its state machine is rebuilt from the log. */
+/** The state that a broker keeps when its state machine is rebuilt from the log. */
 export class BrokerState {
   /** The request that last threw an unexpected error. A retry skips it and the rest of its pipeline. */
   poisonPill: {
