@@ -3,7 +3,7 @@ import { ANONYMOUS } from '../../security/model/access-control.ts'
 import { splitInline } from './split-inline.ts'
 
 /** The size limits of a command with `acceptsLargeInput`. `argsMax` includes the command name. */
-export const LARGE_INPUT = { argsMax: 16_384, argBytesMax: 1024 * 1024, bytesMax: 2 * 1024 * 1024 }
+const LARGE_INPUT = { argsMax: 16_384, argBytesMax: 1024 * 1024, bytesMax: 2 * 1024 * 1024 }
 /** The size limits of all other commands. */
 export const SMALL_INPUT = { argsMax: 1_024, argBytesMax: 64 * 1024, bytesMax: 128 * 1024 }
 /** A greater length prefix is a protocol error. This is the default of `proto-max-bulk-len` in Redis. */

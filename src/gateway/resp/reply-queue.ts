@@ -1,5 +1,5 @@
 /** The position of one command's reply in a `ReplyQueue`. */
-export interface PendingReply {
+interface PendingReply {
   /** Whether the connection's session produces the reply. */
   readonly isFromSession: boolean
   /** Null until the command completes. */

@@ -2,11 +2,11 @@ import {
   type RespCall,
   type RespCommand,
   type RespLine,
+  type RespPeer,
   type RespValue,
   respError,
   wrongArity,
 } from '../../extensions/api/resp-command.ts'
-import type { RespPeer } from '../../extensions/api/resp-session.ts'
 import type { CommandReader } from './command-reader.ts'
 import type { RespVersion } from './encode-reply.ts'
 import type { RespLogin } from './resp-login.ts'

@@ -5,8 +5,12 @@ import type { LogThrottle } from '../../base/log-throttle.ts'
 import { errorFields } from '../../base/logger.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { type DirectReader, enableDirectRead } from '../../base/socket-direct-read.ts'
-import { type RespLine, type RespValue, respError } from '../../extensions/api/resp-command.ts'
-import type { RespSession } from '../../extensions/api/resp-session.ts'
+import {
+  type RespLine,
+  type RespSession,
+  type RespValue,
+  respError,
+} from '../../extensions/api/resp-command.ts'
 import type { Principal } from '../../security/model/access-control.ts'
 import type { ListenerAuth } from '../../security/model/permissions.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'

@@ -1,6 +1,6 @@
 import type { ByteString } from '../reply.ts'
 
-/** What a client subscribes to: `c` followed by a channel, or `p` followed by a pattern. */
+/** The target of a subscription: `c` followed by a channel, or `p` followed by a pattern. */
 export type Selector = ByteString
 export type SelectorKind = 'c' | 'p'
 

@@ -1,6 +1,5 @@
 import { sumBy } from '../../../base/collections.ts'
-import { type RespLine, respError } from '../../api/resp-command.ts'
-import type { RespPeer } from '../../api/resp-session.ts'
+import { type RespLine, type RespPeer, respError } from '../../api/resp-command.ts'
 import { encodeReply } from '../encode-reply.ts'
 import { type ByteString, type Reply, textOf } from '../reply.ts'
 import type { Delivery, Selector, SelectorKind } from './messages.ts'

@@ -1,7 +1,12 @@
 import type { Permission } from '../../../security/model/permissions.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
-import { type RespCall, type RespCommand, type RespValue, respError } from '../../api/resp-command.ts'
-import type { RespPeer } from '../../api/resp-session.ts'
+import {
+  type RespCall,
+  type RespCommand,
+  type RespPeer,
+  type RespValue,
+  respError,
+} from '../../api/resp-command.ts'
 import type { Command } from '../commands/command.ts'
 import { SubscriptionHub } from '../pubsub/subscription-hub.ts'
 import { KeyspaceRouter } from '../router/keyspace-router.ts'

@@ -1,6 +1,13 @@
 import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
-import { RESP_OK, type RespCall, type RespLine, type RespValue, respError } from '../../api/resp-command.ts'
-import type { RespPeer, RespSession } from '../../api/resp-session.ts'
+import {
+  RESP_OK,
+  type RespCall,
+  type RespLine,
+  type RespPeer,
+  type RespSession,
+  type RespValue,
+  respError,
+} from '../../api/resp-command.ts'
 import type { Command } from '../commands/command.ts'
 import { checkAccess } from '../commands/execute.ts'
 import { Subscriber } from '../pubsub/subscriber.ts'
@@ -26,7 +33,7 @@ const SUBSCRIBER_COMMANDS = new Set([
 ])
 
 /** The commands that the leader runs, by their names in upper case. */
-export type LeaderCommands = ReadonlyMap<string, Command<never>>
+type LeaderCommands = ReadonlyMap<string, Command<never>>
 
 interface Transaction {
   readonly commands: Args[]
