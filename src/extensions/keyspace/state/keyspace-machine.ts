@@ -153,7 +153,8 @@ export class KeyspaceMachine
 
   *checkpoint(): Generator<KeyspaceEvent | null, void, undefined> {
     for (const sender of [...this.#receipts.keys()]) yield this.#receipts.get(sender) ?? null
-    yield* this.store.checkpoint()
+    // Small keys cost more time per byte than a checkpoint slice assumes, so each event adds a pause.
+    for (const event of this.store.checkpoint()) yield* [event, null]
   }
 
   #decideBatch(batch: Batch, requestId: number, runner: RequestRunner): KeyspaceDecision {
