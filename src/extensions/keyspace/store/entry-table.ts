@@ -17,12 +17,6 @@ const BUCKETS_MIN = 16
 const GROW_STEP_BUCKETS = 2
 const SHRINK_STEP_BUCKETS = 16
 
-/** One step of an iteration over the keys. A cursor of 0 ends the iteration. */
-export interface ScanPage {
-  readonly cursor: number
-  readonly keys: ByteString[]
-}
-
 /**
  * A chained hash table of keys, which charges their memory to their owners. The high bits of a hash select
  * the bucket. One hash value can therefore mark the progress of a scan or a resize, at any table size.
@@ -100,18 +94,17 @@ export class EntryTable {
     return next
   }
 
-  /** Returns about `count` keys, starting at the hash `cursor`. Includes expired keys. */
-  scan(cursor: number, count: number): ScanPage {
+  /**
+   * Passes the keys of one bucket to `visit`, starting at the hash `cursor` and including expired keys.
+   * Returns the next cursor, or 0 at the end. `visit` must not change the table.
+   */
+  scanBucket(cursor: number, visit: (key: ByteString, entry: Entry) => void): number {
+    if (cursor >= HASH_END) return 0
     const records = this.#records
-    const keys: ByteString[] = []
-    let start = cursor
-    while (start < HASH_END && keys.length < count) {
-      for (let address = this.#headOf(start); address !== NO_ADDRESS; address = records.nextOf(address))
-        if (records.hashOf(address) >= start) keys.push(records.keyOf(address))
-      const shift = shiftOf(this.#bucketsOf(start))
-      start = ((start >> shift) + 1) << shift
-    }
-    return { cursor: start < HASH_END && keys.length < this.keyCount ? start : 0, keys }
+    for (let address = this.#headOf(cursor); address !== NO_ADDRESS; address = records.nextOf(address))
+      if (records.hashOf(address) >= cursor) visit(records.keyOf(address), records.read(address))
+    const shift = shiftOf(this.#bucketsOf(cursor))
+    return (((cursor >> shift) + 1) << shift) % HASH_END
   }
 
   /** See `RecordSlabs.expiredKeys`. */

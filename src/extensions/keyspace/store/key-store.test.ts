@@ -5,7 +5,7 @@ import { MemoryPool } from '../../../state-machine/service/memory-account.ts'
 import { LimitError } from '../reply.ts'
 import { KeyStore, NO_DEADLINE } from './key-store.ts'
 import { ELEMENTS_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX } from './limits.ts'
-import type { Value } from './values.ts'
+import type { Hash, Value } from './values.ts'
 
 /** A store that keeps its events in `log`. */
 class LoggedStore extends KeyStore {
@@ -201,6 +201,18 @@ it('keeps the event format stable', () => {
     `"3ff000000000000000000000000000000003616e6e03016101400000000000000001620100040168000801680101660176090168016602016805016c000a016c000001016906017a000b017a000001016d3ff000000000000007017a014000000000000000"`,
   )
   expect(() => replay([Buffer.from([...store.log[0]!, 99, 0])])).toThrow('unknown operation 99')
+})
+
+it('keeps the fields of a hash in insertion order while one is deleted and added repeatedly', () => {
+  const store = new LoggedStore()
+  store.run(() => {
+    for (const field of ['a', '2', '1']) store.setField('hash', field, '')
+    for (const value of names('', 3_000)) {
+      store.deleteField('hash', 'a')
+      store.setField('hash', 'a', value)
+    }
+  })
+  expect((store.get('hash') as Hash).entries().flat()).toEqual(['2', '', '1', '', 'a', '2999'])
 })
 
 it('reports only committed changes', () => {

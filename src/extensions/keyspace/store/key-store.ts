@@ -3,7 +3,7 @@ import type { HashSecret } from '../../../base/rate/key-hash.ts'
 import { MemoryPool, NO_USER } from '../../../state-machine/service/memory-account.ts'
 import { type ByteString, LimitError } from '../reply.ts'
 import { unsharedCopy } from './byte-strings.ts'
-import { EntryTable, type ScanPage } from './entry-table.ts'
+import { EntryTable } from './entry-table.ts'
 import {
   checkLimit,
   ELEMENTS_MAX,
@@ -41,6 +41,12 @@ interface WorkMeter {
 interface Change {
   readonly target: ByteString | EntryTable
   readonly undo: () => void
+}
+
+/** One step of an iteration over the keys. A cursor of 0 ends the iteration. */
+interface ScanPage {
+  readonly cursor: number
+  readonly keys: ByteString[]
 }
 
 const NO_SECRET: HashSecret = { low: 0, high: 0 }
@@ -156,9 +162,12 @@ export class KeyStore {
    * each key that exists throughout exactly once, even across a failover.
    */
   scan(cursor: number, count: number): ScanPage {
-    const page = this.#table.scan(cursor, Math.min(count, SCAN_KEYS_MAX))
-    for (const key of page.keys) this.#meter?.spend(workOf(key))
-    return { cursor: page.cursor, keys: page.keys.filter((key) => this.has(key)) }
+    const keys: ByteString[] = []
+    let next = cursor
+    do next = this.#table.scanBucket(next, (key) => keys.push(key))
+    while (next !== 0 && keys.length < Math.min(count, SCAN_KEYS_MAX))
+    for (const key of keys) this.#meter?.spend(workOf(key))
+    return { cursor: keys.length < this.keyCount ? next : 0, keys: keys.filter((key) => this.has(key)) }
   }
 
   /** Replaces a key of any type, including its deadline. */
@@ -219,7 +228,9 @@ export class KeyStore {
     const bytesBefore = entry.value.memoryBytes
     const previous = entry.value.set(field, undefined)
     this.#event.deleteField(key, field)
-    this.#finishEdit(key, entry, bytesBefore, 0, () => entry.value.set(unsharedCopy(field), previous))
+    this.#finishEdit(key, entry, bytesBefore, deletionWork(entry.value.size), () =>
+      entry.value.set(unsharedCopy(field), previous),
+    )
     return true
   }
 
@@ -258,7 +269,9 @@ export class KeyStore {
       members: [unsharedCopy(member)],
       scores: [score],
     })
-    const work = spliceWork(1, 2 * set.size - rank - (oldRank ?? set.size))
+    const work =
+      spliceWork(1, 2 * set.size - rank - (oldRank ?? set.size)) +
+      (oldRank === undefined ? 0 : deletionWork(set.size))
     this.#finishEdit(key, entry, bytesBefore, work, () => {
       undoInsertion()
       undoRemoval?.()
@@ -275,7 +288,7 @@ export class KeyStore {
     const count = clamp(end, size) - rank
     if (count <= 0) return
     const undo = this.#spliceSortedSet(key, entry.value, rank, count, NO_MEMBERS)
-    this.#finishEdit(key, entry, memoryBytes, spliceWork(count, size - rank), undo)
+    this.#finishEdit(key, entry, memoryBytes, spliceWork(count, size - rank) + deletionWork(size), undo)
   }
 
   /** Deletes a member of a sorted set. Returns whether the member existed. */
@@ -324,16 +337,20 @@ export class KeyStore {
   /** Yields the clock and all keys. Transactions may run between two steps, if their event is taken. */
   *checkpoint(): Generator<Buffer, void, undefined> {
     const writer = new EventWriter()
+    // The keys of a bucket that did not fit in the event. They are read again after the pause.
+    const postponed: ByteString[] = []
+    const write = (key: ByteString, entry: Entry | undefined) => {
+      assert(this.pendingBytes === 0, 'a keyspace checkpoint would include changes that are not logged')
+      if (writer.length >= CHECKPOINT_EVENT_BYTES) postponed.push(key)
+      else if (entry !== undefined) writer.put(key, entry)
+    }
     let cursor = 0
     do {
-      const page = this.#table.scan(cursor, 64)
-      for (const key of page.keys) {
-        assert(this.pendingBytes === 0, 'a keyspace checkpoint would include changes that are not logged')
-        const entry = this.#table.get(key)
-        if (entry !== undefined) writer.put(key, entry)
-        if (writer.length >= CHECKPOINT_EVENT_BYTES) yield writer.take(this.#clockMs, this.#table.secret)
+      cursor = this.#table.scanBucket(cursor, write)
+      while (postponed.length > 0) {
+        yield writer.take(this.#clockMs, this.#table.secret)
+        for (const key of postponed.splice(0)) write(key, this.#table.get(key))
       }
-      cursor = page.cursor
     } while (cursor !== 0)
     yield writer.take(this.#clockMs, this.#table.secret)
   }
@@ -469,6 +486,11 @@ function clamp(value: number, max: number): number {
 /** The cost of hashing and copying a key. */
 function workOf(key: ByteString): number {
   return 0.5 + key.length / 256
+}
+
+/** The amortized cost of the copies that deletions cause in an `ElementMap`. */
+function deletionWork(size: number): number {
+  return size / 3_000
 }
 
 /** The cost of adding or removing elements, and of shifting those that follow them. */

@@ -1,46 +1,40 @@
 import type { ByteString } from '../reply.ts'
+import { ElementMap } from './element-map.ts'
 
 /** Only the store may call the methods that change a collection, because it must log each change. */
 export type Collection = Hash | List | SortedSet
 export type Value = ByteString | Collection
-
-/** A character that no byte string contains. See `mapKeyOf`. */
-const INDEX_PREFIX = '\u0100'
 
 /** A Redis hash. Fields keep their insertion order, as in a small hash of Redis. */
 export class Hash {
   readonly type = 'hash'
   /** The total length of all fields and values. */
   dataBytes = 0
-  readonly #values = new Map<string, ByteString>()
+  readonly #values = new ElementMap<ByteString>()
 
   get size(): number {
     return this.#values.size
   }
 
   get memoryBytes(): number {
-    return 240 + 100 * this.size + this.dataBytes
+    return 280 + 100 * this.size + this.dataBytes
   }
 
   get(field: ByteString): ByteString | undefined {
-    return this.#values.get(mapKeyOf(field))
+    return this.#values.get(field)
   }
 
   entries(): [ByteString, ByteString][] {
-    const entries: [ByteString, ByteString][] = []
-    for (const [key, value] of this.#values)
-      entries.push([key[0] === INDEX_PREFIX ? key.slice(1) : key, value])
-    return entries
+    return this.#values.entries()
   }
 
   /** Sets a field, or deletes it if `value` is undefined. Returns the previous value. */
   set(field: ByteString, value: ByteString | undefined): ByteString | undefined {
-    const key = mapKeyOf(field)
-    const previous = this.#values.get(key)
+    const previous = this.#values.get(field)
     if (previous !== undefined) this.dataBytes -= field.length + previous.length
-    if (value === undefined) this.#values.delete(key)
+    if (value === undefined) this.#values.delete(field)
     else {
-      this.#values.set(key, value)
+      this.#values.set(field, value)
       this.dataBytes += field.length + value.length
     }
     return previous
@@ -90,14 +84,14 @@ export class SortedSet implements ScoredMembers {
   dataBytes = 0
   readonly #members: ByteString[] = []
   readonly #scores: number[] = []
-  readonly #scoreByMember = new Map<string, number>()
+  readonly #scoreByMember = new ElementMap<number>()
 
   get size(): number {
     return this.#members.length
   }
 
   get memoryBytes(): number {
-    return 600 + 120 * this.size + this.dataBytes
+    return 640 + 120 * this.size + this.dataBytes
   }
 
   get members(): readonly ByteString[] {
@@ -109,7 +103,7 @@ export class SortedSet implements ScoredMembers {
   }
 
   scoreOf(member: ByteString): number | undefined {
-    return this.#scoreByMember.get(mapKeyOf(member))
+    return this.#scoreByMember.get(member)
   }
 
   rankOf(member: ByteString): number | undefined {
@@ -134,11 +128,11 @@ export class SortedSet implements ScoredMembers {
     const members = spliceArray(this.#members, start, deleteCount, added.members)
     const scores = spliceArray(this.#scores, start, deleteCount, added.scores)
     for (const member of members) {
-      this.#scoreByMember.delete(mapKeyOf(member))
+      this.#scoreByMember.delete(member)
       this.dataBytes -= member.length
     }
     added.members.forEach((member, index) => {
-      this.#scoreByMember.set(mapKeyOf(member), added.scores[index]!)
+      this.#scoreByMember.set(member, added.scores[index]!)
       this.dataBytes += member.length
     })
     return { members, scores }
@@ -160,10 +154,4 @@ function spliceArray<Item>(
   // In V8, `splice` keeps the capacity, but an assignment to `length` trims it.
   if (deleteCount > items.length) array.length = length
   return removed
-}
-
-/** Prevents hash flooding: V8 hashes a string that is an array index without its random seed. */
-function mapKeyOf(text: ByteString): string {
-  const first = text.charCodeAt(0)
-  return text.length <= 10 && first >= 0x30 && first <= 0x39 ? INDEX_PREFIX + text : text
 }
