@@ -2,6 +2,7 @@ import type { Principal, ScopeRule } from '../../../security/model/access-contro
 import type { Owner } from '../../../security/model/owner.ts'
 import type { Permission, PermissionCheck } from '../../../security/model/permissions.ts'
 import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
+import { textOf } from '../reply.ts'
 
 const RESOURCE_TYPES: readonly string[] = ['key', 'channel', 'cluster']
 const PROBE: Permission = { operation: 'read', type: 'key', name: '' }
@@ -15,7 +16,7 @@ export function callerOf({ name, scope }: Principal, clientHost: string): Owner 
 }
 
 /**
- * Returns a check of the caller's current permissions. Names are text, not `ByteString`. An API key's scope is
+ * Returns a check of the caller's current permissions. A name is a `ByteString` in UTF-8. An API key's scope is
  * checked here, because `denialOf` ignores it if authorization is disabled.
  */
 export function accessCheck(caller: Owner, { denialOf }: Pick<ServiceContext, 'denialOf'>): PermissionCheck {
@@ -23,8 +24,11 @@ export function accessCheck(caller: Owner, { denialOf }: Pick<ServiceContext, 'd
   const user = { name: userName, clientHost }
   return (operation, type, name) => {
     const permission = { operation, type, name }
-    if (scope !== undefined && !scope.some((rule) => grants(rule, permission))) return false
-    return denialOf(user, permission, toList) === null
+    if (scope !== undefined) {
+      const [text] = decode(permission)
+      if (!scope.some((rule) => grants(rule, text))) return false
+    }
+    return denialOf(user, permission, decode) === null
   }
 }
 
@@ -34,7 +38,7 @@ export function accessCheck(caller: Owner, { denialOf }: Pick<ServiceContext, 'd
  * the result to skip a check.
  */
 export function aclState({ denialOf }: Pick<ServiceContext, 'denialOf'>): 'disabled' | 'current' | 'stale' {
-  const denial = denialOf(UNKNOWN_OWNER, PROBE, toList)
+  const denial = denialOf(UNKNOWN_OWNER, PROBE, decode)
   if (denial === null) return 'disabled'
   return denial.startsWith('the owner') ? 'current' : 'stale'
 }
@@ -44,6 +48,6 @@ function grants(rule: ScopeRule, { operation, type, name }: Permission): boolean
   return rule.pattern === 'prefixed' ? name.startsWith(rule.name) : rule.name === name || rule.name === '*'
 }
 
-function toList(permission: Permission): readonly Permission[] {
-  return [permission]
+function decode({ operation, type, name }: Permission): [Permission] {
+  return [{ operation, type, name: textOf(name) }]
 }

@@ -22,7 +22,6 @@ import type { Watches } from './watches.ts'
 export const REQUEST_WORK_MAX = 10_000
 const ACL_CHECK_WORK = 1
 const SCOPE_RULES_PER_WORK = 32
-const NON_ASCII = /[\x80-\xff]/
 
 /** The parts of a state machine that requests use. */
 export interface KeyspaceState {
@@ -93,8 +92,7 @@ export class RequestRunner implements ScriptContext {
 
   denial(operation: Operation, type: ResourceType, name: ByteString): string | undefined {
     this.spend(this.#checkWork)
-    const text = NON_ASCII.test(name) ? Buffer.from(name, 'latin1').toString() : name
-    if (this.#isAllowed(operation, type, type === 'cluster' ? CLUSTER_RESOURCE_NAME : text)) return undefined
+    if (this.#isAllowed(operation, type, type === 'cluster' ? CLUSTER_RESOURCE_NAME : name)) return undefined
     const resource = type === 'cluster' ? 'the cluster' : `${type} ${name.slice(0, 128)}`
     return `this user does not have the '${operation}' permission on ${resource}`
   }
