@@ -102,6 +102,7 @@ describe('failover', () => {
     const { cluster, client } = setUp()
     const sha = (await cluster.until(client.send('SCRIPT LOAD', 'return 7'))).slice(-40)
     cluster.failOver()
+    await cluster.until(cluster.machine.scripting.load())
     expect(await cluster.until(client.exec(`EVALSHA ${sha} 0`))).toBe('*1 :7')
     await cluster.until(client.send('SCRIPT FLUSH'))
     cluster.failOver()
