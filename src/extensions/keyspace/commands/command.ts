@@ -1,7 +1,7 @@
 import type { ByteString, ErrorReply, Reply } from '../reply.ts'
 import type { KeyStore } from '../store/key-store.ts'
 
-/** What a command may use. One context covers one request: a command, a transaction or a script. */
+/** The environment of a command. One context covers one request: a command, a transaction or a script. */
 export interface CommandContext {
   /** The caller begins, commits and rolls back the store's transaction. */
   readonly store: KeyStore
@@ -60,7 +60,7 @@ export class CommandError {
   }
 }
 
-/** How a command uses its keys. A command that returns data from a key that it changes needs both permissions. */
+/** The key usage of a command. A command that returns data from a key that it changes needs both permissions. */
 export type Usage = Pick<Command, 'keys' | 'isWrite' | 'checkOtherAccess'>
 
 /** Describes the keys of a command. A range covers one argument unless it specifies `last`. */

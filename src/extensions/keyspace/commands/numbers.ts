@@ -28,7 +28,7 @@ function narrow(value: bigint): Integer | undefined {
 }
 
 /** A finite floating-point literal of C, with the value `sign * digits * base ** exponent`. */
-export interface FloatLiteral {
+interface FloatLiteral {
   readonly sign: 1 | -1
   /** An integer literal of JavaScript. */
   readonly digits: string

@@ -8,7 +8,7 @@ import { parseDouble } from './numbers.ts'
 export type RangeKind = 'byrank' | 'byscore' | 'bylex'
 export type Direction = 'ascending' | 'descending'
 /** Finds the ranks that a range covers in a sorted set. `start` is at most `end`. */
-export type Range = (set: SortedSet) => readonly [start: number, end: number]
+type Range = (set: SortedSet) => readonly [start: number, end: number]
 /** Returns the number of members below one end of a range. */
 type Bound = (set: SortedSet) => number
 
