@@ -55,6 +55,19 @@ await broker.close()
 if (result !== 49) throw new Error('unexpected job result: ' + result)
 `
 
+const LUA_SCRIPT = `
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { Broker } from 'millrace'
+const broker = await Broker.start({ settings: { 'resp.listener': '127.0.0.1:0' } })
+const socket = connect(Number(broker.redisAddress.split(':')[1]), '127.0.0.1')
+socket.write('EVAL "return 6 * 7" 0\\r\\n')
+const reply = String(await once(socket, 'data')).trim()
+socket.destroy()
+await broker.close()
+if (reply !== ':42') throw new Error('unexpected script result: ' + reply)
+`
+
 const versions = process.argv.length > 2 ? process.argv.slice(2) : VERSIONS
 const workDirectory = await mkdtemp(join(tmpdir(), 'millrace-pack-'))
 let failures = 0
@@ -98,6 +111,8 @@ async function check(version: string, tarball: string, directory: string): Promi
   if (remaining.trim() !== '0') throw new Error(`unexpected HTTP client result: ${JSON.stringify(remaining)}`)
   await writeFile(join(app, 'sdk.js'), SDK_SCRIPT)
   await run('node', ['sdk.js'], options)
+  await writeFile(join(app, 'lua.js'), LUA_SCRIPT)
+  await run('node', ['lua.js'], options)
   await run('node', ['--no-addons', '--input-type=module', '--eval', "import 'millrace/client'"], options)
   return `${nodeVersion.trim()} ${served}; embedded broker up in ${startMs.trim()} ms`
 }

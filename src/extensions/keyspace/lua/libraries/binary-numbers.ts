@@ -12,6 +12,7 @@ export function encodeNumber(value: number, kind: NumberKind, size: number): Byt
   return scratch.toString('latin1', 8 - size)
 }
 
+/** The inverse of `encodeNumber`. */
 export function decodeNumber(bytes: ByteString, kind: NumberKind): number {
   scratch.write(bytes.padStart(8, '\0'), 'latin1')
   if (kind === 'float') return bytes.length === 4 ? scratch.readFloatBE(4) : scratch.readDoubleBE()
