@@ -25,6 +25,7 @@ import { delayedSuite } from './suites/delayed-records.ts'
 import { groupsSuite } from './suites/groups.ts'
 import { limitSuite } from './suites/hardware-ceiling.ts'
 import { jobsSuite } from './suites/jobs.ts'
+import { keyspaceSuite } from './suites/keyspace.ts'
 import { latencySuite } from './suites/latency.ts'
 import { locksSuite } from './suites/locks.ts'
 import { middlewareSuite } from './suites/middleware.ts'
@@ -65,6 +66,7 @@ const SUITES: readonly Suite[] = [
   servicesSuite,
   rateLimitsSuite,
   countersSuite,
+  keyspaceSuite,
   locksSuite,
   middlewareSuite,
   quotasSuite,

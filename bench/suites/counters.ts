@@ -5,6 +5,7 @@ import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'
 import type { CountsOutcome, CountsTask } from '../load/counter-increments-main.ts'
+import { redisBenchmark } from '../load/redis-benchmark.ts'
 import { WireLoad } from '../load/wire-load.ts'
 import type { ProduceTask } from '../load/wire-load-task-types.ts'
 import type { Row, Section } from '../report/result.ts'
@@ -178,16 +179,11 @@ async function benchmarkIncr(
   commands: number,
   samples: Samples,
 ): Promise<void> {
-  const load = ['-c', String(CONNECTIONS), '-n', String(commands), '-P', String(pipelined)]
+  const load = { connections: CONNECTIONS, pipelined, commands }
   const command = subject === 'ours' ? 'COUNTER.INCR' : 'INCR'
-  const args = ['-p', String(port), ...load, '--csv', command, 'counter:hits']
-  const { stdout } = await run('redis-benchmark', args, { timeoutMs: TIMEOUT_MS })
-  // Columns: name, commands per second, then mean, min, p50, p95, p99 and max latency in ms.
-  const line = /INCR counter:hits",(.*)$/m.exec(stdout)
-  if (line === null) throw new Error(`unexpected redis-benchmark output: ${stdout}`)
-  const figures = line[1]!.split(',').map((text) => Number(text.slice(1, -1)))
-  samples.add(subject, `INCR ${pipelined}`, figures[0]!)
-  samples.add(subject, `INCR ${pipelined}, p99`, figures[5]!)
+  const { perSecond, p99Ms } = await redisBenchmark(port, load, [command, 'counter:hits'])
+  samples.add(subject, `INCR ${pipelined}`, perSecond)
+  samples.add(subject, `INCR ${pipelined}, p99`, p99Ms)
 }
 
 /** Measures the time from a restart with a million counters until they can be read. */

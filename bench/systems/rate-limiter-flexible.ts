@@ -31,12 +31,12 @@ export async function hasRedis(): Promise<boolean> {
 export async function startRedis(
   dataDirectory: string,
   fsync: 'everysec' | 'always' | 'off' = 'everysec',
-): Promise<Pick<Peer, 'port' | 'stop'>> {
+): Promise<Pick<Peer, 'port' | 'pid' | 'stop'>> {
   await mkdir(dataDirectory, { recursive: true })
   const [port = 0] = await freePorts(1)
   const address = ['--port', String(port), '--bind', '127.0.0.1', '--dir', dataDirectory]
   const durable = ['--save', '', ...(fsync === 'off' ? [] : ['--appendonly', 'yes', '--appendfsync', fsync])]
   const ready = { pattern: /Ready to accept connections/, withinMs: START_MS }
   const { child } = await startChild('redis-server', [...address, ...durable], ready)
-  return { port, stop: () => child.kill('SIGKILL') }
+  return { port, pid: child.process.pid!, stop: () => child.kill('SIGKILL') }
 }
