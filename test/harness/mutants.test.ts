@@ -1,7 +1,9 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
+import { REDIS_MUTANTS } from '../fuzz/redis/mutants.ts'
 import { MUTANT_HINTS as SESSION_HINTS, MUTANTS as SESSION_MUTANTS } from '../fuzz/sessions/mutants.ts'
 import { OWNER_MUTANTS } from '../integration/authorization/owner-permissions-mutants.ts'
+import { FAILOVER_MUTANTS } from '../process/chaos/keyspace/mutants.ts'
 import { CHAOS_MUTANTS } from '../process/chaos/mutants.ts'
 import { NEXT_RELEASE, UNGATED_MUTANTS } from '../process/crash/rolling/simulated-next-release.ts'
 import { LEAKING, SMALL_CACHE } from '../process/crash/soak/soak-runner.ts'
@@ -23,6 +25,7 @@ const MUTANTS_BY_LIST: Readonly<Record<string, readonly Mutant[]>> = {
   effects: EFFECT_MUTANTS,
   owners: OWNER_MUTANTS,
   raft: [...CORE_MUTANTS, ...ELECTION_MUTANTS, ...HEARTBEAT_MUTANTS, ...DISK_MUTANTS],
+  redis: [...REDIS_MUTANTS, ...FAILOVER_MUTANTS],
   rolling: UNGATED_MUTANTS.map(({ name, edits }) => ({ name, edits: [...NEXT_RELEASE.edits, ...edits] })),
   sessions: SESSION_MUTANTS,
   soak: [{ name: LEAKING.name, edits: [SMALL_CACHE, ...LEAKING.edits] }],

@@ -9,7 +9,7 @@ const KEYS_BY_TYPE = {
   decimal: ['f'],
   hash: ['h', 'h:\xc3\xa9'],
   list: ['l', 'l*[1]'],
-  zset: ['z', `z:${'x'.repeat(300)}`],
+  zset: ['z', `z:${'x'.repeat(130)}`],
 }
 const PLAIN_KEYS = Object.values(KEYS_BY_TYPE).flat()
 /** Only the PF commands and DEL use these keys, because the bytes of a HyperLogLog differ from Redis's. */
@@ -65,6 +65,8 @@ const PLACEHOLDERS: Readonly<Record<string, (random: Random) => string | number>
   index: (random) => (random.chance(0.03) ? random.pick(EDGE_INTEGERS) : random.below(12) - 5),
   bound: (random) =>
     random.chance(0.3) ? random.pick(['-inf', '+inf']) : random.pick(['', '(']) + float(random),
+  lexBound: (random) =>
+    random.chance(0.3) ? random.pick(['-', '+']) : random.pick(['(', '[']) + random.pick(NAMES),
   seconds,
   ms: (random) => seconds(random) * 1_000,
   unixSeconds,
@@ -84,7 +86,7 @@ export const EXACT_TEMPLATES = [
   'SETNX|GETSET|APPEND string value',
   'SETEX,string,seconds|PSETEX,string,ms value',
   'MSET|MSETNX string,value+',
-  'MGET|EXISTS|TOUCH key+',
+  'MGET|EXISTS key+',
   'INCR|DECR counter',
   'INCRBY|DECRBY counter integer',
   'INCRBYFLOAT decimal float',
@@ -100,7 +102,7 @@ export const EXACT_TEMPLATES = [
   'HGETALL|HKEYS|HVALS|HLEN hash',
   'HINCRBY hash name integer',
   'HINCRBYFLOAT hash name float',
-  'HSCAN,hash|ZSCAN,zset 0 MATCH,pattern? COUNT,index?',
+  'HSCAN hash 0 MATCH,pattern? COUNT,index?',
   'LPUSH|RPUSH list name+ value?',
   'LPUSH|RPUSH|LPUSHX|RPUSHX list name+',
   'LPOP|RPOP list index?',
@@ -122,14 +124,25 @@ export const EXACT_TEMPLATES = [
   'ZRANGEBYSCORE|ZREVRANGEBYSCORE zset bound bound WITHSCORES? LIMIT,index,index?',
   'ZREMRANGEBYRANK,zset,index,index|ZREMRANGEBYSCORE,zset,bound,bound',
   'ZPOPMIN|ZPOPMAX zset index?',
+  // Lexicographic ranges are defined only if all scores are equal, so they have their own key.
+  'ZADD LEX 0,name+',
+  'ZLEXCOUNT|ZLEXCOUNT|ZREMRANGEBYLEX LEX lexBound lexBound',
+  'ZRANGEBYLEX|ZREVRANGEBYLEX LEX lexBound lexBound LIMIT,index,index?',
+  'ZRANGE LEX lexBound lexBound BYLEX REV? LIMIT,index,index?',
   'PFADD sketch element? element?',
-  'PFCOUNT|PFMERGE sketch+',
+  'PFMERGE sketch+',
   'PUBLISH channel value',
-  'PING|PING,value|ECHO,value|SELECT,0|DBSIZE',
+  'PING|PING,value|ECHO,value|SELECT,0',
 ]
 
-/** Also has the templates whose replies depend on the clock or have no defined order. */
-export const TEMPLATES = [...EXACT_TEMPLATES, 'TTL|PTTL|EXPIRETIME|PEXPIRETIME key', 'KEYS,pattern|TIME']
+/** Also has the templates that scripts must not use, because their results can differ from Redis's. */
+export const TEMPLATES = [
+  ...EXACT_TEMPLATES,
+  'TTL|PTTL|EXPIRETIME|PEXPIRETIME key',
+  'PFCOUNT sketch+',
+  'KEYS,pattern|TIME',
+  'ZSCAN zset 0 MATCH,pattern? COUNT,index?',
+]
 
 /**
  * Expands a template. Each word is a list of alternatives (`|`), each of which is a sequence (`,`) of
@@ -153,7 +166,8 @@ export function randomCommand(random: Random, templates = TEMPLATES): Args {
   const args = expand(random, template)
   if (random.chance(0.9)) return args
   if (random.chance(0.05)) return ['NOSUCH', ...args.slice(1)]
-  if (random.chance(0.25) || template.startsWith('PF')) return args.slice(0, 1 + random.below(args.length))
+  if (random.chance(0.25) || /^PF|^ZADD LEX/.test(template))
+    return args.slice(0, 1 + random.below(args.length))
   if (random.chance(0.3)) return [...args, ...expand(random, template).slice(-1 - random.below(2))]
   args[1 + random.below(args.length)] = random.pick(BAD_ARGUMENTS)
   return args

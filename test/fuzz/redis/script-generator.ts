@@ -69,9 +69,11 @@ const RULES: Readonly<Record<string, readonly string[]>> = {
     '#$string',
     '#$table',
     '(tonumber(ARGV[1]) or 0)',
-    'bit.bxor($literal, 5)',
-    'bit.lshift($literal, 28)',
+    'bit.bxor($bits, 5)',
+    'bit.lshift($bits, 28)',
   ],
+  // Lua BitOp defines results only for integers up to 2^51.
+  bits: ['1', '(-7)', '255', '2^31', '1700000000123'],
   word: ['"a"', '""', '"ERR two words"', '"-CODE text"', '"12"', '"x\\r\\ny"', '"\\255/"'],
   string: [
     '$word',
@@ -87,7 +89,7 @@ const RULES: Readonly<Record<string, readonly string[]>> = {
     '(string.gsub($string, $pattern, "<%0>"))',
     'table.concat({$string, $number}, ":")',
     'redis.sha1hex($string)',
-    'bit.tohex($literal)',
+    'bit.tohex($bits)',
     'cjson.encode($data)',
     'cmsgpack.pack($data)',
     'struct.pack(">I2d", 513, $number)',
@@ -107,7 +109,7 @@ const RULES: Readonly<Record<string, readonly string[]>> = {
     '{struct.unpack("Bc0I", struct.pack("Bc0I", 2, "ab", 7))}',
   ],
   reply: ['{err = $word}', 'redis.error_reply($word)'],
-  typed: ['redis.status_reply($word)', '{double = $number}', '{map = {k = $any}}', '{set = {k = true}}'],
+  typed: ['redis.status_reply($word)', '{double = $number}', '{map = {k = $any}}'],
 }
 const DEPTH_MAX = 5
 

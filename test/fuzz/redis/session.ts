@@ -122,16 +122,14 @@ export class Session {
     const [reply] = await client.run([['PEXPIRE', key, '1']])
     this.#comparison.count('expired keys', Number(reply!.text))
     await sleep(4)
-    // DBSIZE counts an expired key until a command or the background sweep removes it.
-    await client.run([
-      expand(this.#random, 'EXISTS|GET|TYPE|PTTL|PERSIST|DEL|LLEN|HGETALL|ZCARD').concat(key),
-    ])
   }
 
   async #compareState(client: ConnectionPair): Promise<void> {
     const filter = expand(this.#random, 'MATCH,pattern? TYPE,STRING|TYPE,ZSET? COUNT,1|COUNT,1000?')
     const [ours, theirs] = await Promise.all([scan(client.millrace, filter), scan(client.redis, filter)])
     if (ours !== theirs) throw new Difference(['SCAN', ...filter], ours, theirs)
+    // DBSIZE counts expired keys until they are deleted, which a full scan does.
+    await Promise.all([scan(client.millrace, []), scan(client.redis, [])])
     const [keys] = await client.run([['KEYS', '*'], ['DBSIZE']])
     await client.run(
       keys!.items

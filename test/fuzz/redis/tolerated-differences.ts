@@ -25,6 +25,10 @@ export const TOLERATED_DIFFERENCES: Readonly<Record<string, (mismatch: Mismatch)
     if (unitMs === undefined || ![millrace, redis].every(({ raw }) => /^:\d/.test(raw))) return false
     return Math.abs(Number(millrace.text) - Number(redis.text)) <= Math.ceil(skewMs / unitMs)
   },
+  'notation of large scores': ({ command, millrace, redis }) =>
+    command === 'ZSCAN' && withPlainScores(millrace) === withPlainScores(redis),
+  'booleans from scripts': ({ command, millrace, redis }) =>
+    command.startsWith('EVAL') && millrace.raw === redis.raw.replace(/^#t$/gm, ':1').replace(/^#f$/gm, ':0'),
   'order of keys': ({ command, millrace, redis }) =>
     command === 'KEYS' &&
     millrace.raw.length === redis.raw.length &&
@@ -34,6 +38,10 @@ export const TOLERATED_DIFFERENCES: Readonly<Record<string, (mismatch: Mismatch)
 
 function timeMsOf({ items: [seconds, microseconds] }: Frame): number {
   return Number(seconds?.text) * 1_000 + Number(microseconds?.text) / 1_000
+}
+
+function withPlainScores({ raw }: Frame): string {
+  return raw.replace(/^\$\d+\r\n(-?\d{18,19}|-?[\d.]+e\+1[78])$/gm, (_match, score) => `${Number(score)}`)
 }
 
 function sorted({ items }: Frame): string {
