@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { counterService } from '../../src/extensions/counters/service.ts'
+import { keyspaceService } from '../../src/extensions/keyspace/service.ts'
 import { lockService } from '../../src/extensions/locks/service.ts'
 import { rateLimiterService } from '../../src/extensions/rate-limiter/service.ts'
 import { MemoryBroker } from '../support/brokers/memory-broker.ts'
@@ -11,12 +12,18 @@ import { run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
 
 const redisCli = findRedisCli()
+const guide = readFileSync(join(packageRoot, 'docs/guides/redis-clients.md'), 'utf8')
 
 describe.skipIf(redisCli.missing)(redisCli.title, () => {
   let broker: MemoryBroker
   beforeAll(async () => {
     const settings = { 'http.listener': '127.0.0.1:0', 'resp.listener': '127.0.0.1:0' }
-    const services = [counterService.clone(), rateLimiterService.clone(), lockService.clone()]
+    const services = [
+      counterService.clone(),
+      rateLimiterService.clone(),
+      lockService.clone(),
+      keyspaceService.clone(),
+    ]
     broker = await MemoryBroker.start(settings, { services })
   })
   afterAll(() => broker.stop())
@@ -34,20 +41,26 @@ describe.skipIf(redisCli.missing)(redisCli.title, () => {
   })
 
   it('prints the output shown in docs/guides/redis-clients.md', async () => {
-    const text = readFileSync(join(packageRoot, 'docs/guides/redis-clients.md'), 'utf8')
-    const examples = [...text.matchAll(/^```console\n(.*?)^```/gms)].flatMap(([, lines]) =>
+    const examples = [...guide.matchAll(/^```console\n(.*?)^```/gms)].flatMap(([, lines]) =>
       lines!.split('$ ').slice(1),
     )
-    expect(examples.length).toBe(19)
+    expect(examples.length).toBe(22)
     for (const example of examples) {
       const [command, ...lines] = example.trim().split('\n')
-      const [program, ...words] = command!.split(' ')
+      const [program, ...words] = command!.match(/"[^"]*"|\S+/g)!.map((word) => word.replaceAll('"', ''))
       const output =
         program === 'redis-cli'
           ? await runRedisCli(['--no-raw', ...words.slice(2)])
           : (await runCli(broker.port, `${words.join(' ')} --http ${broker.httpUrl}`)).notes.join('\n')
       expect(output).toBe(lines.join('\n'))
     }
+  })
+
+  it('runs the library example of docs/guides/redis-clients.md', async () => {
+    const [, code] = /^```js file=limit-and-lock.mjs\n(.*?)^```/ms.exec(guide)!
+    const input = code!.replace('6380', String(broker.broker.resp!.port))
+    const { stdout } = await run(process.execPath, ['--input-type=module'], { input, directory: packageRoot })
+    expect(stdout).toBe('holding the lock, with 9 requests left\n')
   })
 
   it('shows help for supported commands', async () => {
