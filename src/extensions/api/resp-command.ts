@@ -99,6 +99,8 @@ export const RESP_OK: RespLine = { sign: '+', line: 'OK' }
 export interface RespPeer {
   readonly protocol: 2 | 3
   readonly login: Caller & {
+    /** True if `authorize` allows everything and audits nothing. */
+    readonly isUnrestricted: boolean
     /** Returns a NOPERM error if the user is missing a permission. */
     authorize(permissions: () => Iterable<Permission>): RespLine | null
     /** Checks a permission without an audit record. Always false after the credentials are revoked. */

@@ -68,9 +68,13 @@ export class RespLogin implements Caller {
    * Returns a NOPERM error if the user is missing a required permission, or null if the command is allowed.
    */
   authorize(requiredPermissions: () => Iterable<Permission>): RespLine | null {
-    if (this.#isAllowed === ALLOW_ALL_CHECK) return null
+    if (this.isUnrestricted) return null
     const missing = findMissingPermission(this.#isAllowed, requiredPermissions())
     return missing === null ? null : respError(`NOPERM ${permissionDeniedMessage(this, missing)}`)
+  }
+
+  get isUnrestricted(): boolean {
+    return this.#isAllowed === ALLOW_ALL_CHECK
   }
 
   isVisible(...permission: Parameters<PermissionCheck>): boolean {

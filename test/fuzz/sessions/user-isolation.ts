@@ -2,13 +2,13 @@ import type { Identity } from '../../integration/authorization/endpoints/access-
 import type { EndpointFixture } from '../../integration/authorization/endpoints/endpoint-fixture.ts'
 import { invariant } from '../target.ts'
 
-const MEMORY_BYTES = 22 * 1024 * 1024
+const MEMORY_BYTES = 25 * 1024 * 1024
 const BATCHES_MAX = 1_000
 const BATCH = Array.from({ length: 100 }, (_, index) => ({ name: `${index}`.padEnd(200, 'x') }))
 
 /**
- * Checks isolation between two users of the counter service. Neither may exhaust its memory or read the
- * other's data.
+ * Checks isolation between two users of the counters and the keyspace. Neither may exhaust the memory or read
+ * the other's data.
  */
 export async function attackSharedState(fixture: EndpointFixture): Promise<void> {
   const [attacker, victim] = (await fixture.addUsers(['attacker', 'victim'])) as [Identity, Identity]
@@ -16,7 +16,7 @@ export async function attackSharedState(fixture: EndpointFixture): Promise<void>
     if (acl.isDeny && acl.principal === 'User:*') await fixture.removeAcl(acl)
   await fixture.addAcls(
     [attacker, victim].flatMap(({ user }) =>
-      ['write counter shared*', 'all topic *'].map((permission) => ({
+      ['write counter shared*', 'write key shared*', 'all topic *'].map((permission) => ({
         principal: `User:${user}`,
         permission,
       })),
@@ -44,4 +44,13 @@ export async function attackSharedState(fixture: EndpointFixture): Promise<void>
   for (let name = 0; name < BATCH.length; name++)
     await send(attacker, `POST /v1/counters/shared-${index}-${name}`, BATCH.slice(0, 10))
   invariant(!(await isFull(victim, index + 1)), 'one user exhausted the counter memory of another')
+
+  const set = async (identity: Identity, key: string): Promise<string> =>
+    (await fixture.done(fixture.clients.redis(identity, `SET shared-${key} ${'x'.repeat(30_000)}`))).text
+  for (let count = 0; !(await set(attacker, `${count}`)).startsWith('-OOM'); count++)
+    invariant(count < BATCHES_MAX, 'the keyspace must have a memory limit')
+  invariant(
+    (await set(victim, 'victim')).startsWith('+OK'),
+    'one user exhausted the keyspace memory of another',
+  )
 }

@@ -37,6 +37,7 @@ async function probesOf(ports: Ports): Promise<Readonly<Record<string, Probe>>> 
     'http produce': http('POST', `/v1/topics/${USER}/records`, { value: 'v' }),
     'http consume': http('GET', `/v1/topics/${USER}/records?limit=1`),
     'redis counter': () => redis(`COUNTER.INCR ${USER}:c`),
+    'redis key': () => redis(`INCR ${USER}:k`),
     'grpc limit check': () => checkByGrpc(session, USER),
   }
 }

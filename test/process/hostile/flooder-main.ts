@@ -77,6 +77,9 @@ const LOADS: Readonly<Record<string, (load: string) => void>> = {
   'http produce': http('POST', `/v1/topics/${user}/records`, { value: 'x'.repeat(100_000) }, 2),
   'http consume': http('GET', `/v1/topics/${user}/records`, undefined, 1),
   'redis counters': redis(`COUNTER.INCR ${user}:c`, '\n'),
+  'redis keys': redis(`INCR ${user}:k`, '\n'),
+  'redis endless scripts': redis('EVAL "while true do end" 0', '\n'),
+  'http key scans': http('GET', '/v1/keyspace/keys'),
   'redis pings': redis('PING', '\n'),
   'grpc limit checks': grpc,
 }

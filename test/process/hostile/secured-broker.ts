@@ -27,7 +27,7 @@ export interface SecuredBroker {
   stop(): Promise<void>
 }
 
-const RESOURCE_TYPES = ['topic', 'limit', 'counter', 'lock', 'schedule', 'queue', 'webhook']
+const RESOURCE_TYPES = ['topic', 'limit', 'counter', 'lock', 'schedule', 'queue', 'webhook', 'key']
 
 /** The Authorization header of a user whose password is its name. */
 export function basic(user: string): string {

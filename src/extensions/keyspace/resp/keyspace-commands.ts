@@ -46,17 +46,18 @@ export function keyspaceCommands(port: KeyspacePort, table: readonly Command<nev
   ]
 }
 
-function leaderCommand({ name, arity, syntax, keys }: Command<never>, sessionOf: SessionOf): RespCommand {
+function leaderCommand(command: Command<never>, sessionOf: SessionOf): RespCommand {
+  const { name, arity, syntax, keys } = command
   return {
     name: name.toUpperCase(),
     arity,
     usage: syntax,
     summary: 'Works as in Redis, on the replicated keyspace',
     keyPositions: [keys[0]?.first ?? 0, keys.at(-1)?.last ?? 0, keys[0]?.step ?? 0],
-    // The leader checks the ACLs.
+    // The session and the leader check the ACLs.
     requires: 'nothing',
     acceptsLargeInput: true,
-    handle: (call, peer) => sessionOf(peer).run(name, call),
+    handle: (call, peer) => sessionOf(peer).run(command, call),
   }
 }
 

@@ -61,8 +61,12 @@ export class KeyspaceSession implements RespSession {
     return this.subscriber.count > 0
   }
 
-  run(name: string, call: RespCall): undefined {
-    this.#identified().command(argsOf(name, call), this.#peer.replyLater())
+  run(command: Command<never>, call: RespCall): RespLine | undefined {
+    const args = argsOf(command.name, call)
+    const denial = this.#checkAccess(command, args)
+    if (denial !== null) return denial
+    this.#identified().command(args, this.#peer.replyLater())
+    return undefined
   }
 
   multi(): RespLine {
@@ -149,8 +153,9 @@ export class KeyspaceSession implements RespSession {
     return null
   }
 
-  /** Redis reports a denial when the command is queued. The leader checks the ACLs again for EXEC. */
+  /** The leader checks the ACLs too. This check writes the audit log, and fails MULTI early as in Redis. */
   #checkAccess(command: Command<never>, args: Args): RespLine | null {
+    if (this.#peer.login.isUnrestricted) return null
     let error: RespLine | null = null
     checkAccess(command, args, {
       denial: (operation, type, name) => {

@@ -154,6 +154,12 @@ export class EndpointFixture {
     return JSON.parse(text.slice(4)) as Body
   }
 
+  /** Sends a Redis command as the super user, and throws if it fails. */
+  async adminRedis(command: string): Promise<void> {
+    const { outcome, text } = await this.done(this.clients.redis(ADMIN, command))
+    if (outcome !== 'succeeded') throw new Error(`${command} failed: ${text}`)
+  }
+
   async createTopics(
     names: readonly string[],
     configs: Readonly<Record<string, string>> = {},

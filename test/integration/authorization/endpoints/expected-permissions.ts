@@ -28,6 +28,8 @@ export interface Expectation {
   readonly deniesAsNotFound?: boolean
   /** The response is a list that contains `text` if and only if the client has either permission. */
   readonly lists?: { readonly text: string; readonly permission: Permission; readonly or?: Permission }
+  /** The request changes the fixture under every name. */
+  readonly changesAll?: boolean
   /** The start of an error that an allowed request may return. */
   readonly error?: string
   /**
@@ -50,6 +52,8 @@ function on(fixture: FixtureKind, ...rows: readonly Row[]): Expectation[] {
 }
 
 const listOf = (type: string): Options => ({ lists: { text: '"$"', permission: `describe ${type} $` } })
+const KEY_LIST = { lists: { text: '\n$\r', permission: 'read key $' } }
+const MOVE_NEEDS = 'read key $, write key $, write key second'
 const PUBLIC = { isPublic: true }
 const TOKEN = { body: { token: '%token' } }
 const OF_RUN = { ...TOKEN, alternative: 'write schedule $' }
@@ -98,9 +102,44 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['AUTH bystander password', '', { ...PUBLIC, endsSession: true }],
     ['QUIT', '', { ...PUBLIC, endsSession: true }],
     ['RESET', '', { endsSession: true }],
-    ['MULTI', '', { error: '-ERR', endsSession: true }],
+    ['MULTI', '', { endsSession: true }],
     ['EXEC', '', { error: '-ERR' }],
     ['DISCARD', '', { error: '-ERR' }],
+    ['UNWATCH', ''],
+    ['TIME', ''],
+    ['CONFIG GET save', ''],
+    ['SCRIPT EXISTS 0', ''],
+    ['EVALSHA 0 0', '', { error: '-NOSCRIPT' }],
+    ['EVALSHA_RO 0 0', '', { error: '-NOSCRIPT' }],
+    ['PUBLISH $ text', 'write channel $'],
+    ['PUBSUB NUMSUB $', 'read channel $'],
+    ['SUBSCRIBE $', 'read channel $', { endsSession: true }],
+    ['PSUBSCRIBE $', 'read channel $', { endsSession: true }],
+    ['UNSUBSCRIBE', ''],
+    ['PUNSUBSCRIBE', ''],
+  ),
+  // `key-commands.ts` has the other commands with one key.
+  ...on(
+    'key',
+    ['GET /v1/keyspace', 'describe cluster'],
+    ['GET /v1/keyspace/keys', '', { lists: { text: '"$"', permission: 'read key $' } }],
+    ['GET /v1/keyspace/key?name=$', 'read key $'],
+    ['DELETE /v1/keyspace/key?name=$', 'write key $'],
+    ['SCAN 0 COUNT 1000', '', KEY_LIST],
+    ['KEYS *', '', KEY_LIST],
+    ['DBSIZE', ''],
+    ['FLUSHDB', 'alter cluster', { changesAll: true }],
+    ['FLUSHALL', 'alter cluster', { changesAll: true }],
+    ['WATCH $', 'read key $', { endsSession: true }],
+    ['MGET second $', 'read key second, read key $'],
+    ['SET $ 1', 'write key $'],
+    ['RENAME $ second', MOVE_NEEDS],
+    ['RENAMENX $ second', MOVE_NEEDS],
+    ['LMOVE $ second LEFT LEFT', MOVE_NEEDS, { error: '-WRONGTYPE' }],
+    ['RPOPLPUSH $ second', MOVE_NEEDS, { error: '-WRONGTYPE' }],
+    ['PFMERGE second $', 'read key second, write key second, read key $', { error: '-WRONGTYPE' }],
+    [`EVAL "return redis.pcall('DEL', ARGV[1])" 0 $`, 'write key $'],
+    [`EVAL_RO "return redis.pcall('GET', KEYS[1])" 1 $`, 'read key $'],
   ),
   ...on(
     'user',

@@ -10,6 +10,7 @@ import { loadEndpoints } from '../../../../src/state-machine/service/define-serv
 import type { Acl, Identity, Permission } from './access-model.ts'
 import { EndpointFixture } from './endpoint-fixture.ts'
 import { EXPECTATIONS, type Expectation } from './expected-permissions.ts'
+import { KEY_COMMANDS } from './key-commands.ts'
 import { expectedOutcome, Prober, protocolOf, routeOf, type Subject } from './prober.ts'
 import { FIXTURES, type FixtureKind, NAMES } from './resource-fixtures.ts'
 
@@ -168,8 +169,13 @@ test('every HTTP route has an expectation', () => {
 
 test('every Redis command and gRPC method has an expectation', async () => {
   const namesOf = (protocol: string) => new Set(requestsOf(protocol).map((request) => request.split(' ')[0]))
-  const { text } = await fixture.done(fixture.clients.redis(trials[1]!.identity, 'UNKNOWN'))
-  expect(namesOf('redis')).toEqual(new Set(text.trim().split('supported commands: ')[1]!.split(', ')))
+  const { text } = await fixture.done(fixture.clients.redis(trials[1]!.identity, 'COMMAND LIST'))
+  const keyCommands = Object.values(KEY_COMMANDS)
+    .flat()
+    .map((call) => call.split(' ')[0])
+  expect(new Set([...namesOf('redis'), ...keyCommands])).toEqual(
+    new Set(text.toUpperCase().match(/^[A-Z].*/gm)),
+  )
   expect(namesOf('grpc')).toEqual(
     new Set((await loadEndpoints(BUILT_IN_SERVICES, 'methods')).map(({ path }) => path)),
   )

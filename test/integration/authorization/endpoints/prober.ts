@@ -119,7 +119,7 @@ export class Prober {
     else if (outcome !== 'succeeded' || expectation.needs.length === 0)
       check(!text.includes(PRIVATE), 'returned stored data')
     if (outcome === 'succeeded' && expectation.needs.length > 0 && !request.startsWith('GET '))
-      this.invalidate(fixture, name)
+      for (const changed of expectation.changesAll ? NAMES : [name]) this.invalidate(fixture, changed)
     return response
   }
 

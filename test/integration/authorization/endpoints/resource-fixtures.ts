@@ -91,6 +91,13 @@ export const FIXTURES = {
       return { token }
     },
   },
+  key: {
+    views: ['/v1/keyspace/key?name=$', '/v1/keyspace/keys'],
+    async restore(fixture, name) {
+      await fixture.adminRedis(`SET ${name} ${PRIVATE}`)
+      return {}
+    },
+  },
   transaction: {
     views: ['/v1/transactions/$'],
     async restore(fixture, name) {

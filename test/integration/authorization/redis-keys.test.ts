@@ -1,0 +1,83 @@
+import type { Redis } from 'ioredis'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { keyspaceService } from '../../../src/extensions/keyspace/service.ts'
+import { AdminApi } from '../../support/fixtures/admin-api.ts'
+import { KEY_COMMANDS } from './endpoints/key-commands.ts'
+
+const WAIT = { timeout: 10_000 }
+const RUN_ARGUMENTS = 'return redis.call(unpack(ARGV))'
+/** Each key is named after the operations that alice has on it. */
+const KEYS = ['none', 'read', 'write', 'read write']
+const WAYS: Record<string, (redis: Redis, name: string, args: string[]) => Promise<unknown>> = {
+  directly: (redis, name, args) => redis.call(name, args),
+  'in a transaction': (redis, name, args) => redis.multi().call(name, args).exec(),
+  'in a script': (redis, name, args) => redis.eval(RUN_ARGUMENTS, 0, name, ...args),
+}
+
+let api: AdminApi
+beforeAll(async () => {
+  const settings = { 'resp.listener': '127.0.0.1:0' }
+  api = await AdminApi.start({ brokerCount: 2, isSecured: true, services: [keyspaceService], settings })
+  const rules = KEYS.slice(1).flatMap((name) =>
+    name.split(' ').map((operation) => ({ principal: 'User:alice', operation, type: 'key', name })),
+  )
+  await api.call('POST', '/v1/access/rules', { rules })
+  for (const redis of connectToEach('alice')) await expect.poll(() => redis.set('write', 1), WAIT).toBe('OK')
+}, 30_000)
+afterAll(() => api.stop())
+
+/** One of the brokers leads the keyspace, and the other forwards commands to it. */
+function connectToEach(as: Parameters<AdminApi['redis']>[0]): Redis[] {
+  return api.brokers.map((broker) => api.redis(as, broker))
+}
+
+it.each(Object.entries(WAYS))('checks the key of every command that is sent %s', async (_, send) => {
+  const check = async (redis: Redis, call: string, key: string, isAllowed: boolean) => {
+    const [name, ...args] = call.split(' ').map((word) => (word === '$' ? key : word))
+    const result = String(await send(redis, name!, args).catch((error) => error.previousErrors ?? error))
+    expect.soft(!result.includes('permission'), `${call} with ${key}: ${result}`).toBe(isAllowed)
+  }
+  for (const redis of connectToEach('alice'))
+    for (const [needs, calls] of Object.entries(KEY_COMMANDS))
+      await Promise.all(
+        calls.flatMap((call) => KEYS.map((key) => check(redis, call, key, key.includes(needs)))),
+      )
+})
+
+it('limits a script to the scope of an API key, until the key is revoked', async () => {
+  const scope = [{ operation: 'write', type: 'key', name: 'scoped' }]
+  const { body } = await api.call<{ id: string; key: string }>('POST', '/v1/api-keys', {
+    owner: 'admin',
+    scope,
+  })
+  const headers = { authorization: `Bearer ${body.key}` }
+  await expect
+    .poll(async () => (await fetch(`${api.brokers[1]!.httpUrl}/v1/me`, { headers })).ok, WAIT)
+    .toBe(true)
+  const clients = connectToEach({ token: body.key })
+  for (const redis of clients) {
+    expect(await redis.eval(RUN_ARGUMENTS, 0, 'SET', 'scoped', 1)).toBe('OK')
+    for (const call of ['GET scoped', 'SET other 1', 'FLUSHALL', 'PUBLISH news 1'])
+      await expect(redis.eval(RUN_ARGUMENTS, 0, ...call.split(' '))).rejects.toThrow('permission')
+  }
+  await api.call('DELETE', `/v1/api-keys/${body.id}`)
+  for (const redis of clients)
+    await expect
+      .poll(() => redis.eval('return 1', 0).catch(String), WAIT)
+      .toEqual(expect.stringContaining('NOAUTH'))
+})
+
+it('audits a denied command and FLUSHALL', async () => {
+  await expect(api.redis('bob').get('audited')).rejects.toThrow('NOPERM')
+  await api.redis().flushall()
+  const events = async () => (await api.call('GET', '/v1/audit?limit=1000')).body['events']
+  const event = (fields: object) => expect.objectContaining({ listener: 'RESP', ...fields })
+  await expect
+    .poll(events, WAIT)
+    .toEqual(
+      expect.arrayContaining([
+        event({ user: 'bob', allowed: false }),
+        event({ user: 'admin', allowed: true, operation: 'alter' }),
+      ]),
+    )
+})
