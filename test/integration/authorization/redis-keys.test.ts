@@ -1,5 +1,5 @@
 import type { Redis } from 'ioredis'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { keyspaceService } from '../../../src/extensions/keyspace/service.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 import { KEY_COMMANDS } from './endpoints/key-commands.ts'
@@ -22,7 +22,7 @@ beforeAll(async () => {
     name.split(' ').map((operation) => ({ principal: 'User:alice', operation, type: 'key', name })),
   )
   await api.call('POST', '/v1/access/rules', { rules })
-  for (const redis of connectToEach('alice')) await expect.poll(() => redis.set('write', 1), WAIT).toBe('OK')
+  for (const redis of connectToEach('alice')) await vi.waitFor(() => redis.set('write', 1), WAIT)
 }, 30_000)
 afterAll(() => api.stop())
 
@@ -70,7 +70,7 @@ it('limits a script to the scope of an API key, until the key is revoked', async
 it('audits a denied command and FLUSHALL', async () => {
   await expect(api.redis('bob').get('audited')).rejects.toThrow('NOPERM')
   await api.redis().flushall()
-  const events = async () => (await api.call('GET', '/v1/audit?limit=1000')).body['events']
+  const events = async () => (await api.call('GET', '/v1/audit-events')).body['events']
   const event = (fields: object) => expect.objectContaining({ listener: 'RESP', ...fields })
   await expect
     .poll(events, WAIT)

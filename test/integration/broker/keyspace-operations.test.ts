@@ -81,7 +81,7 @@ it.each([MONTH_MS, -MONTH_MS])('expires keys by their TTL after a clock step of 
 
 it('rejects writes when the memory is full, evicts nothing, and recovers after a deletion', async () => {
   const { redis } = await start({ 'service.memory.bytes': `${2 ** 20}` })
-  const value = 'v'.repeat(10_000)
+  const value = 'v'.repeat(50_000)
   const replies = await Promise.all(
     Array.from({ length: 30 }, (_, index) => redis.set(`k${index}`, value, 'EX', 600).catch(String)),
   )
@@ -99,7 +99,7 @@ it('reports keys, commands, subscriptions and rollbacks as metrics', async () =>
     .set('expiring', 1, 'EX', 600)
     .set('expired', 1, 'PX', 1)
     .set('k'.repeat(5_000), 1)
-    .set('large', 'v'.repeat(500_000))
+    .set('large', 'v'.repeat(2 ** 20))
     .eval('while true do end', 0)
     .exec()
   await redis.subscribe('a', 'b', 'c')

@@ -156,7 +156,7 @@ export class EndpointFixture {
 
   /** Sends a Redis command as the super user, and throws if it fails. */
   async adminRedis(command: string): Promise<void> {
-    const { outcome, text } = await this.done(this.clients.redis(ADMIN, command))
+    const { outcome, text } = await this.done(this.clients.redis(ADMIN_IDENTITY, command))
     if (outcome !== 'succeeded') throw new Error(`${command} failed: ${text}`)
   }
 
