@@ -12,6 +12,9 @@ import {
 } from '../../security/model/permissions.ts'
 import type { ClientSlot } from '../admission/client-slot.ts'
 
+/** The form of an API key or a JWT. */
+const TOKEN_PATTERN = /^(?:mr_[\w-]{43}|ey[\w-]+\.[\w-]+\.[\w-]+)$/
+
 /**
  * The reply to a Redis command from an unauthenticated client. It uses Redis's wording, because clients match
  * the prefix or even the whole text.
@@ -90,8 +93,9 @@ export class RespLogin implements Caller {
     if (authenticator === null) return AUTH_DISABLED
     this.isInProgress = true
     try {
+      // HELLO requires a user name, so a client that has only a token sends `default`.
       const login =
-        name === null
+        name === null || (name === 'default' && TOKEN_PATTERN.test(secret))
           ? authenticator.verifyToken(secret, this.clientHost)
           : authenticator.verifyPassword(name, secret, this.clientHost)
       const principal = (await this.#slot.unlessClosed(login)) ?? null

@@ -71,12 +71,12 @@ it('audits a denied command and FLUSHALL', async () => {
   await expect(api.redis('bob').get('audited')).rejects.toThrow('NOPERM')
   await api.redis().flushall()
   const events = async () => (await api.call('GET', '/v1/audit-events')).body['events']
-  const event = (fields: object) => expect.objectContaining({ listener: 'RESP', ...fields })
+  const event = (fields: object) => expect.objectContaining({ event: 'access', ...fields })
   await expect
     .poll(events, WAIT)
     .toEqual(
       expect.arrayContaining([
-        event({ user: 'bob', allowed: false }),
+        event({ user: 'bob', name: 'audited', allowed: false }),
         event({ user: 'admin', allowed: true, operation: 'alter' }),
       ]),
     )

@@ -49,7 +49,6 @@ it.each([
   ['an endless loop that catches errors', 'while true do pcall(function() while true do end end) end'],
   ['endless writes', `for i = 1, math.huge do redis.pcall('SET', 'attack:' .. i, i) end`],
   ['pattern backtracking', `return ('a'):rep(200):find(('a*'):rep(20) .. 'b')`],
-  ['a string of 1 GB', `return ('x'):rep(1e9)`],
   ['a doubling string', `local s = 'x' while true do s = s .. s end`],
   ['an exponential reply', 'local t = {} for i = 1, 60 do t = {t, t} end return t'],
 ])('stops %s and undoes its writes, while another client goes on', async (_, source) => {
@@ -62,6 +61,13 @@ it.each([
   const startMs = cpuMsOf(broker.pid)
   await attack()
   expect(cpuMsOf(broker.pid) - startMs).toBeLessThan(SCRIPT_CPU_MS_MAX)
+})
+
+it('rejects a string of 1 GB, and undoes the writes of its script', async () => {
+  await expect(attacker.eval(`redis.call('SET', 'attack', 1) return ('x'):rep(1e9)`, 0)).rejects.toThrow(
+    LIMIT_ERROR,
+  )
+  expect(await bystander.exists('attack')).toBe(0)
 })
 
 it.each([

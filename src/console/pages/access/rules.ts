@@ -35,6 +35,8 @@ export const OPERATIONS: Readonly<Record<ResourceType, readonly AccessCheck['ope
   queue: COMMON,
   webhook: COMMON,
   lock: ['write', 'describe'],
+  key: ['read', 'write'],
+  channel: ['read', 'write'],
   'delegation-token': ['describe'],
   user: ['create-tokens', 'describe-tokens'],
 }

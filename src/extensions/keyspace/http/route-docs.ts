@@ -7,7 +7,7 @@ export const KEYSPACE_ROUTE_DOCS = {
     summary: 'Get the size of the keyspace',
     description: 'Returns the number of Redis keys and the memory that they use.',
     example: {
-      response: { keys: 1_200, expiring_keys: 1_150, memory_bytes: 81_600, memory_limit_bytes: 82_208_358 },
+      response: { keys: 1_200, expiring_keys: 1_150, memory_bytes: 81_600, memory_limit_bytes: 73_987_522 },
     },
   },
   listRedisKeys: {

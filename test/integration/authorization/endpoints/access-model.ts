@@ -60,6 +60,8 @@ const TYPES: Readonly<Record<string, number>> = {
   webhook: 104,
   lock: 105,
   queue: 106,
+  key: 107,
+  channel: 108,
 }
 
 function ruleOf({ principal, permission, isDeny = false, host = '*' }: Acl): AclEntry {
