@@ -40,6 +40,7 @@ async function start(limits: { readonly pendingCommandsMax?: number } = {}) {
   const permissions = new Set([
     'ann read key *',
     'ann write key k',
+    'ann write key n',
     'ann read channel *',
     'ann write channel *',
     'bob read channel a*',
