@@ -1,7 +1,7 @@
 import type { Frame } from '../../support/clients/resp-socket.ts'
 
 /** Two replies to one command that are not byte for byte equal. */
-export interface Mismatch {
+interface Mismatch {
   /** In upper case. */
   readonly command: string
   readonly millrace: Frame
