@@ -46,7 +46,7 @@ export async function attackSharedState(fixture: EndpointFixture): Promise<void>
   invariant(!(await isFull(victim, index + 1)), 'one user exhausted the counter memory of another')
 
   const set = async (identity: Identity, key: string): Promise<string> =>
-    (await fixture.done(fixture.clients.redis(identity, `SET shared-${key} ${'x'.repeat(30_000)}`))).text
+    (await fixture.done(fixture.clients.redis(identity, `SET shared-${key} ${'x'.repeat(4_000)}`))).text
   for (let count = 0; !(await set(attacker, `${count}`)).startsWith('-OOM'); count++)
     invariant(count < BATCHES_MAX, 'the keyspace must have a memory limit')
   invariant(

@@ -1,5 +1,4 @@
-import { isUtf8 } from 'node:buffer'
-import type { ByteString } from '../reply.ts'
+import { type ByteString, textOf } from '../reply.ts'
 
 const ESCAPE = /\\x([0-9a-fA-F]{2})/g
 const ESCAPED_IN_TEXT = /\\(?=x[0-9a-fA-F]{2})|[^\t\n -~\x80-\xff]/g
@@ -10,9 +9,10 @@ const ESCAPED_IN_BINARY = /[^ -[\]-~]/g
  * escaped only if it would be read as an escape, so JSON values stay valid.
  */
 export function escapeBytes(bytes: ByteString): string {
-  const pattern = isUtf8(Buffer.from(bytes, 'latin1')) ? ESCAPED_IN_TEXT : ESCAPED_IN_BINARY
+  const isUtf8 = Buffer.from(textOf(bytes)).toString('latin1') === bytes
+  const pattern = isUtf8 ? ESCAPED_IN_TEXT : ESCAPED_IN_BINARY
   const escaped = bytes.replace(pattern, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`)
-  return Buffer.from(escaped, 'latin1').toString()
+  return textOf(escaped)
 }
 
 /** The inverse of `escapeBytes`. Every text is valid. */

@@ -1,4 +1,4 @@
-import assert from 'node:assert/strict'
+import { assert } from '../../../base/assert.ts'
 import { replyUnwrapper } from '../../../state-machine/service/crud-routes.ts'
 import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
 import { defineProblems, failWith, PERMISSION_DENIED } from '../../api/http-problem.ts'
@@ -50,7 +50,7 @@ export class KeyBrowser {
   async size() {
     if (await this.#port.isUnused()) return { keys: 0, expiring_keys: 0, memory_bytes: 0 }
     const reply = unwrap(await this.#port.query(MACHINE_KEY, { kind: 'size' }))
-    assert(reply.kind === 'size')
+    assert(reply.kind === 'size', 'unexpected keyspace reply')
     return {
       keys: reply.keyCount,
       expiring_keys: reply.expiringCount,
@@ -114,7 +114,7 @@ export class KeyBrowser {
     if (aborted.aborted) failWith(keyspaceProblem('bad-request', 'the client disconnected'))
     const caller = callerOf(principal, clientHost)
     const reply = unwrap(await this.#port.submit(MACHINE_KEY, { kind: 'call', caller, commands }))
-    assert(reply.kind === 'call')
+    assert(reply.kind === 'call', 'unexpected keyspace reply')
     const [first] = reply.replies
     if (isErrorReply(first))
       failWith(

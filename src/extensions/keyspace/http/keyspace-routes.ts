@@ -1,7 +1,7 @@
 import { bindRoutes, defineRoute, type QueryOf } from '../../api/define-route.ts'
 import { failWith } from '../../api/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../api/http-route.ts'
-import type { ByteString } from '../reply.ts'
+import { type ByteString, textOf } from '../reply.ts'
 import type { KeyspacePort } from '../state/keyspace-command.ts'
 import { escapeBytes, unescapeBytes } from './escaped-text.ts'
 import { KeyBrowser, keyspaceProblem } from './key-browser.ts'
@@ -69,7 +69,7 @@ function keyAccess(operation: 'read' | 'write') {
     requires: 'authentication',
     query: KEY_QUERY,
     extraPermissions({ query }: KeyRequest) {
-      const name = Buffer.from(unescapeBytes(query.name ?? ''), 'latin1').toString()
+      const name = textOf(unescapeBytes(query.name ?? ''))
       return [{ operation, type: 'key', name }] as const
     },
   } as const
