@@ -1,6 +1,6 @@
 import { once } from 'node:events'
+import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
-import fastifyRateLimit from '@fastify/rate-limit'
 import express from 'express'
 import { rateLimit } from 'express-rate-limit'
 import fastify from 'fastify'
@@ -8,6 +8,9 @@ import { type RedisReply, RedisStore, type SendCommandFn } from 'rate-limit-redi
 import { RateLimiterRedis, RateLimiterRes } from 'rate-limiter-flexible'
 import { expect } from 'vitest'
 import type { Clients } from './deployments.ts'
+
+/** Loaded without its types, which would change Fastify's route types for the whole project. */
+const fastifyRateLimit = createRequire(import.meta.url)('@fastify/rate-limit')
 
 /** Allows `limit` requests in each window. */
 export interface Rule {
