@@ -28,6 +28,8 @@ const PARTITIONS = [isolate, blockOutbound, blockInbound, blockOneDirection]
 const EXTRA_FAULTS = [pause, resetConnections]
 const EXTRA_FAULT_PROBABILITY = 0.2
 const CLOCK_STEP_MS_MAX = 3_600_000
+/** Longer than every TTL, so that by the next leader's wall clock all locks have expired. */
+const FOLLOWER_STEP_MS = 10_000
 const RECOVERY_MS_MAX = 60_000
 
 /** Injects faults into the keyspace's leader under `KeyspaceWorkload`. Must run inside `runInNamespace`. */
@@ -58,6 +60,7 @@ export async function runFailovers({ directory, seed, rounds, entry }: FailoverP
     directory,
     random: new Random(seed).next,
   })
+  let aheadMs = 0
   try {
     await untilServed(workload, BROKERS.map(network.hostOf))
     for (let round = 0; round < rounds; round++) {
@@ -65,6 +68,8 @@ export async function runFailovers({ directory, seed, rounds, entry }: FailoverP
       if (random.chance(EXTRA_FAULT_PROBABILITY)) factories.push(random.pick(EXTRA_FAULTS))
       for (const createFault of factories) {
         const leader = await findLeader(cluster)
+        aheadMs += FOLLOWER_STEP_MS
+        for (const id of BROKERS) clocks?.shift(id, aheadMs)
         clocks?.shift(leader, random.below(2 * CLOCK_STEP_MS_MAX) - CLOCK_STEP_MS_MAX)
         workload.readOnlyHost = createFault !== kill && random.chance(0.3) ? network.hostOf(leader) : null
         const fault = createFault(context, leader)

@@ -1,5 +1,6 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { getOrCreate } from '../../../../src/base/collections.ts'
 import {
   findIncrementViolation,
   type IncrementOperation,
@@ -49,7 +50,7 @@ interface Lock {
 }
 
 /**
- * Redis clients on every broker that compete for `SET NX PX` locks and increment one counter. All histories
+ * Redis clients on every broker that compete for `SET NX PX` locks and increment counters. All histories
  * must be linearizable, and no lock may expire early.
  */
 export class KeyspaceWorkload implements ServiceWorkload {
@@ -61,7 +62,7 @@ export class KeyspaceWorkload implements ServiceWorkload {
   readOnlyHost: string | null = null
   readonly #context: Context
   readonly #locks = new Map<string, Lock>()
-  readonly #counter: IncrementOperation[] = []
+  readonly #counters = new Map<string, IncrementOperation[]>()
   readonly #violations = new Violations<string>()
   /** For each host, when its last successful request was sent. */
   readonly #servedMs = new Map<string, number>()
@@ -78,6 +79,7 @@ export class KeyspaceWorkload implements ServiceWorkload {
         ...TTLS_MS.map((ttlMs) => (send: Send) => this.#useLock(send, ttlMs)),
         (send: Send) => this.#increment(send),
         (send: Send) => this.#incrementWithWatch(send),
+        this.#soleWriter(host),
       ]
       for (const step of writers) this.#clients.push(this.#runClient(host, step, true))
       this.#clients.push(this.#runClient(host, (send) => this.#read(send), false))
@@ -92,7 +94,9 @@ export class KeyspaceWorkload implements ServiceWorkload {
   get summary(): string {
     const locks = [...this.#locks.values()].flatMap(({ history }) => history)
     const grants = locks.filter(({ kind, completedMs }) => kind === 'given' && completedMs !== null)
-    const increments = this.#counter.filter(({ kind, value }) => kind === 'increment' && value !== null)
+    const increments = [...this.#counters.values()]
+      .flat()
+      .filter(({ kind, value }) => kind === 'increment' && value !== null)
     return `${this.completed} replies, ${grants.length} lock grants, ${increments.length} increments, ${this.#unknownCount} unknown outcomes`
   }
 
@@ -111,7 +115,7 @@ export class KeyspaceWorkload implements ServiceWorkload {
       this.#violations.report('linearizability', `${key}: ${violation}`)
       await writeFile(join(this.#context.directory, `${key}.json`), JSON.stringify(history))
     }
-    await report(COUNTER, this.#counter, findIncrementViolation(this.#counter))
+    for (const [key, history] of this.#counters) await report(key, history, findIncrementViolation(history))
     for (const [key, { history, ttlMs }] of this.#locks)
       await report(key, history, findLockViolation(history, ttlMs, 'unique'))
     return this.#violations.list()
@@ -188,6 +192,23 @@ export class KeyspaceWorkload implements ServiceWorkload {
     this.#record('increment', await send(['INCR', COUNTER]))
   }
 
+  /**
+   * Returns a client that increments its own counter without pauses, so that every fault interrupts a write.
+   * An unknown outcome could excuse a later duplicate, so the client then moves to a new counter.
+   */
+  #soleWriter(host: string): (send: Send) => Promise<void> {
+    let generation = 0
+    let followsFailure = false
+    return async (send) => {
+      do {
+        const key = `${COUNTER}-${host}-${generation}`
+        const value = this.#record('increment', await send(['INCR', key]), key)
+        if (followsFailure && value !== null) generation++
+        followsFailure = value === null
+      } while (!followsFailure && !this.#isStopped)
+    }
+  }
+
   /** A read-modify-write, which loses an increment if WATCH misses a change. */
   async #incrementWithWatch(send: Send): Promise<void> {
     if ((await send(['UNWATCH'], ['WATCH', COUNTER]))?.reply?.text !== 'OK') return
@@ -198,11 +219,11 @@ export class KeyspaceWorkload implements ServiceWorkload {
     this.#record('increment', { ...outcome, reply: outcome.reply?.items[1] ?? null })
   }
 
-  #record(kind: IncrementOperation['kind'], outcome: Outcome | null): number | null {
+  #record(kind: IncrementOperation['kind'], outcome: Outcome | null, key = COUNTER): number | null {
     if (outcome === null) return null
     const { reply, ...times } = outcome
     const value = reply === null ? null : Number(reply.text ?? 0)
-    this.#counter.push({ kind, value, ...times })
+    getOrCreate(this.#counters, key, () => []).push({ kind, value, ...times })
     return value
   }
 }
