@@ -170,5 +170,6 @@ export function randomCommand(random: Random, templates = TEMPLATES): Args {
     return args.slice(0, 1 + random.below(args.length))
   if (random.chance(0.3)) return [...args, ...expand(random, template).slice(-1 - random.below(2))]
   args[1 + random.below(args.length)] = random.pick(BAD_ARGUMENTS)
+  if (template.includes(' LEX ')) args[1] = 'LEX'
   return args
 }

@@ -11,7 +11,7 @@ import { blockInbound, blockOneDirection, blockOutbound, isolate, kill, pause } 
 import { createNetwork } from '../linux-namespaces.ts'
 import { resetConnections } from '../resource-faults.ts'
 import { eventually } from '../workloads/workload.ts'
-import { KEYSPACE_SETTINGS, KeyspaceWorkload } from './workload.ts'
+import { CLIENT_ROLES, KEYSPACE_SETTINGS, KeyspaceWorkload } from './workload.ts'
 
 interface FailoverPlan {
   readonly directory: string
@@ -71,7 +71,8 @@ export async function runFailovers({ directory, seed, rounds, entry }: FailoverP
         aheadMs += FOLLOWER_STEP_MS
         for (const id of BROKERS) clocks?.shift(id, aheadMs)
         clocks?.shift(leader, random.below(2 * CLOCK_STEP_MS_MAX) - CLOCK_STEP_MS_MAX)
-        workload.readOnlyHost = createFault !== kill && random.chance(0.3) ? network.hostOf(leader) : null
+        const role = CLIENT_ROLES[round % CLIENT_ROLES.length]!
+        workload.restriction = createFault === kill ? null : { host: network.hostOf(leader), role }
         const fault = createFault(context, leader)
         console.log(`${round + 1}: ${fault.name}: ${await inject(fault, workload, context)}`)
       }

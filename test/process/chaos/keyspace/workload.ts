@@ -32,6 +32,9 @@ const IF_HOLDER = `if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end`
 const RENEW = `${IF_HOLDER} return redis.call('PEXPIRE', KEYS[1], ARGV[2])`
 const RELEASE = `${IF_HOLDER} return redis.call('DEL', KEYS[1])`
 
+export const CLIENT_ROLES = ['writer', 'reader', 'mixed'] as const
+type ClientRole = (typeof CLIENT_ROLES)[number]
+
 type Context = Pick<ServiceWorkloadContext, 'bootstrap' | 'directory' | 'random'>
 
 interface Outcome {
@@ -56,10 +59,10 @@ interface Lock {
 export class KeyspaceWorkload implements ServiceWorkload {
   completed = 0
   /**
-   * A broker whose clients only read. A pending write delays all later reads on its broker, which would hide
-   * the stale reads of a deposed leader.
+   * Limits one broker to the clients of one role. A deposed leader stalls at its first pending request, so a
+   * write would hide a stale read, and a read would hide a write that is acknowledged too early.
    */
-  readOnlyHost: string | null = null
+  restriction: { readonly host: string; readonly role: ClientRole } | null = null
   readonly #context: Context
   readonly #locks = new Map<string, Lock>()
   readonly #counters = new Map<string, IncrementOperation[]>()
@@ -75,14 +78,14 @@ export class KeyspaceWorkload implements ServiceWorkload {
     this.#context = context
     for (const address of context.bootstrap.split(',')) {
       const host = address.split(':')[0]!
-      const writers = [
+      const steps = [
         ...TTLS_MS.map((ttlMs) => (send: Send) => this.#useLock(send, ttlMs)),
         (send: Send) => this.#increment(send),
         (send: Send) => this.#incrementWithWatch(send),
-        this.#soleWriter(host),
       ]
-      for (const step of writers) this.#clients.push(this.#runClient(host, step, true))
-      this.#clients.push(this.#runClient(host, (send) => this.#read(send), false))
+      for (const step of steps) this.#clients.push(this.#runClient(host, step, 'mixed'))
+      this.#clients.push(this.#runClient(host, this.#soleWriter(host), 'writer'))
+      this.#clients.push(this.#runClient(host, (send) => this.#read(send), 'reader'))
     }
   }
 
@@ -121,12 +124,12 @@ export class KeyspaceWorkload implements ServiceWorkload {
     return this.#violations.list()
   }
 
-  async #runClient(host: string, step: (send: Send) => Promise<unknown>, isWriter: boolean): Promise<void> {
+  async #runClient(host: string, step: (send: Send) => Promise<unknown>, role: ClientRole): Promise<void> {
     while (!this.#isStopped) {
       const socket = await RespSocket.open(host, RESP_PORT, TIMEOUT_MS).catch(() => null)
       let isOpen = socket !== null
       const send: Send = async (...commands) => {
-        if (!isOpen || (isWriter && host === this.readOnlyHost)) return null
+        if (!isOpen || (this.restriction?.host === host && this.restriction.role !== role)) return null
         const sentMs = monotonicEpochMs()
         const reply = (await socket!.pipeline(commands).catch(() => null))?.at(-1) ?? null
         isOpen = reply !== null
