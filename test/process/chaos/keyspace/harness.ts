@@ -33,13 +33,17 @@ export const harness = defineHarness({
   mutants: ({ runs, seed }) => ({ list: FAILOVER_MUTANTS, detect: (mutant) => detect(mutant, runs, seed) }),
 })
 
-/** Only a finding of the linearizability checkers counts. A crash or a stall does not. */
+/** Only a finding of the linearizability checkers counts. A crash or a stall means a broken mutant. */
 async function detect(mutant: Mutant, runs: number, seed: number): Promise<string | null> {
   const options = ['--entry', await buildMutantBroker(mutant), '--runs', `${runs}`, '--seed', `${seed}`]
   const args = [builtFile('test/harness/main.js'), 'redis-failover', ...options]
-  const { stdout } = await runUnchecked(process.execPath, args, { timeoutMs: (runs + 1) * 60_000 })
+  const { code, stdout, stderr } = await runUnchecked(process.execPath, args, {
+    timeoutMs: (runs + 1) * 60_000,
+  })
   throwIfBroken(stdout)
   const directory = /data and logs in (\S+)/.exec(stdout)?.[1]
   if (directory !== undefined) await rm(directory, { recursive: true, force: true })
-  return /^linearizability: (.*)/m.exec(stdout)?.[1] ?? null
+  const finding = /^linearizability: (.*)/m.exec(stdout)?.[1] ?? null
+  if (finding === null && code !== 0) throw new Error((stdout + stderr).slice(-500))
+  return finding
 }

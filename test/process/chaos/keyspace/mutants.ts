@@ -7,7 +7,7 @@ const REQUESTS = 'src/state-machine/pending-requests.js'
 export const FAILOVER_MUTANTS: readonly Mutant[] = [
   {
     name: 'a write is acknowledged before it is committed',
-    edits: [edit(REQUESTS, 'endOffset === null ||', 'true ||')],
+    edits: [edit(REQUESTS, 'endOffset === null ||', "reply?.kind === 'batch' || endOffset === null ||")],
   },
   {
     name: 'a retried batch runs twice',
