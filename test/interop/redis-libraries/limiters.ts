@@ -10,7 +10,7 @@ import { expect } from 'vitest'
 import type { Clients } from './deployments.ts'
 
 /** Loaded without its types, which would change Fastify's route types for the whole project. */
-const fastifyRateLimit = createRequire(import.meta.url)('@fastify/rate-limit')
+const fastifyLimiter = createRequire(import.meta.url)('@fastify/rate-limit')
 
 /** Allows `limit` requests in each window. */
 export interface Rule {
@@ -71,7 +71,7 @@ async function expressApp(sendCommand: SendCommandFn, { key, limit, windowMs }: 
 
 async function fastifyApp({ ioredis }: Clients, { key, limit, windowMs }: Rule): Promise<Limiter> {
   const app = fastify()
-  await app.register(fastifyRateLimit, { redis: ioredis, nameSpace: key, max: limit, timeWindow: windowMs })
+  await app.register(fastifyLimiter, { redis: ioredis, nameSpace: key, max: limit, timeWindow: windowMs })
   app.get('/', async () => '')
   return {
     async hit() {
