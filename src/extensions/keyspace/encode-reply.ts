@@ -26,5 +26,10 @@ function encodeItems(items: readonly Reply[], isResp3: boolean): ByteString {
 
 /** Prevents reply injection. A character above U+00FF could become a line break when it is written as latin1. */
 function singleLine(text: string): ByteString {
-  return text.replace(/[\r\n\u0100-\uffff]/g, ' ')
+  if (!/[\r\n\u0100-\uffff]/.test(text)) return text
+  // A script can return a million line breaks, for which `replace` would take 100 ms.
+  const bytes = Buffer.from(text, 'latin1')
+  for (let index = 0; index < bytes.length; index++)
+    if (bytes[index] === 0x0a || bytes[index] === 0x0d) bytes[index] = 0x20
+  return bytes.toString('latin1')
 }

@@ -155,6 +155,13 @@ it('holds back pipelined commands while their replies are unread', async () => {
   await untilReply(client, 'GET n', '60')
 })
 
+it('does not echo an oversized key in a denial', async () => {
+  const { client } = await start()
+  const { raw } = await client.call('DEL', LARGE)
+  expect(raw.slice(0, 7)).toBe('-NOPERM')
+  expect(raw.length).toBeLessThan(5_000)
+})
+
 describe('pub/sub', () => {
   it('restricts a RESP2 connection while it has subscriptions', async () => {
     const { client, open } = await start()
@@ -228,6 +235,28 @@ describe('pub/sub', () => {
     expect(String(await send(client, `SUBSCRIBE ${names(5, 97)}`))).toContain('too many subscriptions')
     expect(await send(await open(), 'PUBLISH 4:999 x')).toEqual(['1'])
   })
+
+  it("spares a user's subscribers if another user's messages overflow", async () => {
+    const { client, open } = await start()
+    const [bob, flooded] = [await open('bob'), await open()]
+    await send(bob, 'SUBSCRIBE a1')
+    const patterns = Array.from({ length: 9 }, (_, index) => `f${'*'.repeat(index)}`)
+    await send(flooded, `PSUBSCRIBE ${patterns.join(' ')}`, patterns.length)
+    await send(client, `MULTI; PUBLISH f ${LARGE.slice(400_000)}; PUBLISH a1 ${LARGE}; EXEC`)
+    expect((await bob.read(1))[0]!.items[2]!.text).toHaveLength(LARGE.length)
+    await expect(flooded.read(1)).rejects.toThrow('closed')
+  })
+
+  it.each([`*[${'z'.repeat(1_000)}]`, `*${'?'.repeat(50)}`, '*'.repeat(1_000)])(
+    'rejects slow patterns before they make PUBLISH exceed the work limit (%#)',
+    async (pattern) => {
+      const { client, open } = await start()
+      const commands = Array.from({ length: 256 }, (_, index) => ['PSUBSCRIBE', pattern + index])
+      const replies = await (await open()).pipeline(commands)
+      expect(await send(client, `PUBLISH ${'a'.repeat(200)} x`)).toEqual(['0'])
+      expect(replies.at(-1)!.text).toMatch(/^OOM/)
+    },
+  )
 
   it('disconnects a subscriber that does not read', async () => {
     const { client, openUnread, lines } = await start()

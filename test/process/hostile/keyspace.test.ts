@@ -63,6 +63,13 @@ it.each([
   expect(cpuMsOf(broker.pid) - startMs).toBeLessThan(SCRIPT_CPU_MS_MAX)
 })
 
+it.runIf(IS_LINUX)('limits the time to encode status replies that consist of line breaks', async () => {
+  const attack = () => attacker.eval('local s = {ok = ARGV[1]} return {s, s, s}', 0, '\n'.repeat(1e6))
+  const startMs = cpuMsOf(broker.pid)
+  await expect(attack().then(() => {})).rejects.toThrow(LIMIT_ERROR)
+  expect(cpuMsOf(broker.pid) - startMs).toBeLessThan(SCRIPT_CPU_MS_MAX)
+})
+
 it('rejects a string of 1 GB, and undoes the writes of its script', async () => {
   await expect(attacker.eval(`redis.call('SET', 'attack', 1) return ('x'):rep(1e9)`, 0)).rejects.toThrow(
     LIMIT_ERROR,

@@ -5,6 +5,8 @@ import { findCommand } from './command-table.ts'
 
 const WORK_PER_ITEM = 1 / 8
 const WORK_PER_BYTE = 1 / 1024
+/** A status or error is searched for line breaks. */
+const WORK_PER_LINE_BYTE = 1 / 256
 
 /**
  * Checks the arity and the ACLs of a command, and runs it. A command that returns an error has changed nothing.
@@ -61,6 +63,8 @@ function workOf(value: Reply): number {
     for (const item of value) work += workOf(item)
     return work
   }
+  if ('status' in value) return WORK_PER_ITEM + value.status.length * WORK_PER_LINE_BYTE
+  if ('error' in value) return WORK_PER_ITEM + value.error.length * WORK_PER_LINE_BYTE
   if ('map' in value) return workOf(value.map)
   return 'pairs' in value ? workOf(value.pairs) : WORK_PER_ITEM
 }

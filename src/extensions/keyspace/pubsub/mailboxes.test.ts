@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { Mailboxes } from './mailboxes.ts'
-import type { Poll } from './messages.ts'
+import type { Poll, PollResult } from './messages.ts'
 
 function setUp() {
   const mailboxes = new Mailboxes()
@@ -60,4 +60,18 @@ it('reports a flooded channel, and keeps the messages of a quiet one', () => {
     overflowed: ['ca'],
     deliveries: expect.arrayContaining([['cb', 'b', message]]),
   })
+})
+
+it('drops the busiest channels first, even if a flood is spread over many', () => {
+  const { poll, publish } = setUp()
+  const channels = Array.from({ length: 400 }, (_, index) => `flood${index}`)
+  poll(2, { mayWait: false, counts: channels.map((channel) => [`c${channel}`, 1]) })
+  for (const channel of channels) {
+    for (let count = 0; count < 16; count++) publish(channel, 'x'.repeat(800))
+    if (channel.endsWith('99')) publish('b', 'y'.repeat(2_000))
+  }
+  const { deliveries, overflowed } = poll(3).replies![0]!.reply as PollResult
+  expect(overflowed).not.toContain('cb')
+  expect(deliveries.filter(([selector]) => selector === 'cb')).toHaveLength(4)
+  expect(deliveries.flat().join('').length).toBeLessThan(4 * 1024 * 1024)
 })

@@ -1,4 +1,4 @@
-import { sumBy } from '../../../base/collections.ts'
+import { addTo, sumBy } from '../../../base/collections.ts'
 import { NO_CHANGE, replyWith, type ServiceDecision } from '../../../state-machine/service/service-machine.ts'
 import type { RequestReply } from '../../../state-machine/state-machine.ts'
 import { matchesGlob } from '../commands/glob.ts'
@@ -12,12 +12,11 @@ import {
   type Selector,
 } from './messages.ts'
 
-/** A broker that has not polled for this long loses its mailbox. */
+/** A hub that has not polled for this long loses its mailbox. */
 const EXPIRY_MS = 5_000
 const MAILBOX_BYTES_MAX = 4 * 1024 * 1024
-/** Only quiet selectors may use the last part of a mailbox, so a flood on one channel spares the others. */
-const RESERVED_BYTES = 1024 * 1024
-const QUIET_BYTES_MAX = 16 * 1024
+/** A full mailbox frees this much at once, which amortizes the search for the busiest selectors. */
+const FREED_BYTES_MIN = 512 * 1024
 const DELIVERY_OVERHEAD_BYTES = 128
 /** Limits the number of pushes that one poll can cause. */
 const BYTES_PER_RECEIVER = 4
@@ -35,7 +34,7 @@ export interface Publication {
   }[]
 }
 
-/** The leader's part of pub/sub: the subscriptions and undelivered messages of each broker. Nothing is logged. */
+/** The leader's part of pub/sub: the subscriptions and undelivered messages of each hub. Nothing is logged. */
 export class Mailboxes {
   readonly #mailboxes = new Map<string, Mailbox>()
 
@@ -137,15 +136,23 @@ class Mailbox {
 
   add(delivery: Delivery, receiverCount: number): void {
     const [selector] = delivery
+    if (this.#overflowed.has(selector)) return
     const bytes =
       sumBy(delivery, ({ length }) => length) + DELIVERY_OVERHEAD_BYTES + receiverCount * BYTES_PER_RECEIVER
-    const selectorBytes = (this.#selectorBytes.get(selector) ?? 0) + bytes
-    const bytesMax = MAILBOX_BYTES_MAX - (selectorBytes > QUIET_BYTES_MAX ? RESERVED_BYTES : 0)
-    if (this.#bytes + bytes > bytesMax) this.#overflowed.add(selector)
-    if (this.#overflowed.has(selector)) return
     this.#bytes += bytes
-    this.#selectorBytes.set(selector, selectorBytes)
+    addTo(this.#selectorBytes, selector, bytes)
     this.#deliveries.push(delivery)
+    if (this.#bytes > MAILBOX_BYTES_MAX) this.#dropBusiest()
+  }
+
+  #dropBusiest(): void {
+    for (const [selector, bytes] of [...this.#selectorBytes].sort((a, b) => b[1] - a[1])) {
+      this.#overflowed.add(selector)
+      this.#selectorBytes.delete(selector)
+      this.#bytes -= bytes
+      if (this.#bytes <= MAILBOX_BYTES_MAX - FREED_BYTES_MIN) break
+    }
+    this.#deliveries = this.#deliveries.filter(([selector]) => !this.#overflowed.has(selector))
   }
 
   /** If a poll is waiting, empties the mailbox into its reply. */

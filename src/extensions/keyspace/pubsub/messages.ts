@@ -6,10 +6,10 @@ export type SelectorKind = 'c' | 'p'
 
 export type Delivery = readonly [selector: Selector, channel: ByteString, message: ByteString]
 
-/** Takes all messages from a broker's mailbox, and then changes the broker's subscriptions. */
+/** Takes all messages from a hub's mailbox, and then changes the hub's subscriptions. */
 export interface Poll {
   readonly kind: 'pubsub-poll'
-  /** Identifies the broker process. */
+  /** Identifies the hub. */
   readonly sender: string
   /** Increases by one with each poll, so that the leader detects a lost or delayed poll. */
   readonly sequence: number

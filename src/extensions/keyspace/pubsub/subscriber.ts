@@ -2,6 +2,7 @@ import { sumBy } from '../../../base/collections.ts'
 import { type RespLine, type RespPeer, respError } from '../../api/resp-command.ts'
 import { encodeReply } from '../encode-reply.ts'
 import { type ByteString, type Reply, textOf } from '../reply.ts'
+import type { HubPool } from './hub-pool.ts'
 import type { Delivery, Selector, SelectorKind } from './messages.ts'
 import type { Receiver, SubscriptionHub } from './subscription-hub.ts'
 
@@ -11,12 +12,15 @@ const SUBSCRIPTION_OVERHEAD_BYTES = 128
 
 /** The subscriptions of one connection. Its commands must not overlap: see `RespCommand.isExclusive`. */
 export class Subscriber implements Receiver {
-  readonly #hub: SubscriptionHub
+  readonly #hubs: HubPool
   readonly #peer: RespPeer
   readonly #selectors = new Set<Selector>()
+  /** Chosen with the first subscription. The user is charged for all further ones, even after AUTH. */
+  #hub!: SubscriptionHub
+  #user = ''
 
-  constructor(hub: SubscriptionHub, peer: RespPeer) {
-    this.#hub = hub
+  constructor(hubs: HubPool, peer: RespPeer) {
+    this.#hubs = hubs
     this.#peer = peer
   }
 
@@ -34,7 +38,11 @@ export class Subscriber implements Receiver {
     const bytes = sumBy(added, bytesOf)
     const memoryError = this.#peer.reserve(bytes)
     if (memoryError !== null) return memoryError
-    const error = this.#hub.add(this.#peer.login.principal.name, added)
+    if (this.count === 0) {
+      this.#user = this.#peer.login.principal.name
+      this.#hub = this.#hubs.hubOf(this.#user)
+    }
+    const error = this.#hub.add(this.#user, added)
     if (error !== null) {
       this.#peer.release(bytes)
       return respError(error)

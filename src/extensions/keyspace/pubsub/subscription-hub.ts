@@ -13,8 +13,12 @@ const POLL_CHANGES_MAX = 512
 const TOTAL_BYTES_MAX = 16 * 1024 * 1024
 const USER_BYTES_MAX = TOTAL_BYTES_MAX / 4
 const CHANNEL_OVERHEAD_BYTES = 256
-/** A pattern is charged more than its memory, because every PUBLISH must be matched against it. */
-const PATTERN_BYTES = 16 * 1024
+/**
+ * Every PUBLISH of every user is matched against every pattern. A pattern is therefore charged this much for
+ * each `*` and `?`, and for each byte from the first `[` on.
+ */
+const WILDCARD_BYTES = 16 * 1024
+const WILDCARDS = /[*?]|\[.*/gs
 /** Delivery yields to the event loop after this much work. A push costs 1, plus 1 for each 4 KiB. */
 const SLICE_WORK_MAX = 128
 
@@ -39,15 +43,19 @@ interface Waiter {
 }
 
 /**
- * The subscriptions of one broker's clients. While there are any, the hub has one poll in flight to the leader.
+ * The subscriptions of some users on one broker. While there are any, the hub has one poll in flight.
  * Changes and messages share that poll, so each client sees them in the leader's order.
  */
 export class SubscriptionHub {
+  /** The users with subscriptions, including those whose last messages are still being delivered. */
+  readonly users = new Set<string>()
+  /** The memory that the subscriptions are charged. */
+  bytes = 0
   readonly #port: KeyspacePort
+  readonly #totalBytes: () => number
   readonly #entries = new Map<Selector, Entry>()
   readonly #receivers = new Map<Selector, Set<Receiver>>()
   readonly #userBytes = new Map<string, number>()
-  #bytes = 0
   /** The selectors whose count must be sent, oldest first. */
   #changed = new Set<Selector>()
   readonly #waiters = new Set<Waiter>()
@@ -56,7 +64,9 @@ export class SubscriptionHub {
   #isRunning = false
   #isWaiting = false
 
-  constructor(port: KeyspacePort) {
+  /** `totalBytes` returns the sum of `bytes` for all hubs of the broker. */
+  constructor(port: KeyspacePort, totalBytes: () => number) {
+    this.#totalBytes = totalBytes
     this.#port = port
   }
 
@@ -65,9 +75,13 @@ export class SubscriptionHub {
     if (!this.#port.isAtLevel(KEYSPACE_LEVEL))
       return `ERR pub/sub needs millrace.version ${KEYSPACE_LEVEL}: finish the rolling upgrade first`
     const bytes = sumBy(selectors, (selector) => (this.#entries.has(selector) ? 0 : bytesOf(selector)))
-    if (this.#bytes + bytes > TOTAL_BYTES_MAX || (this.#userBytes.get(user) ?? 0) + bytes > USER_BYTES_MAX)
-      return 'OOM too many different channels and patterns are subscribed on this broker: unsubscribe from some'
+    if (
+      this.#totalBytes() + bytes > TOTAL_BYTES_MAX ||
+      (this.#userBytes.get(user) ?? 0) + bytes > USER_BYTES_MAX
+    )
+      return 'OOM too many different channels and patterns are subscribed on this broker: unsubscribe from some, or use fewer wildcards'
     this.#charge(user, bytes)
+    this.users.add(user)
     for (const selector of selectors) {
       getOrCreate(this.#entries, selector, () => ({ user, count: 0 })).count++
       this.#changed.add(selector)
@@ -109,7 +123,7 @@ export class SubscriptionHub {
   }
 
   #charge(user: string, bytes: number): void {
-    this.#bytes += bytes
+    this.bytes += bytes
     addTo(this.#userBytes, user, bytes)
   }
 
@@ -119,6 +133,7 @@ export class SubscriptionHub {
     this.#isRunning = true
     for (let isFirst = true; this.#entries.size + this.#changed.size + this.#waiters.size > 0; ) {
       isFirst = !(await this.#poll(isFirst))
+      for (const user of this.users) if (!this.#userBytes.has(user)) this.users.delete(user)
       if (!isFirst) continue
       await sleep(environment, RETRY_MS)
       this.#changed = new Set(this.#entries.keys())
@@ -185,5 +200,6 @@ export class SubscriptionHub {
 }
 
 function bytesOf(selector: Selector): number {
-  return selector[0] === 'p' ? PATTERN_BYTES : selector.length + CHANNEL_OVERHEAD_BYTES
+  if (selector[0] === 'c') return selector.length + CHANNEL_OVERHEAD_BYTES
+  return WILDCARD_BYTES * (selector.match(WILDCARDS)?.join('').length ?? 1)
 }

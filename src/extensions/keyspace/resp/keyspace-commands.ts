@@ -8,7 +8,7 @@ import {
   respError,
 } from '../../api/resp-command.ts'
 import type { Command } from '../commands/command.ts'
-import { SubscriptionHub } from '../pubsub/subscription-hub.ts'
+import { HubPool } from '../pubsub/hub-pool.ts'
 import { KeyspaceRouter } from '../router/keyspace-router.ts'
 import { KEYSPACE_LEVEL, type KeyspacePort, MACHINE_KEY } from '../state/keyspace-command.ts'
 import { KeyspaceSession, wordsOf } from './keyspace-session.ts'
@@ -21,10 +21,10 @@ type SessionOf = (peer: RespPeer) => KeyspaceSession
 /** Returns the keyspace's commands for the Redis listener. `table` lists those that the leader runs. */
 export function keyspaceCommands(port: KeyspacePort, table: readonly Command<never>[]): RespCommand[] {
   const router = new KeyspaceRouter(port)
-  const hub = new SubscriptionHub(port)
+  const hubs = new HubPool(port)
   const byName = new Map(table.map((command) => [command.name.toUpperCase(), command]))
   const sessionOf: SessionOf = (peer) => {
-    peer.session ??= new KeyspaceSession(peer, router.connect(), hub, byName)
+    peer.session ??= new KeyspaceSession(peer, router.connect(), hubs, byName)
     return peer.session as KeyspaceSession
   }
   return [

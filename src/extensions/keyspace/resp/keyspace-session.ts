@@ -10,16 +10,18 @@ import {
 } from '../../api/resp-command.ts'
 import type { Command } from '../commands/command.ts'
 import { checkAccess } from '../commands/execute.ts'
+import type { HubPool } from '../pubsub/hub-pool.ts'
 import { Subscriber } from '../pubsub/subscriber.ts'
-import type { SubscriptionHub } from '../pubsub/subscription-hub.ts'
-import { textOf } from '../reply.ts'
 import type { RouterConnection } from '../router/router-connection.ts'
+import { aclNameOf } from '../state/caller.ts'
 import type { Args } from '../state/keyspace-command.ts'
 
 const TRANSACTION_BYTES_MAX = 2 * 1024 * 1024
 const TOO_LARGE = respError(
   `ERR transaction too large: the maximum is ${TRANSACTION_BYTES_MAX} bytes; split it`,
 )
+/** The session has no work limit, so it leaves the ACL checks of further arguments to the leader. */
+const CHECKED_ARGUMENTS_MAX = 128
 const QUEUED: RespLine = { sign: '+', line: 'QUEUED' }
 const NEVER_QUEUED = new Set(['MULTI', 'EXEC', 'DISCARD', 'WATCH', 'RESET', 'QUIT'])
 const SUBSCRIBER_COMMANDS = new Set([
@@ -50,8 +52,8 @@ export class KeyspaceSession implements RespSession {
   readonly #commands: LeaderCommands
   #transaction: Transaction | null = null
 
-  constructor(peer: RespPeer, connection: RouterConnection, hub: SubscriptionHub, commands: LeaderCommands) {
-    this.subscriber = new Subscriber(hub, peer)
+  constructor(peer: RespPeer, connection: RouterConnection, hubs: HubPool, commands: LeaderCommands) {
+    this.subscriber = new Subscriber(hubs, peer)
     this.#peer = peer
     this.#connection = connection
     this.#commands = commands
@@ -157,10 +159,10 @@ export class KeyspaceSession implements RespSession {
   #checkAccess(command: Command<never>, args: Args): RespLine | null {
     if (this.#peer.login.isUnrestricted) return null
     let error: RespLine | null = null
-    checkAccess(command, args, {
+    checkAccess(command, args.slice(0, CHECKED_ARGUMENTS_MAX), {
       denial: (operation, type, name) => {
         error = this.#peer.login.authorize(() => [
-          { operation, type, name: type === 'cluster' ? CLUSTER_RESOURCE_NAME : textOf(name) },
+          { operation, type, name: type === 'cluster' ? CLUSTER_RESOURCE_NAME : aclNameOf(name) },
         ])
         return error?.line
       },

@@ -18,6 +18,7 @@ const CONTENTION_MS = 100
 /** The limit on the queued requests of closed connections, which no listener accounts for. */
 const CLOSED_BYTES_MAX = 16 * 1024 * 1024
 const CLOSED = '-ERR the connection is closed: the command was not run\r\n'
+const REVOKED = '-NOAUTH the credentials expired or were revoked: the command was not run\r\n'
 
 /** Receives a RESP-encoded reply. Must not throw. */
 export type Respond = (encoded: ByteString) => void
@@ -26,6 +27,7 @@ export type Respond = (encoded: ByteString) => void
 export interface Identity {
   readonly caller: Owner
   readonly isResp3: boolean
+  readonly isRevoked: (() => boolean) | undefined
   readonly bytes: number
 }
 
@@ -107,6 +109,7 @@ export class FairQueue {
   /** Selects the next batch. Its requests stay queued until `complete`, which must precede the next call. */
   select(): Turn[] {
     if (this.#closedBytes > 0) this.reject(CLOSED, (lane) => lane.isAbandoned)
+    if (this.#lanes.some(isRevoked)) this.reject(REVOKED, isRevoked)
     const lanes = this.#interleaveUsers(this.#lanes.filter((lane) => this.#isReady(lane)))
     const share = Math.max(TURN_REQUESTS_MIN, BATCH_REQUESTS_MAX / lanes.length)
     const turns: Turn[] = []
@@ -141,6 +144,7 @@ export class FairQueue {
       const { lane, pipeline } = turns[index]!
       lane.isListed = false
       lane.isExpensive = (work[index] ?? 0) >= Math.max(EXPENSIVE_TURN_WORK, length * EXPENSIVE_REQUEST_WORK)
+      lane.isAbandoned ||= lane.isExpensive && lane.closedBytes > 0
       if (lane.isExpensive) expensiveWork += work[index]!
       else cheapLane = lane
       this.#lastTurns.set(pipeline.caller.name, ++this.#turnCount)
@@ -207,4 +211,9 @@ export class FairQueue {
       .sort((a, b) => a.rank - b.rank || a.turn - b.turn)
       .map(({ lane }) => lane)
   }
+}
+
+/** A client can hold back its requests for a long time, by reading the earlier replies slowly. */
+function isRevoked(lane: Lane): boolean {
+  return lane.queued[0]!.identity.isRevoked?.() === true
 }

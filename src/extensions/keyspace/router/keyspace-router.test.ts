@@ -150,6 +150,38 @@ describe('fairness', () => {
     expect(await held).toBe(':2')
   })
 
+  it.each(['GET large', 'APPEND large x'])(
+    'throttles a pipeline of %s, which fills whole batches',
+    async (line) => {
+      const { cluster, client, other } = setUp()
+      await other.send('SET large', 'x'.repeat(600_000))
+      let replyCount = 0
+      const replies = Array.from({ length: 12 }, () => other.send(line).then(() => replyCount++))
+      for (let count = 0; count < 20; count++) await client.send('INCR n')
+      expect(replyCount).toBeLessThanOrEqual(4)
+      await cluster.until(Promise.all(replies))
+    },
+  )
+
+  it('discards the requests of a closed connection once they prove expensive', async () => {
+    const { cluster, client } = setUp()
+    const replies = Array.from({ length: 3 }, () => client.send(...ENDLESS))
+    client.connection.close()
+    expect(await cluster.until(replies[2]!)).toMatch(/was not run/)
+  })
+
+  it('does not run held requests after their credential is revoked', async () => {
+    const { cluster, other } = setUp()
+    let isRevoked = false
+    const client = cluster.connect({ name: 'app', scope: null, isRevoked: () => isRevoked })
+    client.connection.setPaused(true)
+    const held = client.send('INCR n')
+    isRevoked = true
+    client.connection.setPaused(false)
+    expect(await held).toMatch(/^-NOAUTH/)
+    expect(await other.send('INCR n')).toBe(':1')
+  })
+
   it('limits the queued requests of closed connections', async () => {
     const { client } = setUp()
     client.connection.setPaused(true)

@@ -28,7 +28,7 @@ export class RouterConnection {
     const caller = callerOf(principal, clientHost)
     const bytes = sumBy(caller.scope ?? [], ({ name }) => name.length + ITEM_BYTES)
     this.#principal = principal
-    this.#identity = { caller, isResp3, bytes }
+    this.#identity = { caller, isResp3, bytes, isRevoked: principal.isRevoked }
   }
 
   command(args: Args, respond: Respond): void {

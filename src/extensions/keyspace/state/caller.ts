@@ -2,7 +2,8 @@ import type { Principal, ScopeRule } from '../../../security/model/access-contro
 import type { Owner } from '../../../security/model/owner.ts'
 import type { Permission, PermissionCheck } from '../../../security/model/permissions.ts'
 import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
-import { textOf } from '../reply.ts'
+import { type ByteString, textOf } from '../reply.ts'
+import { KEY_BYTES_MAX } from '../store/limits.ts'
 
 const RESOURCE_TYPES: readonly string[] = ['key', 'channel', 'cluster']
 const PROBE: Permission = { operation: 'read', type: 'key', name: '' }
@@ -43,11 +44,16 @@ export function aclState({ denialOf }: Pick<ServiceContext, 'denialOf'>): 'disab
   return denial.startsWith('the owner') ? 'current' : 'stale'
 }
 
+/** Returns the text that ACLs match. A name is truncated only if it is too long for any key or channel. */
+export function aclNameOf(name: ByteString): string {
+  return textOf(name.slice(0, KEY_BYTES_MAX + 1))
+}
+
 function grants(rule: ScopeRule, { operation, type, name }: Permission): boolean {
   if (rule.type !== type || (rule.operation !== operation && rule.operation !== 'all')) return false
   return rule.pattern === 'prefixed' ? name.startsWith(rule.name) : rule.name === name || rule.name === '*'
 }
 
 function decode({ operation, type, name }: Permission): [Permission] {
-  return [{ operation, type, name: textOf(name) }]
+  return [{ operation, type, name: aclNameOf(name) }]
 }

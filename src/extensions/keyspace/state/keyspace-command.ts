@@ -51,7 +51,7 @@ export interface BatchResult {
   readonly leaderId: string
   /** For each pipeline, the RESP-encoded replies of its first requests. Trailing pipelines may be absent. */
   readonly replies: readonly (readonly ByteString[])[]
-  /** For each entry of `replies`, the estimated CPU time in microseconds. */
+  /** For each entry of `replies`, the estimated CPU or I/O time in microseconds. */
   readonly work: readonly number[]
 }
 

@@ -147,3 +147,17 @@ describe('authorization', () => {
     expect(await cluster.until(client.send('INCR n'))).toBe(':1')
   })
 })
+
+describe('long names', () => {
+  it("completes SCAN despite another user's long keys", async () => {
+    const { client, other } = setUp()
+    await Promise.all(
+      Array.from({ length: 1_000 }, (_, index) => other.send('SET', `${index}`.padEnd(4_000), '')),
+    )
+    expect(await client.send('SCAN 0 MATCH mine* COUNT 1000')).toMatch(/^\*2 /)
+  })
+
+  it('rejects a channel name that is longer than the part that ACLs check', async () => {
+    expect(await setUp().client.send('PUBLISH', 'x'.repeat(4_097), '')).toMatch(/^-ERR the channel name/)
+  })
+})

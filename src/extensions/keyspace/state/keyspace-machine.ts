@@ -189,6 +189,7 @@ export class KeyspaceMachine
     for (const { caller, isResp3, requests } of batch.pipelines) {
       if (isFull()) break
       const startWork = runner.work
+      const startBytes = replyBytes + this.store.pendingBytes
       const encoded: ByteString[] = []
       const encode = (reply: Reply) => encodeWithinLimit(reply, isResp3)
       runner.setCaller(caller)
@@ -206,7 +207,9 @@ export class KeyspaceMachine
         throw error
       }
       replies.push(encoded)
-      work.push(Math.ceil(runner.work - startWork))
+      // Bytes delay other clients too, on the disk and the network.
+      const bytesShare = (replyBytes + this.store.pendingBytes - startBytes) / BATCH_BYTES_MAX
+      work.push(Math.ceil(Math.max(runner.work - startWork, bytesShare * BATCH_WORK_MAX)))
     }
     return result
   }

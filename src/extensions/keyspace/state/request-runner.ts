@@ -13,6 +13,7 @@ import type { Scripting } from '../lua/scripting.ts'
 import type { Mailboxes, Publication } from '../pubsub/mailboxes.ts'
 import { type ByteString, LimitError, NULL_ARRAY, OK, type Reply } from '../reply.ts'
 import type { KeyStore } from '../store/key-store.ts'
+import { checkLimit, KEY_BYTES_MAX } from '../store/limits.ts'
 import { accessCheck, aclState } from './caller.ts'
 import type { KeyspaceClock } from './keyspace-clock.ts'
 import type { Args, Request, WatchToken } from './keyspace-command.ts'
@@ -21,6 +22,8 @@ import type { Watches } from './watches.ts'
 /** The work that one request may do, in units of about 1 µs. */
 export const REQUEST_WORK_MAX = 10_000
 const ACL_CHECK_WORK = 1
+/** Decoding invalid UTF-8 is slow. */
+const NAME_BYTES_PER_WORK = 128
 const SCOPE_RULES_PER_WORK = 32
 
 /** The parts of a state machine that requests use. */
@@ -91,7 +94,7 @@ export class RequestRunner implements ScriptContext {
   }
 
   denial(operation: Operation, type: ResourceType, name: ByteString): string | undefined {
-    this.spend(this.#checkWork)
+    this.spend(this.#checkWork && this.#checkWork + Math.floor(name.length / NAME_BYTES_PER_WORK))
     if (this.#isAllowed(operation, type, type === 'cluster' ? CLUSTER_RESOURCE_NAME : name)) return undefined
     const resource = type === 'cluster' ? 'the cluster' : `${type} ${name.slice(0, 128)}`
     return `this user does not have the '${operation}' permission on ${resource}`
@@ -107,6 +110,7 @@ export class RequestRunner implements ScriptContext {
   }
 
   publish(channel: ByteString, message: ByteString): number {
+    checkLimit('the channel name', channel.length, 'bytes', KEY_BYTES_MAX)
     const publication = this.#state.mailboxes.address(channel, message, this)
     this.published.push(publication)
     return publication.receiverCount

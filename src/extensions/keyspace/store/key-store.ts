@@ -52,6 +52,8 @@ interface ScanPage {
 const NO_SECRET: HashSecret = { low: 0, high: 0 }
 const CHECKPOINT_EVENT_BYTES = 4 * 1024
 const SCAN_KEYS_MAX = 1_000
+/** Keeps a page within the work limit, even if another user has long keys. */
+const SCAN_BYTES_MAX = 128 * 1024
 const SWEEP_PAGE_WORK = 4
 
 /**
@@ -164,8 +166,13 @@ export class KeyStore {
   scan(cursor: number, count: number): ScanPage {
     const keys: ByteString[] = []
     let next = cursor
-    do next = this.#table.scanBucket(next, (key) => keys.push(key))
-    while (next !== 0 && keys.length < Math.min(count, SCAN_KEYS_MAX))
+    let bytes = 0
+    const visit = (key: ByteString) => {
+      keys.push(key)
+      bytes += key.length
+    }
+    do next = this.#table.scanBucket(next, visit)
+    while (next !== 0 && keys.length < Math.min(count, SCAN_KEYS_MAX) && bytes < SCAN_BYTES_MAX)
     for (const key of keys) this.#meter?.spend(workOf(key))
     return { cursor: keys.length < this.keyCount ? next : 0, keys: keys.filter((key) => this.has(key)) }
   }
