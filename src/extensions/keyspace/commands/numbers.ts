@@ -5,15 +5,29 @@ export type Integer = number | bigint
 
 export const INT64_MAX = 2n ** 63n - 1n
 export const INT64_MIN = -(2n ** 63n)
+const EXACT_DIGITS_MAX = 15
 const FLOAT_LENGTH_MAX = 5119
 const DECIMAL = /^([+-]?)(?=\.?\d)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i
 const HEXADECIMAL = /^([+-]?)0x(?=\.?[\da-f])([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i
 
 /** Parses the canonical decimal form only: no plus sign, white space or leading zeros. */
 export function parseInteger(text: ByteString): Integer | undefined {
+  const small = parseDigits(text)
+  if (small !== undefined) return small
   if (!/^(?:0|-?[1-9]\d{0,18})$/.test(text)) return undefined
   const value = Number(text)
   return Number.isSafeInteger(value) ? value : narrow(BigInt(text))
+}
+
+/** The fast path for a canonical integer that has no sign and is certain to be exact. */
+function parseDigits(text: ByteString): number | undefined {
+  let value = 0
+  for (let index = 0; index < text.length; index++) {
+    const digit = text.charCodeAt(index) - 0x30
+    if (digit < 0 || digit > 9 || index === EXACT_DIGITS_MAX || (index > 0 && value === 0)) return undefined
+    value = 10 * value + digit
+  }
+  return text === '' ? undefined : value
 }
 
 /** Returns undefined if the sum does not fit in 64 bits. */

@@ -19,10 +19,19 @@ type LuaType = (typeof TYPES)[number]
 
 const CALL_WORK = 0.25
 const STRING_BYTES_PER_WORK = 512
-/** Up to this length, a loop copies a string faster than Buffer's native methods do. */
-const SHORT_STRING_BYTES = 12
+/** Up to this length, a loop copies or compares a string faster than Buffer's native methods do. */
+const SHORT_STRING_BYTES = 48
+const RECENT_STRINGS = 256
+// Positions in Lua's structures. Reading them is several times faster than a call into WebAssembly.
+const STATE = { top: 8, base: 12 }
+const VALUE = { type: 8, bytes: 16 }
+const STRING = { hash: 8, length: 12, text: 16 }
+const TABLE = { nodeBits: 7, nodes: 16 }
 /** Positions in `lua_Debug`. */
 const DEBUG = { source: 16, currentLine: 20 }
+
+/** Short strings by their Lua hash. Scripts pass the same command names and keys repeatedly. */
+const recentStrings = new Array<ByteString>(RECENT_STRINGS).fill('')
 
 /** Implements a Lua function. The arguments are on the stack. Returns the number of results that it pushed. */
 export type HostFunction = (lua: LuaStack) => number
@@ -49,7 +58,7 @@ export class LuaStack {
   }
 
   get top(): number {
-    return this.api.lua_gettop(this.state)
+    return (this.#read(this.state + STATE.top) - this.#read(this.state + STATE.base)) / VALUE.bytes
   }
 
   pop(count = 1): void {
@@ -62,7 +71,7 @@ export class LuaStack {
   }
 
   type(index: number): LuaType {
-    return TYPES[this.api.lua_type(this.state, index)] ?? 'nil'
+    return index > this.top ? 'nil' : (TYPES[this.#read(this.#addressOf(index) + VALUE.type)] ?? 'nil')
   }
 
   checkType(index: number, type: LuaType): void {
@@ -75,6 +84,7 @@ export class LuaStack {
 
   /** Raises a Lua error unless the value is a number or a numeric string. */
   number(index: number): number {
+    if (this.type(index) === 'number') return this.#wasm.view.getFloat64(this.#addressOf(index), true)
     return this.api.luaL_checknumber(this.state, index)
   }
 
@@ -87,16 +97,29 @@ export class LuaStack {
   /** Converts a number in place. Raises a Lua error for any other value that is not a string. */
   string(index: number): ByteString {
     const { memory } = this.#wasm
-    const start = this.api.luaL_checklstring(this.state, index, SCRATCH)
-    const length = memory.readUInt32LE(SCRATCH)
+    if (this.type(index) !== 'string') this.api.luaL_checklstring(this.state, index, 0)
+    const header = this.#read(this.#addressOf(index))
+    const start = header + STRING.text
+    const length = this.#read(header + STRING.length)
     if (length > SHORT_STRING_BYTES) {
       this.spend(length / STRING_BYTES_PER_WORK)
       return memory.toString('latin1', start, start + length)
     }
-    let text = ''
-    for (let position = 0; position < length; position++)
-      text += String.fromCharCode(memory[start + position]!)
-    return text
+    const slot = this.#read(header + STRING.hash) & (RECENT_STRINGS - 1)
+    const recent = recentStrings[slot]!
+    let isEqual = recent.length === length
+    for (let at = 0; isEqual && at < length; at++) isEqual = recent.charCodeAt(at) === memory[start + at]
+    if (!isEqual) recentStrings[slot] = memory.toString('latin1', start, start + length)
+    return recentStrings[slot]!
+  }
+
+  /** Returns false only if the table is a plain array. */
+  mayHaveFields(index: number): boolean {
+    const table = this.#read(this.#addressOf(index))
+    const firstNode = this.#read(table + TABLE.nodes)
+    return (
+      this.#wasm.memory[table + TABLE.nodeBits] !== 0 || TYPES[this.#read(firstNode + VALUE.type)] !== 'nil'
+    )
   }
 
   /** Pushes undefined as nil, and null as `cjson.null`. Returns 1, which a host function can return. */
@@ -219,6 +242,17 @@ export class LuaStack {
 
   failArgument(index: number, message: ByteString): never {
     return this.api.luaL_argerror(this.state, index, this.#pin(message)) as never
+  }
+
+  #read(address: number): number {
+    return this.#wasm.view.getUint32(address, true)
+  }
+
+  /** Does not accept pseudo-indexes. */
+  #addressOf(index: number): number {
+    return index > 0
+      ? this.#read(this.state + STATE.base) + (index - 1) * VALUE.bytes
+      : this.#read(this.state + STATE.top) + index * VALUE.bytes
   }
 
   /** Pushes a string, and returns its address. */

@@ -104,7 +104,8 @@ export class LuaVm {
     const cached = this.#images.get(script)
     if (cached !== undefined) return cached
     this.#lua.spend(COMPILE_WORK)
-    this.#wasm.restore(this.#sandbox!)
+    // The copy makes this a full restore, because the previous compilation may have been for another user.
+    this.#wasm.restore({ ...this.#sandbox! })
     // A shebang becomes a comment, which preserves the line numbers.
     if (!this.#lua.compile(script.source.replace(/^#!/, '--'), '@user_script'))
       throw new CommandError(`ERR Error compiling script (new function): ${this.#lua.string(-1)}`)
@@ -140,6 +141,6 @@ function errorMessage(lua: LuaStack, index: number): ByteString {
   return `ERR ${type === 'boolean' ? lua.boolean(index) : type}`
 }
 
-function sizeOf({ source }: Script, { staticData, heap }: MemoryImage): number {
-  return source.length + staticData.length + heap.length
+function sizeOf({ source }: Script, { variables, heap }: MemoryImage): number {
+  return source.length + variables.length + heap.length
 }

@@ -17,7 +17,8 @@ const OP = {
   localGet: 0x20,
   globalGet: 0x23,
   globalSet: 0x24,
-  firstLoad: 0x28,
+  i32Load: 0x28,
+  i32Store: 0x36,
   lastStore: 0x3e,
   i32Const: 0x41,
   i64Const: 0x42,
@@ -40,6 +41,24 @@ const COST_MIN = 16
 const STACK_POINTER = 0
 /** The C stack space that is added to each recursive call. */
 export const FRAME_BYTES = 16
+/** An address below the static data, at which the module records the lowest value of the stack pointer. */
+export const LOWEST_STACK_POINTER = 16
+/** Encodes `if (stackPointer < *lowest) *lowest = stackPointer`. */
+const RECORD_STACK_POINTER = Buffer.of(
+  ...[OP.globalGet, STACK_POINTER, OP.i32Const, LOWEST_STACK_POINTER, OP.i32Load, 0, 0, OP.i32LessThan],
+  ...[
+    OP.if,
+    NO_RESULT,
+    OP.i32Const,
+    LOWEST_STACK_POINTER,
+    OP.globalGet,
+    STACK_POINTER,
+    OP.i32Store,
+    0,
+    0,
+    OP.end,
+  ],
+)
 
 /**
  * Rewrites a WebAssembly module so that every function call and loop iteration consumes fuel, about one unit
@@ -105,8 +124,10 @@ function meterFunction(body: Buffer, functionIndex: number, charges: readonly Bu
     if (opcode === OP.end) open.pop()
     else if (opcode === OP.block || opcode === OP.if) open.push(region)
     else if (opcode === OP.loop) open.push(startRegion())
+    else if (opcode === OP.globalSet && body[start + 1] === STACK_POINTER) insert(RECORD_STACK_POINTER)
     else if (opcode === OP.call && new Reader(body.subarray(start + 1)).integer() === functionIndex) {
       insert(moveStackPointer(OP.i32Subtract), start)
+      insert(RECORD_STACK_POINTER, start)
       insert(moveStackPointer(OP.i32Add))
     }
   }
@@ -164,7 +185,7 @@ class Reader {
     const opcode = this.byte()
     // Bulk memory instructions would do unbounded work for one unit of fuel.
     assert(opcode <= OP.lastNumeric, 'the module has an instruction that cannot be metered')
-    if (opcode === OP.callIndirect || (opcode >= OP.firstLoad && opcode <= OP.lastStore)) this.skipIntegers(2)
+    if (opcode === OP.callIndirect || (opcode >= OP.i32Load && opcode <= OP.lastStore)) this.skipIntegers(2)
     else if (opcode >= OP.localGet && opcode <= OP.i64Const) this.integer()
     else if (opcode >= OP.block && opcode <= OP.if) this.integer()
     else if (opcode === OP.br || opcode === OP.brIf || opcode === OP.call) this.integer()

@@ -85,13 +85,15 @@ export function toReply(lua: LuaStack, index: number, isResp3: boolean, depth = 
 
 /** Leaves values on the stack. */
 function tableToReply(lua: LuaStack, table: number, convert: (index: number) => Reply): Reply {
-  if (lua.getField(table, 'err') === 'string') return { error: cString(lua.string(-1)) }
-  if (lua.getField(table, 'ok') === 'string') return { status: cString(lua.string(-1)) }
-  if (lua.getField(table, 'double') === 'number') return { double: formatNumber(lua, -1) }
   const items: Reply[] = []
-  if (lua.getField(table, 'map') === 'table') {
-    lua.forEach(lua.top, (key, value) => items.push(convert(key), convert(value)))
-    return { map: items }
+  if (lua.mayHaveFields(table)) {
+    if (lua.getField(table, 'err') === 'string') return { error: cString(lua.string(-1)) }
+    if (lua.getField(table, 'ok') === 'string') return { status: cString(lua.string(-1)) }
+    if (lua.getField(table, 'double') === 'number') return { double: formatNumber(lua, -1) }
+    if (lua.getField(table, 'map') === 'table') {
+      lua.forEach(lua.top, (key, value) => items.push(convert(key), convert(value)))
+      return { map: items }
+    }
   }
   const item = lua.top + 1
   while (lua.getField(table, items.length + 1) !== 'nil') {

@@ -1,9 +1,10 @@
+import { keyword } from '../commands/arguments.ts'
 import type { Command, CommandContext } from '../commands/command.ts'
 import { parseInteger } from '../commands/numbers.ts'
 import { type ByteString, OK, type Reply } from '../reply.ts'
+import { SHA_LENGTH } from './script.ts'
 import type { Scripting } from './scripting.ts'
 
-const SHA_LENGTH = 40
 const NO_SCRIPT = { error: 'NOSCRIPT No matching script. Please use EVAL.' }
 
 /** The context of the script commands. `scripting` must be loaded before they run. */
@@ -28,7 +29,7 @@ const BY_NAME = new Map(SCRIPT_COMMANDS.map((command) => [command.name, command]
 
 /** Ignores the case of `name`. */
 export function findScriptCommand(name: ByteString): Command<ScriptContext> | undefined {
-  return BY_NAME.get(name.toLowerCase())
+  return BY_NAME.get(keyword(name))
 }
 
 function evalCommand(name: string): Command<ScriptContext> {
@@ -60,7 +61,7 @@ function evalCommand(name: string): Command<ScriptContext> {
 
 function manageScripts([, name = '', ...args]: readonly ByteString[], context: ScriptContext): Reply {
   const { scripting, user } = context
-  const subcommand = name.toLowerCase()
+  const subcommand = keyword(name)
   const wrongArity = { error: `ERR wrong number of arguments for 'script|${subcommand}' command` }
   switch (subcommand) {
     case 'load':

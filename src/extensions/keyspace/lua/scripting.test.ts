@@ -27,6 +27,7 @@ describe('script limits', () => {
     ['work', `${SHARED_TABLES} cjson.encode(t)`],
     ['work', `${SHARED_TABLES} cmsgpack.pack(t)`],
     ['work', `cjson.decode('"' .. ('a'):rep(1e6) .. '"')`],
+    ['work', `cjson.encode(('/'):rep(2e5))`],
     ['work', `struct.size(('b'):rep(1e5))`],
     ['memory', `local s = 'a' while true do s = s .. s end`],
     ['memory', `('a'):rep(2^40)`],
@@ -41,6 +42,11 @@ describe('script limits', () => {
   it('limits the size and depth of a reply', () => {
     expect(() => run(`${SHARED_TABLES} return t`)).toThrow('work limit')
     expect(() => run('local t = {} t[1] = t return t')).toThrow('100 nested tables')
+  })
+
+  it('allows parsing 10,000 timestamps, and a JSON string of 200 kB', () => {
+    expect(run(`for i = 1, 1e4 do tonumber('1700000000.123456') end`)).toBe(null)
+    expect(run(`return #cjson.decode(cjson.encode(('a'):rep(2e5)))`)).toBe(200_000)
   })
 
   it('limits the size of the source', () => {
@@ -97,7 +103,15 @@ describe('the sandbox', () => {
   it('erases the data of the previous run from memory', async () => {
     const wasm = await WasmInstance.load(new TimeSlice(new ManualEnvironment()))
     const lua = new LuaStack(wasm, wasm.api.luaL_newstate())
+    lua.pushFunction(() => lua.api.luaopen_string(lua.state))
+    lua.api.lua_call(lua.state, 0, 0)
     const image = wasm.save()
+    // Each level of gsub has a buffer on the C stack.
+    lua.compile(
+      `local function f(n) ('password!'):gsub('!', function() return n > 0 and f(n - 1) end) end f(50)`,
+      '',
+    )
+    lua.api.lua_call(lua.state, 0, 0)
     for (const count of [1, 10_000]) lua.push('password'.repeat(count))
     expect(wasm.memory.includes('password')).toBe(true)
     wasm.restore(image)

@@ -3,7 +3,7 @@ import { CommandError } from '../commands/command.ts'
 import { FairCache } from '../fair-cache.ts'
 import type { ByteString } from '../reply.ts'
 import type { LuaVm } from './lua-vm.ts'
-import { parseShebang, type Script, sha1Hex } from './script.ts'
+import { parseShebang, type Script, SHA_LENGTH, sha1Hex } from './script.ts'
 import type { Meter } from './wasm-instance.ts'
 
 const SOURCE_BYTES_MAX = 64 * 1024
@@ -52,7 +52,8 @@ export class Scripting {
   }
 
   find(user: string, sha: string): Script | undefined {
-    return this.#scripts.get(user, sha.toLowerCase())
+    if (sha.length !== SHA_LENGTH) return undefined
+    return this.#scripts.get(user, sha) ?? this.#scripts.get(user, sha.toLowerCase())
   }
 
   /** Compiles and caches a script unless it is cached. Throws `CommandError` or `LimitError`. */

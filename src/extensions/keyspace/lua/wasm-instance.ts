@@ -3,14 +3,14 @@ import { createRequire } from 'node:module'
 import { assert } from '../../../base/assert.ts'
 import type { TimeSlice } from '../../../base/time-slice.ts'
 import { LimitError } from '../reply.ts'
-import { addMetering, FRAME_BYTES } from './metering.ts'
+import { addMetering, FRAME_BYTES, LOWEST_STACK_POINTER } from './metering.ts'
 
 type WasmFunction = (...args: number[]) => number
 
 /** The exports that Millrace uses. The Lua 5.1 Reference Manual describes them in sections 3.7 and 4.1. */
 export type LuaApi = Record<
-  | `lua_${'call' | 'checkstack' | 'createtable' | 'error' | 'getinfo' | 'getstack' | 'gettop' | 'insert'}`
-  | `lua_${'concat' | 'isnumber' | 'next' | 'objlen' | 'pcall' | 'replace' | 'settop' | 'type'}`
+  | `lua_${'call' | 'checkstack' | 'createtable' | 'error' | 'getinfo' | 'getstack' | 'insert'}`
+  | `lua_${'concat' | 'isnumber' | 'next' | 'objlen' | 'pcall' | 'replace' | 'settop'}`
   | `lua_push${'boolean' | 'cclosure' | 'lightuserdata' | 'lstring' | 'nil' | 'number' | 'value'}`
   | `lua_raw${'get' | 'geti' | 'set' | 'seti'}`
   | `lua_to${'boolean' | 'cfunction' | 'lstring' | 'number'}`
@@ -44,6 +44,8 @@ declare const WebAssembly: {
 }
 
 // The memory of the pinned build: static data, a 4 MiB C stack that grows downwards, and the heap.
+/** The static data before this address is constant. */
+const VARIABLES_START = 26_112
 const STATIC_END = 30_272
 const HEAP_START = 4_224_576
 /** The static variable in which `sbrk` stores the end of the heap. */
@@ -54,7 +56,8 @@ export const OUT_OF_MEMORY =
 export const SCRATCH_BYTES = 256
 /** Space for arguments and results of the C API, taken from the top of the C stack. */
 export const SCRATCH = HEAP_START - SCRATCH_BYTES
-const ERASED_STACK_BYTES = 8192
+/** A leaf function may use this much space below the stack pointer without moving it. */
+const RED_ZONE_BYTES = 128
 
 /** Only `os.clock` uses this import, and its type fits. A new import would renumber every function. */
 const REFUEL = { name: '_emscripten_get_now_is_monotonic', index: 5 }
@@ -74,7 +77,7 @@ export interface Meter {
 
 /** The complete state of the VM between two calls. */
 export interface MemoryImage {
-  readonly staticData: Uint8Array
+  readonly variables: Uint8Array
   readonly heap: Uint8Array
 }
 
@@ -90,9 +93,12 @@ export function isTrap(error: unknown): error is Error {
 export class WasmInstance {
   readonly api: LuaApi
   readonly memory: Buffer
+  readonly view: DataView
   meter: Meter = { spend() {} }
   readonly #adapter = new WebAssembly.Module(Buffer.from(ADAPTER, 'hex'))
   readonly #functions: WasmFunction[] = []
+  readonly #constants: Uint8Array
+  #lastImage: MemoryImage | undefined
 
   static async load(timeSlice: TimeSlice): Promise<WasmInstance> {
     const binary = await readFile(
@@ -108,6 +114,9 @@ export class WasmInstance {
     })
     this.api = new WebAssembly.Instance<LuaApi>(module, { env, wasi_snapshot_preview1: env }).exports
     this.memory = Buffer.from(this.api.memory.buffer)
+    this.view = new DataView(this.api.memory.buffer)
+    this.#constants = new Uint8Array(this.memory.subarray(0, VARIABLES_START))
+    this.view.setUint32(LOWEST_STACK_POINTER, SCRATCH, true)
     this.api.emscripten_stack_init()
     assert(
       this.api.emscripten_stack_get_end() === STATIC_END &&
@@ -132,22 +141,28 @@ export class WasmInstance {
 
   save(): MemoryImage {
     return {
-      staticData: new Uint8Array(this.memory.subarray(0, STATIC_END)),
+      variables: new Uint8Array(this.memory.subarray(VARIABLES_START, STATIC_END)),
       heap: new Uint8Array(this.memory.subarray(HEAP_START, this.#heapEnd)),
     }
   }
 
   /** Also erases the previous script's data, in case the next script exploits a memory bug in Lua. */
-  restore({ staticData, heap }: MemoryImage): void {
+  restore(image: MemoryImage): void {
+    const { variables, heap } = image
+    const stackEnd = Math.max(STATIC_END, this.view.getUint32(LOWEST_STACK_POINTER, true) - RED_ZONE_BYTES)
     Uint8Array.prototype.fill.call(this.memory, 0, HEAP_START + heap.length, this.#heapEnd)
-    Uint8Array.prototype.fill.call(this.memory, 0, HEAP_START - ERASED_STACK_BYTES, HEAP_START)
-    this.memory.set(staticData)
+    Uint8Array.prototype.fill.call(this.memory, 0, stackEnd, HEAP_START)
+    // Only an exploit can change the constants, and then only for the same script of the same user.
+    if (image !== this.#lastImage) this.memory.set(this.#constants)
+    this.#lastImage = image
+    this.view.setUint32(LOWEST_STACK_POINTER, SCRATCH, true)
+    this.memory.set(variables, VARIABLES_START)
     this.memory.set(heap, HEAP_START)
     this.api.stackRestore(SCRATCH)
   }
 
   get #heapEnd(): number {
-    return this.memory.readUInt32LE(HEAP_END_POINTER)
+    return this.view.getUint32(HEAP_END_POINTER, true)
   }
 
   #imports(): Record<string, (...args: number[]) => unknown> {
@@ -184,5 +199,5 @@ export class WasmInstance {
 }
 
 function abort(message: string): never {
-  throw new LimitError(message)
+  throw new LimitError(message, 'lua')
 }

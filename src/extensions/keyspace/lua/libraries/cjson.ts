@@ -3,7 +3,10 @@ import type { Library, LuaStack } from '../lua-stack.ts'
 
 const DEPTH_MAX = 1000
 const VALUE_WORK = 0.5
-const BYTES_PER_WORK = 16
+const BYTES_PER_WORK = 128
+/** The rate for text that needs escaping or unescaping. */
+const ESCAPED_BYTES_PER_WORK = 16
+const NEEDS_ESCAPE = /[^ -~\x80-\xff]|["/\\]/
 const TOKEN =
   /[ \t\r\n]*([{}[\]:,]|"[^"\\]*(?:\\.[^"\\]*)*"|true|false|null|0x[\da-fA-F]+|[-+]?\d+\.?\d*(?:[eE][-+]?\d+)?|)/sy
 const ESCAPES = /(?:\\u[\da-fA-F]{4}|\\["\\/bfnrt])+|\\/g
@@ -38,6 +41,8 @@ function encode(lua: LuaStack, index: number, depth: number): ByteString {
   if (type === 'string') {
     const text = lua.string(index)
     lua.spend(text.length / BYTES_PER_WORK)
+    if (!NEEDS_ESCAPE.test(text)) return `"${text}"`
+    lua.spend(text.length / ESCAPED_BYTES_PER_WORK)
     return JSON.stringify(text).replace(/\//g, '\\/').replace(/\x7f/g, '\\u007f')
   }
   if (type !== 'number') return lua.fail(`Cannot serialise ${type}: type not supported`)
@@ -84,7 +89,7 @@ class Decoder {
   }
 
   pushDocument(): 1 {
-    this.#lua.spend(this.#text.length / BYTES_PER_WORK)
+    this.#lua.spend(this.#text.length / (this.#text.includes('\\') ? ESCAPED_BYTES_PER_WORK : BYTES_PER_WORK))
     this.#advance()
     this.#pushValue(1)
     if (this.#token !== '' || this.#end < this.#text.length) this.#fail('the end')

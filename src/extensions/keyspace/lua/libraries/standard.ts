@@ -7,6 +7,7 @@ const ALL_RESULTS = -1
 const RESULTS_MAX = 8000
 const INT32_MAX = 2 ** 31 - 1
 const FORMAT_DIRECTIVE = /%([-+ #0]{0,5})(\d{0,2})(?:\.(\d{0,2}))?(.?)/gs
+const PLAIN_DECIMAL = /^-?\d{1,20}(?:\.\d{1,20})?$/
 const RADIXES: Readonly<Record<string, number>> = { d: 10, i: 10, u: 10, o: 8, x: 16, X: 16 }
 
 /** Replacements for global functions that are unsafe, or that behave differently in Redis. */
@@ -52,6 +53,9 @@ export function baseOverrides(original: (name: string) => HostFunction): Library
     // With a base, the original saturates at 32 bits.
     tonumber(lua) {
       const hasBase = lua.type(2) !== 'nil' && lua.number(2) !== 10
+      // The C library parses with emulated 128-bit floats, which is more than ten times slower.
+      const text = !hasBase && lua.type(1) === 'string' ? lua.string(1) : ''
+      if (PLAIN_DECIMAL.test(text)) return lua.push(Number(text))
       tonumber(lua)
       if (!hasBase || lua.type(-1) === 'nil') return 1
       const value = Number.parseInt(lua.string(1), lua.number(2))
@@ -77,7 +81,7 @@ export function stringOverrides(original: (name: string) => HostFunction): Libra
     rep(lua) {
       const text = lua.string(1)
       const count = Math.max(0, Number(lua.int64(2)))
-      if (text.length * count > HEAP_BYTES_MAX) throw new LimitError(OUT_OF_MEMORY)
+      if (text.length * count > HEAP_BYTES_MAX) throw new LimitError(OUT_OF_MEMORY, 'lua')
       return lua.push(text.repeat(count))
     },
     // The original formats integers with 32 bits, too few for a time in milliseconds.
