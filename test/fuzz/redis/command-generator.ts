@@ -31,7 +31,9 @@ const BAD_ARGUMENTS = [
   ...words('x 0 -1 01 +1 -0 1.5 1e3 nan ( - \xff 9223372036854775808'),
 ]
 const NAMES = ['', ...words('a b c d e aa B 1 10 2 constructor \xff\0 \x80')]
-const PATTERNS = words('* * ? a* *a ?? [a-c] [^a] [c-a]* *:* l\\*\\[1] [ [a \\ s*\n *\xff* [\\]a] **?')
+const PATTERNS = words(
+  '* * ? a* *a ?? [a-c] [^a] [c-a]* *:* l\\*\\[1] [ [a \\ s*\n *\xff* [\\]a] **? h* z:x* l',
+)
 /** In the year 2200, which is later than every relative TTL. */
 const FUTURE_SECONDS = 7_260_000_000
 
@@ -86,7 +88,8 @@ export const EXACT_TEMPLATES = [
   'SETNX|GETSET|APPEND string value',
   'SETEX,string,seconds|PSETEX,string,ms value',
   'MSET|MSETNX string,value+',
-  'MGET|EXISTS key+',
+  'MGET|EXISTS|TOUCH key+',
+  'GETRANGE string|counter index index',
   'INCR|DECR counter',
   'INCRBY|DECRBY counter integer',
   'INCRBYFLOAT decimal float',
@@ -108,6 +111,7 @@ export const EXACT_TEMPLATES = [
   'LPOP|RPOP list index?',
   'LLEN,list|LINDEX,list,index',
   'LRANGE|LRANGE|LTRIM list index index',
+  'LPOS list name RANK,index? COUNT,index? MAXLEN,index?',
   'LSET|LREM list index name',
   'LINSERT list BEFORE|AFTER name name',
   'LMOVE list list LEFT|RIGHT LEFT|RIGHT',

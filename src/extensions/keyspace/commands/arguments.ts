@@ -31,9 +31,9 @@ export function toNumber(text: ByteString): number {
 }
 
 /** Parses an integer that must not be negative. */
-export function toCount(text: ByteString): number {
+export function toCount(text: ByteString, error = 'ERR value is out of range, must be positive'): number {
   const value = parseInteger(text) ?? -1
-  if (value < 0) throw new CommandError('ERR value is out of range, must be positive')
+  if (value < 0) throw new CommandError(error)
   return Number(value)
 }
 

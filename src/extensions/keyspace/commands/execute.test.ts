@@ -86,7 +86,8 @@ describe('permissions', () => {
       createKeyspace().run([name, ...args].join(' '), {
         denial: (_, type, key) => void (type === 'key' && checked.add(key)),
       })
-      expect([...checked], name).toEqual(args.filter((word) => /^(key|source|destination)/.test(word)))
+      const isChecked = name === 'keys' ? /^pattern/ : /^(key|source|destination)/
+      expect([...checked], name).toEqual(args.filter((word) => isChecked.test(word)))
     }
   })
 
@@ -154,6 +155,27 @@ describe('the work limit', () => {
     const { run } = createKeyspace()
     run(setup)
     expect(() => run(line, budget())).toThrow(LimitError)
+  })
+
+  it('allows KEYS with a selective prefix among 100,000 keys', () => {
+    const { run } = createKeyspace()
+    for (let index = 0; index < 100_000; index++) run(`set user:${index} 1`)
+    run('rpush limits:a 1')
+    run('set limits:expired 1 px 1')
+    expect(run('keys limits:*', { ...budget(), nowMs: 2 })).toEqual(['limits:a'])
+    expect(run('keys user:777?7', budget())).toHaveLength(10)
+    expect(() => run('keys *a', budget())).toThrow(LimitError)
+  })
+
+  it('does not reveal whether a hidden key has the prefix of a KEYS pattern', () => {
+    const { run } = createKeyspace()
+    run('set secret:a 1')
+    const [hit, miss] = ['keys secret:a*', 'keys secret:b*'].map((line) => {
+      const charges: number[] = []
+      run(line, { ...deny(/secret/), spend: (work) => charges.push(work) })
+      return charges
+    })
+    expect(hit).toEqual(miss)
   })
 
   it('allows a pattern with many stars', () => {

@@ -16,7 +16,8 @@ import {
 import { typeOf } from './lookup.ts'
 import { isSelected, parseCursor, parseScanOptions } from './scan.ts'
 
-const KEYS_PER_PAGE = 256
+/** The characters of a pattern before its first special one. A longer prefix would only cost more. */
+const LITERAL_PREFIX = /^[^*?[\\]{0,256}/
 const WRITE_ALL = usage({ access: 'write', last: -1 })
 const ALTER_CLUSTER: Usage = {
   keys: [],
@@ -27,9 +28,8 @@ const ALTER_CLUSTER: Usage = {
 export const KEY_COMMANDS: readonly Command[] = [
   command('DEL key [key ...]', WRITE_ALL, deleteKeys),
   command('UNLINK key [key ...]', WRITE_ALL, deleteKeys),
-  command('EXISTS key [key ...]', READ_ALL, (args, { store }) =>
-    countIf(args.slice(1), (key) => store.has(key)),
-  ),
+  command('EXISTS key [key ...]', READ_ALL, countExisting),
+  command('TOUCH key [key ...]', READ_ALL, countExisting),
   command('TYPE key', READ, (args, { store }) => ({ status: typeOf(store.get(args[1]!)) })),
   command('RENAME source destination', MOVE, rename),
   command('RENAMENX source destination', MOVE, renameIfMissing),
@@ -42,6 +42,10 @@ export const KEY_COMMANDS: readonly Command[] = [
 
 function deleteKeys(args: Arguments, { store }: CommandContext): Reply {
   return countIf(args.slice(1), (key) => store.delete(key))
+}
+
+function countExisting(args: Arguments, { store }: CommandContext): Reply {
+  return countIf(args.slice(1), (key) => store.has(key))
 }
 
 function rename(args: Arguments, { store }: CommandContext): Reply {
@@ -74,14 +78,12 @@ function scan(args: Arguments, context: CommandContext): Reply {
 }
 
 function visibleKeys(pattern: ByteString, context: CommandContext): ByteString[] {
-  const keys: ByteString[] = []
-  let cursor = 0
-  do {
-    const page = context.store.scan(cursor, KEYS_PER_PAGE)
-    for (const key of page.keys) if (isVisible(pattern, key, context)) keys.push(key)
-    cursor = page.cursor
-  } while (cursor !== 0)
-  return keys
+  const [prefix] = LITERAL_PREFIX.exec(pattern)!
+  // The cost reveals how many keys have the prefix, so a user could spell out hidden names with it.
+  const isReadable = context.denial('read', 'key', prefix) === undefined
+  return context.store
+    .keysWithPrefix(isReadable ? prefix : '')
+    .filter((key) => isVisible(pattern, key, context))
 }
 
 /** The total is only for users who can change the ACLs, and so could read every key. */

@@ -15,6 +15,10 @@ import { lookUp } from './lookup.ts'
 
 type Side = 'left' | 'right'
 
+const ZERO_RANK = new CommandError(
+  "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list",
+)
+
 export const LIST_COMMANDS: readonly Command[] = [
   command('LPUSH key item [item ...]', WRITE, push('left', 'create')),
   command('RPUSH key item [item ...]', WRITE, push('right', 'create')),
@@ -25,6 +29,7 @@ export const LIST_COMMANDS: readonly Command[] = [
   command('LLEN key', READ, (args, context) => itemsOf(args, context).length),
   command('LINDEX key index', READ, getItem),
   command('LRANGE key first last', READ, getRange),
+  command('LPOS key item [RANK rank] [COUNT count] [MAXLEN length]', READ, findItem),
   command('LSET key index item', WRITE, setItem),
   command('LINSERT key BEFORE|AFTER pivot item', WRITE, insert),
   command('LREM key count item', WRITE, remove),
@@ -108,6 +113,29 @@ function indexesOf(items: readonly ByteString[], item: ByteString, context: Comm
   }
   context.spend(items.length / 64 + comparedBytes / 1024)
   return indexes
+}
+
+function findItem(args: Arguments, context: CommandContext): Reply {
+  let rank = 1
+  let count: number | undefined
+  let lengthMax = Infinity
+  for (let index = 3; index < args.length; index += 2) {
+    const option = keyword(args[index])
+    const value = args[index + 1]
+    if (value === undefined) throw SYNTAX_ERROR
+    if (option === 'rank') rank = toNumber(value)
+    else if (option === 'count') count = toCount(value, "ERR COUNT can't be negative") || Infinity
+    else if (option === 'maxlen') lengthMax = toCount(value, "ERR MAXLEN can't be negative") || Infinity
+    else throw SYNTAX_ERROR
+    if (rank === 0) throw ZERO_RANK
+  }
+  const items = itemsOf(args, context)
+  const matches = indexesOf(items, args[2]!, context)
+  context.spend(matches.length / 32)
+  const found = (rank < 0 ? matches.reverse() : matches)
+    .slice(Math.abs(rank) - 1)
+    .filter((index) => (rank < 0 ? items.length - 1 - index : index) < lengthMax)
+  return count === undefined ? (found[0] ?? null) : found.slice(0, count)
 }
 
 function insert(args: Arguments, context: CommandContext): Reply {

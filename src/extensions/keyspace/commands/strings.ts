@@ -56,6 +56,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   command('MSETNX key value [key value ...]', WRITE_PAIRS, setManyIfMissing),
   command('APPEND key value', WRITE, append),
   command('STRLEN key', READ, (args, context) => get(args, context)?.length ?? 0),
+  command('GETRANGE key first last', READ, getRange),
   command('INCR key', READ_WRITE, (args, context) => increment(args, context, 1)),
   command('DECR key', READ_WRITE, (args, context) => increment(args, context, -1)),
   command('INCRBY key amount', READ_WRITE, (args, context) => increment(args, context, toInteger(args[2]!))),
@@ -78,6 +79,15 @@ function getMany(args: Arguments, { store }: CommandContext): Reply {
     const value = store.get(key)
     return typeof value === 'string' ? value : null
   })
+}
+
+/** Unlike in LRANGE, a `last` before the start of the string selects the first byte. */
+function getRange(args: Arguments, context: CommandContext): Reply {
+  const first = toInteger(args[2]!)
+  const last = toInteger(args[3]!)
+  const value = get(args, context) ?? ''
+  if (first < 0 && first > last) return ''
+  return value.slice(Number(first), Math.max(0, Number(last) + (last < 0 ? value.length : 0)) + 1)
 }
 
 function getAndDelete(args: Arguments, context: CommandContext): Reply {

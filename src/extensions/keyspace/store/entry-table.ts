@@ -107,6 +107,11 @@ export class EntryTable {
     return (((cursor >> shift) + 1) << shift) % HASH_END
   }
 
+  /** See `RecordSlabs.searchPrefix`. */
+  searchPrefix(...search: Parameters<RecordSlabs['searchPrefix']>): void {
+    this.#records.searchPrefix(...search)
+  }
+
   /** See `RecordSlabs.expiredKeys`. */
   expiredKeys(nowMs: number): Iterable<ByteString | null> {
     return this.#records.expiredKeys(nowMs)

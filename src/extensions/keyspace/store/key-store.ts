@@ -177,6 +177,17 @@ export class KeyStore {
     return { cursor: keys.length < this.keyCount ? next : 0, keys: keys.filter((key) => this.has(key)) }
   }
 
+  /** Examines all keys, but a key without the prefix costs far less than in `scan`. */
+  keysWithPrefix(prefix: ByteString): ByteString[] {
+    const keys: ByteString[] = []
+    const spend = (work: number) => this.#meter?.spend(work)
+    this.#table.searchPrefix(prefix, spend, (key) => {
+      spend(workOf(key))
+      keys.push(key)
+    })
+    return keys.filter((key) => this.has(key))
+  }
+
   /** Replaces a key of any type, including its deadline. */
   setString(key: ByteString, value: ByteString, deadlineMs = NO_DEADLINE): void {
     checkLimit('the string', value.length, 'bytes', VALUE_BYTES_MAX)

@@ -38,6 +38,8 @@ const INLINE_BYTES_MAX = 8 * CLASS_MASK - KEY
 const PAGE_BITS = 8
 const PAGE_SLOTS = 2 ** PAGE_BITS
 const INT64_LENGTH_MAX = 20
+/** The cost of comparing one key with a prefix, in µs. */
+const SEARCH_WORK = { inlineRecord: 1 / 64, heapRecord: 1 / 16, prefixByte: 1 / 512 }
 
 /** Estimates the memory of a key. All integers count the same, so INCR works in a full keyspace. */
 export function memoryBytesOf(key: ByteString, value: Value): number {
@@ -187,6 +189,37 @@ export class RecordSlabs {
         page.deadlineMsMin = deadlineMsMin
         yield null
       }
+  }
+
+  /**
+   * Visits the keys that start with `prefix`, including expired ones, without decoding the others. The work
+   * passed to `spend` does not depend on how closely a key matches. `visit` must not change the records.
+   */
+  searchPrefix(prefix: ByteString, spend: (work: number) => void, visit: (key: ByteString) => void): void {
+    const expected = Buffer.from(prefix, 'latin1')
+    for (let sizeClass = HEAP_CLASS; sizeClass <= CLASS_MASK; sizeClass++) {
+      const count = this.#counts[sizeClass]!
+      const recordWork = sizeClass === HEAP_CLASS ? SEARCH_WORK.heapRecord : SEARCH_WORK.inlineRecord
+      spend(count * (recordWork + prefix.length * SEARCH_WORK.prefixByte))
+      for (let slot = 0; slot < count; slot++) {
+        const address = (slot << CLASS_BITS) | sizeClass
+        if (this.#hasPrefix(address, expected)) visit(this.keyOf(address))
+      }
+    }
+  }
+
+  #hasPrefix(address: Address, prefix: Buffer): boolean {
+    let index = prefix.length - 1
+    if (isOnHeap(address)) {
+      const key = this.keyOf(address)
+      if (index < key.length) while (index >= 0 && key.charCodeAt(index) === prefix[index]) index--
+    } else {
+      const { bytes } = this.#pageOf(address)
+      const position = positionOf(address)
+      if (index < bytes[position + KEY_LENGTH]!)
+        while (index >= 0 && bytes[position + KEY + index] === prefix[index]) index--
+    }
+    return index < 0
   }
 
   #valueOf(address: Address): Value {
