@@ -20,7 +20,7 @@ import { fencedTargetError, findMissingServicePermission } from '../../security/
 import type { SecurityStore } from '../../security/security-store.ts'
 import { accountIdOf } from '../../security/users/scram-keys-codec.ts'
 import type { UserAccounts } from '../../security/users/user-accounts.ts'
-import type { DenialOf } from '../../state-machine/service/service-access.ts'
+import { type DenialOf, STALE_ACLS_REASON } from '../../state-machine/service/service-access.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { requiresFence } from '../options/topic-config.ts'
 
@@ -32,7 +32,6 @@ const RETRY_MS = 250
  * isolated broker can use a revoked permission.
  */
 const STALE_MS_MAX = 30_000
-const STALE_ACLS_REASON = 'the broker cannot confirm with the controller that its ACLs are current'
 /**
  * An ID that matches no account. Used if a credential became invalid during a request, for example because
  * its user was deleted.

@@ -25,7 +25,7 @@ export const KEYSPACE_METRICS = [
       rollbacks: [
         'millrace_keyspace_rollbacks_total',
         'counter',
-        "Commands, transactions and scripts that exceeded a limit and were rolled back. The limit is `work`, `size`, `memory` (service memory) or `lua` (a script's memory or stack).",
+        "Commands, transactions and scripts that exceeded a limit and were rolled back. The limit is `work`, `size`, `memory` (service memory), `lua` (a script's memory or stack) or `acl` (the age of the leader's ACLs).",
       ],
     },
     ['limit'],

@@ -46,7 +46,7 @@ export function isErrorReply(reply: unknown): reply is ErrorReply {
 export class LimitError extends Error {
   override readonly name = 'LimitError'
   /** The label in `millrace_keyspace_rollbacks_total`. */
-  readonly limit: 'work' | 'size' | 'memory' | 'lua'
+  readonly limit: 'work' | 'size' | 'memory' | 'lua' | 'acl'
 
   constructor(message: ByteString, limit: LimitError['limit'] = 'size') {
     super(message)

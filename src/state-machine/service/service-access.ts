@@ -28,6 +28,9 @@ export type DenialOf = <Definition extends object>(
   permissionsOf: (definition: Definition) => readonly Permission[],
 ) => string | null
 
+/** What `DenialOf` returns for every owner while the broker's ACLs may be out of date. */
+export const STALE_ACLS_REASON = 'the broker cannot confirm with the controller that its ACLs are current'
+
 /**
  * The name of a definition (such as a schedule or webhook) and why it is paused, or null if it is not paused.
  */

@@ -117,5 +117,20 @@ it('reports keys, commands, subscriptions and rollbacks as metrics', async () =>
       'rollbacks_total{limit="size"} 1',
       'rollbacks_total{limit="memory"} 1',
       'rollbacks_total{limit="lua"} 0',
+      'rollbacks_total{limit="acl"} 0',
     ])
+})
+
+it('runs each command once if the disk is briefly full, and keeps the result after a restart', async () => {
+  const { broker, redis } = await start()
+  await redis.incr('n')
+  const { fileSystem } = broker
+  let failureCount = 0
+  fileSystem.onOperation = ({ kind, path }) =>
+    kind === 'write' && path.includes('keyspace') && failureCount++ < 2 ? 'no-space' : null
+  expect(await Promise.all([redis.incr('n'), redis.get('n'), redis.incr('n')])).toEqual([2, '2', 3])
+  expect(failureCount).toBeGreaterThan(2)
+  await broker.stop()
+  const restarted = await start({}, { fileSystem })
+  expect(await restarted.redis.get('n')).toBe('3')
 })

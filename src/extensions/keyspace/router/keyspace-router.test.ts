@@ -98,6 +98,31 @@ describe('failover', () => {
     expect(await cluster.until(client.send('SET a 1'))).toBe('+OK')
   })
 
+  it('completes a batch in which two requests make the state machine throw', async () => {
+    const { cluster, client, other } = setUp()
+    const broker = new BrokerState()
+    const deliverWithBug = (command: KeyspaceCommand) => {
+      cluster.failOver(0, broker)
+      vi.spyOn(cluster.machine.store, 'delete').mockImplementation(() => {
+        throw new TypeError('bug')
+      })
+      try {
+        return cluster.deliver(command)
+      } catch {
+        return UNAVAILABLE
+      }
+    }
+    cluster.faults.push(...Array(100).fill(deliverWithBug))
+    const replies = [
+      client.send('INCR n'),
+      client.send('DEL a'),
+      other.send('DEL b'),
+      cluster.connect().send('INCR n'),
+    ]
+    const error = expect.stringMatching(/^-ERR internal error/)
+    expect(await cluster.until(Promise.all(replies), 500)).toEqual([':1', error, error, ':2'])
+  })
+
   it('loads scripts into a new leader, unless they were flushed', async () => {
     const { cluster, client } = setUp()
     const sha = (await cluster.until(client.send('SCRIPT LOAD', 'return 7'))).slice(-40)

@@ -1,6 +1,7 @@
 import type { Principal, ScopeRule } from '../../../security/model/access-control.ts'
 import type { Owner } from '../../../security/model/owner.ts'
 import type { Permission, PermissionCheck } from '../../../security/model/permissions.ts'
+import { STALE_ACLS_REASON } from '../../../state-machine/service/service-access.ts'
 import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import { type ByteString, textOf } from '../reply.ts'
 import { KEY_BYTES_MAX } from '../store/limits.ts'
@@ -41,7 +42,7 @@ export function accessCheck(caller: Owner, { denialOf }: Pick<ServiceContext, 'd
 export function aclState({ denialOf }: Pick<ServiceContext, 'denialOf'>): 'disabled' | 'current' | 'stale' {
   const denial = denialOf(UNKNOWN_OWNER, PROBE, decode)
   if (denial === null) return 'disabled'
-  return denial.startsWith('the owner') ? 'current' : 'stale'
+  return denial === STALE_ACLS_REASON ? 'stale' : 'current'
 }
 
 /** Returns the text that ACLs match. A name is truncated only if it is too long for any key or channel. */

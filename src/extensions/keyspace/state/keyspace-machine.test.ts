@@ -1,6 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { FakeKeyspaceCluster } from '../../../../test/support/fakes/fake-keyspace-cluster.ts'
 import { createApiKeyScope } from '../../../security/api-keys/key-scope.ts'
+import { EventBatcher } from '../../../state-machine/event-batcher.ts'
+import { RollingCheckpoint } from '../../../state-machine/rolling-checkpoint.ts'
+import { STALE_ACLS_REASON } from '../../../state-machine/service/service-access.ts'
+import { keyspaceCodec } from './keyspace-event.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -50,6 +54,26 @@ describe('expiry', () => {
   })
 })
 
+it('keeps the log within a few times the state while clients write large values', async () => {
+  const { cluster, client } = setUp()
+  const stateBytes = 4_000_000
+  const small = 'x'.repeat(1_000)
+  await Promise.all(Array.from({ length: stateBytes / 1_000 }, (_, key) => client.send(`SET ${key}`, small)))
+  const batcher = new EventBatcher(keyspaceCodec, 2 * stateBytes)
+  const checkpoints = new RollingCheckpoint(
+    () => cluster.machine.checkpoint(),
+    (error) => expect.fail(`${error}`),
+  )
+  let logBytes = 0
+  while (checkpoints.onCommitted(Number.POSITIVE_INFINITY) === null) {
+    await client.send('SET large', 'x'.repeat(500_000))
+    batcher.add(cluster.log.splice(0), 0)
+    checkpoints.appendSlice(batcher, 0, 0)
+    for (const { length } of batcher.drain()) logBytes += length
+  }
+  expect(logBytes / stateBytes).toBeLessThan(5)
+})
+
 describe('transactions', () => {
   it('keeps the other writes if a command fails', async () => {
     expect(await setUp().client.exec('SET a x', 'INCR a', 'GET a')).toMatch(/^\*3 \+OK -ERR .* \$1 x$/)
@@ -79,6 +103,19 @@ describe('transactions', () => {
     await client.watch('a', 'b')
     expect(await client.exec('INCR n')).toBe(expected)
     expect(await client.exec('INCR m')).toBe('*1 :1')
+  })
+
+  it('aborts after FLUSHALL only if a key existed while it was watched', async () => {
+    const { client, other } = setUp()
+    await other.send('SET unrelated 1')
+    await client.watch('a')
+    await other.exec('FLUSHALL', 'SET b 1')
+    await client.watch('b')
+    expect(await client.exec('INCR n')).toBe('*1 :1')
+    await client.watch('b')
+    await other.exec('FLUSHALL', 'SET c 1')
+    await client.watch('c')
+    expect(await client.exec('INCR n')).toBe('*-1')
   })
 
   it('aborts only if the key expires after WATCH', async () => {
@@ -123,7 +160,7 @@ describe('authorization', () => {
   it('checks the UTF-8 names of keys against the ACLs', async () => {
     const { cluster, client } = setUp()
     cluster.denialOf = (_owner, definition, permissionsOf) =>
-      permissionsOf(definition)[0]!.name === 'é' ? 'the owner lacks a permission' : null
+      permissionsOf(definition)[0]!.name === 'é' ? 'denied' : null
     const key = Buffer.from('é').toString('latin1')
     expect(await client.send(`SET ${key} 1`)).toMatch(/^-NOPERM/)
     expect(await client.exec('SET a 1', `GET ${key}`)).toMatch(/^-EXECABORT .*NOPERM/)
@@ -141,9 +178,16 @@ describe('authorization', () => {
     expect(await cluster.until(client.send('EVAL', "redis.call('SET', 'b', 1)", '0'))).toMatch(/permission/)
   })
 
+  it('rolls back a transaction during which the ACLs become stale', async () => {
+    const { cluster, client } = setUp()
+    cluster.denialOf = () => (cluster.machine.store.keyCount > 0 ? STALE_ACLS_REASON : null)
+    expect(await client.exec('SET a 1', 'SET b 1')).toMatch(/^-TRYAGAIN .*nothing was changed/)
+    expect(await client.send('EXISTS a b')).toBe(':0')
+  })
+
   it("holds a command while the leader's ACLs may be stale", async () => {
     const { cluster, environment, client } = setUp()
-    cluster.denialOf = () => (environment.monotonicMs() < 100 ? 'the broker cannot confirm its ACLs' : null)
+    cluster.denialOf = () => (environment.monotonicMs() < 100 ? STALE_ACLS_REASON : null)
     expect(await cluster.until(client.send('INCR n'))).toBe(':1')
   })
 })

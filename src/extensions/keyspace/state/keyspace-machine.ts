@@ -74,7 +74,7 @@ export class KeyspaceMachine
   readonly scripting: Scripting
   readonly watches = new Watches()
   readonly mailboxes = new Mailboxes()
-  readonly stats = { commandCount: 0, rollbacks: { work: 0, size: 0, memory: 0, lua: 0 } }
+  readonly stats = { commandCount: 0, rollbacks: { work: 0, size: 0, memory: 0, lua: 0, acl: 0 } }
   readonly #memory: PartitionMemory
   readonly #broker: BrokerState
   /** The latest receipt of each sender, oldest first. */
@@ -86,16 +86,10 @@ export class KeyspaceMachine
   #lastLoggedMs = 0
 
   constructor(memory: PartitionMemory, scripting: Scripting, broker = new BrokerState()) {
-    const { watches } = this
     this.scripting = scripting
     this.#broker = broker
     this.#memory = memory
-    this.store = new KeyStore(memory.state, {
-      onChange: (key) => watches.onChange(key),
-      onFlush(existed) {
-        for (const key of watches.keys()) if (existed(key)) watches.onChange(key)
-      },
-    })
+    this.store = new KeyStore(memory.state, this.watches)
   }
 
   resume(context: Context): KeyspaceDecision {
@@ -210,6 +204,8 @@ export class KeyspaceMachine
       // Bytes delay other clients too, on the disk and the network.
       const bytesShare = (replyBytes + this.store.pendingBytes - startBytes) / BATCH_BYTES_MAX
       work.push(Math.ceil(Math.max(runner.work - startWork, bytesShare * BATCH_WORK_MAX)))
+      // A second poison pill in this batch would replace the first, and the retries would never succeed.
+      if (pill?.position === position) break
     }
     return result
   }

@@ -96,6 +96,9 @@ export class RequestRunner implements ScriptContext {
   denial(operation: Operation, type: ResourceType, name: ByteString): string | undefined {
     this.spend(this.#checkWork && this.#checkWork + Math.floor(name.length / NAME_BYTES_PER_WORK))
     if (this.#isAllowed(operation, type, type === 'cluster' ? CLUSTER_RESOURCE_NAME : name)) return undefined
+    // The ACLs can become stale during a request. NOPERM would leave a transaction partly applied.
+    if (aclState(this.#access) === 'stale')
+      throw new LimitError("TRYAGAIN the leader's ACLs may be out of date: nothing was changed", 'acl')
     const resource = type === 'cluster' ? 'the cluster' : `${type} ${name.slice(0, 128)}`
     return `this user does not have the '${operation}' permission on ${resource}`
   }
@@ -144,16 +147,17 @@ export class RequestRunner implements ScriptContext {
 
   #watch(token: WatchToken, keys: readonly ByteString[]): Reply {
     const { store } = this
+    let hasExistingKey = false
     for (const key of keys) {
       this.spend(1 + key.length / 256)
       const denial = this.denial('read', 'key', key)
       if (denial !== undefined) return { error: `NOPERM ${denial}` }
-      store.has(key)
+      if (store.has(key)) hasExistingKey = true
     }
     // Commits the expiry of the keys first. Otherwise, it would count as a change after WATCH.
     store.commit()
     store.begin(this.user, this.nowMs, this)
-    this.#state.watches.add(this.user, token, keys)
+    this.#state.watches.add(this.user, token, keys, hasExistingKey)
     return OK
   }
 

@@ -16,6 +16,8 @@ interface Watcher {
   /** The number of WATCH commands that were received. */
   count: number
   bytes: number
+  /** The number of flushes before the first WATCH of an existing key. A flush changes no missing key. */
+  flushCount?: number
   /** The version of each key when it was first watched. */
   readonly versions: Map<ByteString, number>
 }
@@ -27,13 +29,14 @@ interface Watcher {
 export class Watches {
   readonly #keys = new Map<ByteString, WatchedKey>()
   readonly #watchers = new FairCache<Watcher>(TOTAL_BYTES_MAX, (watcher) => this.#release(watcher))
+  #flushCount = 0
 
   /**
    * Starts to watch `keys`. Repeating a call has no effect.
    * @throws LimitError if the connection watches too many keys
    */
-  add(user: string, { id, count }: WatchToken, keys: readonly ByteString[]): void {
-    const watcher = this.#watchers.get(user, id) ?? {
+  add(user: string, { id, count }: WatchToken, keys: readonly ByteString[], hasExistingKey: boolean): void {
+    const watcher: Watcher = this.#watchers.get(user, id) ?? {
       count: 0,
       bytes: ENTRY_OVERHEAD_BYTES,
       versions: new Map(),
@@ -50,6 +53,7 @@ export class Watches {
       watched.watcherCount++
       watcher.versions.set(key, watched.version)
     }
+    if (hasExistingKey) watcher.flushCount ??= this.#flushCount
     watcher.count = count
     watcher.bytes = bytes
     this.#watchers.set(user, id, watcher, bytes)
@@ -59,6 +63,10 @@ export class Watches {
   onChange(key: ByteString): void {
     const watched = this.#keys.size === 0 ? undefined : this.#keys.get(key)
     if (watched !== undefined) watched.version++
+  }
+
+  onFlush(): void {
+    this.#flushCount++
   }
 
   /** Returns the keys that any connection watches. */
@@ -78,7 +86,8 @@ export class Watches {
       ([key, version]) => this.#keys.get(key)!.version === version,
     )
     this.#release(watcher)
-    return isUnchanged && watcher.count === count
+    const isFlushed = watcher.flushCount !== undefined && watcher.flushCount < this.#flushCount
+    return isUnchanged && !isFlushed && watcher.count === count
   }
 
   #release({ versions }: Watcher): void {

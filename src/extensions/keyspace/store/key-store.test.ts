@@ -215,18 +215,28 @@ it('keeps the fields of a hash in insertion order while one is deleted and added
   expect((store.get('hash') as Hash).entries().flat()).toEqual(['2', '', '1', '', 'a', '2999'])
 })
 
+it('pads only the edits that are slow to replay', () => {
+  const store = new LoggedStore()
+  store.run(() => names('m', 10_000).map((member, score) => store.setScore('z', member, score)))
+  store.run(() => store.setScore('z', 'last', 10_000))
+  expect(store.log.at(-1)!.length).toBeLessThan(50)
+  store.run(() => store.setScore('z', 'first', -1))
+  expect(store.log.at(-1)!.length).toBeGreaterThan(150)
+  expect(contentsOf(replay(store.log))).toEqual(contentsOf(store))
+})
+
 it('reports only committed changes', () => {
   const changes: unknown[] = []
   const store = new LoggedStore(undefined, {
     onChange: (key) => changes.push(key),
-    onFlush: (existed) => changes.push(['a', 'b'].filter(existed)),
+    onFlush: () => changes.push('flush'),
   })
   store.run(() => store.setString('undone', ''), { workMax: 0 })
   store.run(() => [store.deleteField('x', 'f'), store.splice('x', 0, 1), store.delete('x')])
   setAll(store, ['a', 'b'], (index) => index)
   store.sweep(1, 100)
   store.run(() => store.flush())
-  expect(changes).toEqual(['a', 'b', 'a', ['b']])
+  expect(changes).toEqual(['a', 'b', 'a', 'flush'])
 })
 
 describe('scan', () => {

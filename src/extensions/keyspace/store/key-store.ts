@@ -29,7 +29,7 @@ export { NO_DEADLINE }
 /** Receives the committed changes of a store, including expiry. A replay does not call it. */
 interface ChangeListener {
   onChange(key: ByteString): void
-  onFlush(existed: (key: ByteString) => boolean): void
+  onFlush(): void
 }
 
 /** Counts the work of a transaction, in units of about 1 µs. May throw a LimitError. */
@@ -37,9 +37,9 @@ interface WorkMeter {
   spend(work: number): void
 }
 
-/** An entry of the undo log. `target` is the changed key, or the table that a flush discarded. */
+/** An entry of the undo log. `target` is the changed key, or null for a flush. */
 interface Change {
-  readonly target: ByteString | EntryTable
+  readonly target: ByteString | null
   readonly undo: () => void
 }
 
@@ -50,7 +50,14 @@ interface ScanPage {
 }
 
 const NO_SECRET: HashSecret = { low: 0, high: 0 }
-const CHECKPOINT_EVENT_BYTES = 4 * 1024
+const CHECKPOINT_EVENT_BYTES_MIN = 4 * 1024
+const CHECKPOINT_EVENT_BYTES_MAX = 256 * 1024
+/**
+ * Checkpoints and replay slices are paced by log bytes, but a few bytes can shift a whole collection. Such an
+ * edit is padded in proportion to its work, which bounds the replay time per byte.
+ */
+const PADDED_WORK_MIN = 2
+const PADDING_BYTES_PER_WORK = 16
 const SCAN_KEYS_MAX = 1_000
 /** Keeps a page within the work limit, even if another user has long keys. */
 const SCAN_BYTES_MAX = 128 * 1024
@@ -71,6 +78,8 @@ export class KeyStore {
   #table: EntryTable
   #clockMs = 0
   #expiredCount = 0
+  /** The bytes of changes that were logged since the last step of a checkpoint. */
+  #bytesSinceStep = 0
   /** Set if a request saw a key expire. The clock is then logged even after a rollback. */
   #mustLogClock = false
   // The current transaction.
@@ -137,7 +146,7 @@ export class KeyStore {
     this.#end()
     for (const { target } of changes)
       if (typeof target === 'string') this.#listener?.onChange(target)
-      else this.#listener?.onFlush((key) => target.get(key) !== undefined)
+      else this.#listener?.onFlush()
   }
 
   rollback(): void {
@@ -224,7 +233,7 @@ export class KeyStore {
     if (previous.keyCount === 0) return
     this.#table = previous.replaceWith(new EntryTable(this.#memory, previous.secret))
     this.#event.flush()
-    this.#record(previous, 50, () => {
+    this.#record(null, 50, () => {
       this.#table = this.#table.replaceWith(previous)
     })
   }
@@ -339,6 +348,7 @@ export class KeyStore {
     const event = this.#event.take(this.#clockMs, this.#table.secret)
     this.#ownEvents.add(event)
     this.#mustLogClock = false
+    this.#bytesSinceStep += event.length
     this.#committedBytes = 0
     return event
   }
@@ -352,21 +362,30 @@ export class KeyStore {
     this.#table = reader.applyTo(this.#table, this.#memory)
   }
 
-  /** Yields the clock and all keys. Transactions may run between two steps, if their event is taken. */
+  /**
+   * Yields the clock and all keys. Transactions may run between two steps, if their event is taken. A step
+   * grows with the size of those events, so that large writes do not outpace the checkpoint.
+   */
   *checkpoint(): Generator<Buffer, void, undefined> {
     const writer = new EventWriter()
+    let stepBytes = CHECKPOINT_EVENT_BYTES_MIN
     // The keys of a bucket that did not fit in the event. They are read again after the pause.
     const postponed: ByteString[] = []
     const write = (key: ByteString, entry: Entry | undefined) => {
       assert(this.pendingBytes === 0, 'a keyspace checkpoint would include changes that are not logged')
-      if (writer.length >= CHECKPOINT_EVENT_BYTES) postponed.push(key)
+      if (writer.length >= stepBytes) postponed.push(key)
       else if (entry !== undefined) writer.put(key, entry)
     }
     let cursor = 0
     do {
       cursor = this.#table.scanBucket(cursor, write)
       while (postponed.length > 0) {
+        this.#bytesSinceStep = 0
         yield writer.take(this.#clockMs, this.#table.secret)
+        stepBytes = Math.min(
+          CHECKPOINT_EVENT_BYTES_MIN + this.#bytesSinceStep / 2,
+          CHECKPOINT_EVENT_BYTES_MAX,
+        )
         for (const key of postponed.splice(0)) write(key, this.#table.get(key))
       }
     } while (cursor !== 0)
@@ -474,6 +493,7 @@ export class KeyStore {
     const { value, owner } = entry
     const addedBytes = value.memoryBytes - bytesBefore
     this.#table.charge(owner, addedBytes)
+    if (work >= PADDED_WORK_MIN) this.#event.pad(Math.floor(work * PADDING_BYTES_PER_WORK))
     this.#record(key, workOf(key) + work, () => {
       undo()
       this.#table.charge(owner, -addedBytes)

@@ -30,6 +30,8 @@ const DELETE_FIELD = 9
 const SPLICE_LIST = 10
 /** Start, delete count, count, members, float64 scores. */
 const SPLICE_SORTED_SET = 11
+/** The key is ignored. */
+const PADDING = 12
 
 const BUFFER_BYTES_MIN = 64 * 1024
 
@@ -64,6 +66,10 @@ export class EventWriter {
 
   flush(): void {
     this.#start(FLUSH, '')
+  }
+
+  pad(bytes: number): void {
+    this.#start(PADDING, '\0'.repeat(bytes))
   }
 
   delete(key: ByteString): void {
@@ -177,7 +183,7 @@ export class EventReader extends Reader {
         const deadlineMs = this.bool() ? this.float64() : NO_DEADLINE
         const value = code === SET_ATTRIBUTES ? table.get(key)?.value : this.#newValue(code)
         if (value !== undefined) table.set(key, { value, deadlineMs, owner: this.#owner })
-      } else {
+      } else if (code !== PADDING) {
         const entry = table.get(key)
         if (typeof entry?.value !== 'object') this.#edit(code, undefined)
         else {
