@@ -65,6 +65,8 @@ const PLACEHOLDERS: Readonly<Record<string, (random: Random) => string | number>
   integer,
   float,
   index: (random) => (random.chance(0.03) ? random.pick(EDGE_INTEGERS) : random.below(12) - 5),
+  // Redis 7.0 overflows when it negates a rank of -2^63.
+  rank: (random) => random.below(7) - 2,
   bound: (random) =>
     random.chance(0.3) ? random.pick(['-inf', '+inf']) : random.pick(['', '(']) + float(random),
   lexBound: (random) =>
@@ -111,7 +113,7 @@ export const EXACT_TEMPLATES = [
   'LPOP|RPOP list index?',
   'LLEN,list|LINDEX,list,index',
   'LRANGE|LRANGE|LTRIM list index index',
-  'LPOS list name RANK,index? COUNT,index? MAXLEN,index?',
+  'LPOS list name RANK,rank? COUNT,rank? MAXLEN,rank?',
   'LSET|LREM list index name',
   'LINSERT list BEFORE|AFTER name name',
   'LMOVE list list LEFT|RIGHT LEFT|RIGHT',
