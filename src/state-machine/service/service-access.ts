@@ -28,7 +28,7 @@ export type DenialOf = <Definition extends object>(
   permissionsOf: (definition: Definition) => readonly Permission[],
 ) => string | null
 
-/** What `DenialOf` returns for every owner while the broker's ACLs may be out of date. */
+/** The reason that `DenialOf` returns for every owner while the broker's ACLs may be out of date. */
 export const STALE_ACLS_REASON = 'the broker cannot confirm with the controller that its ACLs are current'
 
 /**
