@@ -30,6 +30,7 @@ describe('A9: non-Kafka input', () => {
     ['HTTP with a body', Buffer.from('POST /topics HTTP/1.1\r\n\r\n{}'), 'HTTP on the Kafka port'],
     ['TLS', Buffer.from('16030100f1010000ed0303', 'hex'), 'TLS on the Kafka port'],
     ['SSH', Buffer.from('SSH-2.0-OpenSSH_9.6\r\n'), 'SSH on the Kafka port'],
+    ['Redis', Buffer.from('*1\r\n$4\r\nPING\r\n'), 'Redis on the Kafka port'],
     ['a negative size', Buffer.from('ffffffff00', 'hex'), 'invalid request size'],
     ['a size above the limit', Buffer.from('06400001', 'hex'), 'invalid request size'],
     ['a size above the whole request budget', Buffer.from('03fffffd', 'hex'), 'invalid request size'],

@@ -15,6 +15,7 @@ import { Code } from '../../ui/values.tsx'
 
 const TYPE_LABELS = { string: 'String', hash: 'Hash', list: 'List', zset: 'Sorted set' }
 const NAME_HEADERS = { hash: 'Field', list: 'Index', zset: 'Member' }
+const NEARLY_FULL_RATIO = 0.9
 const EMPTY_KEY_LABEL = '(empty key)'
 /** How the API writes a byte that is not text. */
 const ESCAPE = /\\x[0-9a-fA-F]{2}/
@@ -86,7 +87,14 @@ function Totals() {
         <Stats>
           <Stat label="Keys" value={formatNumber(size.keys)} />
           <Stat label="Keys with a TTL" value={formatNumber(size.expiring_keys)} />
-          <Stat label="Memory" value={formatBytes(size.memory_bytes)} />
+          <Stat
+            label="Memory"
+            value={formatBytes(size.memory_bytes)}
+            {...(size.memory_bytes > NEARLY_FULL_RATIO * (size.memory_limit_bytes ?? Infinity) && {
+              tone: 'warning',
+              note: 'At the limit, new keys are rejected',
+            })}
+          />
           <Stat label="Memory limit" value={ifKnown(size.memory_limit_bytes, formatBytes)} />
         </Stats>
       )}

@@ -18,7 +18,7 @@ import type { Args } from '../state/keyspace-command.ts'
 
 const TRANSACTION_BYTES_MAX = 2 * 1024 * 1024
 const TOO_LARGE = respError(
-  `ERR transaction too large: the maximum is ${TRANSACTION_BYTES_MAX} bytes; split it`,
+  `ERR transaction too large: the maximum is ${TRANSACTION_BYTES_MAX} bytes; split it, or use a pipeline without a transaction`,
 )
 /** The session has no work limit, so it leaves the ACL checks of further arguments to the leader. */
 const CHECKED_ARGUMENTS_MAX = 128
