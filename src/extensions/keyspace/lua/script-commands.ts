@@ -2,9 +2,9 @@ import { keyword } from '../commands/arguments.ts'
 import type { Command, CommandContext } from '../commands/command.ts'
 import { parseInteger } from '../commands/numbers.ts'
 import { type ByteString, OK, type Reply } from '../reply.ts'
-import { SHA_LENGTH } from './script.ts'
 import type { Scripting } from './scripting.ts'
 
+export const SHA_LENGTH = 40
 const NO_SCRIPT = { error: 'NOSCRIPT No matching script. Please use EVAL.' }
 
 /** The context of the script commands. `scripting` must be loaded before they run. */

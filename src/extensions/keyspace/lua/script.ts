@@ -2,7 +2,6 @@ import { hash } from 'node:crypto'
 import { CommandError } from '../commands/command.ts'
 import type { ByteString } from '../reply.ts'
 
-export const SHA_LENGTH = 40
 const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']
 
 /** A Lua script as a client sent it. */

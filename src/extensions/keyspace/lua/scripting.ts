@@ -3,7 +3,8 @@ import { CommandError } from '../commands/command.ts'
 import { FairCache } from '../fair-cache.ts'
 import type { ByteString } from '../reply.ts'
 import type { LuaVm } from './lua-vm.ts'
-import { parseShebang, type Script, SHA_LENGTH, sha1Hex } from './script.ts'
+import { parseShebang, type Script, sha1Hex } from './script.ts'
+import { SHA_LENGTH } from './script-commands.ts'
 import type { Meter } from './wasm-instance.ts'
 
 const SOURCE_BYTES_MAX = 64 * 1024
