@@ -5,6 +5,7 @@ import type { LogThrottle } from '../../base/log-throttle.ts'
 import { errorFields } from '../../base/logger.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { type DirectReader, enableDirectRead } from '../../base/socket-direct-read.ts'
+import { writeDirect } from '../../base/socket-direct-write.ts'
 import {
   type RespLine,
   type RespSession,
@@ -35,6 +36,12 @@ import { RespLogin } from './resp-login.ts'
 const PENDING_COMMANDS_MAX = 1_000
 /** The same limit for the size of those commands. */
 const PENDING_BYTES_MAX = 256 * 1024
+/**
+ * While a user has this many pending commands, each of its sessions reads only `READ_AHEAD_MIN` commands ahead.
+ * Commands in a longer queue would survive into V8's old generation, which is expensive to collect.
+ */
+const USER_READ_AHEAD_MAX = 2_048
+const READ_AHEAD_MIN = 32
 /** With less free request memory than this, each connection of a user runs one command at a time. */
 const PIPELINING_FREE_BYTES_MIN = 1024 * 1024
 /** Pushes have no back-pressure, so a client is disconnected if it has this many unsent bytes. */
@@ -113,6 +120,9 @@ export class RespConnection implements RespClient, DirectReader {
   #isClosed = false
   #isReading = false
   #transferredBytes = 0
+  #directBytes = 0
+  /** The socket's `writableLength` at the last flush. The getter is too slow to call for each command. */
+  #socketBytes = 0
   #lastActiveMs: number
   /**
    * The last time that `checkProgress` found the client not needing to authenticate. Initially the time of
@@ -222,7 +232,7 @@ export class RespConnection implements RespClient, DirectReader {
       return
     }
     const { bytesRead, bytesWritten, writableLength } = this.#socket
-    const transferredBytes = bytesRead + bytesWritten - writableLength
+    const transferredBytes = bytesRead + this.#directBytes + bytesWritten - writableLength
     const isWaiting = this.#replies.count > 0 && writableLength === 0
     if (transferredBytes !== this.#transferredBytes || isWaiting) {
       this.#transferredBytes = transferredBytes
@@ -267,7 +277,7 @@ export class RespConnection implements RespClient, DirectReader {
   }
 
   get #unsentBytes(): number {
-    return this.#replies.output.length + this.#replies.blockedBytes + this.#socket.writableLength
+    return this.#replies.output.length + this.#replies.blockedBytes + this.#socketBytes
   }
 
   get #canProceed(): boolean {
@@ -276,7 +286,9 @@ export class RespConnection implements RespClient, DirectReader {
     if (count === 0) return true
     if (this.#isDraining || count >= PENDING_COMMANDS_MAX || this.#pendingBytes >= PENDING_BYTES_MAX)
       return false
-    return this.#pendingBytes === 0 || this.#slot.fits(PIPELINING_FREE_BYTES_MIN)
+    if (this.#pendingBytes === 0) return true
+    if (count >= READ_AHEAD_MIN && this.#slot.account.waiting.usedBytes >= USER_READ_AHEAD_MAX) return false
+    return this.#slot.fits(PIPELINING_FREE_BYTES_MIN)
   }
 
   /**
@@ -399,10 +411,12 @@ export class RespConnection implements RespClient, DirectReader {
     if (this.#isFlushing) return
     this.#isFlushing = true
     // Cheaper than `queueMicrotask`, which creates an async resource for each call.
-    void Promise.resolve().then(() => {
-      this.#isFlushing = false
-      this.#runGuarded(() => this.#flush())
-    })
+    void Promise.resolve().then(this.#runScheduledFlush)
+  }
+
+  readonly #runScheduledFlush = (): void => {
+    this.#isFlushing = false
+    this.#runGuarded(() => this.#flush())
   }
 
   /**
@@ -441,12 +455,13 @@ export class RespConnection implements RespClient, DirectReader {
   #flush(): void {
     if (this.#isClosed || this.#isEnded) return
     if (this.#replies.output !== '') {
-      this.#socket.write(this.#replies.output, 'latin1')
+      this.#directBytes += writeDirect(this.#socket, this.#replies.output)
       this.#replies.output = ''
     }
+    this.#socketBytes = this.#socket.writableLength
     // Charge only above the socket's high-water mark, because only then does 'drain' fire to release the
     // charge.
-    const unsentBytes = this.#socket.writableNeedDrain ? this.#socket.writableLength : 0
+    const unsentBytes = this.#socketBytes > 0 && this.#socket.writableNeedDrain ? this.#socketBytes : 0
     const additionalBytes = unsentBytes + this.#replies.blockedBytes - this.#chargedBytes
     if (!this.#slot.fits(additionalBytes)) {
       this.#slot.evict(MEMORY_LIMIT_NAME)
