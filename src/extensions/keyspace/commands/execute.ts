@@ -1,4 +1,4 @@
-import type { ErrorReply, Reply } from '../reply.ts'
+import { type ErrorReply, OK, type Reply } from '../reply.ts'
 import { arityError } from './arguments.ts'
 import { type Arguments, accessError, type Command, type CommandContext, CommandError } from './command.ts'
 import { findCommand } from './command-table.ts'
@@ -17,7 +17,9 @@ export function execute<Context extends CommandContext>(
   context: Context,
   command: Command<Context> | undefined = findCommand(args[0]!),
 ): Reply {
-  context.spend(workOf(args))
+  let bytes = 0
+  for (let index = 0; index < args.length; index++) bytes += args[index]!.length
+  context.spend((args.length + 1) * WORK_PER_ITEM + bytes * WORK_PER_BYTE)
   if (command === undefined) return { error: `ERR unknown command '${args[0]!.slice(0, 128)}'` }
   try {
     if (!hasValidArity(command, args.length)) throw arityError(command.name)
@@ -54,10 +56,10 @@ export function checkAccess(
   return command.checkOtherAccess?.(args, context)
 }
 
-/** The cost of handling arguments or encoding a reply. Charging it also limits the size of a reply. */
+/** The cost of encoding a reply. Charging it also limits the size of a reply. */
 function workOf(value: Reply): number {
   if (typeof value === 'string') return WORK_PER_ITEM + value.length * WORK_PER_BYTE
-  if (typeof value !== 'object' || value === null) return WORK_PER_ITEM
+  if (typeof value !== 'object' || value === null || value === OK) return WORK_PER_ITEM
   if ('length' in value) {
     let work = WORK_PER_ITEM
     for (const item of value) work += workOf(item)

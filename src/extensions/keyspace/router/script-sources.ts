@@ -1,4 +1,5 @@
 import type { Owner } from '../../../security/model/owner.ts'
+import { findCommand } from '../commands/command-table.ts'
 import { FairCache } from '../fair-cache.ts'
 import type { Args, BatchResult, Pipeline } from '../state/keyspace-command.ts'
 
@@ -37,6 +38,7 @@ export class ScriptSources {
   }
 
   #recordCommand(caller: Owner, args: Args, reply: string): void {
+    if (findCommand(args[0]!) !== undefined) return
     if (EVAL.test(args[0]!)) this.#add(caller, args[1])
     else if (SCRIPT.test(args[0]!)) {
       const subcommand = args[1]?.toUpperCase()

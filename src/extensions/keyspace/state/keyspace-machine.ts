@@ -8,6 +8,7 @@ import {
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
 import type { DecisionContext, TimerChange } from '../../../state-machine/state-machine.ts'
+import { findCommand } from '../commands/command-table.ts'
 import { encodeReply } from '../encode-reply.ts'
 import { KEYSPACE_METRICS } from '../keyspace-metrics.ts'
 import { findScriptCommand } from '../lua/script-commands.ts'
@@ -212,7 +213,8 @@ export class KeyspaceMachine
 
   /** Starts to load the Lua VM if the request needs it. After a failed load, the request runs and gets the error. */
   #mustWaitForLua(request: Request): boolean {
-    if (!commandsOf(request).some((args) => findScriptCommand(args[0]!))) return false
+    if (!commandsOf(request).some((args) => !findCommand(args[0]!) && findScriptCommand(args[0]!)))
+      return false
     this.scripting.load().catch(() => {})
     return this.scripting.loadError === undefined
   }

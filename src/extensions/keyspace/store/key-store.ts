@@ -506,7 +506,9 @@ export class KeyStore {
 
   /** Adds a change to the undo log. Nothing may throw between the change and this call. */
   #record(target: Change['target'], work: number, undo: () => void): void {
-    this.#changes.push({ target, undo })
+    // Most transactions have one change, and `push` would allocate space for 17.
+    if (this.#changes.length === 0) this.#changes = [{ target, undo }]
+    else this.#changes.push({ target, undo })
     this.#meter?.spend(work)
     checkLimit(
       'the writes of the request',
