@@ -4,7 +4,7 @@ import { parseInteger } from '../commands/numbers.ts'
 import { type ByteString, OK, type Reply } from '../reply.ts'
 import type { Scripting } from './scripting.ts'
 
-export const SHA_LENGTH = 40
+const SHA_LENGTH = 40
 const NO_SCRIPT = { error: 'NOSCRIPT No matching script. Please use EVAL.' }
 
 /** The context of the script commands. `scripting` must be loaded before they run. */
@@ -67,7 +67,9 @@ function manageScripts([, name = '', ...args]: readonly ByteString[], context: S
     case 'load':
       return args.length === 1 ? scripting.add(user, args[0]!, context).sha : wrongArity
     case 'exists':
-      return args.length > 0 ? args.map((sha) => Number(scripting.find(user, sha) !== undefined)) : wrongArity
+      return args.length > 0
+        ? args.map((sha) => Number(sha.length === SHA_LENGTH && scripting.find(user, sha) !== undefined))
+        : wrongArity
     case 'flush':
       if (args.length > 1 || !/^a?sync$/i.test(args[0] ?? 'sync'))
         return { error: 'ERR SCRIPT FLUSH only support SYNC|ASYNC option' }

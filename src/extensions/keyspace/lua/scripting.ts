@@ -4,7 +4,6 @@ import { FairCache } from '../fair-cache.ts'
 import type { ByteString } from '../reply.ts'
 import type { LuaVm } from './lua-vm.ts'
 import { parseShebang, type Script, sha1Hex } from './script.ts'
-import { SHA_LENGTH } from './script-commands.ts'
 import type { Meter } from './wasm-instance.ts'
 
 const SOURCE_BYTES_MAX = 64 * 1024
@@ -53,7 +52,6 @@ export class Scripting {
   }
 
   find(user: string, sha: string): Script | undefined {
-    if (sha.length !== SHA_LENGTH) return undefined
     return this.#scripts.get(user, sha) ?? this.#scripts.get(user, sha.toLowerCase())
   }
 
