@@ -42,6 +42,11 @@ const PENDING_BYTES_MAX = 256 * 1024
  */
 const USER_READ_AHEAD_MAX = 2_048
 const READ_AHEAD_MIN = 32
+/**
+ * The input that is buffered for a client that is not reading its replies. Some clients, such as redis-py, write
+ * a whole pipeline first, and would otherwise deadlock with the broker.
+ */
+const BLOCKED_INPUT_BYTES_MAX = 8 * 1024 * 1024
 /** With less free request memory than this, each connection of a user runs one command at a time. */
 const PIPELINING_FREE_BYTES_MIN = 1024 * 1024
 /** Pushes have no back-pressure, so a client is disconnected if it has this many unsent bytes. */
@@ -116,6 +121,8 @@ export class RespConnection implements RespClient, DirectReader {
    * Whether new commands are processed. Once false, the connection ends after all pending replies are sent.
    */
   #isAcceptingCommands = true
+  /** Whether the client has half-closed the connection. Its buffered commands still run. */
+  #isInputEnded = false
   #isEnded = false
   #isClosed = false
   #isReading = false
@@ -158,7 +165,10 @@ export class RespConnection implements RespClient, DirectReader {
     socket.on('drain', () => this.#runGuarded(() => this.#flush()))
     socket.on('end', () => {
       if (this.#isEnded) this.destroy()
-      else this.end()
+      else {
+        this.#isInputEnded = true
+        this.#flush()
+      }
     })
     socket.on('error', () => this.destroy())
     socket.on('close', () => this.destroy())
@@ -473,6 +483,7 @@ export class RespConnection implements RespClient, DirectReader {
     this.session?.setPaused(
       (this.#replies.awaitsSession ? unsentBytes : this.#chargedBytes) > UNSENT_BYTES_MAX,
     )
+    if (this.#isInputEnded && !this.#hasDeferredInput) this.#isAcceptingCommands = false
     if (this.#hasDeferredInput && this.#isAcceptingCommands && this.#canProceed) this.#scheduleResume()
     if (!this.#isAcceptingCommands && !this.#isEnded && this.#replies.count === 0) {
       this.#isEnded = true
@@ -481,7 +492,14 @@ export class RespConnection implements RespClient, DirectReader {
     }
     // While closing, keep reading and discard the input. The client receives the last reply only if no input
     // is left unread.
-    this.#setReading(this.#isAcceptingCommands ? this.#canProceed && !this.#hasDeferredInput : true)
+    this.#setReading(!this.#isAcceptingCommands || this.#wantsInput)
+  }
+
+  get #wantsInput(): boolean {
+    if (this.#canProceed) return !this.#hasDeferredInput
+    if (this.#socketBytes === 0 || this.login.authError !== null) return false
+    // The buffer may double, and must then leave memory for the user's other connections.
+    return this.#input.length < BLOCKED_INPUT_BYTES_MAX && this.#slot.fits(2 * BLOCKED_INPUT_BYTES_MAX)
   }
 
   /** Schedules the deferred input for the user's next time slice, so that other connections run first. */

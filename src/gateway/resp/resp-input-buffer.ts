@@ -9,6 +9,7 @@ const CAPACITY_MIN = 256
 export class RespInputBuffer {
   readonly #account: Pick<ByteAccount, 'fits' | 'add'>
   #bytes: Buffer | null = null
+  #start = 0
   #length = 0
 
   constructor(account: Pick<ByteAccount, 'fits' | 'add'>) {
@@ -19,24 +20,27 @@ export class RespInputBuffer {
     return this.#length
   }
 
-  /** The underlying buffer. Only the first `length` bytes are valid. */
+  /** The buffered bytes, which are valid until the next `append`. The buffer must not be empty. */
   get bytes(): Buffer {
-    return this.#bytes!
+    return this.#bytes!.subarray(this.#start, this.#start + this.#length)
   }
 
   /** Appends a copy of a range of `source`. Returns false if that would exceed the memory limit. */
   append(source: Buffer, start: number, end: number): boolean {
     const length = this.#length + end - start
     const capacity = this.#bytes?.length ?? 0
-    if (length > capacity) {
-      const newCapacity = Math.max(CAPACITY_MIN, length, 2 * capacity)
-      if (!this.#account.fits(newCapacity - capacity)) return false
-      this.#account.add(newCapacity - capacity)
-      const larger = Buffer.allocUnsafeSlow(newCapacity)
-      this.#bytes?.copy(larger, 0, 0, this.#length)
-      this.#bytes = larger
+    if (this.#start + length > capacity) {
+      const previous = this.#bytes
+      if (length > capacity) {
+        const newCapacity = Math.max(CAPACITY_MIN, length, 2 * capacity)
+        if (!this.#account.fits(newCapacity - capacity)) return false
+        this.#account.add(newCapacity - capacity)
+        this.#bytes = Buffer.allocUnsafeSlow(newCapacity)
+      }
+      previous?.copy(this.#bytes!, 0, this.#start, this.#start + this.#length)
+      this.#start = 0
     }
-    source.copy(this.#bytes!, this.#length, start, end)
+    source.copy(this.#bytes!, this.#start + this.#length, start, end)
     this.#length = length
     return true
   }
@@ -48,6 +52,7 @@ export class RespInputBuffer {
     if (this.#length === 0) {
       this.#account.add(-this.#bytes!.length)
       this.#bytes = null
-    } else this.#bytes!.copyWithin(0, count, count + this.#length)
+      this.#start = 0
+    } else this.#start += count
   }
 }

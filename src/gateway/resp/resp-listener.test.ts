@@ -182,7 +182,7 @@ describe('RESP connection', () => {
     const connection = client()
     connection.socket.pause()
     const word = 'x'.repeat(10_000)
-    const count = 2_000
+    const count = 2_840 // 20 MB more than the broker buffers
     connection.socket.write(`*2\r\n$4\r\nECHO\r\n$${word.length}\r\n${word}\r\n`.repeat(count))
     await settled(200)
     expect(connection.socket.writableLength).toBeGreaterThan(0)

@@ -155,6 +155,17 @@ it('holds back pipelined commands while their replies are unread', async () => {
   await untilReply(client, 'GET n', '60')
 })
 
+it('accepts a large pipeline from a client that reads only after it has sent everything', async () => {
+  const { client, openUnread } = await start()
+  await client.call('SET', 'k', LARGE)
+  const socket = openUnread('GET k\r\n'.repeat(20))
+  await once(socket, 'readable')
+  socket.end(`${`EXISTS ${'k'.repeat(4_000)}\r\n`.repeat(2_000)}INCR n\r\n`)
+  await once(socket, 'finish')
+  socket.resume()
+  await untilReply(client, 'GET n', '1')
+})
+
 it('does not echo an oversized key in a denial', async () => {
   const { client } = await start()
   const { raw } = await client.call('DEL', LARGE)
