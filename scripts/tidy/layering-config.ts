@@ -307,7 +307,6 @@ export const EDGES: readonly Edge[] = [
   },
   { files: ['src/broker/net/host-connection-limits.ts'], modules: ['node:dns/promises'] },
   { files: ['src/broker/net/open-file-limit.ts'], modules: ['node:fs'] },
-  { files: ['src/base/socket-direct-write.ts'], modules: ['node:fs', 'node:net'] },
   { files: ['src/broker/net/file-region-sender.ts'], modules: ['node:net'], calls: ['timer'] },
   {
     files: ['src/broker/net/sendfile-syscalls.ts'],

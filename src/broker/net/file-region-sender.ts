@@ -1,7 +1,6 @@
 import type { Socket } from 'node:net'
 import { assert } from '../../base/assert.ts'
 import type { FileRegion } from '../../base/byte-source.ts'
-import { socketDescriptor } from '../../base/socket-direct-write.ts'
 import { DRAIN_PROBE_BYTES, loadSendfileSyscalls, type SendfileSyscalls } from './sendfile-syscalls.ts'
 
 /**
@@ -273,6 +272,17 @@ class Transfer implements RegionTransfer {
     this.#buffer = null
     this.#done(error)
   }
+}
+
+/**
+ * Returns the file descriptor of a plaintext socket, or -1 if the socket is closed, is not a real socket or
+ * uses TLS. Writing to a TLS socket's descriptor would bypass encryption.
+ */
+function socketDescriptor(socket: Socket): number {
+  if (socket.destroyed || 'encrypted' in socket || !('_handle' in socket)) return -1
+  const handle: unknown = socket._handle
+  if (typeof handle !== 'object' || handle === null || !('fd' in handle)) return -1
+  return typeof handle.fd === 'number' ? handle.fd : -1
 }
 
 function socketClosedError(): Error {

@@ -5,7 +5,6 @@ import type { LogThrottle } from '../../base/log-throttle.ts'
 import { errorFields } from '../../base/logger.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { type DirectReader, enableDirectRead } from '../../base/socket-direct-read.ts'
-import { writeDirect } from '../../base/socket-direct-write.ts'
 import {
   type RespLine,
   type RespSession,
@@ -127,7 +126,6 @@ export class RespConnection implements RespClient, DirectReader {
   #isClosed = false
   #isReading = false
   #transferredBytes = 0
-  #directBytes = 0
   /** The socket's `writableLength` at the last flush. The getter is too slow to call for each command. */
   #socketBytes = 0
   #lastActiveMs: number
@@ -242,7 +240,7 @@ export class RespConnection implements RespClient, DirectReader {
       return
     }
     const { bytesRead, bytesWritten, writableLength } = this.#socket
-    const transferredBytes = bytesRead + this.#directBytes + bytesWritten - writableLength
+    const transferredBytes = bytesRead + bytesWritten - writableLength
     const isWaiting = this.#replies.count > 0 && writableLength === 0
     if (transferredBytes !== this.#transferredBytes || isWaiting) {
       this.#transferredBytes = transferredBytes
@@ -465,7 +463,7 @@ export class RespConnection implements RespClient, DirectReader {
   #flush(): void {
     if (this.#isClosed || this.#isEnded) return
     if (this.#replies.output !== '') {
-      this.#directBytes += writeDirect(this.#socket, this.#replies.output)
+      this.#socket.write(this.#replies.output, 'latin1')
       this.#replies.output = ''
     }
     this.#socketBytes = this.#socket.writableLength
