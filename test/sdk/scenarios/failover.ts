@@ -13,10 +13,14 @@ async function expectFailover({ connect, name, defer }: Fixture, fault: 'kill' |
   const { cluster, urls, send } = await startCluster()
   defer(() => cluster.killAll())
   await eventually(() => send(`PUT /v1/queues/${name}`, {}))
-  const { partitions } = await send<{ partitions: [{ leader: number }] }>(
-    'GET /v1/cluster/partitions?internal=true&prefix=__millrace_scheduler',
-  )
-  const [{ leader }] = partitions
+  // The queue can exist before the metadata names the leader of its partition.
+  const leader = await eventually(async () => {
+    const { partitions } = await send<{ partitions: [{ leader: number }] }>(
+      'GET /v1/cluster/partitions?internal=true&prefix=__millrace_scheduler',
+    )
+    expect(partitions[0].leader).toBeGreaterThan(0)
+    return partitions[0].leader
+  })
   urls.unshift(...urls.splice(leader - 1, 1))
   const client = await connect({ urls, request_timeout_ms: 2_000, retry_timeout_ms: 45_000 })
   const counter = { namespace: name, name: 'jobs' }

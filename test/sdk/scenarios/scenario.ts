@@ -34,7 +34,7 @@ export const HOUR_MS = 3_600_000
 export const DEAD_URLS = ['http://127.0.0.1:4', 'http://127.0.0.1:6'] as const
 
 /** Repeats an assertion until it passes. */
-export function eventually(assertion: () => unknown): Promise<unknown> {
+export function eventually<T>(assertion: () => T | Promise<T>): Promise<T> {
   return vi.waitFor(assertion, { timeout: 40_000, interval: 100 })
 }
 
