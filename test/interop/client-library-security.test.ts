@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vit
 import { AUTH_METHODS, MultiAuthBroker } from '../support/brokers/multi-auth-broker.ts'
 import {
   DownloadError,
-  fetchFromPypi,
+  fetchConfluentPython,
   fetchJavaClient,
   JVM_FAST_START_FLAGS,
 } from '../support/clients/client-generator.ts'
@@ -12,7 +12,6 @@ import { uniqueName } from '../support/data/unique-names.ts'
 import { runJson } from '../support/runtime/child-process.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 
-const CONFLUENT = 'confluent-kafka==2.16.2'
 /**
  * The session lifetime for SASL_SSL with SCRAM-SHA-512. `RUN_SECONDS` is long enough for several
  * re-authentications.
@@ -51,8 +50,7 @@ function unsignedToken(user: string): string {
 const python = findPythonWith('pip', 'python3-pip')
 describe.skipIf(python.missing)(`confluent-kafka, with ${python.title}`, () => {
   it('works with every authentication method and reports access errors', OPTIONS, async (context) => {
-    const command = python.command ?? 'python3'
-    const modules = await orSkip(fetchFromPypi(CONFLUENT.replace('==', '-'), [CONFLUENT], command), context)
+    const command = (await orSkip(fetchConfluentPython(), context))!
     const input = JSON.stringify({
       topic: uniqueName('alice'),
       methods: Object.fromEntries(
@@ -65,7 +63,7 @@ describe.skipIf(python.missing)(`confluent-kafka, with ${python.title}`, () => {
       again: secured.librdkafka(REAUTH_METHOD, 'alice'),
       seconds: RUN_SECONDS,
     })
-    const environment = { PYTHONPATH: modules, PYTHONDONTWRITEBYTECODE: '1' }
+    const environment = { PYTHONDONTWRITEBYTECODE: '1' }
     const program = [clientProgram('secured-confluent.py')]
     const [results] = await runJson(command, program, { environment, input, timeoutMs: OPTIONS.timeout })
     expect(results).toEqual({

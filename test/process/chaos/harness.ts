@@ -7,7 +7,7 @@ import { decimal, flag, integer, listOf, text, type Values } from '../../harness
 import { clockSeed } from '../../harness/seeds.ts'
 import { dataDirectoryIn } from '../../support/brokers/broker-cluster.ts'
 import { secureBrokers } from '../../support/brokers/security-init.ts'
-import { findPythonWith } from '../../support/clients/external-clients.ts'
+import { fetchConfluentPython } from '../../support/clients/client-generator.ts'
 import { runUnchecked } from '../../support/runtime/child-process.ts'
 import { builtFile } from '../../support/runtime/package-root.ts'
 import { buildMutantBroker } from '../crash/build-mutant.ts'
@@ -57,9 +57,9 @@ async function run(options: Values<typeof OPTIONS>): Promise<boolean> {
   const { seed, runs, brokers } = options
   const services = options.services ?? (options.secure ? [] : servicesForSeed(seed))
   const directory = await mkdtemp(join(tmpdir(), 'millrace-chaos-'))
-  const python = findPythonWith('confluent_kafka', 'python3-confluent-kafka')
+  const python = await fetchConfluentPython()
   console.log(`seed ${seed}, services: ${services.join(',') || 'none'}, data and logs in ${directory}`)
-  if (python.command === null) console.log(`without librdkafka: ${python.title}`)
+  if (python === null) console.log('without librdkafka, which needs python3-pip')
   const power =
     options.power || options.careless
       ? preparePower(
@@ -84,7 +84,7 @@ async function run(options: Values<typeof OPTIONS>): Promise<boolean> {
     configOf: options.secure ? await secureBrokers(directory, hosts) : null,
     shouldContinue: (done, passedMs) => (runs === undefined ? passedMs < durationMs : done < runs),
     seed,
-    python: python.command,
+    python,
     services,
     entry: options.entry ?? null,
     only: options.only,

@@ -8,7 +8,7 @@ import { flag, helpRow, integer, oneOf, type Values } from '../../harness/option
 import { clockSeed } from '../../harness/seeds.ts'
 import { GROUP_MUTANTS, type GroupMutant } from '../../simulation/cluster/group-protocols/mutants.ts'
 import { JOB_MUTANTS, type JobMutant } from '../../simulation/cluster/job-mutants.ts'
-import { findPythonWith } from '../../support/clients/external-clients.ts'
+import { fetchConfluentPython } from '../../support/clients/client-generator.ts'
 import { runRestoreDrill } from './backup-restore/restore-runner.ts'
 import { clusterServer, kafkaServer, standaloneServer } from './brokers-under-test.ts'
 import { buildMutantBroker } from './build-mutant.ts'
@@ -108,16 +108,16 @@ export const harness = defineHarness({
 
 async function createPlan(options: Values<typeof OPTIONS>): Promise<Plan> {
   const directory = await mkdtemp(join(tmpdir(), 'millrace-crash-'))
-  const python = findPythonWith('confluent_kafka', 'python3-confluent-kafka')
+  const python = await fetchConfluentPython()
   console.log(`seed ${options.seed}, data in ${directory}`)
-  if (python.command === null) console.log(`without librdkafka: ${python.title}`)
+  if (python === null) console.log('without librdkafka, which needs python3-pip')
   return {
     directory,
     options,
     server: await createServer(directory, options),
     rounds: options.runs,
     seed: options.seed,
-    python: python.command,
+    python,
     careless: options.careless,
     sparesBroker: options['spare-broker'],
     log: console.log,

@@ -53,9 +53,14 @@ export class RecordedHistory {
       [...finalLog]
         .filter(([partition, records]) => (this.#committed.get(partition) ?? 0) < records.length)
         .map(([partition]) => partition)
+    const describe = (partition: number): string => {
+      const last = this.events.findLast((event) => event.kind === 'consumed' && event.partition === partition)
+      const consumed = last?.kind === 'consumed' ? last.offset + 1 : 0
+      return `${partition} (end ${finalLog.get(partition)!.length}, consumed ${consumed}, committed ${this.#committed.get(partition)})`
+    }
     await this.#until(
       () => behind().length === 0,
-      () => `the consumer did not reach the end of ${behind().join(', ')}`,
+      () => `the consumer did not reach the end of partitions ${behind().map(describe).join(', ')}`,
     )
   }
 

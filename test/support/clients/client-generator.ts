@@ -4,7 +4,9 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { type RunOptions, run } from '../runtime/child-process.ts'
 import { packageRoot } from '../runtime/package-root.ts'
+import { findPythonWith } from './external-clients.ts'
 
+const CONFLUENT_KAFKA_VERSION = '2.16.2'
 const ARTIFACT = 'org.openapitools:openapi-generator-cli'
 const cache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'millrace-interop')
 const FRANZ_GO_VERSION = 'v1.22.4'
@@ -72,11 +74,34 @@ export async function fetchFromPypi(
   requirements: readonly string[],
   python: string,
 ): Promise<string> {
-  const { stdout } = await run(python, ['-c', 'import sys; print(sys.implementation.cache_tag)'])
-  return cachedDirectory(`${name}-${stdout.trim()}`, async (path) => {
+  return cachedDirectory(`${name}-${await cacheTagOf(python)}`, async (path) => {
     const install = ['-m', 'pip', 'install', '--quiet', '--target', path, ...requirements]
     await run(python, install, { timeoutMs: FETCH_MS })
   })
+}
+
+/**
+ * Resolves to a Python interpreter with a current confluent-kafka, or to null if pip is not installed.
+ *
+ * Use it for tests that move leaders. Debian's librdkafka 2.0 ignores leader epochs, so a stale Metadata
+ * response can leave a partition on its former leader forever (librdkafka issue 3399).
+ */
+export async function fetchConfluentPython(): Promise<string | null> {
+  const { command, missing } = findPythonWith('pip', 'python3-pip')
+  if (missing) return null
+  const python = command ?? 'python3'
+  const name = `confluent-venv-${CONFLUENT_KAFKA_VERSION}-${await cacheTagOf(python)}`
+  const directory = await cachedDirectory(name, async (path) => {
+    await run(python, ['-m', 'venv', '--without-pip', path])
+    const install = ['--python', path, 'install', '--quiet', `confluent-kafka==${CONFLUENT_KAFKA_VERSION}`]
+    await run(python, ['-m', 'pip', ...install], { timeoutMs: FETCH_MS })
+  })
+  return join(directory, 'bin/python')
+}
+
+/** Returns the implementation and version of an interpreter, such as `cpython-311`. */
+async function cacheTagOf(python: string): Promise<string> {
+  return (await run(python, ['-c', 'import sys; print(sys.implementation.cache_tag)'])).stdout.trim()
 }
 
 /** Downloads Kafka's Java client from Maven Central, unless cached. Resolves to its class path. */

@@ -39,9 +39,10 @@ def name_of(value):
     return name if is_intact else "?"
 
 
-consumer.subscribe([topic])
+# The offsets that are not committed yet. After a rebalance, their records are consumed again.
+ends = {}
+consumer.subscribe([topic], on_revoke=lambda *_: ends.clear())
 while not select.select([sys.stdin], [], [], 0)[0]:
-    ends = {}
     for record in consumer.consume(500, 0.1):
         if record.error() is None:
             out.write(f"c {record.partition()} {record.offset()} {name_of(record.value())}\n")
@@ -54,9 +55,10 @@ while not select.select([sys.stdin], [], [], 0)[0]:
     try:
         consumer.commit(offsets=[TopicPartition(topic, *place) for place in ends.items()], asynchronous=False)
     except KafkaException:
-        # The commit may have succeeded. A later commit covers these offsets in either case.
+        # Retry, because these partitions may receive no further records.
         continue
     for partition, end in ends.items():
         out.write(f"k {partition} {end}\n")
     out.flush()
+    ends.clear()
 consumer.close()

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { findPythonWith } from '../../../support/clients/external-clients.ts'
+import { fetchConfluentPython } from '../../../support/clients/client-generator.ts'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
 import { runDrains } from './drain-runner.ts'
 
@@ -11,7 +11,7 @@ it('drains a broker under load without client errors', async () => {
     directory: testDirectory(),
     rounds: 1,
     partitions: 30,
-    python: findPythonWith('confluent_kafka', 'python3-confluent-kafka').command,
+    python: await fetchConfluentPython(),
     log: () => {},
   })
   expect(report.violations).toEqual([])

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { findPythonWith } from '../../../support/clients/external-clients.ts'
+import { fetchConfluentPython } from '../../../support/clients/client-generator.ts'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
 import { runRollingRestarts } from './restart-and-upgrade-runner.ts'
 
@@ -14,7 +14,7 @@ it('loses and duplicates no records during a rolling restart', async () => {
     directory: testDirectory(),
     brokers: 3,
     rounds: ROUNDS,
-    python: findPythonWith('confluent_kafka', 'python3-confluent-kafka').command,
+    python: await fetchConfluentPython(),
     log: () => {},
   })
   expect(violations).toEqual([])
