@@ -229,21 +229,30 @@ export class PartitionRegistry {
   }
 
   /**
-   * Returns a partition's leader and leader epoch: from the local replica if it is up to date, otherwise from
+   * Returns the leader hint for a client (KIP-951): from the local replica if it is up to date, otherwise from
    * the cluster metadata.
+   *
+   * Returns `NO_LEADER`, which is not encoded, during an election. A hint with an epoch but no leader makes
+   * librdkafka 2.16 read uninitialized memory, which can stall any partition of the topic permanently.
    */
   currentLeader(topic: string, index: number): CurrentLeader {
+    const leaderEpoch = this.latestLeaderEpoch(topic, index)
     const localReplica = this.get(topic, index)?.replica
-    const metadata = this.image?.topics.get(topic)?.partitions[index]
-    if (localReplica !== undefined && localReplica.leaderEpoch >= (metadata?.leaderEpoch ?? 0)) {
-      const { leader, term } = localReplica.consensus
-      const leaderId =
-        leader !== null ? nodeOfReplica(leader) : localReplica.isDamagedSoleReplica ? this.nodeId : -1
-      return { leaderId, leaderEpoch: term }
+    if (localReplica?.leaderEpoch === leaderEpoch) {
+      const { leader } = localReplica.consensus
+      if (leader !== null) return { leaderId: nodeOfReplica(leader), leaderEpoch }
+      return localReplica.isDamagedSoleReplica ? { leaderId: this.nodeId, leaderEpoch } : NO_LEADER
     }
-    if (metadata === undefined) return NO_LEADER
-    const isLeaderUnfenced = this.image!.brokers.get(metadata.leader)?.isFenced === false
-    return { leaderId: isLeaderUnfenced ? metadata.leader : -1, leaderEpoch: metadata.leaderEpoch }
+    const leaderId = this.image?.topics.get(topic)?.partitions[index]?.leader ?? -1
+    return this.image?.brokers.get(leaderId)?.isFenced === false ? { leaderId, leaderEpoch } : NO_LEADER
+  }
+
+  /** Returns the highest leader epoch of a partition that this broker has seen, or -1 if it has seen none. */
+  latestLeaderEpoch(topic: string, index: number): number {
+    return Math.max(
+      this.get(topic, index)?.replica.leaderEpoch ?? -1,
+      this.image?.topics.get(topic)?.partitions[index]?.leaderEpoch ?? -1,
+    )
   }
 
   /**

@@ -81,7 +81,7 @@ export class TransactionMarkerWriter implements MarkerTargets {
     const partition = topicImage?.partitions[index]
     let request: MarkerRequest = marker
     if (partition !== undefined && marker.transactionVersion < EPOCH_PER_TRANSACTION_SINCE) {
-      const { leaderEpoch } = this.#registry.currentLeader(topic, index)
+      const leaderEpoch = this.#registry.latestLeaderEpoch(topic, index)
       request = { ...marker, leaderEpoch: Math.max(leaderEpoch, this.#leaderEpochs.get(partition) ?? -1) }
     }
     const forwarded =

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { type Uuid, ZERO_UUID } from '../../../src/base/uuid.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import {
@@ -39,20 +39,25 @@ afterAll(async () => {
 
 const clientOf = (node: number): WireClient => clients[node - 1]!
 
-/** Creates a single-partition topic with replicas on these brokers, led by the first one. */
-async function createTopicOn(...brokerIds: number[]) {
+async function createTopic(client: WireClient, brokerIds: number[]) {
   const name = uniqueName('clients')
   const assignments = [{ partitionIndex: 0, brokerIds }]
-  const { topics } = await clientOf(1).call('CreateTopics', 7, {
+  const { topics } = await client.call('CreateTopics', 7, {
     timeoutMs: 20_000,
     validateOnly: false,
     topics: [{ name, numPartitions: -1, replicationFactor: -1, assignments, configs: [] }],
   })
   expect(topics[0]!.errorCode).toBe(0)
-  await elect(clientOf(1), name)
+  await elect(client, name)
+  return { name, id: topics[0]!.topicId }
+}
+
+/** Creates a single-partition topic with replicas on these brokers, led by the first one. */
+async function createTopicOn(...brokerIds: number[]) {
+  const { name, id } = await createTopic(clientOf(1), brokerIds)
   const { leaderId, leaderEpoch } = await partitionOf(clientOf(brokerIds[0]!), name)
   expect(leaderId).toBe(brokerIds[0])
-  return { name, id: topics[0]!.topicId, epoch: leaderEpoch }
+  return { name, id, epoch: leaderEpoch }
 }
 
 async function elect(client: WireClient, topic: string): Promise<number> {
@@ -274,4 +279,16 @@ describe('clients of a three-broker cluster', () => {
       ).toEqual([1, 2, 3])
     }
   })
+})
+
+it('C17: a partition without a leader has no leader hint', async () => {
+  const settings = { 'peer.listener': '127.0.0.1:0' }
+  const first = await MemoryBroker.start(settings)
+  onTestFinished(() => first.stop())
+  const second = await MemoryBroker.start({ ...settings, 'peer.join': `127.0.0.1:${first.peerPort}` })
+  const client = await first.connect()
+  const topic = await createTopic(client, [1, 2]).finally(() => second.stop())
+  const hint = async () => (await fetchFrom(client, 16, topic.id, { currentLeaderEpoch: 0 })).currentLeader
+  await expect.poll(hint, { timeout: 30_000 }).toMatchObject({ leaderId: -1 })
+  expect(await hint()).toEqual(NO_LEADER)
 })

@@ -28,7 +28,7 @@ it('a marker that was sent in an earlier leader epoch does not end a transaction
     image: { topics: new Map([['t', { id: partition.topicId, partitions: [{}] }]]) },
     get: () => partition,
     isInternal: () => false,
-    currentLeader: () => ({ leaderEpoch }),
+    latestLeaderEpoch: () => leaderEpoch,
   }
   type Handler = (topic: string, index: number, body: unknown) => Promise<unknown>
   let handler: Handler
