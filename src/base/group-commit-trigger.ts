@@ -28,6 +28,9 @@ interface GroupQueue {
  * Clients often send their next command right after a reply, and would miss a group that was sent
  * immediately. The next group therefore waits for as many operations as there were before, as long as more
  * keep arriving. After a slow commit, it lingers for a fraction of that commit's duration.
+ *
+ * If a group could not take all queued operations, the next one starts immediately. New input is then read
+ * during its fsync, instead of before it.
  */
 export class GroupCommitTrigger {
   readonly #environment: Environment
@@ -69,16 +72,26 @@ export class GroupCommitTrigger {
     this.#lingerTimer?.cancel()
     this.#lingerTimer = null
     this.#lastCount = 0
-    if (this.#isInFlight || this.#queue.count() === 0) return
+    const queuedCount = this.#queue.count()
+    if (this.#isInFlight || queuedCount === 0) return
     this.#isInFlight = true
     const startedMs = this.#environment.monotonicMs()
+    // A group of reads can complete without yielding, and a series of such groups would block the event loop.
+    let hasYielded = false
+    this.#environment.defer(() => {
+      hasYielded = true
+    })
     const count = await this.#queue.commit()
     this.#isInFlight = false
     this.#expectedCount = Math.min(this.#queue.countMax, count + this.#queue.count())
     const lingerMs = Math.min(LINGER_MS_MAX, LINGER_FRACTION * (this.#environment.monotonicMs() - startedMs))
     this.#idleIterations = 0
+    if (hasYielded && count > 0 && count < queuedCount) return void this.#flush()
     if (lingerMs >= LINGER_MS_MIN)
-      this.#lingerTimer = this.#environment.setTimer(lingerMs, () => void this.#flush())
+      this.#lingerTimer = this.#environment.setTimer(lingerMs, () => {
+        this.#lingerTimer = null
+        this.schedule()
+      })
     this.schedule()
   }
 }

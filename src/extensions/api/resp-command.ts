@@ -111,6 +111,7 @@ export interface RespPeer {
   /**
    * Returns a function that must be called once with the encoded reply of the current command. The handler
    * must then return undefined. Until the reply, the command and `extraBytes` count as request memory.
+   * A connection's functions must be called in the order in which they were returned.
    */
   replyLater(extraBytes?: number): (encoded: string) => void
   /** Sends data ahead of the replies of incomplete commands. Disconnects a client that reads too slowly. */

@@ -1,11 +1,12 @@
-import type { ByteString, Reply } from './reply.ts'
+import { type ByteString, OK, type Reply } from './reply.ts'
 
 /** Encodes a reply in RESP2 or RESP3. */
 export function encodeReply(reply: Reply, isResp3: boolean): ByteString {
   if (typeof reply === 'string') return `$${reply.length}\r\n${reply}\r\n`
   if (typeof reply !== 'object') return `:${reply}\r\n`
+  if (reply === OK) return '+OK\r\n'
   if (reply === null) return isResp3 ? '_\r\n' : '$-1\r\n'
-  if ('status' in reply) return reply.status === 'OK' ? '+OK\r\n' : `+${singleLine(reply.status)}\r\n`
+  if ('status' in reply) return `+${singleLine(reply.status)}\r\n`
   if ('length' in reply) return `*${reply.length}\r\n${encodeItems(reply, isResp3)}`
   if ('error' in reply) return `-${singleLine(reply.error)}\r\n`
   if ('isNullArray' in reply) return isResp3 ? '_\r\n' : '*-1\r\n'

@@ -23,7 +23,7 @@ import {
   type SkipState,
 } from './command-reader.ts'
 import { encodeRespReply, type RespVersion } from './encode-reply.ts'
-import { ReplyQueue } from './reply-queue.ts'
+import { type PendingReplies, ReplyQueue } from './reply-queue.ts'
 import type { RespClient, RespCommandTable, RespServerCommand } from './resp-command-table.ts'
 import { RespInputBuffer } from './resp-input-buffer.ts'
 import { RespLogin } from './resp-login.ts'
@@ -107,6 +107,8 @@ export class RespConnection implements RespClient, DirectReader {
   readonly #replies = new ReplyQueue()
   /** The size of the session's incomplete commands. */
   #pendingBytes = 0
+  /** Completes a command of the newest group in `#replies`. */
+  #respond: ((encoded: string) => void) | null = null
   /** Whether input waits until all earlier commands complete. See `RespCommand.isExclusive`. */
   #isDraining = false
   #skipping: SkipState | null = null
@@ -374,7 +376,11 @@ export class RespConnection implements RespClient, DirectReader {
       this.#slot.recordRejection(COMMANDS_LIMIT_NAME)
       return OVERLOADED
     }
-    return requires === 'nothing' ? null : this.login.authorize(() => requires(this.#context.reader))
+    return requires === 'nothing' ? null : this.#authorize(requires)
+  }
+
+  #authorize(requires: Exclude<RespServerCommand['requires'], string>): RespLine | null {
+    return this.login.authorize(() => requires(this.#context.reader))
   }
 
   #reject(name: string, error: RespLine): RespLine {
@@ -398,19 +404,24 @@ export class RespConnection implements RespClient, DirectReader {
 
   /** Charges an incomplete command to the user, and returns the function that completes it. */
   #startCommand(isFromSession: boolean, bytes: number): (encoded: string) => void {
-    const { account } = this.#slot
-    const pending = this.#replies.reserve(isFromSession)
-    account.waiting.add(1)
+    const pending = this.#replies.reserve(isFromSession, bytes)
+    this.#slot.account.waiting.add(1)
     this.#slot.add(bytes)
     this.#pendingBytes += bytes
+    if (pending.commandCount === 1) this.#respond = this.#responderFor(pending)
+    return this.#respond!
+  }
+
+  #responderFor(pending: PendingReplies): (encoded: string) => void {
+    const { account } = this.#slot
     return (encoded) => {
-      account.waiting.add(-1)
-      this.#slot.add(-bytes)
-      this.#pendingBytes -= bytes
-      if (account.slots.size === 0) this.#slot.endpoint.removeAccountIfUnused(account)
-      if (this.#isClosed) return
-      this.#replies.complete(pending, encoded)
+      this.#replies.complete(pending, this.#isClosed ? '' : encoded)
       this.#scheduleFlush()
+      if (pending.completedCount < pending.commandCount) return
+      account.waiting.add(-pending.commandCount)
+      this.#slot.add(-pending.bytes)
+      this.#pendingBytes -= pending.bytes
+      if (account.slots.size === 0) this.#slot.endpoint.removeAccountIfUnused(account)
     }
   }
 

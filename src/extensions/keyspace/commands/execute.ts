@@ -44,7 +44,8 @@ export function checkAccess(
   args: Arguments,
   context: Pick<CommandContext, 'denial'>,
 ): ErrorReply | undefined {
-  for (const { first, last, step, access } of command.keys) {
+  for (let range = 0; range < command.keys.length; range++) {
+    const { first, last, step, access } = command.keys[range]!
     const end = Math.min((last < 0 ? args.length + last : last) + 1, args.length)
     for (let index = first; index < end; index += step) {
       const error =

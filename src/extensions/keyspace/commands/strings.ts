@@ -37,7 +37,8 @@ const WRITE_PAIRS = usage({ access: 'write', last: -1, step: 2 })
 const SET_USAGE: Usage = {
   ...WRITE,
   checkOtherAccess: (args, context) =>
-    args.some((option, index) => index > 2 && keyword(option) === 'get')
+    args.length > 3 &&
+    args.some((option, index) => index > 2 && option.length === 3 && keyword(option) === 'get')
       ? accessError(context, 'read', 'key', args[1]!)
       : undefined,
 }
@@ -132,6 +133,7 @@ function getAndExpire(args: Arguments, context: CommandContext): Reply {
 function set(args: Arguments, context: CommandContext): Reply {
   const { store } = context
   const key = args[1]!
+  if (args.length === 3) return setMany(args, context)
   const { condition, expiry, time, returnsOld } = parseOptions(args, 'set')
   const format = TIME_OPTIONS.get(expiry)
   const deadlineMs = format === undefined ? NO_DEADLINE : parseDeadline('set', time, format, context)

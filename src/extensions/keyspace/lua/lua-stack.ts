@@ -109,7 +109,7 @@ export class LuaStack {
     const recent = recentStrings[slot]!
     let isEqual = recent.length === length
     for (let at = 0; isEqual && at < length; at++) isEqual = recent.charCodeAt(at) === memory[start + at]
-    if (!isEqual) recentStrings[slot] = memory.toString('latin1', start, start + length)
+    if (!isEqual) recentStrings[slot] = memory.latin1Slice(start, start + length)
     return recentStrings[slot]!
   }
 

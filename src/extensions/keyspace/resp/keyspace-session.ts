@@ -157,7 +157,10 @@ export class KeyspaceSession implements RespSession {
 
   /** The leader checks the ACLs too. This check writes the audit log, and fails MULTI early as in Redis. */
   #checkAccess(command: Command<never>, args: Args): RespLine | null {
-    if (this.#peer.login.isUnrestricted) return null
+    return this.#peer.login.isUnrestricted ? null : this.#authorize(command, args)
+  }
+
+  #authorize(command: Command<never>, args: Args): RespLine | null {
     let error: RespLine | null = null
     checkAccess(command, args.slice(0, CHECKED_ARGUMENTS_MAX), {
       denial: (operation, type, name) => {

@@ -13,7 +13,7 @@ import {
   type Pipeline,
 } from '../state/keyspace-command.ts'
 import { readEmptyKeyspace } from '../state/read-empty-keyspace.ts'
-import { BATCH_REQUESTS_MAX, FairQueue } from './fair-queue.ts'
+import { BATCH_REQUESTS_MAX, RequestScheduler } from './request-scheduler.ts'
 import { RouterConnection } from './router-connection.ts'
 import { ScriptSources } from './script-sources.ts'
 
@@ -49,7 +49,7 @@ export class KeyspaceRouter {
   readonly #port: KeyspacePort
   readonly #scripts = new ScriptSources()
   /** Created for the first connection, because the port has no environment before the service starts. */
-  #queue: FairQueue | null = null
+  #queue: RequestScheduler | null = null
   #sender = ''
   #sequence = 0
   #watchCount = 0
@@ -65,13 +65,13 @@ export class KeyspaceRouter {
 
   connect(): RouterConnection {
     this.#queue ??= this.#start()
-    return new RouterConnection(this.#queue, () => `${this.#sender} ${this.#watchCount++}`)
+    return new RouterConnection(this.#queue, this.#scripts, () => `${this.#sender} ${this.#watchCount++}`)
   }
 
-  #start(): FairQueue {
+  #start(): RequestScheduler {
     const environment = this.#port.environment!
     this.#sender = environment.randomBytes(9).toString('base64url')
-    const queue: FairQueue = new FairQueue(environment, () => trigger.schedule())
+    const queue: RequestScheduler = new RequestScheduler(environment, () => trigger.schedule())
     const trigger = new GroupCommitTrigger(environment, {
       countMax: BATCH_REQUESTS_MAX,
       count: () => queue.count(),
@@ -80,17 +80,14 @@ export class KeyspaceRouter {
     return queue
   }
 
-  async #commit(queue: FairQueue): Promise<number> {
+  async #commit(queue: RequestScheduler): Promise<number> {
     if (!this.#port.isAtLevel(KEYSPACE_LEVEL)) queue.reject(notRunError(NOT_FINALIZED))
     if (this.#scriptLoads.length > 0) await this.#loadScripts(queue)
     const turns = queue.select()
     if (turns.length === 0) return 0
     const pipelines = turns.map(({ pipeline }) => pipeline)
     const result = (this.#mayBeUnused && (await this.#readUnused(pipelines))) || (await this.#send(pipelines))
-    if (result.kind === 'batch') {
-      this.#scripts.record(pipelines, result)
-      return queue.complete(turns, result.replies, result.work)
-    }
+    if (result.kind === 'batch') return queue.complete(turns, result.replies, result.work)
     // Clients retry LOADING and TRYAGAIN by themselves, which could run the command twice.
     const error = `-ERR ${result.reason}: the command may or may not have been applied\r\n`
     queue.complete(
@@ -101,7 +98,7 @@ export class KeyspaceRouter {
     return 0
   }
 
-  async #loadScripts(queue: FairQueue): Promise<void> {
+  async #loadScripts(queue: RequestScheduler): Promise<void> {
     while (this.#scriptLoads.length > 0) {
       const loads = this.#scriptLoads
       const result = await this.#send(loads)

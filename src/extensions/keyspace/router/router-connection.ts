@@ -3,21 +3,24 @@ import type { Principal } from '../../../security/model/access-control.ts'
 import type { ByteString } from '../reply.ts'
 import { callerOf } from '../state/caller.ts'
 import type { Args, Request, WatchToken } from '../state/keyspace-command.ts'
-import { type FairQueue, type Identity, Lane, type Respond } from './fair-queue.ts'
+import { type Identity, Lane, type RequestScheduler, type Respond } from './request-scheduler.ts'
+import type { ScriptSources } from './script-sources.ts'
 
 /** Approximates the memory and the forwarding cost of an argument or a scope rule, besides its characters. */
 const ITEM_BYTES = 24
 
 /** One client connection's access to the keyspace. Requests run, and get their replies, in order. */
 export class RouterConnection {
-  readonly #queue: FairQueue
+  readonly #queue: RequestScheduler
+  readonly #scripts: ScriptSources
   readonly #uniqueId: () => string
   readonly #lane = new Lane()
   #principal: Principal | null = null
   #identity: Identity | null = null
   #watch: WatchToken | null = null
 
-  constructor(queue: FairQueue, uniqueId: () => string) {
+  constructor(queue: RequestScheduler, scripts: ScriptSources, uniqueId: () => string) {
+    this.#scripts = scripts
     this.#queue = queue
     this.#uniqueId = uniqueId
   }
@@ -32,14 +35,18 @@ export class RouterConnection {
   }
 
   command(args: Args, respond: Respond): void {
-    this.#add(args, bytesOf(args), respond)
+    this.#add(
+      args,
+      bytesOf(args),
+      this.#scripts.isAffectedBy(args) ? this.#recording([args], respond) : respond,
+    )
   }
 
   /** Runs commands atomically, unless a watched key has changed. Ends the watch. */
   exec(commands: readonly Args[], respond: Respond): void {
     const watch = this.#watch
     this.#watch = null
-    this.#add({ kind: 'exec', commands, watch }, sumBy(commands, bytesOf), respond)
+    this.#add({ kind: 'exec', commands, watch }, sumBy(commands, bytesOf), this.#recording(commands, respond))
   }
 
   /** Watches keys. If the reply is an error, the next `exec` may be aborted. */
@@ -63,6 +70,15 @@ export class RouterConnection {
   close(): void {
     this.unwatch()
     this.#queue.close(this.#lane)
+  }
+
+  /** Wraps `respond`, so that it also records the scripts of `commands`. */
+  #recording(commands: readonly Args[], respond: Respond): Respond {
+    const { caller } = this.#identity!
+    return (encoded) => {
+      for (const args of commands) this.#scripts.record(caller, args, encoded)
+      respond(encoded)
+    }
   }
 
   #add(request: Request, bytes: number, respond: Respond): void {

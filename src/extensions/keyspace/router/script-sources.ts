@@ -1,7 +1,6 @@
 import type { Owner } from '../../../security/model/owner.ts'
-import { findCommand } from '../commands/command-table.ts'
 import { FairCache } from '../fair-cache.ts'
-import type { Args, BatchResult, Pipeline } from '../state/keyspace-command.ts'
+import type { Args, Pipeline } from '../state/keyspace-command.ts'
 
 const BYTES_MAX = 512 * 1024
 const ENTRY_OVERHEAD_BYTES = 512
@@ -14,6 +13,8 @@ const SCRIPT = /^script$/i
  */
 export class ScriptSources {
   readonly #loads = new FairCache<Pipeline>(BYTES_MAX)
+  /** The last command name that `isAffectedBy` ruled out. Most commands have the name of the previous one. */
+  #unrelatedName = ''
 
   get isEmpty(): boolean {
     return this.#loads.isEmpty
@@ -24,21 +25,17 @@ export class ScriptSources {
     return [...this.#loads.values()]
   }
 
-  /** Records the scripts of the requests that a batch ran. */
-  record(pipelines: readonly Pipeline[], { replies }: BatchResult): void {
-    for (const [position, encoded] of replies.entries()) {
-      const { caller, requests } = pipelines[position]!
-      for (let index = 0; index < encoded.length; index++) {
-        const request = requests[index]!
-        if (Array.isArray(request)) this.#recordCommand(caller, request, encoded[index]!)
-        else if (request.kind === 'exec')
-          for (const args of request.commands) this.#recordCommand(caller, args, '')
-      }
-    }
+  /** Returns whether a command may add or flush scripts. */
+  isAffectedBy(args: Args): boolean {
+    const name = args[0]!
+    if (name === this.#unrelatedName) return false
+    if (EVAL.test(name) || SCRIPT.test(name)) return true
+    this.#unrelatedName = name
+    return false
   }
 
-  #recordCommand(caller: Owner, args: Args, reply: string): void {
-    if (findCommand(args[0]!) !== undefined) return
+  /** Records the effect of a command. `reply` is that of the command or of its transaction. */
+  record(caller: Owner, args: Args, reply: string): void {
     if (EVAL.test(args[0]!)) this.#add(caller, args[1])
     else if (SCRIPT.test(args[0]!)) {
       const subcommand = args[1]?.toUpperCase()

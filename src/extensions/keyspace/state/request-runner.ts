@@ -6,6 +6,7 @@ import {
 import type { Owner } from '../../../security/model/owner.ts'
 import type { PermissionCheck } from '../../../security/model/permissions.ts'
 import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
+import type { Command } from '../commands/command.ts'
 import { findCommand } from '../commands/command-table.ts'
 import { checkAccess, execute, hasValidArity } from '../commands/execute.ts'
 import { findScriptCommand, type ScriptContext } from '../lua/script-commands.ts'
@@ -52,6 +53,9 @@ export class RequestRunner implements ScriptContext {
   #isAllowed: PermissionCheck = () => false
   #checkWork = 0
   #workMax = 0
+  // The last command that ran. Most commands have the name of the previous one.
+  #commandName = ''
+  #command: Command<ScriptContext> | undefined
 
   constructor(state: KeyspaceState, clock: KeyspaceClock, access: Pick<ServiceContext, 'denialOf'>) {
     this.store = state.store
@@ -121,7 +125,12 @@ export class RequestRunner implements ScriptContext {
 
   #execute(args: Args): Reply {
     this.#state.stats.commandCount++
-    return execute<ScriptContext>(args, this, findCommand(args[0]!) ?? findScriptCommand(args[0]!))
+    const name = args[0]!
+    if (name !== this.#commandName) {
+      this.#commandName = name
+      this.#command = findCommand(name) ?? findScriptCommand(name)
+    }
+    return execute<ScriptContext>(args, this, this.#command)
   }
 
   #runCompound(request: Exclude<Request, Args>): Reply {

@@ -40,7 +40,8 @@ interface WorkMeter {
 /** An entry of the undo log. `target` is the changed key, or null for a flush. */
 interface Change {
   readonly target: ByteString | null
-  readonly undo: () => void
+  /** A function that reverts the change, or the previous entry of the key, which is cheaper to record. */
+  readonly undo: (() => void) | Entry | undefined
 }
 
 /** One step of an iteration over the keys. A cursor of 0 ends the iteration. */
@@ -61,6 +62,7 @@ const PADDING_BYTES_PER_WORK = 16
 const SCAN_KEYS_MAX = 1_000
 /** Keeps a page within the work limit, even if another user has long keys. */
 const SCAN_BYTES_MAX = 128 * 1024
+const SCAN_BUCKET_WORK = 1 / 32
 const SWEEP_PAGE_WORK = 4
 
 /**
@@ -144,13 +146,17 @@ export class KeyStore {
     if (changes.length > 0) this.#checkMemory()
     this.#expiredCount += this.#uncommittedExpiries
     this.#end()
-    for (const { target } of changes)
+    for (let index = 0; index < changes.length; index++) {
+      const { target } = changes[index]!
       if (typeof target === 'string') this.#listener?.onChange(target)
       else this.#listener?.onFlush()
+    }
   }
 
   rollback(): void {
-    for (const { undo } of this.#changes.reverse()) undo()
+    for (const { target, undo } of this.#changes.reverse())
+      if (typeof undo === 'function') undo()
+      else this.#table.set(target!, undo)
     this.#event.truncate(this.#committedBytes)
     this.#end()
   }
@@ -180,8 +186,10 @@ export class KeyStore {
       keys.push(key)
       bytes += key.length
     }
-    do next = this.#table.scanBucket(next, visit)
-    while (next !== 0 && keys.length < Math.min(count, SCAN_KEYS_MAX) && bytes < SCAN_BYTES_MAX)
+    do {
+      this.#meter?.spend(SCAN_BUCKET_WORK)
+      next = this.#table.scanBucket(next, visit)
+    } while (next !== 0 && keys.length < Math.min(count, SCAN_KEYS_MAX) && bytes < SCAN_BYTES_MAX)
     for (const key of keys) this.#meter?.spend(workOf(key))
     return { cursor: keys.length < this.keyCount ? next : 0, keys: keys.filter((key) => this.has(key)) }
   }
@@ -202,7 +210,9 @@ export class KeyStore {
     checkLimit('the string', value.length, 'bytes', VALUE_BYTES_MAX)
     const previous = this.#find(key)
     const keepsOwner =
-      previous !== undefined && memoryBytesOf(key, value) <= memoryBytesOf(key, previous.value)
+      previous !== undefined &&
+      previous.owner !== this.#user &&
+      memoryBytesOf(key, value) <= memoryBytesOf(key, previous.value)
     this.#put(key, { value, deadlineMs, owner: keepsOwner ? previous.owner : this.#user })
   }
 
@@ -466,7 +476,7 @@ export class KeyStore {
   #replace(key: ByteString, entry: Entry | undefined, work: number): void {
     const previous = this.#table.get(key)
     this.#table.set(key, entry)
-    this.#record(key, workOf(key) + work, () => this.#table.set(key, previous))
+    this.#record(key, workOf(key) + work, previous)
   }
 
   /** Returns the function that reverts the change. */
@@ -505,7 +515,7 @@ export class KeyStore {
   }
 
   /** Adds a change to the undo log. Nothing may throw between the change and this call. */
-  #record(target: Change['target'], work: number, undo: () => void): void {
+  #record(target: Change['target'], work: number, undo: Change['undo']): void {
     // Most transactions have one change, and `push` would allocate space for 17.
     if (this.#changes.length === 0) this.#changes = [{ target, undo }]
     else this.#changes.push({ target, undo })

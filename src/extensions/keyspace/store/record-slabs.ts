@@ -21,16 +21,14 @@ export const NO_ADDRESS: Address = 0
 // The layout of a record:
 //   0  float64  deadline
 //   8  int32    hash of the key
-//  12  int32    address of the next record in the hash chain
-//  16  uint8    key length
-//  17  uint8    value length
-//  18           key, value, and padding to a multiple of 8 bytes
+//  12  uint8    key length
+//  13  uint8    value length
+//  14           key, value, and padding to a multiple of 8 bytes
 // A record of HEAP_CLASS ends at byte 16, and its key and value are on the JavaScript heap.
 const HASH = 8
-const NEXT = 12
-const KEY_LENGTH = 16
-const VALUE_LENGTH = 17
-const KEY = 18
+const KEY_LENGTH = 12
+const VALUE_LENGTH = 13
+const KEY = 14
 const HEAP_CLASS = 2
 const CLASS_BITS = 5
 const CLASS_MASK = 2 ** CLASS_BITS - 1
@@ -51,14 +49,26 @@ export function memoryBytesOf(key: ByteString, value: Value): number {
 class Page {
   readonly bytes: Buffer
   readonly view: DataView
-  readonly owners = new Array<string>(PAGE_SLOTS)
   readonly heapParts: ({ readonly key: ByteString; readonly value: Value } | undefined)[] = []
   /** A lower bound of the deadlines in the page, so that the search for expired keys can skip it. */
   deadlineMsMin = NO_DEADLINE
+  /** The owner of all records, until they differ. This saves memory and a cache miss for each access. */
+  #owners: string | string[] | null = null
 
   constructor(sizeClass: number) {
     this.bytes = Buffer.alloc(PAGE_SLOTS * sizeClass * 8)
     this.view = new DataView(this.bytes.buffer)
+  }
+
+  ownerAt(index: number): string {
+    return typeof this.#owners === 'string' ? this.#owners : this.#owners![index]!
+  }
+
+  setOwner(index: number, owner: string): void {
+    this.#owners ??= owner
+    if (this.#owners === owner) return
+    if (typeof this.#owners === 'string') this.#owners = new Array<string>(PAGE_SLOTS).fill(this.#owners)
+    this.#owners[index] = owner
   }
 }
 
@@ -70,7 +80,7 @@ export class RecordSlabs {
   readonly #pages = Array.from({ length: CLASS_MASK + 1 }, (): Page[] => [])
   readonly #counts = new Int32Array(CLASS_MASK + 1)
 
-  /** Allocates a record with space for the key and value. Call `write` and `setNext` to complete it. */
+  /** Allocates a record with space for the key and value. Call `write` to complete it. */
   allocate(key: ByteString, hash: number, value: Value): Address {
     const sizeClass = sizeClassOf(key, value)
     const slot = this.#counts[sizeClass]!++
@@ -100,7 +110,7 @@ export class RecordSlabs {
     const target = this.#pageOf(address)
     for (let at = 0; at < sizeClass * 8; at += 4)
       target.view.setInt32(positionOf(address) + at, source.view.getInt32(positionOf(last) + at, true), true)
-    target.owners[indexOf(address)] = source.owners[indexOf(last)]!
+    target.setOwner(indexOf(address), source.ownerAt(indexOf(last)))
     target.deadlineMsMin = Math.min(target.deadlineMsMin, this.#deadlineOf(address))
     if (sizeClass === HEAP_CLASS) {
       target.heapParts[indexOf(address)] = source.heapParts[indexOf(last)]
@@ -122,7 +132,7 @@ export class RecordSlabs {
     const index = indexOf(address)
     page.view.setFloat64(position, deadlineMs, true)
     page.deadlineMsMin = Math.min(page.deadlineMsMin, deadlineMs)
-    page.owners[index] = owner
+    page.setOwner(index, owner)
     if (typeof value === 'string' && !isOnHeap(address)) {
       page.bytes[position + VALUE_LENGTH] = value.length
       writeByteString(page.bytes, position + KEY + key.length, value)
@@ -134,7 +144,7 @@ export class RecordSlabs {
   }
 
   read(address: Address): Entry {
-    const owner = this.#pageOf(address).owners[indexOf(address)]!
+    const owner = this.#pageOf(address).ownerAt(indexOf(address))
     return { value: this.#valueOf(address), deadlineMs: this.#deadlineOf(address), owner }
   }
 
@@ -158,14 +168,6 @@ export class RecordSlabs {
 
   hashOf(address: Address): number {
     return this.#pageOf(address).view.getInt32(positionOf(address) + HASH, true)
-  }
-
-  nextOf(address: Address): Address {
-    return this.#pageOf(address).view.getInt32(positionOf(address) + NEXT, true)
-  }
-
-  setNext(address: Address, next: Address): void {
-    this.#pageOf(address).view.setInt32(positionOf(address) + NEXT, next, true)
   }
 
   /**
@@ -241,7 +243,7 @@ export class RecordSlabs {
 
 function sizeClassOf(key: ByteString, value: Value): number {
   if (typeof value !== 'string' || key.length + value.length > INLINE_BYTES_MAX) return HEAP_CLASS
-  return (KEY + key.length + value.length + 7) >> 3
+  return Math.max(HEAP_CLASS + 1, (KEY + key.length + value.length + 7) >> 3)
 }
 
 function isOnHeap(address: Address): boolean {

@@ -38,7 +38,7 @@ interface QueuedRequest {
   readonly respond: Respond
 }
 
-/** The requests of one connection that have no reply yet. Only `FairQueue` uses the fields. */
+/** The requests of one connection that have no reply yet. Only `RequestScheduler` uses the fields. */
 export class Lane {
   queued: QueuedRequest[] = []
   /** True if the lane is in the rotation. */
@@ -63,7 +63,7 @@ interface Turn {
  * A script cannot be interrupted, so round-robin alone would put a slow script into every batch. Connections
  * with expensive requests therefore share a tenth of the time while other connections are active.
  */
-export class FairQueue {
+export class RequestScheduler {
   readonly #environment: Environment
   readonly #onReady: () => void
   /** The lanes with requests, starting with the one that has waited longest. */
