@@ -423,7 +423,10 @@ export class KeyStore {
     const rejection = account.rejection(addedBytes)
     account.add(addedBytes)
     if (rejection !== null)
-      throw new LimitError(`OOM command not allowed: ${Buffer.from(rejection).toString('latin1')}`, 'memory')
+      throw new LimitError(
+        `OOM command not allowed: ${Buffer.from(rejection).toString('latin1')}; your keys use ${this.#userBytesBefore} bytes: delete keys, or raise the limit`,
+        'memory',
+      )
   }
 
   #find(key: ByteString): Entry | undefined {

@@ -10,6 +10,12 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     edits: [edit(REQUESTS, 'endOffset === null ||', "reply?.kind === 'batch' || endOffset === null ||")],
   },
   {
+    name: 'a read does not confirm the leadership',
+    edits: [
+      edit(REQUESTS, 'leadershipCheck === null', "reply?.kind === 'batch' || leadershipCheck === null"),
+    ],
+  },
+  {
     name: 'a retried batch runs twice',
     edits: [edit(`${STATE}/keyspace-machine.js`, 'sequence <= receipt.sequence', 'false')],
   },
