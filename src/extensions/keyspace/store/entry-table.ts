@@ -20,7 +20,7 @@ export class EntryTable {
   readonly #memory: MemoryPool
   readonly #bytesByOwner = new Map<string, number>()
   readonly #records = new RecordSlabs()
-  readonly #index = new HashIndex()
+  readonly #index: HashIndex
   // The result of the last lookup. Most commands access one key several times.
   #key: ByteString | null = null
   #hash = 0
@@ -30,6 +30,8 @@ export class EntryTable {
   constructor(memory: MemoryPool, secret: HashSecret) {
     this.#memory = memory
     this.secret = secret
+    // The text is not a byte string, so SCAN cannot reveal its hash.
+    this.#index = new HashIndex(keyHash('\u0100', secret))
   }
 
   /** Returns a key's entry, even if its deadline has passed. */

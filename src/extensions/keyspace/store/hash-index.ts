@@ -22,33 +22,43 @@ const EMPTY_SEGMENT: Segment = new Int32Array(2)
 export class HashIndex {
   readonly #segments = new Array<Segment>(1 << SEGMENT_BITS).fill(EMPTY_SEGMENT)
   readonly #counts = new Int32Array(this.#segments.length)
+  readonly #multiplier: number
+
+  /**
+   * @param seed A secret that permutes the home slots. SCAN reveals hashes, so a client could otherwise select
+   * keys with adjacent slots, which form one long probe sequence.
+   */
+  constructor(seed: number) {
+    // An odd multiplier does not change which hashes share a slot, so cursors do not depend on it.
+    this.#multiplier = seed | 1
+  }
 
   /** Returns the address of a key's record, or NO_ADDRESS. */
   find<Key>(hash: number, key: Key, records: { hasKey(address: Address, key: Key): boolean }): Address {
     const segment = this.#segments[hash & SEGMENT_MASK]!
-    for (let at = homeOf(segment, hash); ; at = nextOf(segment, at)) {
+    for (let at = this.#homeOf(segment, hash); ; at = nextOf(segment, at)) {
       const address = segment[at]!
       if (address === NO_ADDRESS || (segment[at + 1] === hash && records.hasKey(address, key))) return address
     }
   }
 
   add(hash: number, address: Address): void {
-    insert(this.#changeCount(hash & SEGMENT_MASK, 1), hash, address)
+    this.#insert(this.#changeCount(hash & SEGMENT_MASK, 1), hash, address)
   }
 
   /** Updates the entry of a record that has moved. */
   move(hash: number, from: Address, to: Address): void {
     const segment = this.#segments[hash & SEGMENT_MASK]!
-    segment[positionOf(segment, hash, from)] = to
+    segment[this.#positionOf(segment, hash, from)] = to
   }
 
   /** Removes an entry, and closes the gap with later entries (Knuth, volume 3, algorithm 6.4 R). */
   remove(hash: number, address: Address): void {
     const segment = this.#segments[hash & SEGMENT_MASK]!
     const mask = segment.length - 1
-    let gap = positionOf(segment, hash, address)
+    let gap = this.#positionOf(segment, hash, address)
     for (let at = nextOf(segment, gap); segment[at] !== NO_ADDRESS; at = nextOf(segment, at)) {
-      const probeLength = (at - homeOf(segment, segment[at + 1]!)) & mask
+      const probeLength = (at - this.#homeOf(segment, segment[at + 1]!)) & mask
       if (probeLength < ((at - gap) & mask)) continue
       segment[gap] = segment[at]!
       segment[gap + 1] = segment[at + 1]!
@@ -70,7 +80,7 @@ export class HashIndex {
     const segment = this.#segments[hash & SEGMENT_MASK]!
     const hashesPerSlot = (HASH_END >> SEGMENT_BITS) / (segment.length / 2)
     const end = (cursor | (hashesPerSlot - 1)) + 1
-    for (let at = homeOf(segment, hash); segment[at] !== NO_ADDRESS; at = nextOf(segment, at)) {
+    for (let at = this.#homeOf(segment, hash); segment[at] !== NO_ADDRESS; at = nextOf(segment, at)) {
       const rank = reverseBits(segment[at + 1]!)
       if (rank >= cursor && rank < end) visit(segment[at]!)
     }
@@ -87,27 +97,27 @@ export class HashIndex {
     if (!isFull && (count >= slots * LOAD_MIN || slots === SLOTS_MIN)) return segment
     const resized = new Int32Array(2 * Math.max(SLOTS_MIN, isFull ? slots * 2 : slots / 2))
     for (let at = 0; at < segment.length; at += 2)
-      if (segment[at] !== NO_ADDRESS) insert(resized, segment[at + 1]!, segment[at]!)
+      if (segment[at] !== NO_ADDRESS) this.#insert(resized, segment[at + 1]!, segment[at]!)
     this.#segments[index] = resized
     return resized
   }
-}
 
-function insert(segment: Segment, hash: number, address: Address): void {
-  const at = positionOf(segment, hash, NO_ADDRESS)
-  segment[at] = address
-  segment[at + 1] = hash
-}
+  #insert(segment: Segment, hash: number, address: Address): void {
+    const at = this.#positionOf(segment, hash, NO_ADDRESS)
+    segment[at] = address
+    segment[at + 1] = hash
+  }
 
-/** Returns the first position on the probe sequence of `hash` that holds `address`, which must exist. */
-function positionOf(segment: Segment, hash: number, address: Address): number {
-  let at = homeOf(segment, hash)
-  while (segment[at] !== address) at = nextOf(segment, at)
-  return at
-}
+  /** Returns the first position on the probe sequence of `hash` that holds `address`, which must exist. */
+  #positionOf(segment: Segment, hash: number, address: Address): number {
+    let at = this.#homeOf(segment, hash)
+    while (segment[at] !== address) at = nextOf(segment, at)
+    return at
+  }
 
-function homeOf(segment: Segment, hash: number): number {
-  return ((hash >> SEGMENT_BITS) << 1) & (segment.length - 1)
+  #homeOf(segment: Segment, hash: number): number {
+    return (Math.imul(hash >> SEGMENT_BITS, this.#multiplier) << 1) & (segment.length - 1)
+  }
 }
 
 function nextOf(segment: Segment, at: number): number {
