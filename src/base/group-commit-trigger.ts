@@ -90,6 +90,8 @@ export class GroupCommitTrigger {
     if (lingerMs >= LINGER_MS_MIN)
       this.#lingerTimer = this.#environment.setTimer(lingerMs, () => {
         this.#lingerTimer = null
+        // Otherwise, a trickle of new operations would delay the queued ones until the group is full.
+        if (this.#queue.count() > 0) this.#expectedCount = 0
         this.schedule()
       })
     this.schedule()
