@@ -10,9 +10,20 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     edits: [edit(REQUESTS, 'endOffset === null ||', "reply?.kind === 'batch' || endOffset === null ||")],
   },
   {
-    name: 'a read does not confirm the leadership',
+    name: 'a deposed leader serves reads',
     edits: [
-      edit(REQUESTS, 'leadershipCheck === null', "reply?.kind === 'batch' || leadershipCheck === null"),
+      // CheckQuorum usually makes a leader step down before its successor is elected.
+      edit(
+        'src/raft/heartbeats/heartbeat-manager.js',
+        '#checkQuorums(nowMs) {',
+        '#checkQuorums(nowMs) { return;',
+      ),
+
+      edit(
+        `${STATE}/keyspace-machine.js`,
+        'reply: result }',
+        'reply: result, isVolatile: events.length === 0 }',
+      ),
     ],
   },
   {
