@@ -66,7 +66,7 @@ const LONG = [
   'test/interop/',
   'src/extensions/scheduler/state/fire-times.',
   'src/extensions/counters/state/decision-size.',
-  'src/sdk/consumer/consumer.',
+  'src/kafka-client/retries/consumer.',
   'src/cli/cluster/lost-brokers.',
   'test/integration/',
 ]
@@ -136,7 +136,7 @@ export default defineConfig({
         extends: true,
         test: {
           name: 'shared',
-          include: ['{src,scripts,bench,test}/**/*.test.ts'],
+          include: ['{src,sdk/javascript/src,scripts,bench,test}/**/*.test.ts'],
           exclude: [...UNIT, ...ISOLATED, ...SLOW, ...SDK, ...BROWSER],
           ...SHARED_PROCESS,
         },

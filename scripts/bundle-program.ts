@@ -28,7 +28,7 @@ export async function bundleProgram(buildDirectory: string): Promise<readonly Ou
     entryPoints: {
       millrace: join(buildDirectory, 'bin/millrace.js'),
       index: join(buildDirectory, 'src/index.js'),
-      consumer: join(buildDirectory, 'src/sdk/consumer/consumer.js'),
+      consumer: join(buildDirectory, 'src/kafka-client/retries/consumer.js'),
       // Workers are loaded by file name, relative to the module that starts them.
       'batch-worker': join(buildDirectory, 'src/broker/partition/batch-worker.js'),
       'password-worker': join(buildDirectory, 'src/security/users/password-worker.js'),

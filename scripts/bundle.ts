@@ -28,7 +28,7 @@ const outputFiles = await bundleProgram(dist)
 // its licence.
 const license = await readFile(join(dist, '../node_modules/openapi-fetch/LICENSE'), 'utf8')
 const client = await build({
-  entryPoints: { client: join(dist, 'src/sdk/http/client.js') },
+  entryPoints: { client: join(dist, 'sdk/javascript/src/client.js') },
   outdir: join(dist, 'bundle'),
   bundle: true,
   write: false,
@@ -40,7 +40,7 @@ const client = await build({
 })
 // A separate build, so that the SDK shares no chunk with the broker.
 const nodeClient = await build({
-  entryPoints: [join(dist, 'src/sdk/http/node-client.js')],
+  entryPoints: [join(dist, 'sdk/javascript/src/node-client.js')],
   outdir: join(dist, 'bundle'),
   bundle: true,
   write: false,
@@ -74,7 +74,11 @@ for (const [name, contents] of await bundleConsole(join(dist, '..')))
 await replaceFolder(join(dist, 'bundle'), bundle)
 await replaceFolder(
   join(dist, 'types'),
-  await collectDeclarations('index.d.ts', 'sdk/consumer/consumer.d.ts', 'sdk/http/node-client.d.ts'),
+  await collectDeclarations(
+    'src/index.d.ts',
+    'src/kafka-client/retries/consumer.d.ts',
+    'sdk/javascript/src/node-client.d.ts',
+  ),
 )
 
 /**
@@ -91,7 +95,7 @@ async function collectDeclarations(...entries: readonly string[]): Promise<Map<s
   const pending = entries.map((entry) => join(dist, 'types', entry))
   for (let path = pending.pop(); path !== undefined; path = pending.pop()) {
     if (found.has(path)) continue
-    const contents = await readFile(path.replace(join(dist, 'types'), join(dist, 'src')))
+    const contents = await readFile(path.replace(join(dist, 'types'), dist))
     found.set(path, contents)
     const unavailable = DEVELOPMENT_PACKAGES.find((name) =>
       new RegExp(`(?:from |import\\()['"]${name}['"/]`).test(contents.toString()),

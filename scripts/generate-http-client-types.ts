@@ -8,7 +8,7 @@ import { SchemaTypes } from './client/schema-types.ts'
  * provide.
  */
 
-const PATH = join('src', 'sdk', 'http', 'generated', 'paths.ts')
+const PATH = join('sdk', 'javascript', 'src', 'generated', 'paths.ts')
 const METHODS = ['get', 'put', 'post', 'delete'] as const
 const LOCATIONS = ['query', 'header', 'path'] as const
 

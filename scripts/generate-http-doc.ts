@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import type { ProblemKind } from '../src/extensions/api/http-problem.ts'
+import type { ProblemKind } from '../src/endpoint/http-problem.ts'
 import { table, writePage } from './doc-page-writer.ts'
 
 /**

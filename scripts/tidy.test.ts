@@ -30,7 +30,7 @@ describe('layering', () => {
     expect(lint(importing('../../cli/program.ts'), 'src/broker/startup/thing.ts')).toEqual(['1 layering'])
     for (const folder of ['auth', 'service-host'])
       expect(lint(importing('../startup/broker.ts'), `src/broker/${folder}/thing.ts`)).toEqual(['1 layering'])
-    expect(lint(importing('../locks/service.ts'), 'src/extensions/api/thing.ts')).toEqual(['1 layering'])
+    expect(lint(importing('../locks/service.ts'), 'src/endpoint/thing.ts')).toEqual(['1 layering'])
     expect(lint(importing('../../bench/main.ts'), 'src/broker/thing.ts')).toEqual(['1 layering'])
     expect(lint(importing('../../client/cluster.ts'), 'src/broker/net/thing.ts')).toEqual(['1 layering'])
     expect(lint(importing('../../extensions/locks/machine.ts'), 'src/broker/api/thing.ts')).toEqual([
@@ -57,8 +57,15 @@ describe('layering', () => {
       expect(lint(manifest, `src/${folder}/thing.ts`)).toEqual([])
     const declarations = importing('../../extensions/service-topics-and-configs.ts')
     expect(lint(declarations, 'src/security/acl/thing.ts')).toEqual([])
-    for (const folder of ['security/model', 'protocol/scram', 'state-machine/service'])
+    for (const folder of ['model/security', 'protocol/scram', 'state-machine/service'])
       expect(lint(declarations, `src/${folder}/thing.ts`)).toEqual(['1 layering'])
+  })
+
+  it('rejects imports from a higher, equal or unlisted top-level folder', () => {
+    expect(lint(importing('../broker/a.ts'), 'src/embedded/thing.ts')).toEqual([])
+    expect(lint(importing('../embedded/a.ts'), 'src/broker/thing.ts')).toEqual(['1 layering'])
+    expect(lint(importing('../backup/a.ts'), 'src/embedded/thing.ts')).toEqual(['1 layering'])
+    expect(lint(importing('../unlisted/a.ts'), 'src/embedded/thing.ts')).toEqual(['1 layering'])
   })
 
   it('accepts imports from permitted layers', () => {

@@ -5,21 +5,21 @@ export type { LimitDefinition } from './base/rate/limit-definition.ts'
 export type { LimitResult } from './base/rate/meter.ts'
 export { parseProperties } from './broker/options/properties.ts'
 export {
-  EmbeddedBroker as Broker,
-  type EmbeddedBrokerOptions as BrokerOptions,
-} from './sdk/embedded/embedded-broker.ts'
-export {
-  EmbeddedCluster as Cluster,
-  type EmbeddedClusterOptions as ClusterOptions,
-} from './sdk/embedded/embedded-cluster.ts'
-export { KafkaError } from './sdk/kafka/client-error.ts'
-export type { TopicSpecification } from './sdk/kafka/topic-specification.ts'
-export {
   type ConnectedLimiter,
   type ConnectedLimiterOptions,
   type ConnectedLimitResult,
   connectLimiter,
-} from './sdk/limiter/connected-limiter.ts'
-export { createLimiter, type Limiter } from './sdk/limiter/limiter.ts'
+} from './embedded/connected-limiter.ts'
+export {
+  EmbeddedBroker as Broker,
+  type EmbeddedBrokerOptions as BrokerOptions,
+} from './embedded/embedded-broker.ts'
+export {
+  EmbeddedCluster as Cluster,
+  type EmbeddedClusterOptions as ClusterOptions,
+} from './embedded/embedded-cluster.ts'
+export { createLimiter, type Limiter } from './embedded/limiter.ts'
+export type { TopicSpecification } from './kafka-client/admin/topic-specification.ts'
+export { KafkaError } from './kafka-client/client-error.ts'
 export { MemoryFileSystem } from './storage/files/memory-file-system.ts'
 export { StorageError } from './storage/files/storage-error.ts'

@@ -1,5 +1,5 @@
 import { createInterface } from 'node:readline'
-import { EmbeddedBroker } from '../../src/sdk/embedded/embedded-broker.ts'
+import { EmbeddedBroker } from '../../src/embedded/embedded-broker.ts'
 import { SERVICE_MEMORY } from '../systems/millrace.ts'
 
 // Runs a broker on the data directory in the argument, and prints its HTTP port. For each line on stdin, it

@@ -1,4 +1,4 @@
-import { EmbeddedBroker } from '../../src/sdk/embedded/embedded-broker.ts'
+import { EmbeddedBroker } from '../../src/embedded/embedded-broker.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'
 import { SERVICE_MEMORY } from '../systems/millrace.ts'
 

@@ -1,7 +1,7 @@
-import type { Cluster } from '../../src/sdk/kafka/cluster.ts'
-import { Consumer } from '../../src/sdk/kafka/consumer.ts'
-import { Producer } from '../../src/sdk/kafka/producer.ts'
-import type { ConsumedRecord } from '../../src/sdk/kafka/record.ts'
+import type { Cluster } from '../../src/kafka-client/cluster.ts'
+import { Consumer } from '../../src/kafka-client/consume/consumer.ts'
+import { Producer } from '../../src/kafka-client/produce/producer.ts'
+import type { ConsumedRecord } from '../../src/kafka-client/record.ts'
 
 const SEND_BATCH_SIZE = 5_000
 const POLL_MS = 1_000

@@ -1,9 +1,9 @@
-import { ERROR_CODES } from '../../src/protocol/error-codes.ts'
 import {
   CONSUMER_PROTOCOL,
   encodeSubscription,
   RANGE_ASSIGNOR,
-} from '../../src/sdk/kafka/consumer-protocol.ts'
+} from '../../src/kafka-client/consume/consumer-protocol.ts'
+import { ERROR_CODES } from '../../src/protocol/error-codes.ts'
 import { percentile } from '../../test/support/checkers/statistics.ts'
 import { uniqueName } from '../../test/support/data/unique-names.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'

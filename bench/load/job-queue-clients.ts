@@ -1,5 +1,5 @@
 import { Queue, Worker } from 'bullmq'
-import { Millrace } from '../../src/sdk/http/node-client.ts'
+import { Millrace } from '../../sdk/javascript/src/node-client.ts'
 
 /** The operations that the job benchmark needs from one queue. */
 interface JobQueueClient {

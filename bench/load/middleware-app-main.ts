@@ -3,7 +3,7 @@ import express, { type RequestHandler } from 'express'
 import { rateLimit } from 'express-rate-limit'
 import { Redis } from 'ioredis'
 import { type RedisReply, RedisStore } from 'rate-limit-redis'
-import { expressRateLimit, Millrace } from '../../src/sdk/http/node-client.ts'
+import { expressRateLimit, Millrace } from '../../sdk/javascript/src/node-client.ts'
 
 /** The application's port, and the server that stores its rate limit. */
 export interface MiddlewareApp {

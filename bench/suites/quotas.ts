@@ -1,5 +1,5 @@
 import { Kafka, logLevel } from 'kafkajs'
-import { alterQuotas } from '../../src/sdk/kafka/quota-admin.ts'
+import { alterQuotas } from '../../src/kafka-client/admin/quota-admin.ts'
 import { openCluster } from '../../test/support/clients/connect-kafka-client.ts'
 import { uniqueName } from '../../test/support/data/unique-names.ts'
 import { Child, run } from '../../test/support/runtime/child-process.ts'

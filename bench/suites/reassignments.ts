@@ -1,4 +1,4 @@
-import { listOngoingReassignments, reassign } from '../../src/sdk/kafka/reassignments.ts'
+import { listOngoingReassignments, reassign } from '../../src/kafka-client/reassignment/reassignments.ts'
 import { openCluster } from '../../test/support/clients/connect-kafka-client.ts'
 import { uniqueName } from '../../test/support/data/unique-names.ts'
 import { sleep } from '../../test/support/runtime/wait.ts'

@@ -5,6 +5,7 @@ import {
   DECLARATIONS,
   EDGES,
   ENTRIES,
+  FOLDER_ORDER,
   FOR_SERVICES,
   isTest,
   LAYERS,
@@ -104,8 +105,17 @@ function checkProjectImport(from: string, to: string, inTest: boolean): Violatio
     return null
   if (matches(from, CONTRACTS) && !matches(to, [...CONTRACTS, 'src/protocol/']))
     return { rule: 'layering', message: `a shared contract may not import ${to}` }
-  if (matches(to, [layer.folder, ...layer.mayImport]) && !matches(to, layer.mayNotImport ?? [])) return null
-  return { rule: 'layering', message: `${layer.folder} may not import ${to}` }
+  if (!matches(to, [layer.folder, ...layer.mayImport]) || matches(to, layer.mayNotImport ?? []))
+    return { rule: 'layering', message: `${layer.folder} may not import ${to}` }
+  return checkFolderOrder(from, to)
+}
+
+function checkFolderOrder(from: string, to: string): Violation {
+  const [importer, imported] = [from, to].map((path) => /^src\/[^/]+\/?/.exec(path)?.[0])
+  if (importer === undefined || imported === undefined || importer === imported) return null
+  const rowOf = (folder: string): number => FOLDER_ORDER.findIndex((row) => row.includes(folder))
+  if (rowOf(imported) >= 0 && rowOf(imported) < rowOf(importer)) return null
+  return { rule: 'layering', message: `${imported} does not come before ${importer} in FOLDER_ORDER` }
 }
 
 function checkNodeImport(path: string, module: string, inTest: boolean): Violation {

@@ -35,14 +35,7 @@ const BELOW_STORAGE = [
 const LOG_AND_BELOW = [...BELOW_STORAGE, 'src/storage/files/', 'src/storage/journal/', 'src/storage/log/']
 
 /** Value types and contracts that all layers above the storage engine share. They perform no I/O. */
-export const CONTRACTS = [
-  'src/base/',
-  'src/raft/model/',
-  'src/broker/model/',
-  'src/security/model/',
-  'src/extensions/api/',
-  'src/extensions/formats/',
-]
+export const CONTRACTS = ['src/base/', 'src/raft/model/', 'src/model/', 'src/endpoint/']
 
 /** The file that lists each built-in service's manifest, and the function that loads its code. */
 export const SERVICE_LIST = 'src/extensions/services.ts'
@@ -58,23 +51,45 @@ export const DECLARATIONS = [
 export const DECLARATION_READERS = ['src/broker/', 'src/gateway/', 'src/security/']
 
 /** The only code under src/ that may import a file of a service from outside that service's folder. */
-export const SERVICE_IMPORTERS = [SERVICE_LIST, 'src/cli/', 'src/sdk/', 'src/index.ts']
+export const SERVICE_IMPORTERS = [SERVICE_LIST, 'src/cli/', 'src/embedded/']
 
 /** Returns the folder of the built-in service that contains `path`, or null. */
 export function serviceFolderOf(path: string): string | null {
-  return matches(path, CONTRACTS) ? null : (/^src\/extensions\/[^/]+\//.exec(path)?.[0] ?? null)
+  return /^src\/extensions\/[^/]+\//.exec(path)?.[0] ?? null
 }
 
 /** The web console. It runs in a browser, and its bundle includes the packages that it imports. */
 export const CONSOLE = 'src/console/'
 
-/** The import rules, one per folder. The most specific folder applies. */
+/** The source of the JavaScript SDK, which imports nothing from src/. */
+const SDK = 'sdk/javascript/src/'
+
+/**
+ * The top-level folders of src/, lowest first. A folder imports only from earlier rows. The one exception is
+ * that `DECLARATION_READERS` may read the service manifests (ADR 54).
+ */
+export const FOLDER_ORDER: readonly (readonly string[])[] = [
+  ['src/base/'],
+  ['src/protocol/', 'src/raft/', 'src/egress/'],
+  ['src/model/'],
+  ['src/storage/', 'src/endpoint/'],
+  ['src/kafka-client/'],
+  ['src/state-machine/', 'src/security/'],
+  ['src/extensions/'],
+  ['src/gateway/'],
+  ['src/broker/'],
+  ['src/backup/', 'src/embedded/'],
+  ['src/cli/', CONSOLE, 'src/index.ts'],
+]
+
+/** The import rules of each folder, which narrow `FOLDER_ORDER`. The most specific folder applies. */
 export const LAYERS: readonly Layer[] = [
   { folder: 'src/', mayImport: ['src/'] },
   { folder: 'src/base/', mayImport: [] },
   { folder: 'src/protocol/', mayImport: ['src/base/'] },
   { folder: 'src/raft/model/', mayImport: ['src/base/'] },
-  { folder: 'src/broker/model/', mayImport: ['src/base/'] },
+  { folder: 'src/model/', mayImport: ['src/base/', 'src/protocol/'] },
+  { folder: 'src/endpoint/', mayImport: ['src/base/', 'src/model/'] },
   {
     folder: 'src/state-machine/',
     mayImport: [
@@ -103,10 +118,9 @@ export const LAYERS: readonly Layer[] = [
       'src/storage/directory/',
     ],
   },
-  { folder: 'src/sdk/kafka/', mayImport: [...CONTRACTS, 'src/protocol/'] },
-  { folder: 'src/sdk/consumer/', mayImport: [...CONTRACTS, 'src/protocol/', 'src/sdk/kafka/'] },
-  { folder: 'src/sdk/http/', mayImport: [] },
-  { folder: CONSOLE, mayImport: ['src/sdk/http/'] },
+  { folder: 'src/kafka-client/', mayImport: [...CONTRACTS, 'src/protocol/'] },
+  { folder: SDK, mayImport: [] },
+  { folder: CONSOLE, mayImport: [SDK] },
   { folder: 'src/extensions/', mayImport: [...CONTRACTS, 'src/protocol/', 'src/state-machine/'] },
   { folder: 'src/broker/options/', mayImport: [...CONTRACTS, 'src/protocol/'] },
   {
@@ -200,17 +214,22 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'src/broker/service-host/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/share/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/startup/', mayImport: ['src/'] },
-  { folder: 'src/sdk/embedded/', mayImport: ['src/'] },
-  { folder: 'src/sdk/limiter/', mayImport: ['src/'] },
-  { folder: 'src/cli/', mayImport: ['src/'] },
+  { folder: 'src/embedded/', mayImport: ['src/', SDK] },
+  { folder: 'src/cli/', mayImport: ['src/', SDK] },
   { folder: 'src/gateway/admission/', mayImport: [...CONTRACTS] },
   {
     folder: 'src/gateway/http/',
-    mayImport: [...CONTRACTS, 'src/protocol/', 'src/sdk/kafka/', 'src/gateway/admission/'],
+    mayImport: [...CONTRACTS, 'src/protocol/', 'src/kafka-client/', 'src/gateway/admission/'],
   },
   {
     folder: 'src/gateway/admin/',
-    mayImport: [...CONTRACTS, 'src/protocol/', 'src/sdk/kafka/', 'src/sdk/consumer/', 'src/gateway/http/'],
+    mayImport: [
+      ...CONTRACTS,
+      'src/protocol/',
+      'src/kafka-client/',
+
+      'src/gateway/http/',
+    ],
   },
   { folder: 'src/broker/envelope/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/gateway/rls/', mayImport: [...CONTRACTS, 'src/gateway/admission/'] },
@@ -223,15 +242,15 @@ export const LAYERS: readonly Layer[] = [
       ...CONTRACTS,
       'src/protocol/',
       'src/state-machine/',
-      'src/sdk/kafka/',
+      'src/kafka-client/',
       'src/storage/',
       'src/broker/',
     ],
   },
   { folder: 'bin/', mayImport: ['src/'] },
-  { folder: 'test/', mayImport: ['src/', 'bin/', 'scripts/', 'bench/systems/'] },
-  { folder: 'bench/', mayImport: ['src/', 'test/support/'] },
-  { folder: 'scripts/', mayImport: ['src/', 'bin/', 'test/support/'] },
+  { folder: 'test/', mayImport: ['src/', SDK, 'bin/', 'scripts/', 'bench/systems/'] },
+  { folder: 'bench/', mayImport: ['src/', SDK, 'test/support/'] },
+  { folder: 'scripts/', mayImport: ['src/', SDK, 'bin/', 'test/support/'] },
 ]
 
 export function isTest(path: string): boolean {
@@ -244,9 +263,9 @@ export const TEST_SUPPORT = 'test/support/'
 /** The entry points of the npm package. */
 export const ENTRIES = [
   'src/index.ts',
-  'src/sdk/consumer/consumer.ts',
-  'src/sdk/http/client.ts',
-  'src/sdk/http/node-client.ts',
+  'src/kafka-client/retries/consumer.ts',
+  'sdk/javascript/src/client.ts',
+  'sdk/javascript/src/node-client.ts',
 ]
 
 /** Files that are offered to service authors, even if no built-in service uses them. */
@@ -281,7 +300,7 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:net', 'node:tls'],
   },
   {
-    files: ['src/security/model/keyring.ts', 'src/broker/peers/handshake-proof.ts'],
+    files: ['src/model/security/keyring.ts', 'src/broker/peers/handshake-proof.ts'],
     modules: ['node:crypto'],
   },
   {
@@ -313,9 +332,9 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:fs', 'node:module', 'node:os'],
     calls: ['process', 'bigint'],
   },
-  { files: ['src/sdk/kafka/connection.ts'], modules: ['node:net'] },
+  { files: ['src/kafka-client/connection/connection.ts'], modules: ['node:net'] },
   {
-    files: ['src/sdk/kafka/client-security.ts', 'src/sdk/kafka/socket.ts'],
+    files: ['src/kafka-client/connection/client-security.ts', 'src/kafka-client/connection/socket.ts'],
     modules: ['node:net', 'node:tls'],
   },
   {
@@ -327,17 +346,17 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:dns/promises', 'node:fs/promises', 'node:os'],
   },
   {
-    files: ['src/sdk/embedded/embedded-broker.ts'],
+    files: ['src/embedded/embedded-broker.ts'],
     modules: ['node:fs/promises', 'node:os', 'node:path'],
   },
-  { files: ['src/sdk/http/time.ts'], modules: [], calls: ['clock', 'random', 'timer'] },
+  { files: ['sdk/javascript/src/time.ts'], modules: [], calls: ['clock', 'random', 'timer'] },
   {
-    files: ['src/sdk/http/transport/'],
+    files: ['sdk/javascript/src/transport/'],
     modules: ['node:crypto', 'node:events', 'node:os', 'node:querystring', 'node:tls'],
     calls: ['console', 'process', 'random', 'timer'],
   },
-  { files: ['src/sdk/http/services/job-attempt.ts'], modules: ['node:util'] },
-  { files: ['src/sdk/http/middleware/request-limiter.ts'], modules: ['node:crypto'] },
+  { files: ['sdk/javascript/src/services/job-attempt.ts'], modules: ['node:util'] },
+  { files: ['sdk/javascript/src/middleware/request-limiter.ts'], modules: ['node:crypto'] },
   {
     files: [
       'src/gateway/http/origin-guard.ts',
@@ -397,8 +416,8 @@ export const EDGES: readonly Edge[] = [
   },
   {
     files: [
-      'src/extensions/api/server-sent-events.ts',
-      'src/extensions/api/http-route.ts',
+      'src/endpoint/server-sent-events.ts',
+      'src/endpoint/http-route.ts',
       'src/gateway/http/route-authorization.ts',
     ],
     modules: ['node:stream'],
@@ -487,7 +506,11 @@ export const KAFKA_LIMITS = [
 ]
 
 /** Generated code and schema tables, which are exempt from size limits and need no docstrings. */
-export const DATA_FILES = ['src/sdk/http/generated/', 'src/protocol/generated/', 'src/protocol/messages/']
+export const DATA_FILES = [
+  'sdk/javascript/src/generated/',
+  'src/protocol/generated/',
+  'src/protocol/messages/',
+]
 
 export const FUNCTION_LINES_MAX = 70
 /** The line limit for a function in a test, which may cover a long scenario. */

@@ -1,6 +1,11 @@
 import { FORMAT_VERSION, unsupportedFormatMessage } from '../base/format-version.ts'
 import { uuidFromString } from '../base/uuid.ts'
 import { METADATA_TOPIC } from '../broker/metadata/internal-topics.ts'
+import { ClientError, KafkaError, throwOnError } from '../kafka-client/client-error.ts'
+import type { Cluster } from '../kafka-client/cluster.ts'
+import { ResponseBufferPool } from '../kafka-client/connection/response-buffer-pool.ts'
+import { type FetchLimits, fetchOutcomes, fetchRequest } from '../kafka-client/consume/fetch-request.ts'
+import { partitionKey } from '../kafka-client/topic-partition.ts'
 import { ERROR_CODES } from '../protocol/error-codes.ts'
 import {
   defaultDescribeConfigsRequest,
@@ -14,11 +19,6 @@ import {
   isBatchCrcValid,
   validateBatchHeader,
 } from '../protocol/record-batch.ts'
-import { ClientError, KafkaError, throwOnError } from '../sdk/kafka/client-error.ts'
-import type { Cluster } from '../sdk/kafka/cluster.ts'
-import { type FetchLimits, fetchOutcomes, fetchRequest } from '../sdk/kafka/fetch-request.ts'
-import { ResponseBufferPool } from '../sdk/kafka/response-buffer-pool.ts'
-import { partitionKey } from '../sdk/kafka/topic-partition.ts'
 import { metadataFormatVersion } from '../storage/directory/directory-format.ts'
 import {
   type ClusterSnapshot,

@@ -1,5 +1,5 @@
-import { KAFKA_RESOURCE_TYPES, type ResourceType } from '../security/model/access-control.ts'
-import type { ListEntry } from './api/service-manifest.ts'
+import { KAFKA_RESOURCE_TYPES, type ResourceType } from '../model/security/access-control.ts'
+import type { ListEntry } from '../model/service-manifest.ts'
 import { SERVICE_MANIFESTS } from './services.ts'
 
 /** The topic configs that make a built-in service consume a topic. */

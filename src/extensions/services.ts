@@ -1,5 +1,5 @@
+import type { ServiceManifest } from '../model/service-manifest.ts'
 import type { BuiltInService, HostingManifest } from '../state-machine/service/define-service.ts'
-import type { ServiceManifest } from './api/service-manifest.ts'
 import { counterManifest } from './counters/manifest.ts'
 import { delayedManifest } from './delayed/manifest.ts'
 import { keyspaceManifest } from './keyspace/manifest.ts'

@@ -1,7 +1,7 @@
-import { defineRoute } from '../extensions/api/define-route.ts'
-import { defineProblems } from '../extensions/api/http-problem.ts'
-import { type HttpRoute, jsonResponse } from '../extensions/api/http-route.ts'
-import { boolean, object } from '../extensions/api/json-schemas.ts'
+import { defineRoute } from '../endpoint/define-route.ts'
+import { defineProblems } from '../endpoint/http-problem.ts'
+import { type HttpRoute, jsonResponse } from '../endpoint/http-route.ts'
+import { boolean, object } from '../endpoint/json-schemas.ts'
 import type { AuditLog } from './audit/audit-log.ts'
 
 const problem = defineProblems({

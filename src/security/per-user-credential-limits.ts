@@ -1,4 +1,4 @@
-import type { Principal, StoredCredential } from './model/access-control.ts'
+import type { Principal, StoredCredential } from '../model/security/access-control.ts'
 import {
   entryRemovals,
   type SecurityEntry,

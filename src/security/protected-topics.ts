@@ -1,6 +1,6 @@
 import { SERVICE_CALLS_TOPICS, SERVICE_HISTORY_TOPICS } from '../extensions/service-topics-and-configs.ts'
-import type { Operation, ResourceType } from './model/access-control.ts'
-import { AUDIT_TOPIC } from './model/audit-topic.ts'
+import type { Operation, ResourceType } from '../model/security/access-control.ts'
+import { AUDIT_TOPIC } from '../model/security/audit-topic.ts'
 
 /** The prefix of the topics that hold the state of the built-in services. */
 export const STATE_TOPIC_PREFIX = '__millrace_'

@@ -1,4 +1,4 @@
-import type { StoredCredential } from './model/access-control.ts'
+import type { StoredCredential } from '../model/security/access-control.ts'
 
 /**
  * The tables of security data in the cluster metadata, replicated to every broker. Each entry has a name and

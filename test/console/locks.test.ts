@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { createClient } from '../../sdk/javascript/src/client.ts'
 import { BUILT_IN_SERVICES } from '../../src/broker/service-host/hosted-services.ts'
-import { createClient } from '../../src/sdk/http/client.ts'
 import { MemoryBroker } from '../support/brokers/memory-broker.ts'
 import { MARKUP, useBrowser } from '../support/browser/console-page.ts'
 

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { BUILT_IN_SERVICES } from '../../src/broker/service-host/hosted-services.ts'
-import { commitOffsets } from '../../src/sdk/kafka/committed-offsets.ts'
+import { commitOffsets } from '../../src/kafka-client/consume/committed-offsets.ts'
 import { passwordOf } from '../support/brokers/multi-auth-broker.ts'
 import { MARKUP, useBrowser } from '../support/browser/console-page.ts'
 import { AdminApi } from '../support/fixtures/admin-api.ts'

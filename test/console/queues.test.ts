@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
+import type { LeasedJobs } from '../../sdk/javascript/src/generated/paths.ts'
 import { scheduler } from '../../src/extensions/scheduler/service.ts'
-import type { LeasedJobs } from '../../src/sdk/http/generated/paths.ts'
 import { MARKUP, useBrowser } from '../support/browser/console-page.ts'
 import { runShownCommand } from '../support/browser/run-shown-command.ts'
 import { AdminApi } from '../support/fixtures/admin-api.ts'

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { createClient, type NewSchedule } from '../../src/sdk/http/client.ts'
+import { createClient, type NewSchedule } from '../../sdk/javascript/src/client.ts'
 import { MARKUP, useBrowser } from '../support/browser/console-page.ts'
 import { runShownCommand } from '../support/browser/run-shown-command.ts'
 import { WebhookFixture } from '../support/fixtures/webhook-fixture.ts'

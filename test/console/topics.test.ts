@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import type { Cluster } from '../../src/sdk/kafka/cluster.ts'
-import { describeTopic } from '../../src/sdk/kafka/topic-admin.ts'
+import { describeTopic } from '../../src/kafka-client/admin/topic-admin.ts'
+import type { Cluster } from '../../src/kafka-client/cluster.ts'
 import { MARKUP, useBrowser } from '../support/browser/console-page.ts'
 import { runCli } from '../support/clients/run-cli.ts'
 import { AdminApi } from '../support/fixtures/admin-api.ts'

@@ -88,7 +88,7 @@ export function rerunMutated(
   return async (mutant) => {
     if (!isLinked) {
       rmSync(MUTANT_DIRECTORY, { recursive: true, force: true })
-      for (const folder of ['bench', 'bin', 'scripts', 'src', 'test']) linkFolder(folder)
+      for (const folder of ['bench', 'bin', 'scripts', 'sdk', 'src', 'test']) linkFolder(folder)
       isLinked = true
     }
     try {

@@ -1,7 +1,7 @@
 import { Kafka, logLevel } from 'kafkajs'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { Broker } from '../../src/index.ts'
-import { Consumer, fromKafkajs } from '../../src/sdk/consumer/consumer.ts'
+import { Consumer, fromKafkajs } from '../../src/kafka-client/retries/consumer.ts'
 import { jsonOf, runCli } from '../support/clients/run-cli.ts'
 import { deferred, nextTurn } from '../support/runtime/wait.ts'
 

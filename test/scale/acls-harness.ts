@@ -1,6 +1,6 @@
+import type { Caller } from '../../src/model/security/access-control.ts'
 import { AclAuthorizer } from '../../src/security/acl/acl-authorizer.ts'
 import { type AclBinding, aclEntryName, aclFieldName } from '../../src/security/acl/acl-binding.ts'
-import type { Caller } from '../../src/security/model/access-control.ts'
 import { defineHarness } from '../harness/define-harness.ts'
 import { integer } from '../harness/options.ts'
 import { MemoryAccessStore } from '../support/fakes/memory-access-store.ts'

@@ -1,6 +1,6 @@
 import type { Page } from 'playwright-core'
 import { systemEnvironment } from '../../src/base/environment.ts'
-import { Cluster } from '../../src/sdk/kafka/cluster.ts'
+import { Cluster } from '../../src/kafka-client/cluster.ts'
 import { defineHarness } from '../harness/define-harness.ts'
 import { decimal, integer, text, untimed } from '../harness/options.ts'
 import { startBroker } from '../support/brokers/broker-process.ts'

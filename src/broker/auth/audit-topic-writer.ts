@@ -1,6 +1,6 @@
+import { AUDIT_TOPIC } from '../../model/security/audit-topic.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import type { AuditRecord } from '../../security/audit/audit-log.ts'
-import { AUDIT_TOPIC } from '../../security/model/audit-topic.ts'
 import type { EffectTargets } from '../../state-machine/service/outbox-sender.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 

@@ -1,11 +1,11 @@
 import { httpProblemError } from '../../gateway/http/problem.ts'
-import type { ApiKeyRouteContext } from '../../security/api-keys/routes.ts'
 import {
   ALLOW_ALL_AUTHORIZER,
   type Authenticator,
   type Authorizer,
-} from '../../security/model/access-control.ts'
-import type { ListenerAuth } from '../../security/model/permissions.ts'
+} from '../../model/security/access-control.ts'
+import type { ListenerAuth } from '../../model/security/permissions.ts'
+import type { ApiKeyRouteContext } from '../../security/api-keys/routes.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import type { NonKafkaListener } from '../options/listeners.ts'
 import type { BrokerSecurity } from './broker-security.ts'

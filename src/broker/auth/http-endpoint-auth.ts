@@ -1,5 +1,5 @@
-import type { Principal } from '../../security/model/access-control.ts'
-import { parseJaasOptions } from '../../security/model/jaas-options.ts'
+import type { Principal } from '../../model/security/access-control.ts'
+import { parseJaasOptions } from '../../model/security/jaas-options.ts'
 import type { SessionRouteContext } from '../../security/sessions/routes.ts'
 import { Sessions } from '../../security/sessions/sessions.ts'
 import type { BrokerSettings } from '../broker-settings.ts'

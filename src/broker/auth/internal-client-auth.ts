@@ -1,8 +1,8 @@
 import type { CertificateWithKey } from '../../base/tls-termination-types.ts'
-import { ConnectionError, throwOnError } from '../../sdk/kafka/client-error.ts'
-import type { TlsOptions } from '../../sdk/kafka/client-security.ts'
-import type { Connection } from '../../sdk/kafka/connection.ts'
-import type { ClusterAccess } from '../../sdk/kafka/sasl-client.ts'
+import { ConnectionError, throwOnError } from '../../kafka-client/client-error.ts'
+import type { TlsOptions } from '../../kafka-client/connection/client-security.ts'
+import type { Connection } from '../../kafka-client/connection/connection.ts'
+import type { ClusterAccess } from '../../kafka-client/connection/sasl-client.ts'
 import {
   CLUSTER_MECHANISM,
   NONCE_BYTES,

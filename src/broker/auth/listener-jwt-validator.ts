@@ -1,10 +1,10 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { OptionsError } from '../../base/options.ts'
+import { parseJaasOptions } from '../../model/security/jaas-options.ts'
 import { JwksCache } from '../../security/jwt/jwks-cache.ts'
 import { createJwksSource } from '../../security/jwt/jwks-source.ts'
 import { type JwtClaimRules, JwtValidator } from '../../security/jwt/jwt-validator.ts'
-import { parseJaasOptions } from '../../security/model/jaas-options.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { isLoopback } from '../options/host-and-port.ts'
 

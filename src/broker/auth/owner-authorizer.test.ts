@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { ManualEnvironment } from '../../base/environment.ts'
-import { ANONYMOUS, type Authorizer } from '../../security/model/access-control.ts'
-import type { Permission } from '../../security/model/permissions.ts'
+import { ANONYMOUS, type Authorizer } from '../../model/security/access-control.ts'
+import type { Permission } from '../../model/security/permissions.ts'
 import { OwnerAuthorizer } from './owner-authorizer.ts'
 
 const DEFINITION = {}

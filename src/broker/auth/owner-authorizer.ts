@@ -1,6 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
 import { PeriodicTask } from '../../base/timing.ts'
-import { createApiKeyScope } from '../../security/api-keys/key-scope.ts'
 import {
   ANONYMOUS,
   type ApiKeyScope,
@@ -9,14 +8,15 @@ import {
   CLUSTER_RESOURCE_NAME,
   type Principal,
   type ScopeRule,
-} from '../../security/model/access-control.ts'
-import type { Owner } from '../../security/model/owner.ts'
+} from '../../model/security/access-control.ts'
+import type { Owner } from '../../model/security/owner.ts'
 import {
   createPermissionCheck,
   type Permission,
   permissionDeniedMessage,
-} from '../../security/model/permissions.ts'
-import { fencedTargetError, findMissingServicePermission } from '../../security/model/service-permissions.ts'
+} from '../../model/security/permissions.ts'
+import { fencedTargetError, findMissingServicePermission } from '../../model/security/service-permissions.ts'
+import { createApiKeyScope } from '../../security/api-keys/key-scope.ts'
 import type { SecurityStore } from '../../security/security-store.ts'
 import { accountIdOf } from '../../security/users/scram-keys-codec.ts'
 import type { UserAccounts } from '../../security/users/user-accounts.ts'

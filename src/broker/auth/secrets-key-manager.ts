@@ -8,7 +8,7 @@ import {
   SECRETS_KEY_BYTES,
   SECRETS_KEY_NAME,
   SECRETS_KEYS_MAX,
-} from '../../security/model/keyring.ts'
+} from '../../model/security/keyring.ts'
 import { parentDirectory } from '../../storage/files/file-names.ts'
 import { type FileSystem, readFileIfExists, writeFileAndSync } from '../../storage/files/file-system.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'

@@ -1,4 +1,4 @@
-import type { BrokerActivity, ClientQuery } from '../model/broker-activity.ts'
+import type { BrokerActivity, ClientQuery } from '../../model/broker/broker-activity.ts'
 import { boundedString, either, integerInRange, listOf, objectOf, oneOf, optional } from '../peers/schemas.ts'
 
 /** The name of the inter-broker request for a broker's rates or connected clients. */

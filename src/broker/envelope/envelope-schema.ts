@@ -1,4 +1,4 @@
-import type { ScopeRule } from '../../security/model/access-control.ts'
+import type { ScopeRule } from '../../model/security/access-control.ts'
 import {
   boundedString,
   either,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { ManualEnvironment } from '../../base/environment.ts'
-import { ANONYMOUS } from '../../security/model/access-control.ts'
+import { ANONYMOUS } from '../../model/security/access-control.ts'
 import { CHUNK_BYTES, ENVELOPE_STEP } from './envelope-schema.ts'
 import { EnvelopeReceiver, forwardEnvelope } from './envelope-transfer.ts'
 

@@ -1,14 +1,14 @@
 import { AssertionError } from '../../base/assert.ts'
 import { addTo } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
-import { API_TABLE } from '../../protocol/api.ts'
-import { createApiKeyScope } from '../../security/api-keys/key-scope.ts'
 import {
   ANONYMOUS,
   BROKER_PRINCIPAL,
   type Caller,
   type Principal,
-} from '../../security/model/access-control.ts'
+} from '../../model/security/access-control.ts'
+import { API_TABLE } from '../../protocol/api.ts'
+import { createApiKeyScope } from '../../security/api-keys/key-scope.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import { PeerRequestRejection, type RequesterConnection } from '../peers/peer-requests.ts'
 import {

@@ -1,6 +1,6 @@
 import { splitList } from '../../base/options.ts'
+import { BROKER_STATE_OPTIONS, type BrokerState } from '../../model/broker/broker-state.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
-import { BROKER_STATE_OPTIONS, type BrokerState } from '../model/broker-state.ts'
 import type { BrokerImage } from './broker-image.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 import type { MetadataImage } from './metadata-image.ts'

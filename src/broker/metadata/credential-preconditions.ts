@@ -1,4 +1,4 @@
-import type { StoredCredential } from '../../security/model/access-control.ts'
+import type { StoredCredential } from '../../model/security/access-control.ts'
 import type { ConfigAlteration } from './metadata-command.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 

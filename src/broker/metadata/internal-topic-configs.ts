@@ -1,5 +1,5 @@
 import { SERVICE_CALLS_TOPICS } from '../../extensions/service-topics-and-configs.ts'
-import { AUDIT_TOPIC } from '../../security/model/audit-topic.ts'
+import { AUDIT_TOPIC } from '../../model/security/audit-topic.ts'
 import { HISTORY_TOPICS, isProtectedTopic } from '../../security/protected-topics.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { SOURCE_CONFIG_NAMES } from '../options/service-topic-configs.ts'

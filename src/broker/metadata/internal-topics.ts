@@ -1,5 +1,5 @@
 import type { Uuid } from '../../base/uuid.ts'
-import { AUDIT_TOPIC } from '../../security/model/audit-topic.ts'
+import { AUDIT_TOPIC } from '../../model/security/audit-topic.ts'
 import { HISTORY_TOPICS, isProtectedTopic, STATE_TOPIC_PREFIX } from '../../security/protected-topics.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { BROKER_DEFAULT } from './metadata-command.ts'

@@ -1,7 +1,7 @@
 import type { Uuid } from '../../base/uuid.ts'
+import type { StoredCredential } from '../../model/security/access-control.ts'
 import { ERROR_CODES, type ErrorName } from '../../protocol/error-codes.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
-import type { StoredCredential } from '../../security/model/access-control.ts'
 import type { BrokerEndpoint, PeerAddress } from './broker-image.ts'
 import type { FeatureRange } from './features.ts'
 import type { ConfigResource } from './metadata-event.ts'

@@ -1,7 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import { BROKER_PRINCIPAL } from '../../security/model/access-control.ts'
-import type { ClientPage, ClientQuery, ConnectedClient } from '../model/broker-activity.ts'
+import type { ClientPage, ClientQuery, ConnectedClient } from '../../model/broker/broker-activity.ts'
+import { BROKER_PRINCIPAL } from '../../model/security/access-control.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
 
 const TEXT_LENGTH_MAX = 200

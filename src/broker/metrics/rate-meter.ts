@@ -1,8 +1,8 @@
 import { scanInBackground } from '../../base/background-scan.ts'
 import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
+import type { Traffic } from '../../model/broker/broker-activity.ts'
 import { isReservedTopic } from '../metadata/internal-topics.ts'
-import type { Traffic } from '../model/broker-activity.ts'
 import type { ApiCounters } from '../net/request-dispatcher.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 

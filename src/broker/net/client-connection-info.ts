@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { channelBinding } from '../../base/channel-binding.ts'
 import type { LogFields } from '../../base/logger.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
-import { ANONYMOUS, type Principal } from '../../security/model/access-control.ts'
+import { ANONYMOUS, type Principal } from '../../model/security/access-control.ts'
 import type { ConnectionInfo, SessionLifetime } from './handler.ts'
 
 let lastConnectionId = 0

@@ -1,5 +1,5 @@
+import type { Caller } from '../../model/security/access-control.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../../protocol/api.ts'
-import type { Caller } from '../../security/model/access-control.ts'
 
 /**
  * The handler result for a request that has no response (Produce with acks=0). The connection continues with

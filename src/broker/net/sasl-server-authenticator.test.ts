@@ -7,10 +7,10 @@ import {
 } from '../../../test/support/fixtures/net-fixture.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { ZERO_UUID } from '../../base/uuid.ts'
+import type { Principal } from '../../model/security/access-control.ts'
 import { API_TABLE, type ApiName, decodeResponse, type IncomingResponseOf } from '../../protocol/api.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { defaultApiVersionsResponse } from '../../protocol/generated/connection.ts'
-import type { Principal } from '../../security/model/access-control.ts'
 import type { SaslMechanism, SaslStep } from '../../security/sasl/mechanism.ts'
 import type { SaslServerOptions } from './sasl-server-authenticator.ts'
 

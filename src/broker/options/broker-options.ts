@@ -1,5 +1,5 @@
 import { type OptionDefinition, OptionsError, parseOption, unknownOptionMessage } from '../../base/options.ts'
-import { BROKER_STATE_OPTIONS } from '../model/broker-state.ts'
+import { BROKER_STATE_OPTIONS } from '../../model/broker/broker-state.ts'
 import {
   type BrokerOptionName,
   type BrokerOptionValues,

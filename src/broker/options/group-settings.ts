@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { type OptionDefinition, type OptionValues, parseOption } from '../../base/options.ts'
-import type { Owner } from '../../security/model/owner.ts'
+import type { Owner } from '../../model/security/owner.ts'
 import {
   type BrokerOptionName,
   type BrokerOptionValues,

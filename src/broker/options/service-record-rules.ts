@@ -1,5 +1,5 @@
-import type { SourceOption } from '../../extensions/api/service-topic-option.ts'
 import { SOURCE_OPTIONS } from '../../extensions/service-topics-and-configs.ts'
+import type { SourceOption } from '../../model/service-topic-option.ts'
 import type { ServiceRecordRules } from '../../protocol/records-validation.ts'
 
 const rulesById: ServiceRecordRules[] = []

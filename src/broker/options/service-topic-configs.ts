@@ -1,6 +1,6 @@
-import type { SourceConfig, SourceOption } from '../../extensions/api/service-topic-option.ts'
 import { SOURCE_OPTIONS } from '../../extensions/service-topics-and-configs.ts'
-import type { Owner } from '../../security/model/owner.ts'
+import type { Owner } from '../../model/security/owner.ts'
+import type { SourceConfig, SourceOption } from '../../model/service-topic-option.ts'
 
 /** The names of the topic configs that make a built-in service consume a topic. */
 export const SOURCE_CONFIG_NAMES: readonly string[] = SOURCE_OPTIONS.map(({ name }) => name)

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { type OptionDefinition, type OptionValues, parseOption } from '../../base/options.ts'
-import type { SourceConfig } from '../../extensions/api/service-topic-option.ts'
+import type { SourceConfig } from '../../model/service-topic-option.ts'
 import type { Compression } from '../../protocol/record-batch.ts'
 import type { ServiceRecordRules } from '../../protocol/records-validation.ts'
 import {

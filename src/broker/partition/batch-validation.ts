@@ -1,5 +1,5 @@
-import type { RecordFormat } from '../../extensions/api/service-topic-option.ts'
 import { SOURCE_OPTIONS } from '../../extensions/service-topics-and-configs.ts'
+import type { RecordFormat } from '../../model/service-topic-option.ts'
 import {
   DECOMPRESSION_LIMITS,
   type DecompressionErrorKind,

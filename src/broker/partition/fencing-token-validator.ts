@@ -1,8 +1,8 @@
 import type { Environment } from '../../base/environment.ts'
-import { FenceHeaders } from '../../extensions/formats/fence-headers.ts'
+import type { LockTokenLookup, LockTokenRange } from '../../model/broker/fencing-token.ts'
+import { FenceHeaders } from '../../model/formats/fence-headers.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { RecordCursor } from '../../protocol/record-cursor.ts'
-import type { LockTokenLookup, LockTokenRange } from '../model/fencing-token.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import { type BatchRejection, decompressionLimitsOf, type RecordError } from './batch-validation.ts'
 

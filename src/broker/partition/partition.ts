@@ -2,6 +2,7 @@ import { type ByteSource, EMPTY_SOURCE, releaseSource } from '../../base/byte-so
 import { type Environment, latestWallMs } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import type { LockTokenLookup } from '../../model/broker/fencing-token.ts'
 import { encodeEndTransactionMarker } from '../../protocol/control-record.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import {
@@ -17,7 +18,6 @@ import type { Log, LogReadResult } from '../../storage/log/log.ts'
 import type { AbortedTransaction } from '../../storage/log/transaction-index.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import type { TransactionMarker } from '../coordinator/transactions/transaction-marker-sender.ts'
-import type { LockTokenLookup } from '../model/fencing-token.ts'
 import { ignoredHeaderWarning } from '../options/service-record-rules.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import {

@@ -1,5 +1,5 @@
-import type { LockTokenRange } from '../model/fencing-token.ts'
-import type { HealthProblem } from '../model/health-report.ts'
+import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
+import type { HealthProblem } from '../../model/broker/health-report.ts'
 import type { Partition } from './partition.ts'
 
 /** The calls that the broker's core makes into the built-in services, such as locks and webhooks. */

@@ -2,8 +2,10 @@ import { AssertionError } from '../../base/assert.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import { errorFields } from '../../base/logger.ts'
 import { SERVICES } from '../../extensions/services.ts'
-import { partitionOfKey } from '../../sdk/kafka/partitioner.ts'
-import type { Keyring } from '../../security/model/keyring.ts'
+import { partitionOfKey } from '../../kafka-client/produce/partitioner.ts'
+import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
+import type { HealthProblem } from '../../model/broker/health-report.ts'
+import type { Keyring } from '../../model/security/keyring.ts'
 import type {
   BuiltInService,
   RunningService,
@@ -29,8 +31,6 @@ import {
   serviceTopicSpec,
 } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
-import type { LockTokenRange } from '../model/fencing-token.ts'
-import type { HealthProblem } from '../model/health-report.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import type { LocalTopics } from '../partition/local-topics.ts'
 import type { Partition } from '../partition/partition.ts'

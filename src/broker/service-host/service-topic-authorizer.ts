@@ -1,8 +1,8 @@
 import type { Uuid } from '../../base/uuid.ts'
-import { defineProblems, ProblemError, permissionDeniedResponse } from '../../extensions/api/http-problem.ts'
-import type { Owner } from '../../security/model/owner.ts'
-import type { Permission } from '../../security/model/permissions.ts'
-import { findMissingServicePermission } from '../../security/model/service-permissions.ts'
+import { defineProblems, ProblemError, permissionDeniedResponse } from '../../endpoint/http-problem.ts'
+import type { Owner } from '../../model/security/owner.ts'
+import type { Permission } from '../../model/security/permissions.ts'
+import { findMissingServicePermission } from '../../model/security/service-permissions.ts'
 import type { BuiltInService, ServiceSources } from '../../state-machine/service/define-service.ts'
 import {
   type Actor,

@@ -1,8 +1,8 @@
+import type { HealthProblem } from '../../model/broker/health-report.ts'
 import type { RunningService } from '../../state-machine/service/define-service.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { serviceTopic } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
-import type { HealthProblem } from '../model/health-report.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 
 const ACCEPT_LOSS_CONFIG = 'service.accept.state.loss'

@@ -1,6 +1,6 @@
 import type { LocalGroups } from '../../gateway/admin/admin-backend.ts'
-import { assignmentOrEmpty } from '../../sdk/kafka/group-membership.ts'
-import type { Placement } from '../../sdk/kafka/partition-placement.ts'
+import { assignmentOrEmpty } from '../../kafka-client/admin/group-membership.ts'
+import type { Placement } from '../../kafka-client/reassignment/partition-placement.ts'
 import type { AdminPorts } from '../api/admin/handler-dependencies.ts'
 import { partitionLeaderOf, replicaStatesOf } from '../api/admin/reachable-brokers.ts'
 import { belongsToCurrentTopic } from '../coordinator/groups/deleted-topic-offsets.ts'

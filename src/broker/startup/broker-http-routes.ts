@@ -1,4 +1,4 @@
-import type { HttpRoute } from '../../extensions/api/http-route.ts'
+import type { HttpRoute } from '../../endpoint/http-route.ts'
 import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
 import { apiReferenceRoutes } from '../../gateway/http/api-reference.ts'
 import { backupRoutes } from '../../gateway/http/backup-routes.ts'

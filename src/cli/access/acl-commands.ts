@@ -1,13 +1,13 @@
 import { InvalidArgumentError } from 'commander'
+import type { AccessRule } from '../../../sdk/javascript/src/generated/paths.ts'
 import { RESOURCE_TYPES, SERVICE_RESOURCES } from '../../extensions/service-topics-and-configs.ts'
-import type { AccessRule } from '../../sdk/http/generated/paths.ts'
-import type { AclOperation, PatternType } from '../../security/acl/acl-binding.ts'
 import {
   CLUSTER_RESOURCE_NAME,
   OPERATIONS,
   type Operation,
   type ResourceType,
-} from '../../security/model/access-control.ts'
+} from '../../model/security/access-control.ts'
+import type { AclOperation, PatternType } from '../../security/acl/acl-binding.ts'
 import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CommandContext, HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'

@@ -1,4 +1,4 @@
-import type { ApiKey } from '../../sdk/http/generated/paths.ts'
+import type { ApiKey } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { AclOperation } from '../../security/acl/acl-binding.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'

@@ -1,12 +1,12 @@
+import { Consumer } from '../../kafka-client/consume/consumer.ts'
 import {
   type AuditRecord,
   hasAuditLog,
   matchesAuditFilter,
   resolveAuditOffset,
   summarizeAuditRecord,
-} from '../../sdk/kafka/audit-events.ts'
-import { Consumer } from '../../sdk/kafka/consumer.ts'
-import { AUDIT_TOPIC } from '../../security/model/audit-topic.ts'
+} from '../../kafka-client/search/audit-events.ts'
+import { AUDIT_TOPIC } from '../../model/security/audit-topic.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'

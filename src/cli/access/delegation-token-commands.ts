@@ -4,7 +4,7 @@ import {
   expireToken,
   listTokens,
   renewToken,
-} from '../../sdk/kafka/token-admin.ts'
+} from '../../kafka-client/admin/token-admin.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { forEachName } from '../common/names/name-arguments.ts'

@@ -1,6 +1,7 @@
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import { InvalidArgumentError } from 'commander'
+import type { Compactions, Snapshot } from '../../../sdk/javascript/src/generated/paths.ts'
 import {
   type ClusterSnapshot,
   type CompactionProgress,
@@ -10,8 +11,7 @@ import { KafkaClusterSource } from '../../backup/kafka-cluster-source.ts'
 import { Repository } from '../../backup/repository/repository.ts'
 import { type ObjectStore, StoreError, type StoreLock } from '../../backup/store/object-store.ts'
 import { openObjectStore } from '../../backup/store/open-store.ts'
-import type { Compactions, Snapshot } from '../../sdk/http/generated/paths.ts'
-import type { Cluster } from '../../sdk/kafka/cluster.ts'
+import type { Cluster } from '../../kafka-client/cluster.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_USAGE, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'

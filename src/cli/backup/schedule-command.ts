@@ -6,7 +6,7 @@ import { type BackupRetentionPolicy, selectBackupsToPrune } from '../../backup/r
 import { type ObjectStore, StoreError, type StoreLock } from '../../backup/store/object-store.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import { sleep } from '../../base/timing.ts'
-import { ClientError } from '../../sdk/kafka/client-error.ts'
+import { ClientError } from '../../kafka-client/client-error.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_USAGE, messageOf } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'

@@ -1,8 +1,13 @@
+import {
+  createTopic,
+  deleteTopic,
+  findOrAutoCreateTopic,
+  findTopic,
+} from '../../kafka-client/admin/topic-admin.ts'
+import { Consumer } from '../../kafka-client/consume/consumer.ts'
+import { Producer } from '../../kafka-client/produce/producer.ts'
+import { partitionKey } from '../../kafka-client/topic-partition.ts'
 import { COMPRESSIONS, type Compression } from '../../protocol/record-batch.ts'
-import { Consumer } from '../../sdk/kafka/consumer.ts'
-import { Producer } from '../../sdk/kafka/producer.ts'
-import { createTopic, deleteTopic, findOrAutoCreateTopic, findTopic } from '../../sdk/kafka/topic-admin.ts'
-import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
 import { acksOption } from '../common/acks-option.ts'
 import { EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'

@@ -1,6 +1,4 @@
-import type { BrokerState } from '../../broker/model/broker-state.ts'
-import { describeBrokerStates } from '../../sdk/kafka/broker-state-admin.ts'
-import { ignoreClientError } from '../../sdk/kafka/client-error.ts'
+import { describeBrokerStates } from '../../kafka-client/admin/broker-state-admin.ts'
 import {
   type BrokerDescription,
   describeBrokers,
@@ -8,8 +6,10 @@ import {
   describeMetadataVoters,
   type LogDirectory,
   unregisterBroker,
-} from '../../sdk/kafka/cluster-admin.ts'
-import { countReplicas, listPlacements } from '../../sdk/kafka/partition-placement.ts'
+} from '../../kafka-client/admin/cluster-admin.ts'
+import { ignoreClientError } from '../../kafka-client/client-error.ts'
+import { countReplicas, listPlacements } from '../../kafka-client/reassignment/partition-placement.ts'
+import type { BrokerState } from '../../model/broker/broker-state.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'

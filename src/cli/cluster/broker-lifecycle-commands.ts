@@ -1,24 +1,27 @@
 import { sleep } from '../../base/timing.ts'
-import type { BrokerState } from '../../broker/model/broker-state.ts'
-import { fetchBalanceInput } from '../../sdk/kafka/balance-input.ts'
-import { alterBrokerState, describeBrokerStates } from '../../sdk/kafka/broker-state-admin.ts'
+import { alterBrokerState, describeBrokerStates } from '../../kafka-client/admin/broker-state-admin.ts'
 import {
   type BrokerDescription,
   describeBrokers,
   describeLogDirectories,
   describeMetadataVoters,
-} from '../../sdk/kafka/cluster-admin.ts'
+} from '../../kafka-client/admin/cluster-admin.ts'
+import { fetchBalanceInput } from '../../kafka-client/reassignment/balance-input.ts'
 import {
   cancelMovesFrom,
   findDrainObstacles,
   rackWarning,
   restoreLeadership,
   successorsOf,
-} from '../../sdk/kafka/drain-and-decommission.ts'
-import { listPlacements, type Placement } from '../../sdk/kafka/partition-placement.ts'
-import { fetchReassignmentProgress, listOngoingReassignments } from '../../sdk/kafka/reassignments.ts'
-import { planRebalance } from '../../sdk/kafka/rebalance-plan.ts'
-import { formatPartitions } from '../../sdk/kafka/topic-partition.ts'
+} from '../../kafka-client/reassignment/drain-and-decommission.ts'
+import { listPlacements, type Placement } from '../../kafka-client/reassignment/partition-placement.ts'
+import {
+  fetchReassignmentProgress,
+  listOngoingReassignments,
+} from '../../kafka-client/reassignment/reassignments.ts'
+import { planRebalance } from '../../kafka-client/reassignment/rebalance-plan.ts'
+import { formatPartitions } from '../../kafka-client/topic-partition.ts'
+import type { BrokerState } from '../../model/broker/broker-state.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'

@@ -1,10 +1,10 @@
-import { describeCluster } from '../../sdk/kafka/cluster-admin.ts'
+import { describeCluster } from '../../kafka-client/admin/cluster-admin.ts'
 import {
   describeFeatureState,
   describeFeatures,
   FEATURE_FINALIZED,
   type FeatureDescription,
-} from '../../sdk/kafka/feature-admin.ts'
+} from '../../kafka-client/admin/feature-admin.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { addClusterFeaturesCommand } from './features-command.ts'

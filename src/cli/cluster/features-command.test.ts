@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { jsonOf, runCli } from '../../../test/support/clients/run-cli.ts'
-import { describeFeatureState } from '../../sdk/kafka/feature-admin.ts'
+import { describeFeatureState } from '../../kafka-client/admin/feature-admin.ts'
 
 let broker: MemoryBroker
 beforeAll(async () => {

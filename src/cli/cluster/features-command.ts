@@ -1,11 +1,11 @@
-import { describeBrokers } from '../../sdk/kafka/cluster-admin.ts'
-import { alterConfigs, describeConfigs } from '../../sdk/kafka/config-admin.ts'
+import { describeBrokers } from '../../kafka-client/admin/cluster-admin.ts'
+import { alterConfigs, describeConfigs } from '../../kafka-client/admin/config-admin.ts'
 import {
   describeFeatureState,
   describeFeatures,
   type FeatureDescription,
   finalizeFeatures,
-} from '../../sdk/kafka/feature-admin.ts'
+} from '../../kafka-client/admin/feature-admin.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 

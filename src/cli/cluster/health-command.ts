@@ -1,16 +1,16 @@
 import { sleep } from '../../base/timing.ts'
-import type { BrokerState } from '../../broker/model/broker-state.ts'
-import { ClientError } from '../../sdk/kafka/client-error.ts'
 import {
   type ClusterHealth,
   checkClusterHealth,
   isHealthy,
   liveBrokerCount,
   type UnwritableDisk,
-} from '../../sdk/kafka/cluster-health.ts'
-import { describeFeatureState } from '../../sdk/kafka/feature-admin.ts'
-import { placementsOf } from '../../sdk/kafka/partition-placement.ts'
-import { formatPartitions, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+} from '../../kafka-client/admin/cluster-health.ts'
+import { describeFeatureState } from '../../kafka-client/admin/feature-admin.ts'
+import { ClientError } from '../../kafka-client/client-error.ts'
+import { placementsOf } from '../../kafka-client/reassignment/partition-placement.ts'
+import { formatPartitions, type TopicPartition } from '../../kafka-client/topic-partition.ts'
+import type { BrokerState } from '../../model/broker/broker-state.ts'
 import { CliError, EXIT_FAILED, EXIT_OK, EXIT_UNREACHABLE } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'

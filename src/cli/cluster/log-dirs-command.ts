@@ -1,4 +1,4 @@
-import { describeLogDirectories, type LogDirectory } from '../../sdk/kafka/cluster-admin.ts'
+import { describeLogDirectories, type LogDirectory } from '../../kafka-client/admin/cluster-admin.ts'
 import { CliError, EXIT_NOT_FOUND } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'

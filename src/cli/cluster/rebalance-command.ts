@@ -1,10 +1,13 @@
-import { fetchBalanceInput } from '../../sdk/kafka/balance-input.ts'
-import { ignoreClientError } from '../../sdk/kafka/client-error.ts'
-import { electLeaders } from '../../sdk/kafka/election-admin.ts'
-import { listPlacements } from '../../sdk/kafka/partition-placement.ts'
-import { planRebalance, type RebalanceMove } from '../../sdk/kafka/rebalance-plan.ts'
-import { clearReplicationThrottle, setReplicationThrottle } from '../../sdk/kafka/replication-throttle.ts'
-import { listTopics } from '../../sdk/kafka/topic-admin.ts'
+import { electLeaders } from '../../kafka-client/admin/election-admin.ts'
+import { listTopics } from '../../kafka-client/admin/topic-admin.ts'
+import { ignoreClientError } from '../../kafka-client/client-error.ts'
+import { fetchBalanceInput } from '../../kafka-client/reassignment/balance-input.ts'
+import { listPlacements } from '../../kafka-client/reassignment/partition-placement.ts'
+import { planRebalance, type RebalanceMove } from '../../kafka-client/reassignment/rebalance-plan.ts'
+import {
+  clearReplicationThrottle,
+  setReplicationThrottle,
+} from '../../kafka-client/reassignment/replication-throttle.ts'
 import { EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'

@@ -1,6 +1,6 @@
 import { InvalidArgumentError } from 'commander'
 import { parseInt64 } from '../../base/int64.ts'
-import { type Address, parseAddress } from '../../sdk/kafka/address.ts'
+import { type Address, parseAddress } from '../../kafka-client/connection/address.ts'
 import { parseDuration } from './time-arguments.ts'
 
 const COUNT_MAX = 2 ** 31 - 1

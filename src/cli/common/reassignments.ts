@@ -5,9 +5,9 @@ import {
   listOngoingReassignments,
   type OngoingReassignment,
   reassign,
-} from '../../sdk/kafka/reassignments.ts'
-import { clearReplicationThrottle } from '../../sdk/kafka/replication-throttle.ts'
-import { formatPartitions, partitionKey, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+} from '../../kafka-client/reassignment/reassignments.ts'
+import { clearReplicationThrottle } from '../../kafka-client/reassignment/replication-throttle.ts'
+import { formatPartitions, partitionKey, type TopicPartition } from '../../kafka-client/topic-partition.ts'
 import { CliError, EXIT_OK } from './cli-error.ts'
 import { type CliSession, printError } from './connection/cli-session.ts'
 import type { Column } from './io/output.ts'

@@ -1,4 +1,4 @@
-import type { StartPosition } from '../../sdk/kafka/topic-partition.ts'
+import type { StartPosition } from '../../kafka-client/topic-partition.ts'
 import { usageError } from './cli-error.ts'
 
 const UNIT_MS: Readonly<Record<string, number>> = {

@@ -6,7 +6,7 @@ import {
   type ConfigKind,
   type ConfigResource,
   describeConfigs,
-} from '../../sdk/kafka/config-admin.ts'
+} from '../../kafka-client/admin/config-admin.ts'
 import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'

@@ -1,4 +1,4 @@
-import type { CounterSettings } from '../../sdk/http/generated/paths.ts'
+import type { CounterSettings } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { HttpOptions } from '../common/http/broker-http-client.ts'

@@ -1,4 +1,4 @@
-import type { Counter, CounterDetails } from '../../sdk/http/generated/paths.ts'
+import type { Counter, CounterDetails } from '../../../sdk/javascript/src/generated/paths.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { CommandContext, HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'

@@ -1,5 +1,5 @@
-import type { CounterPage, CounterPart } from '../../sdk/http/generated/paths.ts'
-import type { Address } from '../../sdk/kafka/address.ts'
+import type { CounterPage, CounterPart } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { Address } from '../../kafka-client/connection/address.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'

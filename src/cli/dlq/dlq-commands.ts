@@ -1,13 +1,13 @@
-import { isReferenceOnly, parseDeadLetterInfo } from '../../sdk/consumer/dead-letter.ts'
+import { listTopics } from '../../kafka-client/admin/topic-admin.ts'
+import { recordToJson } from '../../kafka-client/json-record.ts'
+import type { ConsumedRecord } from '../../kafka-client/record.ts'
+import { isReferenceOnly, parseDeadLetterInfo } from '../../kafka-client/retries/dead-letter.ts'
 import {
   describeDeadLetterPartitions,
   isDeadLetterTopic,
   summarizeDeadLetters,
-} from '../../sdk/consumer/dead-letter-topic.ts'
-import { readOriginalRecord } from '../../sdk/consumer/original-record.ts'
-import { recordToJson } from '../../sdk/kafka/json-record.ts'
-import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
-import { listTopics } from '../../sdk/kafka/topic-admin.ts'
+} from '../../kafka-client/retries/dead-letter-topic.ts'
+import { readOriginalRecord } from '../../kafka-client/retries/original-record.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { parseCount } from '../common/option-parsers.ts'

@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from 'commander'
-import { Redrive, type RedriveRange } from '../../sdk/consumer/redrive.ts'
+import { Redrive, type RedriveRange } from '../../kafka-client/retries/redrive.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'

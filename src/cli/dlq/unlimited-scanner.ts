@@ -1,6 +1,6 @@
+import type { Cluster } from '../../kafka-client/cluster.ts'
+import { type Scanner, scanRecords } from '../../kafka-client/search/record-scan.ts'
 import { DECOMPRESSION_LIMITS } from '../../protocol/compression.ts'
-import type { Cluster } from '../../sdk/kafka/cluster.ts'
-import { type Scanner, scanRecords } from '../../sdk/kafka/record-scan.ts'
 
 /**
  * Returns a scanner of topic records without a default read budget. It also reads the largest batches that a

@@ -1,5 +1,5 @@
-import { type GroupDescription, totalLag } from '../../sdk/kafka/group-admin.ts'
-import { indexesByTopic, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import { type GroupDescription, totalLag } from '../../kafka-client/admin/group-admin.ts'
+import { indexesByTopic, type TopicPartition } from '../../kafka-client/topic-partition.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 
 /** Formats the default view of `group describe`: a summary line, then the members, topology and partitions. */

@@ -1,7 +1,12 @@
 import { Option } from 'commander'
-import { describeGroup, type GroupDescription, listGroups, totalLag } from '../../sdk/kafka/group-admin.ts'
-import { GROUP_TYPES, type GroupType } from '../../sdk/kafka/group-membership.ts'
-import { groupByTopic } from '../../sdk/kafka/topic-partition.ts'
+import {
+  describeGroup,
+  type GroupDescription,
+  listGroups,
+  totalLag,
+} from '../../kafka-client/admin/group-admin.ts'
+import { GROUP_TYPES, type GroupType } from '../../kafka-client/admin/group-membership.ts'
+import { groupByTopic } from '../../kafka-client/topic-partition.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'

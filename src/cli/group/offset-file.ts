@@ -1,4 +1,4 @@
-import type { TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import type { TopicPartition } from '../../kafka-client/topic-partition.ts'
 import { CliError } from '../common/cli-error.ts'
 
 /** One line in a file of exported consumer group offsets. */

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import { applyOffsetReset, planOffsetReset, type ResetTarget } from '../../sdk/kafka/offset-reset.ts'
+import { applyOffsetReset, planOffsetReset, type ResetTarget } from '../../kafka-client/admin/offset-reset.ts'
 import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'

@@ -1,6 +1,6 @@
+import type { Job } from '../../../sdk/javascript/src/generated/paths.ts'
 import { extractRawJson } from '../../base/raw-json.ts'
 import { JOB_STATES } from '../../extensions/scheduler/state/jobs/job-commands.ts'
-import type { Job } from '../../sdk/http/generated/paths.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { fetchPages } from '../common/http/fetch-pages.ts'

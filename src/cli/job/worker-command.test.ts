@@ -2,12 +2,12 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import type { JobReports } from '../../../sdk/javascript/src/generated/paths.ts'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
 import { advanceUntilSettled, until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { scheduler } from '../../extensions/scheduler/service.ts'
-import type { JobReports } from '../../sdk/http/generated/paths.ts'
 import { runCli } from '../program.ts'
 
 let broker: MemoryBroker

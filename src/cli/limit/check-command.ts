@@ -1,6 +1,6 @@
+import type { CheckResult } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { LimitAction } from '../../extensions/rate-limiter/checks/limit-check.ts'
 import { isLimitName } from '../../extensions/rate-limiter/rules/limit-rule.ts'
-import type { CheckResult } from '../../sdk/http/generated/paths.ts'
 import { CliError, EXIT_FAILED, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
+import type { Limit } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { LimitRule } from '../../extensions/rate-limiter/rules/limit-rule.ts'
-import type { Limit } from '../../sdk/http/generated/paths.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'

@@ -1,4 +1,4 @@
-import type { LimitWithCounts } from '../../sdk/http/generated/paths.ts'
+import type { LimitWithCounts } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { withHttpOption } from '../common/http/http-options.ts'

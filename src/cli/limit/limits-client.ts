@@ -1,7 +1,13 @@
+import type {
+  Check,
+  CheckResult,
+  Limit,
+  LimitWithCounts,
+  TopKeys,
+} from '../../../sdk/javascript/src/generated/paths.ts'
+import type { RequestInput } from '../../../sdk/javascript/src/http-client.ts'
 import { nearestNames } from '../../base/options.ts'
 import { isLimitName, LIMIT_NAME_REQUIREMENT } from '../../extensions/rate-limiter/rules/limit-rule.ts'
-import type { Check, CheckResult, Limit, LimitWithCounts, TopKeys } from '../../sdk/http/generated/paths.ts'
-import type { RequestInput } from '../../sdk/http/http-client.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { BrokerHttpClient } from '../common/http/broker-http-client.ts'
 import { BrokerHttpError } from '../common/http/broker-http-error.ts'

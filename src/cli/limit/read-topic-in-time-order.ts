@@ -1,7 +1,7 @@
-import type { Cluster } from '../../sdk/kafka/cluster.ts'
-import { Consumer } from '../../sdk/kafka/consumer.ts'
-import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
-import { partitionKey, type StartPosition, type TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import type { Cluster } from '../../kafka-client/cluster.ts'
+import { Consumer } from '../../kafka-client/consume/consumer.ts'
+import type { ConsumedRecord } from '../../kafka-client/record.ts'
+import { partitionKey, type StartPosition, type TopicPartition } from '../../kafka-client/topic-partition.ts'
 import { listTopicPartitions, offsetsAt } from '../common/names/resolve-partitions.ts'
 
 const READ_COMMITTED = 1

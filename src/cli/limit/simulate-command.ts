@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from 'commander'
-import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
+import type { ConsumedRecord } from '../../kafka-client/record.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'

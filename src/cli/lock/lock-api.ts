@@ -1,6 +1,6 @@
 import { Option } from 'commander'
-import { type HttpClient, HttpProblemError, type LockOptions } from '../../sdk/http/client.ts'
-import type { Lock, LockHolder } from '../../sdk/http/generated/paths.ts'
+import { type HttpClient, HttpProblemError, type LockOptions } from '../../../sdk/javascript/src/client.ts'
+import type { Lock, LockHolder } from '../../../sdk/javascript/src/generated/paths.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'

@@ -1,5 +1,5 @@
-import type { Lock } from '../../sdk/http/generated/paths.ts'
-import { acquireLock } from '../../sdk/http/with-lock.ts'
+import type { Lock } from '../../../sdk/javascript/src/generated/paths.ts'
+import { acquireLock } from '../../../sdk/javascript/src/with-lock.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'

@@ -1,4 +1,4 @@
-import { withLock } from '../../sdk/http/client.ts'
+import { withLock } from '../../../sdk/javascript/src/client.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'

@@ -1,3 +1,4 @@
+import { bytesToJson } from '../../kafka-client/json-record.ts'
 import {
   batchBaseOffset,
   batchBaseSequence,
@@ -17,7 +18,6 @@ import {
   batchRecordCount,
 } from '../../protocol/record-batch.ts'
 import type { DecodedRecord } from '../../protocol/records.ts'
-import { bytesToJson } from '../../sdk/kafka/json-record.ts'
 import type { DumpedBatch } from '../../storage/inspection/batch-dump.ts'
 import { escapeControlChars } from '../common/io/table.ts'
 

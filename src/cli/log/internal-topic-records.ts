@@ -4,9 +4,9 @@ import { transactionCodec } from '../../broker/coordinator/transactions/transact
 import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import { type MetadataEvent, metadataEventCodec } from '../../broker/metadata/metadata-event.ts'
 import { MetadataRecordError } from '../../broker/metadata/metadata-field-reader.ts'
+import { bytesToJson } from '../../kafka-client/json-record.ts'
 import { MalformedError } from '../../protocol/reader.ts'
 import type { DecodedRecord } from '../../protocol/records.ts'
-import { bytesToJson } from '../../sdk/kafka/json-record.ts'
 import type { EventCodec } from '../../state-machine/state-machine.ts'
 
 /** The record codec of each internal topic. */

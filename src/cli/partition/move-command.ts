@@ -1,11 +1,11 @@
 import { ReplicaPlacement } from '../../broker/metadata/replica-placement.ts'
-import { type BrokerDescription, describeBrokers } from '../../sdk/kafka/cluster-admin.ts'
+import { type BrokerDescription, describeBrokers } from '../../kafka-client/admin/cluster-admin.ts'
 import {
   fetchReassignmentProgress,
   listOngoingReassignments,
   type OngoingReassignment,
-} from '../../sdk/kafka/reassignments.ts'
-import type { TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+} from '../../kafka-client/reassignment/reassignments.ts'
+import type { TopicPartition } from '../../kafka-client/topic-partition.ts'
 import { CliError, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'

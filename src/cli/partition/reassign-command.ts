@@ -1,8 +1,11 @@
 import { ReplicaPlacement } from '../../broker/metadata/replica-placement.ts'
-import { describeBrokers } from '../../sdk/kafka/cluster-admin.ts'
-import { listOngoingReassignments, reassign } from '../../sdk/kafka/reassignments.ts'
-import { clearReplicationThrottle, setReplicationThrottle } from '../../sdk/kafka/replication-throttle.ts'
-import { formatPartitions, partitionKey } from '../../sdk/kafka/topic-partition.ts'
+import { describeBrokers } from '../../kafka-client/admin/cluster-admin.ts'
+import { listOngoingReassignments, reassign } from '../../kafka-client/reassignment/reassignments.ts'
+import {
+  clearReplicationThrottle,
+  setReplicationThrottle,
+} from '../../kafka-client/reassignment/replication-throttle.ts'
+import { formatPartitions, partitionKey } from '../../kafka-client/topic-partition.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { type CliSession, printError } from '../common/connection/cli-session.ts'

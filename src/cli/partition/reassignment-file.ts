@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises'
-import type { TopicPartition } from '../../sdk/kafka/topic-partition.ts'
+import type { TopicPartition } from '../../kafka-client/topic-partition.ts'
 import { CliError, messageOf, usageError } from '../common/cli-error.ts'
 
 /**

@@ -6,8 +6,8 @@ import {
   type QuotaEntityType,
 } from '../../broker/net/quotas/quota-entity.ts'
 import { appliedQuota, quotaLevels } from '../../broker/net/quotas/quota-levels.ts'
-import { alterQuotas, describeQuotas } from '../../sdk/kafka/quota-admin.ts'
-import { ANONYMOUS } from '../../security/model/access-control.ts'
+import { alterQuotas, describeQuotas } from '../../kafka-client/admin/quota-admin.ts'
+import { ANONYMOUS } from '../../model/security/access-control.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'

@@ -1,11 +1,11 @@
 import { runSteps } from '../../base/time-slice.ts'
-import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
+import type { ConsumedRecord } from '../../kafka-client/record.ts'
 import {
   type BytesFilter,
   containing,
   createRecordFilter,
   type RecordConditions,
-} from '../../sdk/kafka/record-filter.ts'
+} from '../../kafka-client/search/record-filter.ts'
 import { messageOf, usageError } from '../common/cli-error.ts'
 
 /**

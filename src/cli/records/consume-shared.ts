@@ -1,6 +1,6 @@
-import { ClientError, isKafkaError } from '../../sdk/kafka/client-error.ts'
-import { ShareConsumer } from '../../sdk/kafka/share-consumer.ts'
-import type { Acknowledgement, AcquiredRecord } from '../../sdk/kafka/share-session.ts'
+import { ClientError, isKafkaError } from '../../kafka-client/client-error.ts'
+import { ShareConsumer } from '../../kafka-client/consume/share-consumer.ts'
+import type { Acknowledgement, AcquiredRecord } from '../../kafka-client/consume/share-session.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 
 const POLL_TIMEOUT_MS = 500

@@ -1,4 +1,4 @@
-import { deleteRecordsBefore } from '../../sdk/kafka/partition-admin.ts'
+import { deleteRecordsBefore } from '../../kafka-client/admin/partition-admin.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'

@@ -1,5 +1,5 @@
-import { recordFromJson } from '../../sdk/kafka/json-record.ts'
-import type { OutgoingRecord, RecordHeader } from '../../sdk/kafka/record.ts'
+import { recordFromJson } from '../../kafka-client/json-record.ts'
+import type { OutgoingRecord, RecordHeader } from '../../kafka-client/record.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
 import { type BinaryEncoding, type FormatPart, parseFormatString } from './format-string.ts'
 

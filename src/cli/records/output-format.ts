@@ -1,4 +1,4 @@
-import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
+import type { ConsumedRecord } from '../../kafka-client/record.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
 import { type BinaryEncoding, parseFormatString } from './format-string.ts'
 

@@ -1,5 +1,5 @@
+import type { Run, Schedule } from '../../../sdk/javascript/src/generated/paths.ts'
 import { RUN_STATES } from '../../extensions/scheduler/state/runs/run-store.ts'
-import type { Run, Schedule } from '../../sdk/http/generated/paths.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'

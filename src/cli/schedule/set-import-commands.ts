@@ -1,3 +1,5 @@
+import type { Schedule, ScheduleBatchItem } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { RequestInput } from '../../../sdk/javascript/src/http-client.ts'
 import {
   MISFIRE_POLICIES,
   type MisfireSettings,
@@ -9,8 +11,6 @@ import {
   type DependencyOutcome,
   type ScheduleDependencies,
 } from '../../extensions/scheduler/state/dag/dependencies.ts'
-import type { Schedule, ScheduleBatchItem } from '../../sdk/http/generated/paths.ts'
-import type { RequestInput } from '../../sdk/http/http-client.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'

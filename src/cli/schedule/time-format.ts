@@ -1,6 +1,6 @@
+import type { Schedule } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { TimeZone } from '../../base/time-zone.ts'
 import type { ClockChange } from '../../extensions/scheduler/cron/next-run.ts'
-import type { Schedule } from '../../sdk/http/generated/paths.ts'
 
 const WEEKDAYS = ['Sun', 'Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat'] as const
 

@@ -1,5 +1,5 @@
+import { type Address, formatAddress } from '../../kafka-client/connection/address.ts'
 import type { ScramMechanism } from '../../protocol/scram/keys.ts'
-import { type Address, formatAddress } from '../../sdk/kafka/address.ts'
 
 /**
  * Addresses and credentials for one user's generated client config files. The user name and password must not

@@ -1,7 +1,7 @@
 import { formatHostAndPort, isLoopback, parseHostAndPort } from '../../broker/options/host-and-port.ts'
+import type { Address } from '../../kafka-client/connection/address.ts'
+import { SECRETS_KEY_NAME } from '../../model/security/keyring.ts'
 import { deriveScramKeys, saltPassword } from '../../protocol/scram/keys.ts'
-import type { Address } from '../../sdk/kafka/address.ts'
-import { SECRETS_KEY_NAME } from '../../security/model/keyring.ts'
 import { formatBootstrapUsers } from '../../security/users/bootstrap-users.ts'
 import type { ClientFileSettings } from './client-config-files.ts'
 

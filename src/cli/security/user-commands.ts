@@ -1,11 +1,11 @@
 import { Option } from 'commander'
-import { SCRAM_MECHANISMS, type ScramMechanism } from '../../protocol/scram/keys.ts'
 import {
   describeUserMechanisms,
   describeUsers,
   findUserMechanisms,
   setPassword,
-} from '../../sdk/kafka/user-admin.ts'
+} from '../../kafka-client/admin/user-admin.ts'
+import { SCRAM_MECHANISMS, type ScramMechanism } from '../../protocol/scram/keys.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'

@@ -1,5 +1,5 @@
+import { describeBrokers } from '../../kafka-client/admin/cluster-admin.ts'
 import type { ScramMechanism } from '../../protocol/scram/keys.ts'
-import { describeBrokers } from '../../sdk/kafka/cluster-admin.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { loadCommandConfig } from '../common/connection/command-config.ts'

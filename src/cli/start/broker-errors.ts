@@ -5,7 +5,7 @@ import { ReleaseTooOldError } from '../../broker/metadata/release-too-old-error.
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { PeerRejectedError } from '../../broker/peers/peer-rejected-error.ts'
 import { PeerRequestError } from '../../broker/peers/peer-requests.ts'
-import { formatAddress } from '../../sdk/kafka/address.ts'
+import { formatAddress } from '../../kafka-client/connection/address.ts'
 import { TlsError } from '../../security/tls/tls-options.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import { CORRUPT_JOURNAL_ADVICE, isJournalPath } from '../../storage/inspection/corrupt-journal-advice.ts'

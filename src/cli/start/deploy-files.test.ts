@@ -4,7 +4,7 @@ import { parseArgs } from 'node:util'
 import { describe, expect, it } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'
-import { parseAddress } from '../../sdk/kafka/address.ts'
+import { parseAddress } from '../../kafka-client/connection/address.ts'
 import { buildBrokerOptions, resolveStartupSettings } from './startup-settings.ts'
 
 const readDeployFile = (name: string): string =>

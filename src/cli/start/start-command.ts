@@ -1,7 +1,7 @@
 import type { LogFields, Logger, LogLevel } from '../../base/logger.ts'
 import { VERSION } from '../../base/version.ts'
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'
-import { formatAddress } from '../../sdk/kafka/address.ts'
+import { formatAddress } from '../../kafka-client/connection/address.ts'
 import { CliError, EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { BOOTSTRAP_DEFAULT } from '../common/connection/cli-session.ts'

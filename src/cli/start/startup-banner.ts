@@ -1,6 +1,6 @@
 import { VERSION } from '../../base/version.ts'
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'
-import { type Address, formatAddress } from '../../sdk/kafka/address.ts'
+import { type Address, formatAddress } from '../../kafka-client/connection/address.ts'
 import { BOOTSTRAP_DEFAULT } from '../common/connection/cli-session.ts'
 import type { Io } from '../common/io/io.ts'
 import type { RunningBroker } from './start-broker.ts'

@@ -7,7 +7,7 @@ import { isLoopback, parseHostAndPort } from '../../broker/options/host-and-port
 import { insecureListenersError } from '../../broker/options/insecure-listeners.ts'
 import { brokerOptionDefinitionOf } from '../../broker/options/listener-options.ts'
 import { parsePropertyEntries } from '../../broker/options/properties.ts'
-import { type Address, formatAddress } from '../../sdk/kafka/address.ts'
+import { type Address, formatAddress } from '../../kafka-client/connection/address.ts'
 import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
 import { BOOTSTRAP_DEFAULT } from '../common/connection/cli-session.ts'
 import { fileReadError } from '../common/io/read-file.ts'

@@ -1,4 +1,3 @@
-import { isKafkaError } from '../../sdk/kafka/client-error.ts'
 import {
   createTopic,
   deleteTopic,
@@ -6,8 +5,9 @@ import {
   findTopic,
   listTopics,
   type TopicDescription,
-} from '../../sdk/kafka/topic-admin.ts'
-import type { TopicSpecification } from '../../sdk/kafka/topic-specification.ts'
+} from '../../kafka-client/admin/topic-admin.ts'
+import type { TopicSpecification } from '../../kafka-client/admin/topic-specification.ts'
+import { isKafkaError } from '../../kafka-client/client-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatCount } from '../common/io/format-quantities.ts'

@@ -1,11 +1,11 @@
-import { findTopic } from '../../sdk/kafka/topic-admin.ts'
+import { findTopic } from '../../kafka-client/admin/topic-admin.ts'
 import {
   abortHangingTransaction,
   abortTransaction,
   describeProducers,
   describeTransaction,
   listTransactions,
-} from '../../sdk/kafka/transaction-admin.ts'
+} from '../../kafka-client/admin/transaction-admin.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'

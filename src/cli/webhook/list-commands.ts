@@ -1,6 +1,6 @@
+import type { Webhook, WebhookAttempt } from '../../../sdk/javascript/src/generated/paths.ts'
 import { NON_ATTEMPT_EVENT_TYPES } from '../../extensions/webhooks/http/attempt-log.ts'
 import { ATTEMPT_STATES } from '../../extensions/webhooks/worker/attempt-record.ts'
-import type { Webhook, WebhookAttempt } from '../../sdk/http/generated/paths.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'

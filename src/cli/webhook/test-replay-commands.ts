@@ -1,6 +1,6 @@
+import type { WebhookReplay } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { RequestInput } from '../../../sdk/javascript/src/http-client.ts'
 import type { SendErrorCode } from '../../base/http-sender.ts'
-import type { WebhookReplay } from '../../sdk/http/generated/paths.ts'
-import type { RequestInput } from '../../sdk/http/http-client.ts'
 import { EXIT_FAILED, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'

@@ -1,4 +1,4 @@
-import type { Webhook } from '../../sdk/http/generated/paths.ts'
+import type { Webhook } from '../../../sdk/javascript/src/generated/paths.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { Io } from '../common/io/io.ts'
 import { parsePosition } from '../common/time-arguments.ts'

@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals'
-import { createClient, HttpProblemError } from '../../sdk/http/client.ts'
+import { createClient, HttpProblemError } from '../../../sdk/javascript/src/client.ts'
 
 /** The root URL of the HTTP API, including any proxy prefix, without a final slash. */
 export const API_URL = new URL('..', location.href).href.slice(0, -1)

@@ -1,5 +1,5 @@
 import { computed, signal } from '@preact/signals'
-import type { AccessCheck } from '../../sdk/http/client.ts'
+import type { AccessCheck } from '../../../sdk/javascript/src/client.ts'
 import { api } from './api.ts'
 import { identity } from './session.ts'
 

@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals'
-import type { Identity } from '../../sdk/http/client.ts'
+import type { Identity } from '../../../sdk/javascript/src/client.ts'
 
 /**
  * The current user's identity: the latest response of `GET /v1/me`. The console renders no page until this

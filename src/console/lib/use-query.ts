@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals'
 import { useEffect, useState } from 'preact/hooks'
-import { HttpProblemError } from '../../sdk/http/client.ts'
+import { HttpProblemError } from '../../../sdk/javascript/src/client.ts'
 
 const REFRESH_MS = 3_000
 const TIMEOUT_MS = 20_000

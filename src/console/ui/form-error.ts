@@ -1,4 +1,4 @@
-import { HttpProblemError } from '../../sdk/http/client.ts'
+import { HttpProblemError } from '../../../sdk/javascript/src/client.ts'
 import { errorMessage } from '../lib/api.ts'
 
 /**

@@ -1,5 +1,5 @@
 import { boolean } from '../../base/options.ts'
-import type { RecordFormat, SourceOption } from '../api/service-topic-option.ts'
+import type { RecordFormat, SourceOption } from '../../model/service-topic-option.ts'
 import { type IncrementErrorKind, validateIncrements } from './counter-increment.ts'
 import { SKETCH_UPDATES_MAX } from './counter-sketch-headers.ts'
 

@@ -34,7 +34,7 @@ export const counterManifest = {
   },
 } satisfies HostingManifest
 
-declare module '../../security/model/access-control.ts' {
+declare module '../../model/security/access-control.ts' {
   interface ServiceResourceTypes {
     counter: true
   }

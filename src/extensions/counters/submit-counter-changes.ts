@@ -1,6 +1,6 @@
+import type { HttpRequest } from '../../endpoint/http-route.ts'
 import { isRejected, type Rejected } from '../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../state-machine/service/define-service.ts'
-import type { HttpRequest } from '../api/http-route.ts'
 import type { CounterChange, CounterChangeResult } from './state/counter-change-batch.ts'
 import type { CounterCommand, CounterQuery, CounterReply } from './state/counter-command.ts'
 

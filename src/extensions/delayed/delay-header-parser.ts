@@ -1,4 +1,3 @@
-import { nameEquals, RecordFieldReader } from '../../protocol/record-field-reader.ts'
 import {
   DELIVER_AFTER,
   DELIVER_AT,
@@ -6,7 +5,8 @@ import {
   parseDeliverAfterMs,
   parseDeliverAtMs,
   SCHEDULE_ID,
-} from '../formats/delay-headers.ts'
+} from '../../model/formats/delay-headers.ts'
+import { nameEquals, RecordFieldReader } from '../../protocol/record-field-reader.ts'
 import { resemblesDelayHeader } from './misspelled-delay-header.ts'
 
 const RUN_ID = 'run-id'

@@ -1,8 +1,8 @@
 import { string } from '../../base/options.ts'
-import { autoCreatedTopicPermissions } from '../../security/model/owner.ts'
-import { fencedTargetError } from '../../security/model/service-permissions.ts'
-import type { RecordFormat, SourceOption, TopicCatalog } from '../api/service-topic-option.ts'
-import { DELIVER_AFTER, DELIVER_AT } from '../formats/delay-headers.ts'
+import { DELIVER_AFTER, DELIVER_AT } from '../../model/formats/delay-headers.ts'
+import { autoCreatedTopicPermissions } from '../../model/security/owner.ts'
+import { fencedTargetError } from '../../model/security/service-permissions.ts'
+import type { RecordFormat, SourceOption, TopicCatalog } from '../../model/service-topic-option.ts'
 import {
   DELAYED_RECORD_BYTES_MAX,
   type DelayedRecordErrorKind,

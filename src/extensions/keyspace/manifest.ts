@@ -22,7 +22,7 @@ export const keyspaceManifest = {
   metrics: KEYSPACE_METRICS,
 } satisfies HostingManifest
 
-declare module '../../security/model/access-control.ts' {
+declare module '../../model/security/access-control.ts' {
   interface ServiceResourceTypes {
     key: true
     channel: true

@@ -20,7 +20,7 @@ export const lockManifest = {
   issuesFencingTokens: true,
 } satisfies HostingManifest
 
-declare module '../../security/model/access-control.ts' {
+declare module '../../model/security/access-control.ts' {
   interface ServiceResourceTypes {
     lock: true
   }

@@ -23,7 +23,7 @@ export const rateLimiterManifest = {
   metrics: LIMIT_METRICS,
 } satisfies HostingManifest
 
-declare module '../../security/model/access-control.ts' {
+declare module '../../model/security/access-control.ts' {
   interface ServiceResourceTypes {
     limit: true
   }

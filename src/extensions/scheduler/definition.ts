@@ -1,5 +1,4 @@
 import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../base/rfc3339.ts'
-import type { Owner } from '../../security/model/owner.ts'
 import {
   arrayOf,
   enumOf,
@@ -8,7 +7,8 @@ import {
   integer,
   type JsonOf,
   string,
-} from '../api/json-schemas.ts'
+} from '../../endpoint/json-schemas.ts'
+import type { Owner } from '../../model/security/owner.ts'
 import { DIALECT_NAMES } from './cron/dialect.ts'
 import { nextRun } from './cron/next-run.ts'
 import { parseSchedule } from './cron/parse-schedule.ts'

@@ -1,5 +1,5 @@
+import { WEBHOOK_CALLS_TOPIC } from '../../model/formats/scheduled-webhook-records.ts'
 import type { HostingManifest } from '../../state-machine/service/define-service.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../formats/scheduled-webhook-records.ts'
 import { JOBS_METRIC, SCHEDULER_METRICS } from './metrics.ts'
 import { RUNS_TOPIC } from './runs-topic.ts'
 
@@ -35,7 +35,7 @@ export const schedulerManifest = {
   metrics: [...SCHEDULER_METRICS, JOBS_METRIC],
 } satisfies HostingManifest
 
-declare module '../../security/model/access-control.ts' {
+declare module '../../model/security/access-control.ts' {
   interface ServiceResourceTypes {
     schedule: true
     queue: true

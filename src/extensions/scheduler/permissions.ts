@@ -1,5 +1,5 @@
-import { autoCreatedTopicPermissions, type Owner } from '../../security/model/owner.ts'
-import type { Permission } from '../../security/model/permissions.ts'
+import { autoCreatedTopicPermissions, type Owner } from '../../model/security/owner.ts'
+import type { Permission } from '../../model/security/permissions.ts'
 import type { DenialOf } from '../../state-machine/service/service-access.ts'
 import type { ScheduleDefinition, ScheduleTarget } from './definition.ts'
 import type { QueueSettings } from './queue-settings.ts'

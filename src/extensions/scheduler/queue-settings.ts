@@ -1,4 +1,4 @@
-import { type FieldsOf, integer, string } from '../api/json-schemas.ts'
+import { type FieldsOf, integer, string } from '../../endpoint/json-schemas.ts'
 import { SCHEDULE_FIELDS, YEAR_MS } from './definition.ts'
 
 /** The schemas of a job queue's settings. Settings are stored as sent, so these are also the disk format. */

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import type { HttpSender } from '../../base/http-sender.ts'
-import { Keyring } from '../../security/model/keyring.ts'
+import { Keyring } from '../../model/security/keyring.ts'
 import { mapCredentials, REDACTED, redactingSender, restoreRedactedCredentials } from './credentials.ts'
 import type { WebhookDefinition } from './definition.ts'
 import type { Webhook } from './state/commands.ts'

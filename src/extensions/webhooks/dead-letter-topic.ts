@@ -1,5 +1,8 @@
+import {
+  WEBHOOK_CALLS_TOPIC,
+  WEBHOOK_ENDPOINT_HEADER,
+} from '../../model/formats/scheduled-webhook-records.ts'
 import type { EffectRecord } from '../../state-machine/service/service-machine.ts'
-import { WEBHOOK_CALLS_TOPIC, WEBHOOK_ENDPOINT_HEADER } from '../formats/scheduled-webhook-records.ts'
 import type { WebhookDefinition } from './definition.ts'
 
 /** The suffix added to a source topic's name to form its default dead-letter topic. */

@@ -1,6 +1,14 @@
 import { ALGORITHMS, type LimitDefinition } from '../../base/rate/limit-definition.ts'
-import { arrayOf, boolean, enumOf, exactObject, type FieldsOf, integer, string } from '../api/json-schemas.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../formats/scheduled-webhook-records.ts'
+import {
+  arrayOf,
+  boolean,
+  enumOf,
+  exactObject,
+  type FieldsOf,
+  integer,
+  string,
+} from '../../endpoint/json-schemas.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../model/formats/scheduled-webhook-records.ts'
 import { RECORD_FILTER_FIELDS } from './filter/filter-schemas.ts'
 import { WEBHOOK_BODY_FORMATS, WEBHOOK_MODES } from './message/settings.ts'
 import { CIRCUIT_BREAKER_SCHEMA } from './worker/circuit-breaker.ts'

@@ -1,5 +1,5 @@
+import { WEBHOOK_CALLS_TOPIC } from '../../model/formats/scheduled-webhook-records.ts'
 import type { HostingManifest } from '../../state-machine/service/define-service.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../formats/scheduled-webhook-records.ts'
 import { WEBHOOK_ATTEMPTS_TOPIC } from './attempts-topic.ts'
 import { WEBHOOK_METRICS } from './metrics.ts'
 
@@ -28,7 +28,7 @@ export const webhookManifest = {
   hasWorkers: true,
 } satisfies HostingManifest
 
-declare module '../../security/model/access-control.ts' {
+declare module '../../model/security/access-control.ts' {
   interface ServiceResourceTypes {
     webhook: true
   }

@@ -1,5 +1,5 @@
-import { autoCreatedTopicPermissions } from '../../security/model/owner.ts'
-import type { Permission } from '../../security/model/permissions.ts'
+import { autoCreatedTopicPermissions } from '../../model/security/owner.ts'
+import type { Permission } from '../../model/security/permissions.ts'
 import type { DenialOf } from '../../state-machine/service/service-access.ts'
 import { webhookDeadLetterTopic } from './dead-letter-topic.ts'
 import type { WebhookDefinition } from './definition.ts'

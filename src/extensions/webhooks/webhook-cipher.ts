@@ -1,4 +1,4 @@
-import type { Keyring } from '../../security/model/keyring.ts'
+import type { Keyring } from '../../model/security/keyring.ts'
 import { mapCredentials, webhookOrigin } from './credentials.ts'
 import type { WebhookDefinition } from './definition.ts'
 import type { Webhook } from './state/commands.ts'

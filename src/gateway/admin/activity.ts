@@ -1,7 +1,6 @@
 import { DURATION_BOUNDS_MS } from '../../base/histogram.ts'
-import type { Traffic } from '../../broker/model/broker-activity.ts'
-import { defineRoute } from '../../extensions/api/define-route.ts'
-import { jsonResponse } from '../../extensions/api/http-route.ts'
+import { defineRoute } from '../../endpoint/define-route.ts'
+import { jsonResponse } from '../../endpoint/http-route.ts'
 import {
   arrayOf,
   COUNT_SCHEMA,
@@ -12,7 +11,8 @@ import {
   object,
   pageLimit,
   string,
-} from '../../extensions/api/json-schemas.ts'
+} from '../../endpoint/json-schemas.ts'
+import type { Traffic } from '../../model/broker/broker-activity.ts'
 import { type AdminContext, adminRouteGroup } from './admin-route.ts'
 
 const latency = (name: string) =>

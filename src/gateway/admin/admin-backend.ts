@@ -1,9 +1,9 @@
 import type { Environment } from '../../base/environment.ts'
-import type { ActivityQuery, BrokerActivity } from '../../broker/model/broker-activity.ts'
+import type { GroupType } from '../../kafka-client/admin/group-membership.ts'
+import type { Placement } from '../../kafka-client/reassignment/partition-placement.ts'
+import type { ActivityQuery, BrokerActivity } from '../../model/broker/broker-activity.ts'
+import type { Caller } from '../../model/security/access-control.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
-import type { GroupType } from '../../sdk/kafka/group-membership.ts'
-import type { Placement } from '../../sdk/kafka/partition-placement.ts'
-import type { Caller } from '../../security/model/access-control.ts'
 
 /** A group and the broker that coordinates it. */
 export interface ListedGroup {

@@ -1,7 +1,7 @@
-import type { ProblemResponse } from '../../extensions/api/http-problem.ts'
+import type { ProblemResponse } from '../../endpoint/http-problem.ts'
+import { type ClientError, InvalidOperationError, KafkaError } from '../../kafka-client/client-error.ts'
 import type { ErrorName } from '../../protocol/error-codes.ts'
 import { UnwritableError } from '../../protocol/writer.ts'
-import { type ClientError, InvalidOperationError, KafkaError } from '../../sdk/kafka/client-error.ts'
 import { kafkaErrorResponse, PROBLEM_BY_KAFKA_ERROR } from '../http/kafka-error-response.ts'
 import type { ProblemName } from '../http/problem.ts'
 

@@ -1,7 +1,7 @@
 import { parseRfc3339 } from '../../base/rfc3339.ts'
-import { defineRoute } from '../../extensions/api/define-route.ts'
-import { failWith } from '../../extensions/api/http-problem.ts'
-import { jsonResponse } from '../../extensions/api/http-route.ts'
+import { defineRoute } from '../../endpoint/define-route.ts'
+import { failWith } from '../../endpoint/http-problem.ts'
+import { jsonResponse } from '../../endpoint/http-route.ts'
 import {
   arrayOf,
   boolean,
@@ -13,9 +13,9 @@ import {
   object,
   pageLimit,
   string,
-} from '../../extensions/api/json-schemas.ts'
-import { readAuditPage, summarizeAuditRecord } from '../../sdk/kafka/audit-events.ts'
-import { AUDIT_TOPIC } from '../../security/model/audit-topic.ts'
+} from '../../endpoint/json-schemas.ts'
+import { readAuditPage, summarizeAuditRecord } from '../../kafka-client/search/audit-events.ts'
+import { AUDIT_TOPIC } from '../../model/security/audit-topic.ts'
 import { gatewayProblemResponse } from '../http/problem.ts'
 import { type AdminContext, adminRouteGroup } from './admin-route.ts'
 import { scannerOf } from './records/record-search.ts'

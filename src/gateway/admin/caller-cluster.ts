@@ -3,13 +3,17 @@ import { ByteBudget } from '../../base/byte-budget.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import type { Timer } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
-import type { HttpRequest } from '../../extensions/api/http-route.ts'
+import type { HttpRequest } from '../../endpoint/http-route.ts'
+import { ConnectionError } from '../../kafka-client/client-error.ts'
+import { Cluster } from '../../kafka-client/cluster.ts'
+import {
+  Connection,
+  type ConnectionOptions,
+  type RoundTrip,
+} from '../../kafka-client/connection/connection.ts'
+import { negotiate, toVersionRanges } from '../../kafka-client/connection/version-negotiation.ts'
+import { DEFAULT_RETRY_POLICY } from '../../kafka-client/retry.ts'
 import { API_TABLE } from '../../protocol/api.ts'
-import { ConnectionError } from '../../sdk/kafka/client-error.ts'
-import { Cluster } from '../../sdk/kafka/cluster.ts'
-import { Connection, type ConnectionOptions, type RoundTrip } from '../../sdk/kafka/connection.ts'
-import { DEFAULT_RETRY_POLICY } from '../../sdk/kafka/retry.ts'
-import { negotiate, toVersionRanges } from '../../sdk/kafka/version-negotiation.ts'
 import type { AdminBackend } from './admin-backend.ts'
 
 const RETRY_TIMEOUT_MS = { read: 3_000, change: 15_000 }

@@ -1,6 +1,6 @@
 import { compareStrings } from '../../base/page-collector.ts'
-import { defineRoute } from '../../extensions/api/define-route.ts'
-import { jsonResponse } from '../../extensions/api/http-route.ts'
+import { defineRoute } from '../../endpoint/define-route.ts'
+import { jsonResponse } from '../../endpoint/http-route.ts'
 import {
   arrayOf,
   boolean,
@@ -9,15 +9,15 @@ import {
   nullableString,
   object,
   string,
-} from '../../extensions/api/json-schemas.ts'
-import type { Cluster } from '../../sdk/kafka/cluster.ts'
+} from '../../endpoint/json-schemas.ts'
 import {
   alterConfigs,
   type ConfigChange,
   type ConfigKind,
   type ConfigResource,
   explainConfigs,
-} from '../../sdk/kafka/config-admin.ts'
+} from '../../kafka-client/admin/config-admin.ts'
+import type { Cluster } from '../../kafka-client/cluster.ts'
 import { httpProblemError } from '../http/problem.ts'
 import { type AdminContext, adminRouteGroup } from './admin-route.ts'
 import { resolveGroupKey } from './groups/group-reader.ts'

@@ -1,14 +1,14 @@
 import { scanInBackground } from '../../base/background-scan.ts'
 import type { Environment } from '../../base/environment.ts'
 import { PageCollector } from '../../base/page-collector.ts'
-import type { QueryOf } from '../../extensions/api/define-route.ts'
+import type { QueryOf } from '../../endpoint/define-route.ts'
 import {
   CURSOR_SCHEMA,
   NEXT_PAGE_SCHEMA,
   nonNegativeInteger,
   pageLimit,
   string,
-} from '../../extensions/api/json-schemas.ts'
+} from '../../endpoint/json-schemas.ts'
 
 /** Returns the schemas of the query parameters that `selectPage` takes. */
 export function searchQuery(pluralNoun: string) {

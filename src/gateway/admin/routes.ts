@@ -1,4 +1,4 @@
-import type { HttpRoute } from '../../extensions/api/http-route.ts'
+import type { HttpRoute } from '../../endpoint/http-route.ts'
 import { activityRoutes } from './activity.ts'
 import type { LoadBackend } from './admin-route.ts'
 import { auditRoutes } from './audit-routes.ts'

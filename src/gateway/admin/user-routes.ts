@@ -1,17 +1,17 @@
-import { defineRoute } from '../../extensions/api/define-route.ts'
-import { createProblemResponse, failWith, PERMISSION_DENIED } from '../../extensions/api/http-problem.ts'
-import { type HttpRequest, jsonResponse } from '../../extensions/api/http-route.ts'
-import { arrayOf, boolean, exactObject, object, string } from '../../extensions/api/json-schemas.ts'
-import { SCRAM_MECHANISMS } from '../../protocol/scram/keys.ts'
-import type { Cluster } from '../../sdk/kafka/cluster.ts'
-import { describeQuotas } from '../../sdk/kafka/quota-admin.ts'
+import { defineRoute } from '../../endpoint/define-route.ts'
+import { createProblemResponse, failWith, PERMISSION_DENIED } from '../../endpoint/http-problem.ts'
+import { type HttpRequest, jsonResponse } from '../../endpoint/http-route.ts'
+import { arrayOf, boolean, exactObject, object, string } from '../../endpoint/json-schemas.ts'
+import { describeQuotas } from '../../kafka-client/admin/quota-admin.ts'
 import {
   deletePasswords,
   describeUserMechanisms,
   findUserMechanisms,
   setPassword,
-} from '../../sdk/kafka/user-admin.ts'
-import { ANONYMOUS, CLUSTER_RESOURCE_NAME } from '../../security/model/access-control.ts'
+} from '../../kafka-client/admin/user-admin.ts'
+import type { Cluster } from '../../kafka-client/cluster.ts'
+import { ANONYMOUS, CLUSTER_RESOURCE_NAME } from '../../model/security/access-control.ts'
+import { SCRAM_MECHANISMS } from '../../protocol/scram/keys.ts'
 import { gatewayProblemResponse } from '../http/problem.ts'
 import type { AdminBackend } from './admin-backend.ts'
 import { type AdminContext, adminRouteGroup } from './admin-route.ts'

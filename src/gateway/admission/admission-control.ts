@@ -1,7 +1,7 @@
 import type { ByteAccount } from '../../base/byte-account.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
-import type { UserQuotas } from '../../broker/model/user-traffic.ts'
+import type { UserQuotas } from '../../model/broker/user-traffic.ts'
 import type { FairQueueScheduler } from './fair-queue.ts'
 
 /** The limits of the HTTP, Redis and gRPC listeners, under the names of their broker configs. */

@@ -4,7 +4,7 @@ import type { Environment } from '../../base/environment.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Encryption } from '../../base/tls-termination-types.ts'
-import type { ListenerAuth } from '../../security/model/permissions.ts'
+import type { ListenerAuth } from '../../model/security/permissions.ts'
 import {
   AdmissionControl,
   type EndpointState,

@@ -1,5 +1,5 @@
 import { ByteAccount } from '../../base/byte-account.ts'
-import type { TrafficDirection, UserQuotas, UserTraffic } from '../../broker/model/user-traffic.ts'
+import type { TrafficDirection, UserQuotas, UserTraffic } from '../../model/broker/user-traffic.ts'
 import type { AdmissionControl, EndpointState, EvictableConnection } from './admission-control.ts'
 import { FairQueue, UNIT_BYTES } from './fair-queue.ts'
 

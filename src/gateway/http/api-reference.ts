@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { VERSION } from '../../base/version.ts'
-import type { HttpRoute } from '../../extensions/api/http-route.ts'
+import type { HttpRoute } from '../../endpoint/http-route.ts'
 
 /** Restricts the API reference page to loading code from, and sending requests to, this listener. */
 const CONTENT_SECURITY_POLICY = [

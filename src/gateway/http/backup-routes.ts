@@ -1,7 +1,7 @@
-import { bindRoutes, defineRoute } from '../../extensions/api/define-route.ts'
-import { failWith } from '../../extensions/api/http-problem.ts'
-import { type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
-import { arrayOf, boolean, nonNegativeInteger, object, string } from '../../extensions/api/json-schemas.ts'
+import { bindRoutes, defineRoute } from '../../endpoint/define-route.ts'
+import { failWith } from '../../endpoint/http-problem.ts'
+import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
+import { arrayOf, boolean, nonNegativeInteger, object, string } from '../../endpoint/json-schemas.ts'
 import { gatewayProblemResponse } from './problem.ts'
 
 interface NamedPartition {

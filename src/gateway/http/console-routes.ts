@@ -2,7 +2,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { dirname, extname, join } from 'node:path'
 import { promisify } from 'node:util'
-import type { HttpRequest, HttpResponse, HttpRoute } from '../../extensions/api/http-route.ts'
+import type { HttpRequest, HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
 import { gatewayProblemResponse } from './problem.ts'
 
 const CONTENT_SECURITY_POLICY = [

@@ -1,6 +1,6 @@
-import { type Fence, LOCK_NAME } from '../../broker/model/fencing-token.ts'
-import type { HttpRoute } from '../../extensions/api/http-route.ts'
-import type { JsonSchema } from '../../extensions/api/json-schemas.ts'
+import type { HttpRoute } from '../../endpoint/http-route.ts'
+import type { JsonSchema } from '../../endpoint/json-schemas.ts'
+import { type Fence, LOCK_NAME } from '../../model/broker/fencing-token.ts'
 import { httpProblemError } from './problem.ts'
 
 /** A fencing token has at most 15 digits, so that it is a safe integer. */

@@ -1,22 +1,22 @@
 import type { Environment } from '../../base/environment.ts'
-import { GATEWAY_CLIENT_ID } from '../../broker/model/user-traffic.ts'
-import type { Address } from '../../sdk/kafka/address.ts'
+import { findOrAutoCreateTopic } from '../../kafka-client/admin/topic-admin.ts'
 import {
   ConnectionError,
   InvalidOperationError,
   isKafkaError,
   type KafkaError,
   unknownPartitionMessage,
-} from '../../sdk/kafka/client-error.ts'
-import { Cluster } from '../../sdk/kafka/cluster.ts'
-import { resolveOffsets } from '../../sdk/kafka/offset-lookup.ts'
-import { Producer } from '../../sdk/kafka/producer.ts'
-import type { OutgoingRecord, ProduceReceipt } from '../../sdk/kafka/record.ts'
-import type { RetryPolicy } from '../../sdk/kafka/retry.ts'
-import type { ClusterAccess } from '../../sdk/kafka/sasl-client.ts'
-import { findOrAutoCreateTopic } from '../../sdk/kafka/topic-admin.ts'
-import type { TopicMetadata } from '../../sdk/kafka/topic-metadata.ts'
-import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
+} from '../../kafka-client/client-error.ts'
+import { Cluster } from '../../kafka-client/cluster.ts'
+import type { Address } from '../../kafka-client/connection/address.ts'
+import type { ClusterAccess } from '../../kafka-client/connection/sasl-client.ts'
+import { resolveOffsets } from '../../kafka-client/consume/offset-lookup.ts'
+import { Producer } from '../../kafka-client/produce/producer.ts'
+import type { OutgoingRecord, ProduceReceipt } from '../../kafka-client/record.ts'
+import type { RetryPolicy } from '../../kafka-client/retry.ts'
+import type { TopicMetadata } from '../../kafka-client/topic-metadata.ts'
+import { partitionKey } from '../../kafka-client/topic-partition.ts'
+import { GATEWAY_CLIENT_ID } from '../../model/broker/user-traffic.ts'
 import type { FetchedRecordPage, ReadPositions } from './record-page.ts'
 import { type PageLimits, RecordReader } from './record-reader.ts'
 

@@ -1,7 +1,7 @@
-import { defineRoute } from '../../extensions/api/define-route.ts'
-import type { ProblemResponse } from '../../extensions/api/http-problem.ts'
-import { type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
-import { boolean, enumOf, object } from '../../extensions/api/json-schemas.ts'
+import { defineRoute } from '../../endpoint/define-route.ts'
+import type { ProblemResponse } from '../../endpoint/http-problem.ts'
+import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
+import { boolean, enumOf, object } from '../../endpoint/json-schemas.ts'
 import { gatewayProblemResponse } from './problem.ts'
 
 /** The lifecycle phases of a broker. */

@@ -4,8 +4,8 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { until } from '../../../test/support/runtime/wait.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
-import { type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
-import { NO_LISTENER_AUTH } from '../../security/model/permissions.ts'
+import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
+import { NO_LISTENER_AUTH } from '../../model/security/permissions.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
 

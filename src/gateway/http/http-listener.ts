@@ -2,14 +2,14 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { Server as NetServer, Socket } from 'node:net'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import type { Encryption } from '../../base/tls-termination-types.ts'
-import { ProblemError } from '../../extensions/api/http-problem.ts'
-import type { HttpResponse, HttpRoute } from '../../extensions/api/http-route.ts'
-import { ANONYMOUS } from '../../security/model/access-control.ts'
+import { ProblemError } from '../../endpoint/http-problem.ts'
+import type { HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
+import { ANONYMOUS } from '../../model/security/access-control.ts'
 import {
   createPermissionCheck,
   createVisibilityCheck,
   type ListenerAuth,
-} from '../../security/model/permissions.ts'
+} from '../../model/security/permissions.ts'
 import { DEFAULT_ADMISSION_LIMITS, LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { Endpoint, type EndpointOptions } from '../admission/endpoint.ts'

@@ -1,4 +1,4 @@
-import type { HttpRoute } from '../../extensions/api/http-route.ts'
+import type { HttpRoute } from '../../endpoint/http-route.ts'
 
 /** The registry of HTTP routes. Components add their routes before the listener opens. */
 export class HttpRoutes {

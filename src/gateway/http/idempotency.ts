@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
-import type { HttpRoute } from '../../extensions/api/http-route.ts'
-import type { IdempotencyKey } from '../../extensions/api/idempotency-key.ts'
-import type { JsonSchema } from '../../extensions/api/json-schemas.ts'
-import { ANONYMOUS, type Principal } from '../../security/model/access-control.ts'
+import type { HttpRoute } from '../../endpoint/http-route.ts'
+import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
+import type { JsonSchema } from '../../endpoint/json-schemas.ts'
+import { ANONYMOUS, type Principal } from '../../model/security/access-control.ts'
 import { httpProblemError } from './problem.ts'
 
 const KEY_PATTERN = /^[\x20-\x7e]{1,255}$/

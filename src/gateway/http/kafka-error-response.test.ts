@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import { KafkaError } from '../../kafka-client/client-error.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import { KafkaError } from '../../sdk/kafka/client-error.ts'
 import { kafkaErrorResponse } from './kafka-error-response.ts'
 
 test.each([

@@ -2,8 +2,8 @@ import {
   createProblemResponse,
   PERMISSION_DENIED,
   type ProblemResponse,
-} from '../../extensions/api/http-problem.ts'
-import { ClientError, InvalidOperationError, KafkaError } from '../../sdk/kafka/client-error.ts'
+} from '../../endpoint/http-problem.ts'
+import { ClientError, InvalidOperationError, KafkaError } from '../../kafka-client/client-error.ts'
 import { gatewayProblemResponse, type ProblemName } from './problem.ts'
 
 /**

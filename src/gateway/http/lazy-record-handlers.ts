@@ -1,5 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
-import type { HttpResponse } from '../../extensions/api/http-route.ts'
+import type { HttpResponse } from '../../endpoint/http-route.ts'
 import type { LocalBrokerAddress } from './gateway-kafka-client.ts'
 import { httpProblemError } from './problem.ts'
 import type { RecordHandlers } from './record-handlers.ts'

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { httpRequest } from '../../../test/support/fakes/http-request.ts'
-import type { HttpRoute } from '../../extensions/api/http-route.ts'
+import type { HttpRoute } from '../../endpoint/http-route.ts'
 import { HttpRoutes } from './http-routes.ts'
 import { openApiRoute } from './openapi.ts'
 

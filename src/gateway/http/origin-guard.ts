@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http'
-import type { HttpResponse } from '../../extensions/api/http-route.ts'
+import type { HttpResponse } from '../../endpoint/http-route.ts'
 import { gatewayProblemResponse } from './problem.ts'
 
 /** Matches a Host header that cannot be used for DNS rebinding: `localhost` or an IP address. */

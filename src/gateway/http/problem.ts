@@ -3,7 +3,7 @@ import {
   ProblemError,
   type ProblemKind,
   type ProblemResponse,
-} from '../../extensions/api/http-problem.ts'
+} from '../../endpoint/http-problem.ts'
 
 /**
  * The gateway's error types. Each name is part of the RFC 9457 `type` URI, which clients use to distinguish

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { httpRequest } from '../../../test/support/fakes/http-request.ts'
 import { until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
-import type { HttpRequest, HttpResponse } from '../../extensions/api/http-route.ts'
+import type { HttpRequest, HttpResponse } from '../../endpoint/http-route.ts'
 import { profileRoutes } from './profile-routes.ts'
 import { Profiler } from './profiler.ts'
 

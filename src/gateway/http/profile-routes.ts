@@ -1,5 +1,5 @@
-import type { HttpRequest, HttpResponse, HttpRoute } from '../../extensions/api/http-route.ts'
-import { number } from '../../extensions/api/json-schemas.ts'
+import type { HttpRequest, HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
+import { number } from '../../endpoint/json-schemas.ts'
 import { gatewayProblemResponse } from './problem.ts'
 import type { ProfileKind, Profiler } from './profiler.ts'
 

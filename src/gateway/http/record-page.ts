@@ -1,7 +1,7 @@
+import { decodeFetched, type FetchedBytes, usesZstd } from '../../kafka-client/consume/fetched-records.ts'
+import type { ConsumedRecord } from '../../kafka-client/record.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import type { RecordCursor } from '../../protocol/records.ts'
-import { decodeFetched, type FetchedBytes, usesZstd } from '../../sdk/kafka/fetched-records.ts'
-import type { ConsumedRecord } from '../../sdk/kafka/record.ts'
 import { httpProblemError } from './problem.ts'
 
 /** The next offset to read, by partition index. */

@@ -1,6 +1,6 @@
-import type { TrafficDirection, UserTraffic } from '../../broker/model/user-traffic.ts'
-import { ProblemError } from '../../extensions/api/http-problem.ts'
-import type { ConsumedRecord, OutgoingRecord } from '../../sdk/kafka/record.ts'
+import { ProblemError } from '../../endpoint/http-problem.ts'
+import type { ConsumedRecord, OutgoingRecord } from '../../kafka-client/record.ts'
+import type { TrafficDirection, UserTraffic } from '../../model/broker/user-traffic.ts'
 import { gatewayProblemResponse } from './problem.ts'
 
 /** The approximate size of a record in a batch, excluding its key, value and headers. */

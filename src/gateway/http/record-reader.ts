@@ -1,14 +1,14 @@
-import type { UserTraffic } from '../../broker/model/user-traffic.ts'
-import { InvalidResponseError, KafkaError, throwOnError } from '../../sdk/kafka/client-error.ts'
-import type { Cluster } from '../../sdk/kafka/cluster.ts'
+import { InvalidResponseError, KafkaError, throwOnError } from '../../kafka-client/client-error.ts'
+import type { Cluster } from '../../kafka-client/cluster.ts'
 import {
   type FetchEntry,
   type FetchOutcome,
   fetchOutcomes,
   fetchRequest,
   fetchVersionMax,
-} from '../../sdk/kafka/fetch-request.ts'
-import { partitionKey } from '../../sdk/kafka/topic-partition.ts'
+} from '../../kafka-client/consume/fetch-request.ts'
+import { partitionKey } from '../../kafka-client/topic-partition.ts'
+import type { UserTraffic } from '../../model/broker/user-traffic.ts'
 import { buildRecordPage, type FetchedRecordPage, PAGE_BYTES_MAX, type ReadPositions } from './record-page.ts'
 import { quotaBytesOf } from './record-quotas.ts'
 

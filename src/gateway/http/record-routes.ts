@@ -1,5 +1,5 @@
-import { bindRoutes, defineRoute, resourceAccess } from '../../extensions/api/define-route.ts'
-import type { HttpRoute } from '../../extensions/api/http-route.ts'
+import { bindRoutes, defineRoute, resourceAccess } from '../../endpoint/define-route.ts'
+import type { HttpRoute } from '../../endpoint/http-route.ts'
 import type { LazyRecordHandlers } from './lazy-record-handlers.ts'
 import {
   PARTITION_PARAMETERS,

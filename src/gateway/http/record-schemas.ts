@@ -6,7 +6,7 @@ import {
   OPENAPI_SCHEMA,
   object,
   string,
-} from '../../extensions/api/json-schemas.ts'
+} from '../../endpoint/json-schemas.ts'
 
 /** The maximum number of records that one request can write or read. */
 const RECORDS_MAX = 1000

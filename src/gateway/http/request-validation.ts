@@ -1,5 +1,5 @@
-import type { HttpRoute } from '../../extensions/api/http-route.ts'
-import type { JsonSchema } from '../../extensions/api/json-schemas.ts'
+import type { HttpRoute } from '../../endpoint/http-route.ts'
+import type { JsonSchema } from '../../endpoint/json-schemas.ts'
 
 /**
  * A Fastify schema that rejects all query parameters. A mutating request must not ignore them, because the

@@ -1,8 +1,8 @@
 import { Readable } from 'node:stream'
-import { permissionDeniedResponse } from '../../extensions/api/http-problem.ts'
-import type { HttpRequest, HttpResponse, HttpRoute } from '../../extensions/api/http-route.ts'
-import { CLUSTER_RESOURCE_NAME } from '../../security/model/access-control.ts'
-import { ALLOW_ALL_CHECK, findMissingPermission, type Permission } from '../../security/model/permissions.ts'
+import { permissionDeniedResponse } from '../../endpoint/http-problem.ts'
+import type { HttpRequest, HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
+import { CLUSTER_RESOURCE_NAME } from '../../model/security/access-control.ts'
+import { ALLOW_ALL_CHECK, findMissingPermission, type Permission } from '../../model/security/permissions.ts'
 
 /**
  * Returns a 403 response if the client is missing a permission that the route requires, or null if it is

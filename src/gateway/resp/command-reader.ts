@@ -1,5 +1,5 @@
-import type { RespCall } from '../../extensions/api/resp-command.ts'
-import { ANONYMOUS } from '../../security/model/access-control.ts'
+import type { RespCall } from '../../endpoint/resp-command.ts'
+import { ANONYMOUS } from '../../model/security/access-control.ts'
 import { splitInline } from './split-inline.ts'
 
 /** The size limits of a command with `acceptsLargeInput`. `argsMax` includes the command name. */

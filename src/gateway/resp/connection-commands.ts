@@ -6,7 +6,7 @@ import {
   type RespValue,
   respError,
   wrongArity,
-} from '../../extensions/api/resp-command.ts'
+} from '../../endpoint/resp-command.ts'
 import { type RespClient, type RespServerCommand, truncateForError } from './resp-command-table.ts'
 
 /** The Redis version reported to clients, which check it before they use newer features. */

@@ -1,4 +1,4 @@
-import type { RespValue } from '../../extensions/api/resp-command.ts'
+import type { RespValue } from '../../endpoint/resp-command.ts'
 
 /** The supported versions of the Redis protocol (RESP). */
 export type RespVersion = 2 | 3

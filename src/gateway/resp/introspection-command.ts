@@ -1,5 +1,5 @@
 import { VERSION } from '../../base/version.ts'
-import { type RespCall, type RespValue, respError } from '../../extensions/api/resp-command.ts'
+import { type RespCall, type RespValue, respError } from '../../endpoint/resp-command.ts'
 import { type RespCommandTable, type RespServerCommand, truncateForError } from './resp-command-table.ts'
 
 /**

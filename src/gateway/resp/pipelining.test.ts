@@ -3,8 +3,8 @@ import { expect, it } from 'vitest'
 import { until } from '../../../test/support/runtime/wait.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
-import type { RespCommand } from '../../extensions/api/resp-command.ts'
-import { NO_LISTENER_AUTH } from '../../security/model/permissions.ts'
+import type { RespCommand } from '../../endpoint/resp-command.ts'
+import { NO_LISTENER_AUTH } from '../../model/security/permissions.ts'
 import { RespListener } from './resp-listener.ts'
 
 it.each([

@@ -6,7 +6,7 @@ import {
   type RespValue,
   respError,
   wrongArity,
-} from '../../extensions/api/resp-command.ts'
+} from '../../endpoint/resp-command.ts'
 import type { CommandReader } from './command-reader.ts'
 import type { RespVersion } from './encode-reply.ts'
 import type { RespLogin } from './resp-login.ts'

@@ -5,14 +5,9 @@ import type { LogThrottle } from '../../base/log-throttle.ts'
 import { errorFields } from '../../base/logger.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { type DirectReader, enableDirectRead } from '../../base/socket-direct-read.ts'
-import {
-  type RespLine,
-  type RespSession,
-  type RespValue,
-  respError,
-} from '../../extensions/api/resp-command.ts'
-import type { Principal } from '../../security/model/access-control.ts'
-import type { ListenerAuth } from '../../security/model/permissions.ts'
+import { type RespLine, type RespSession, type RespValue, respError } from '../../endpoint/resp-command.ts'
+import type { Principal } from '../../model/security/access-control.ts'
+import type { ListenerAuth } from '../../model/security/permissions.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { UNIT_BYTES } from '../admission/fair-queue.ts'
 import {

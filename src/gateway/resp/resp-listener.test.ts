@@ -4,8 +4,8 @@ import { deferred, settled, until } from '../../../test/support/runtime/wait.ts'
 import { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
-import type { RespCommand, RespValue } from '../../extensions/api/resp-command.ts'
-import { NO_LISTENER_AUTH } from '../../security/model/permissions.ts'
+import type { RespCommand, RespValue } from '../../endpoint/resp-command.ts'
+import { NO_LISTENER_AUTH } from '../../model/security/permissions.ts'
 import { RespListener } from './resp-listener.ts'
 
 const cleanups: (() => unknown)[] = []

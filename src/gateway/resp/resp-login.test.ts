@@ -6,7 +6,7 @@ import { fakeAccessControl } from '../../../test/support/fakes/fake-access-contr
 import { until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
-import type { RespCommand } from '../../extensions/api/resp-command.ts'
+import type { RespCommand } from '../../endpoint/resp-command.ts'
 import { AdmissionControl } from '../admission/admission-control.ts'
 import { Endpoint } from '../admission/endpoint.ts'
 import { RespListener } from './resp-listener.ts'

@@ -1,5 +1,5 @@
-import { type RespLine, respError } from '../../extensions/api/resp-command.ts'
-import { ANONYMOUS, type Caller, type Principal } from '../../security/model/access-control.ts'
+import { type RespLine, respError } from '../../endpoint/resp-command.ts'
+import { ANONYMOUS, type Caller, type Principal } from '../../model/security/access-control.ts'
 import {
   ALLOW_ALL_CHECK,
   createPermissionCheck,
@@ -9,7 +9,7 @@ import {
   type Permission,
   type PermissionCheck,
   permissionDeniedMessage,
-} from '../../security/model/permissions.ts'
+} from '../../model/security/permissions.ts'
 import type { ClientSlot } from '../admission/client-slot.ts'
 
 /** The form of an API key or a JWT. */

@@ -14,15 +14,15 @@ import { errorFields } from '../../base/logger.ts'
 import { boundPort, listenOn } from '../../base/node-network.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import type { TlsClient } from '../../base/tls-termination-types.ts'
-import type { GrpcMethod } from '../../extensions/api/grpc-method.ts'
-import { ANONYMOUS, type Caller, type Principal } from '../../security/model/access-control.ts'
-import { authenticateHeader } from '../../security/model/authorization-header.ts'
+import type { GrpcMethod } from '../../endpoint/grpc-method.ts'
+import { ANONYMOUS, type Caller, type Principal } from '../../model/security/access-control.ts'
+import { authenticateHeader } from '../../model/security/authorization-header.ts'
 import {
   ALLOW_ALL_CHECK,
   createPermissionCheck,
   findMissingPermission,
   permissionDeniedMessage,
-} from '../../security/model/permissions.ts'
+} from '../../model/security/permissions.ts'
 import { LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { Endpoint, type SocketListenerOptions } from '../admission/endpoint.ts'

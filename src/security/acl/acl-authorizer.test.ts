@@ -1,8 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { MemoryAccessStore } from '../../../test/support/fakes/memory-access-store.ts'
+import {
+  type ApiKeyScope,
+  type Caller,
+  OPERATIONS,
+  type Operation,
+} from '../../model/security/access-control.ts'
 import { createApiKeyScope } from '../api-keys/key-scope.ts'
-import { type ApiKeyScope, type Caller, OPERATIONS, type Operation } from '../model/access-control.ts'
 import { AclAuthorizer, type AclAuthorizerOptions, parseSuperUsers } from './acl-authorizer.ts'
 import {
   ACL_OPERATION_NAMES,

@@ -6,7 +6,7 @@ import {
   CLUSTER_RESOURCE_NAME,
   type Operation,
   type ResourceType,
-} from '../model/access-control.ts'
+} from '../../model/security/access-control.ts'
 import { requiresExactAcl } from '../protected-topics.ts'
 import type { SecurityStore, SecurityTable } from '../security-store.ts'
 import {

@@ -4,7 +4,7 @@ import {
   OPERATIONS,
   type Operation,
   type ResourceType,
-} from '../model/access-control.ts'
+} from '../../model/security/access-control.ts'
 
 /** The operation that an ACL covers, or `all` for every operation. */
 export type AclOperation = Operation | 'all'

@@ -2,7 +2,7 @@ import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { PageCollector } from '../../base/page-collector.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import type { ResourceType } from '../model/access-control.ts'
+import type { ResourceType } from '../../model/security/access-control.ts'
 import type { SecurityEntry, SecurityStore } from '../security-store.ts'
 import {
   ACL_WILDCARD,

@@ -1,16 +1,9 @@
 import type { Environment } from '../../base/environment.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import { bindRoutes, defineRoute } from '../../extensions/api/define-route.ts'
-import { type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
-import {
-  arrayOf,
-  boolean,
-  enumOf,
-  exactObject,
-  type JsonOf,
-  object,
-} from '../../extensions/api/json-schemas.ts'
-import { type Caller, CLUSTER_RESOURCE_NAME, OPERATIONS } from '../model/access-control.ts'
+import { bindRoutes, defineRoute } from '../../endpoint/define-route.ts'
+import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
+import { arrayOf, boolean, enumOf, exactObject, type JsonOf, object } from '../../endpoint/json-schemas.ts'
+import { type Caller, CLUSTER_RESOURCE_NAME, OPERATIONS } from '../../model/security/access-control.ts'
 import type { AclAuthorizer } from './acl-authorizer.ts'
 import { ACL, ACL_PROPERTIES, USER_NAME } from './schemas.ts'
 

@@ -1,4 +1,4 @@
-import { OPERATIONS, type Operation } from '../model/access-control.ts'
+import { OPERATIONS, type Operation } from '../../model/security/access-control.ts'
 import type { SecurityEntry } from '../security-store.ts'
 import { ACL_WILDCARD, type AclOperation, parseAclFieldName } from './acl-binding.ts'
 

@@ -6,9 +6,9 @@ import {
   object,
   pageLimit,
   string,
-} from '../../extensions/api/json-schemas.ts'
+} from '../../endpoint/json-schemas.ts'
 import { RESOURCE_TYPES } from '../../extensions/service-topics-and-configs.ts'
-import { OPERATIONS } from '../model/access-control.ts'
+import { OPERATIONS } from '../../model/security/access-control.ts'
 import { ACL_PERMISSION_TYPES, PATTERN_TYPES } from './acl-binding.ts'
 
 /** The maximum number of ACLs that one HTTP request can add or delete. */

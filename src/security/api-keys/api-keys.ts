@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import type { Environment } from '../../base/environment.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import type { Principal, ScopeRule } from '../model/access-control.ts'
+import type { Principal, ScopeRule } from '../../model/security/access-control.ts'
 import { inheritedLimits, isWithinOwnerLimits } from '../per-user-credential-limits.ts'
 import { entryRemovals, type SecurityEntry, type SecurityStore } from '../security-store.ts'
 import { createApiKeyScope } from './key-scope.ts'

@@ -1,6 +1,6 @@
+import type { ApiKeyScope, Operation, ResourceType, ScopeRule } from '../../model/security/access-control.ts'
 import { ACL_WILDCARD } from '../acl/acl-binding.ts'
 import { aclGrantOf, operationBitOf } from '../acl/principal-acls.ts'
-import type { ApiKeyScope, Operation, ResourceType, ScopeRule } from '../model/access-control.ts'
 import { requiresExactAcl } from '../protected-topics.ts'
 
 /** The scope of an API key that has all of its owner's permissions. */

@@ -1,8 +1,8 @@
-import { bindRoutes, defineRoute } from '../../extensions/api/define-route.ts'
-import { defineProblems, failWith, permissionDeniedResponse } from '../../extensions/api/http-problem.ts'
-import { type HttpRequest, type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
+import { bindRoutes, defineRoute } from '../../endpoint/define-route.ts'
+import { defineProblems, failWith, permissionDeniedResponse } from '../../endpoint/http-problem.ts'
+import { type HttpRequest, type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
+import { ANONYMOUS, CLUSTER_RESOURCE_NAME } from '../../model/security/access-control.ts'
 import type { AuditLog } from '../audit/audit-log.ts'
-import { ANONYMOUS, CLUSTER_RESOURCE_NAME } from '../model/access-control.ts'
 import type { ApiKey, ApiKeys } from './api-keys.ts'
 import { API_KEY_ROUTE_DOCS } from './route-docs.ts'
 import {

@@ -1,11 +1,4 @@
-import {
-  arrayOf,
-  exactObject,
-  integer,
-  nullableString,
-  object,
-  string,
-} from '../../extensions/api/json-schemas.ts'
+import { arrayOf, exactObject, integer, nullableString, object, string } from '../../endpoint/json-schemas.ts'
 import { ACL_PROPERTIES } from '../acl/schemas.ts'
 
 const SCOPE_RULES_MAX = 100

@@ -1,4 +1,4 @@
-import type { Caller, Operation, ResourceType } from '../model/access-control.ts'
+import type { Caller, Operation, ResourceType } from '../../model/security/access-control.ts'
 
 /** The client that an audit event is attributed to. */
 export interface AuditActor extends Caller {

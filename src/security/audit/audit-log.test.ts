@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
-import { BROKER_PRINCIPAL, type Caller } from '../model/access-control.ts'
+import { BROKER_PRINCIPAL, type Caller } from '../../model/security/access-control.ts'
 import { AccessCounters } from './access-counters.ts'
 import { AuditLog, type AuditRecord } from './audit-log.ts'
 

@@ -1,7 +1,7 @@
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { withTimeout } from '../../base/timing.ts'
-import { BROKER_PRINCIPAL, type Operation, type ResourceType } from '../model/access-control.ts'
+import { BROKER_PRINCIPAL, type Operation, type ResourceType } from '../../model/security/access-control.ts'
 import type { AccessCounters } from './access-counters.ts'
 import {
   type AuditActor,

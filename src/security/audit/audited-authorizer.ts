@@ -1,4 +1,4 @@
-import type { Authorizer, Caller, Operation, ResourceType } from '../model/access-control.ts'
+import type { Authorizer, Caller, Operation, ResourceType } from '../../model/security/access-control.ts'
 import type { AccessCounters } from './access-counters.ts'
 import { ADMIN_OPERATIONS, type AuditLog } from './audit-log.ts'
 

@@ -1,6 +1,6 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
+import { BROKER_PRINCIPAL } from '../../model/security/access-control.ts'
 import { API_TABLE } from '../../protocol/api.ts'
-import { BROKER_PRINCIPAL } from '../model/access-control.ts'
 import type { SaslClientInfo, SaslExchange, SaslMechanism, SaslStep } from './mechanism.ts'
 
 /** The name of the inter-broker SASL mechanism. It is not advertised, because clients cannot use it. */

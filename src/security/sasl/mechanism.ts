@@ -1,4 +1,4 @@
-import type { Principal } from '../model/access-control.ts'
+import type { Principal } from '../../model/security/access-control.ts'
 
 /** The server's response to one client message in a SASL exchange. */
 export type SaslStep =

@@ -1,18 +1,11 @@
 import { VERSION } from '../../base/version.ts'
-import { bindRoutes, defineRoute } from '../../extensions/api/define-route.ts'
-import { defineProblems, failWith } from '../../extensions/api/http-problem.ts'
-import { type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
-import {
-  arrayOf,
-  boolean,
-  enumOf,
-  nullableString,
-  object,
-  string,
-} from '../../extensions/api/json-schemas.ts'
+import { bindRoutes, defineRoute } from '../../endpoint/define-route.ts'
+import { defineProblems, failWith } from '../../endpoint/http-problem.ts'
+import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
+import { arrayOf, boolean, enumOf, nullableString, object, string } from '../../endpoint/json-schemas.ts'
+import { ANONYMOUS, type Caller } from '../../model/security/access-control.ts'
 import type { AclAuthorizer } from '../acl/acl-authorizer.ts'
 import type { AuditLog } from '../audit/audit-log.ts'
-import { ANONYMOUS, type Caller } from '../model/access-control.ts'
 import { credentialKindOf, type Sessions } from './sessions.ts'
 
 const problem = defineProblems({

@@ -1,8 +1,8 @@
 import { createHash, createHmac } from 'node:crypto'
 import type { Environment } from '../../base/environment.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
+import type { Principal } from '../../model/security/access-control.ts'
 import type { ApiKeys } from '../api-keys/api-keys.ts'
-import type { Principal } from '../model/access-control.ts'
 import { entryRemovals, type SecurityEntry, type SecurityStore } from '../security-store.ts'
 import type { UserAccounts } from '../users/user-accounts.ts'
 

@@ -3,6 +3,7 @@ import { type Environment, expiryMs } from '../../base/environment.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import { uuidFromRandom, uuidToString } from '../../base/uuid.ts'
+import type { Principal } from '../../model/security/access-control.ts'
 import {
   deriveScramKeys,
   SCRAM_ITERATIONS_MIN,
@@ -10,7 +11,6 @@ import {
   type ScramMechanism,
   saltPassword,
 } from '../../protocol/scram/keys.ts'
-import type { Principal } from '../model/access-control.ts'
 import { inheritedLimits, isWithinOwnerLimits } from '../per-user-credential-limits.ts'
 import type { TokenCredential } from '../sasl/scram.ts'
 import {

@@ -1,7 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
+import type { Authenticator, Principal } from '../../model/security/access-control.ts'
 import { ApiKeys } from '../api-keys/api-keys.ts'
 import type { JwtValidator } from '../jwt/jwt-validator.ts'
-import type { Authenticator, Principal } from '../model/access-control.ts'
 import type { PasswordAuthenticator } from '../sasl/plain.ts'
 
 interface CredentialAuthenticatorOptions {

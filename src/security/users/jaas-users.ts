@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto'
+import { parseJaasOptions } from '../../model/security/jaas-options.ts'
 import { constantTimeEquals } from '../../protocol/scram/keys.ts'
-import { parseJaasOptions } from '../model/jaas-options.ts'
 import type { SaslSession } from '../sasl/mechanism.ts'
 import type { PasswordAuthenticator } from '../sasl/plain.ts'
 import type { UserNames } from './loggable-user-name.ts'

@@ -1,7 +1,7 @@
 import { expect, expectTypeOf, it } from 'vitest'
 import { httpRequest } from '../../../test/support/fakes/http-request.ts'
-import { resourceAccess } from '../../extensions/api/define-route.ts'
-import { object, string } from '../../extensions/api/json-schemas.ts'
+import { resourceAccess } from '../../endpoint/define-route.ts'
+import { object, string } from '../../endpoint/json-schemas.ts'
 import { defineCrudRoutes } from './crud-routes.ts'
 
 const NOTE = object('Note', { properties: { text: string('The text.') } })

@@ -1,16 +1,16 @@
 import type { PageRequest } from '../../base/page-collector.ts'
-import { conditionalGetResponse, versionedResponse } from '../../extensions/api/conditional-requests.ts'
+import { conditionalGetResponse, versionedResponse } from '../../endpoint/conditional-requests.ts'
 import {
   defineRoute,
   type EnforcedSchema,
   type NoParameters,
   type RequestOf,
   type UnboundRoute,
-} from '../../extensions/api/define-route.ts'
-import { failWith, type ProblemResponse } from '../../extensions/api/http-problem.ts'
-import { type HttpRequest, type HttpRoute, jsonResponse } from '../../extensions/api/http-route.ts'
-import { type JsonOf, type JsonSchema, pageQuery, type Validated } from '../../extensions/api/json-schemas.ts'
-import type { Operation, ResourceType } from '../../security/model/access-control.ts'
+} from '../../endpoint/define-route.ts'
+import { failWith, type ProblemResponse } from '../../endpoint/http-problem.ts'
+import { type HttpRequest, type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
+import { type JsonOf, type JsonSchema, pageQuery, type Validated } from '../../endpoint/json-schemas.ts'
+import type { Operation, ResourceType } from '../../model/security/access-control.ts'
 import { isRejected, type Rejected } from '../pending-requests.ts'
 import { type ItemPage, readAuthorizedPage } from './acl-filtered-pagination.ts'
 

@@ -1,4 +1,4 @@
-import type { Owner } from '../../security/model/owner.ts'
+import type { Owner } from '../../model/security/owner.ts'
 import type { Effect, EffectRecord, PartitionId, ServiceContext } from './service-machine.ts'
 
 /**

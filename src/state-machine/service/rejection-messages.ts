@@ -1,4 +1,4 @@
-import { type RespLine, respError } from '../../extensions/api/resp-command.ts'
+import { type RespLine, respError } from '../../endpoint/resp-command.ts'
 import type { Rejected } from '../pending-requests.ts'
 
 /**

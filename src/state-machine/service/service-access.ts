@@ -1,7 +1,7 @@
 import type { Uuid } from '../../base/uuid.ts'
-import type { HttpRequest } from '../../extensions/api/http-route.ts'
-import type { Owner } from '../../security/model/owner.ts'
-import type { Permission } from '../../security/model/permissions.ts'
+import type { HttpRequest } from '../../endpoint/http-route.ts'
+import type { Owner } from '../../model/security/owner.ts'
+import type { Permission } from '../../model/security/permissions.ts'
 
 /**
  * The identity of a built-in service when it acts on its own behalf. It can access only that service's

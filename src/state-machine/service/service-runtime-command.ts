@@ -1,5 +1,5 @@
 import type { Uuid } from '../../base/uuid.ts'
-import type { IdempotencyKey } from '../../extensions/api/idempotency-key.ts'
+import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
 import type { HostedDecision } from '../machine-runtime.ts'
 import { EMPTY_DECISION, END_OF_ITERATION, type TimerChange } from '../state-machine.ts'
 import type { FenceRejection, ResolvedFence } from './fencing-token-store.ts'

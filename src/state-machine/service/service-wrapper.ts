@@ -1,5 +1,5 @@
 import type { Uuid } from '../../base/uuid.ts'
-import { ANONYMOUS } from '../../security/model/access-control.ts'
+import { ANONYMOUS } from '../../model/security/access-control.ts'
 import type { HostedMachine } from '../machine-runtime.ts'
 import type { CheckpointSizes } from '../rolling-checkpoint.ts'
 import { type DecisionContext, EMPTY_DECISION } from '../state-machine.ts'

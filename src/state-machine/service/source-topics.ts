@@ -1,7 +1,7 @@
 import type { Uuid } from '../../base/uuid.ts'
-import type { SourceConfig } from '../../extensions/api/service-topic-option.ts'
+import type { Owner } from '../../model/security/owner.ts'
+import type { SourceConfig } from '../../model/service-topic-option.ts'
 import type { DecodedRecord } from '../../protocol/records.ts'
-import type { Owner } from '../../security/model/owner.ts'
 import type { Actor } from './service-access.ts'
 import type { PartitionId, SourceRecord } from './service-machine.ts'
 

@@ -1,3 +1,4 @@
+import { decodeAssignment, encodeAssignment } from '../../../src/kafka-client/consume/consumer-protocol.ts'
 import type { RequestOf } from '../../../src/protocol/api.ts'
 import {
   defaultConsumerGroupHeartbeatRequest,
@@ -5,7 +6,6 @@ import {
   writeConsumerProtocolSubscription,
 } from '../../../src/protocol/generated/index.ts'
 import { encodeVersioned } from '../../../src/protocol/version-prefix.ts'
-import { decodeAssignment, encodeAssignment } from '../../../src/sdk/kafka/consumer-protocol.ts'
 import {
   adminActions,
   deleteGroup,

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import type { AuditEventPage } from '../../../sdk/javascript/src/client.ts'
 import { systemEnvironment } from '../../../src/base/environment.ts'
-import type { AuditEventPage } from '../../../src/sdk/http/client.ts'
-import { Cluster } from '../../../src/sdk/kafka/cluster.ts'
+import { Cluster } from '../../../src/kafka-client/cluster.ts'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import type { ClusterRates, ConnectedClientPage } from '../../../src/sdk/http/client.ts'
-import { Producer } from '../../../src/sdk/kafka/producer.ts'
-import { createTopic } from '../../../src/sdk/kafka/topic-admin.ts'
+import type { ClusterRates, ConnectedClientPage } from '../../../sdk/javascript/src/client.ts'
+import { createTopic } from '../../../src/kafka-client/admin/topic-admin.ts'
+import { Producer } from '../../../src/kafka-client/produce/producer.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 
 async function start(): Promise<AdminApi> {

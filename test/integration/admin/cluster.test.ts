@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
-import type { ClusterHealth, PartitionPlacements } from '../../../src/sdk/http/client.ts'
-import { createTopic } from '../../../src/sdk/kafka/topic-admin.ts'
+import type { ClusterHealth, PartitionPlacements } from '../../../sdk/javascript/src/client.ts'
+import { createTopic } from '../../../src/kafka-client/admin/topic-admin.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 
 const EVENTUALLY = { timeout: 40_000, interval: 100 }

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import type { CronPreview, SchedulePage, WebhookPage } from '../../../src/sdk/http/client.ts'
+import type { CronPreview, SchedulePage, WebhookPage } from '../../../sdk/javascript/src/client.ts'
 import { WebhookFixture } from '../../support/fixtures/webhook-fixture.ts'
 
 let fixture: WebhookFixture

@@ -1,7 +1,13 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import type { Group, GroupPage, OffsetResetPlan, Topic, TopicPage } from '../../../src/sdk/http/client.ts'
-import type { Cluster } from '../../../src/sdk/kafka/cluster.ts'
-import { GroupMember } from '../../../src/sdk/kafka/group-member.ts'
+import type {
+  Group,
+  GroupPage,
+  OffsetResetPlan,
+  Topic,
+  TopicPage,
+} from '../../../sdk/javascript/src/client.ts'
+import type { Cluster } from '../../../src/kafka-client/cluster.ts'
+import { GroupMember } from '../../../src/kafka-client/consume/group-member.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 import { createConsumedTopic, offsetsOf, timeOf } from '../../support/fixtures/consumed-topic.ts'
 

@@ -1,18 +1,18 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
-import {
-  WEBHOOK_CALLS_TOPIC,
-  WEBHOOK_ENDPOINT_HEADER,
-} from '../../../src/extensions/formats/scheduled-webhook-records.ts'
-import { loadCompression } from '../../../src/protocol/compression.ts'
-import { encodeBatch } from '../../../src/protocol/records.ts'
 import type {
   DeadLetterPage,
   RecordSearchPage,
   RedriveRequest,
   RedriveResult,
-} from '../../../src/sdk/http/client.ts'
-import { TransactionalProducer } from '../../../src/sdk/kafka/transactional-producer.ts'
+} from '../../../sdk/javascript/src/client.ts'
+import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
+import { TransactionalProducer } from '../../../src/kafka-client/produce/transactional-producer.ts'
+import {
+  WEBHOOK_CALLS_TOPIC,
+  WEBHOOK_ENDPOINT_HEADER,
+} from '../../../src/model/formats/scheduled-webhook-records.ts'
+import { loadCompression } from '../../../src/protocol/compression.ts'
+import { encodeBatch } from '../../../src/protocol/records.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 import { WebhookFixture } from '../../support/fixtures/webhook-fixture.ts'

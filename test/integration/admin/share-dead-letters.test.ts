@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import type { DeadLetterPage } from '../../../sdk/javascript/src/client.ts'
 import { uuidToString } from '../../../src/base/uuid.ts'
-import type { DeadLetterPage } from '../../../src/sdk/http/client.ts'
-import type { Cluster } from '../../../src/sdk/kafka/cluster.ts'
-import { createTopic, deleteTopic, findTopic } from '../../../src/sdk/kafka/topic-admin.ts'
+import { createTopic, deleteTopic, findTopic } from '../../../src/kafka-client/admin/topic-admin.ts'
+import type { Cluster } from '../../../src/kafka-client/cluster.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 
 let api: AdminApi

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import type { ConfigList, TopicPage } from '../../../src/sdk/http/client.ts'
-import type { Cluster } from '../../../src/sdk/kafka/cluster.ts'
-import { describeTopic } from '../../../src/sdk/kafka/topic-admin.ts'
+import type { ConfigList, TopicPage } from '../../../sdk/javascript/src/client.ts'
+import { describeTopic } from '../../../src/kafka-client/admin/topic-admin.ts'
+import type { Cluster } from '../../../src/kafka-client/cluster.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 import { createConsumedTopic, timeOf } from '../../support/fixtures/consumed-topic.ts'
 

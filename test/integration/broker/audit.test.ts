@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest'
+import { AUDIT_TOPIC } from '../../../src/model/security/audit-topic.ts'
 import { defaultListGroupsRequest, defaultMetadataRequest } from '../../../src/protocol/generated/index.ts'
-import { AUDIT_TOPIC } from '../../../src/security/model/audit-topic.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { committedValues } from '../../support/clients/committed-values.ts'
 import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'

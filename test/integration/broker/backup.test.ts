@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { systemEnvironment } from '../../../src/base/environment.ts'
 import { runCli as runProgram } from '../../../src/cli/program.ts'
-import { EmbeddedBroker } from '../../../src/sdk/embedded/embedded-broker.ts'
+import { EmbeddedBroker } from '../../../src/embedded/embedded-broker.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { startSecureBroker } from '../../support/brokers/secure-broker.ts'
 import {

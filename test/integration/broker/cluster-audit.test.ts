@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { AUDIT_TOPIC } from '../../../src/security/model/audit-topic.ts'
+import { AUDIT_TOPIC } from '../../../src/model/security/audit-topic.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { committedValues } from '../../support/clients/committed-values.ts'
 import { createTopics, fetchOne } from '../../support/clients/kafka-request-helpers.ts'

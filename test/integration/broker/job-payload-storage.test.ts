@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest'
+import type { Topic } from '../../../sdk/javascript/src/generated/paths.ts'
+import { Millrace } from '../../../sdk/javascript/src/node-client.ts'
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
-import type { Topic } from '../../../src/sdk/http/generated/paths.ts'
-import { Millrace } from '../../../src/sdk/http/node-client.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 
 const PAYLOAD = 'é'.repeat(100_000)

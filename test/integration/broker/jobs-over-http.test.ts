@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import type { LeasedJob } from '../../../sdk/javascript/src/generated/paths.ts'
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
-import type { LeasedJob } from '../../../src/sdk/http/generated/paths.ts'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
 import { openApiFetch } from '../../support/clients/openapi-fetch.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'

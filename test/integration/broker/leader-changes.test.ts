@@ -11,6 +11,7 @@ import type { RequestContext } from '../../../src/broker/net/handler.ts'
 import type { PartitionRegistry } from '../../../src/broker/partition/partition-registry.ts'
 import { ReplicationThrottle } from '../../../src/broker/partition/replication-throttle.ts'
 import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
+import { ANONYMOUS } from '../../../src/model/security/access-control.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import {
   defaultFetchRequest,
@@ -19,7 +20,6 @@ import {
   defaultTxnOffsetCommitRequestTopicPartition,
 } from '../../../src/protocol/generated/index.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
-import { ANONYMOUS } from '../../../src/security/model/access-control.ts'
 import { ReplicaGroup, type TestReplica } from '../../support/fixtures/replica-group.ts'
 import { machineLogOf } from '../../support/fixtures/state-machine-log.ts'
 

@@ -5,7 +5,7 @@ import { silentLogger } from '../../../src/base/logger.ts'
 import { BrokerOptions } from '../../../src/broker/options/broker-options.ts'
 import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
 import { Broker } from '../../../src/broker/startup/broker.ts'
-import { type HttpRoute, jsonResponse } from '../../../src/extensions/api/http-route.ts'
+import { type HttpRoute, jsonResponse } from '../../../src/endpoint/http-route.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import {
   defaultOffsetCommitRequest,

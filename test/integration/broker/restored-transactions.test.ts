@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { EmbeddedBroker } from '../../../src/sdk/embedded/embedded-broker.ts'
+import { EmbeddedBroker } from '../../../src/embedded/embedded-broker.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'

@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest'
-import { formatKeyFile, Keyring, parseKeyFile } from '../../../src/security/model/keyring.ts'
+import { formatKeyFile, Keyring, parseKeyFile } from '../../../src/model/security/keyring.ts'
 import { readFileIfExists, replaceFileAtomically } from '../../../src/storage/files/file-system.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'

@@ -15,7 +15,7 @@ const directory = mkdtempSync(join(packageRoot, 'test/example-'))
 for (const [, name, code] of text.matchAll(/^```ts file=(\S+)\n(.*?)^```/gms))
   writeFileSync(
     join(directory, name!.replace('.test.ts', '-test.ts')),
-    code!.replaceAll("'../../", "'../../src/").replaceAll("'../api/", "'../../src/extensions/api/"),
+    code!.replaceAll("'../../", "'../../src/"),
   )
 
 await import(join(directory, 'machine-test.ts'))

@@ -11,7 +11,7 @@ it('a consumer keeps its process alive during a broker outage and resumes afterw
   const { port, bootstrap } = broker
   await runCli(port, 'topic create orders')
   const script = `
-    import { Consumer } from ${JSON.stringify(builtFile('src/sdk/consumer/consumer.js'))}
+    import { Consumer } from ${JSON.stringify(builtFile('src/kafka-client/retries/consumer.js'))}
     const handler = ({ value }) => console.log(String(value))
     const consumer = await Consumer.start({ brokers: '${bootstrap}', group: 'g', topics: ['orders'], handler })
     process.on('SIGTERM', () => consumer.close())

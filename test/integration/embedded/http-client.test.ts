@@ -25,7 +25,9 @@ test('the SDK runs without the broker code and without native modules, and lets 
     cpSync(join(packageRoot, path), join(app, path), { recursive: true, dereference: true })
   const bundle = readFileSync(join(app, 'dist/bundle/node-client.js'), 'utf8')
   // esbuild names each bundled module in a comment.
-  expect(new Set(bundle.match(/(?<=^\/\/ \S*)src\/[^/]+\/[^/\n]+/gm))).toEqual(new Set(['src/sdk/http']))
+  expect(new Set(bundle.match(/(?<=^\/\/ \S*)src\/[^/]+\/[^/\n]+/gm))).toEqual(
+    new Set(['sdk/javascript/src']),
+  )
 
   const broker = await MemoryBroker.withServices(lockService.clone())
   onTestFinished(() => broker.stop())

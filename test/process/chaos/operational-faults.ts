@@ -1,7 +1,7 @@
-import { isKafkaError } from '../../../src/sdk/kafka/client-error.ts'
-import type { Cluster } from '../../../src/sdk/kafka/cluster.ts'
-import { reassign } from '../../../src/sdk/kafka/reassignments.ts'
-import { createTopic, deleteTopic } from '../../../src/sdk/kafka/topic-admin.ts'
+import { createTopic, deleteTopic } from '../../../src/kafka-client/admin/topic-admin.ts'
+import { isKafkaError } from '../../../src/kafka-client/client-error.ts'
+import type { Cluster } from '../../../src/kafka-client/cluster.ts'
+import { reassign } from '../../../src/kafka-client/reassignment/reassignments.ts'
 import { openCluster } from '../../support/clients/connect-kafka-client.ts'
 import type { FaultContext, FaultFactory } from './fault-types.ts'
 

@@ -9,7 +9,7 @@ export async function buildMutantBroker(mutant: Mutant): Promise<string> {
   // One directory per process, because CI runs several harnesses at once.
   const copy = `${BUILD_DIRECTORY}broker-${process.pid}/`
   if (!existsSync(copy)) process.once('exit', () => rmSync(copy, { recursive: true, force: true }))
-  copyMutatedBuild(mutant, ['src', 'bin'], copy)
+  copyMutatedBuild(mutant, ['src', 'sdk', 'bin'], copy)
   await mkdir(`${copy}bundle`, { recursive: true })
   for (const { path, contents } of await bundleProgram(copy)) await writeFile(path, contents)
   return `${copy}bin/millrace.cjs`

@@ -1,8 +1,8 @@
-import type { Cluster } from '../../../src/sdk/kafka/cluster.ts'
-import { Consumer } from '../../../src/sdk/kafka/consumer.ts'
-import { resolveOffsets } from '../../../src/sdk/kafka/offset-lookup.ts'
-import type { ConsumedRecord } from '../../../src/sdk/kafka/record.ts'
-import { partitionKey } from '../../../src/sdk/kafka/topic-partition.ts'
+import type { Cluster } from '../../../src/kafka-client/cluster.ts'
+import { Consumer } from '../../../src/kafka-client/consume/consumer.ts'
+import { resolveOffsets } from '../../../src/kafka-client/consume/offset-lookup.ts'
+import type { ConsumedRecord } from '../../../src/kafka-client/record.ts'
+import { partitionKey } from '../../../src/kafka-client/topic-partition.ts'
 
 const POLL_MS = 1000
 

@@ -1,5 +1,5 @@
-import { KafkaError } from '../../../src/sdk/kafka/client-error.ts'
-import type { Producer } from '../../../src/sdk/kafka/producer.ts'
+import { KafkaError } from '../../../src/kafka-client/client-error.ts'
+import type { Producer } from '../../../src/kafka-client/produce/producer.ts'
 
 export const LOCK = 'till'
 /** A topic with `fence.enable`. */

@@ -1,4 +1,4 @@
-import { Producer } from '../../../src/sdk/kafka/producer.ts'
+import { Producer } from '../../../src/kafka-client/produce/producer.ts'
 import { openCluster } from '../../support/clients/connect-kafka-client.ts'
 import { LOCK, WRITE_KINDS, type WriteKind, write } from './fenced-writes.ts'
 

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import type { Cluster } from '../../../src/sdk/kafka/cluster.ts'
-import { Producer } from '../../../src/sdk/kafka/producer.ts'
+import type { Cluster } from '../../../src/kafka-client/cluster.ts'
+import { Producer } from '../../../src/kafka-client/produce/producer.ts'
 import { type BrokerProcess, startBroker } from '../../support/brokers/broker-process.ts'
 import { openCluster } from '../../support/clients/connect-kafka-client.ts'
 import { createTopic } from '../../support/clients/create-topic.ts'

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { type Consumer, type Kafka, Partitioners } from 'kafkajs'
-import { Producer } from '../../../src/sdk/kafka/producer.ts'
+import { Producer } from '../../../src/kafka-client/produce/producer.ts'
 import { openKafkajs } from '../../support/clients/client-security.ts'
 import { openCluster } from '../../support/clients/connect-kafka-client.ts'
 import { clientProgram } from '../../support/clients/external-clients.ts'
@@ -56,7 +56,7 @@ export function librdkafkaProducer(target: WorkloadTarget, python: string): Work
   return childWorkload(producer, child, record)
 }
 
-/** The idempotent producer of src/sdk/kafka. */
+/** The idempotent producer of src/kafka-client. */
 export async function millraceProducer(target: WorkloadTarget): Promise<Workload> {
   const producer = 'own'
   const { bootstrap, topic, partitions, record, recordsPerTick = RECORDS_PER_TICK } = target

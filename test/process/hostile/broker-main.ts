@@ -1,6 +1,6 @@
 import { openSync, readSync } from 'node:fs'
 import { createInterface } from 'node:readline'
-import { EmbeddedBroker } from '../../../src/sdk/embedded/embedded-broker.ts'
+import { EmbeddedBroker } from '../../../src/embedded/embedded-broker.ts'
 
 /**
  * Runs a broker until stdin closes. For each input line, prints the longest event loop iteration since the

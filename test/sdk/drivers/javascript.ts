@@ -9,7 +9,7 @@ import {
   Millrace,
   type MillraceError,
   NonRetryableError,
-} from '../../../src/sdk/http/node-client.ts'
+} from '../../../sdk/javascript/src/node-client.ts'
 
 type Fields<Names extends string, Value> = Readonly<Record<Names, Value>>
 /** The arguments of all operations. Each request has only some of them. */

@@ -1,16 +1,16 @@
 import { elementHash } from '../../../src/base/sketch/element-hash.ts'
 import { HyperLogLog } from '../../../src/base/sketch/hyperloglog.ts'
-import { ProblemError } from '../../../src/extensions/api/http-problem.ts'
-import type { HttpRequest } from '../../../src/extensions/api/http-route.ts'
+import { ProblemError } from '../../../src/endpoint/http-problem.ts'
+import type { HttpRequest } from '../../../src/endpoint/http-route.ts'
 import { counterMachineKey } from '../../../src/extensions/counters/counter-name.ts'
 import { CounterRouter } from '../../../src/extensions/counters/http/counter-router.ts'
 import type {
   CounterChange,
   CounterChangeResult,
 } from '../../../src/extensions/counters/state/counter-change-batch.ts'
+import { ANONYMOUS } from '../../../src/model/security/access-control.ts'
 import { errorName } from '../../../src/protocol/error-codes.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
-import { ANONYMOUS } from '../../../src/security/model/access-control.ts'
 import { isRejected, type Rejected } from '../../../src/state-machine/pending-requests.ts'
 import { CounterHistory } from '../../support/checkers/counter-history.ts'
 import type { BrokerHost } from './broker-host.ts'

@@ -9,8 +9,8 @@ import type { ClientListener } from '../../../src/broker/broker-settings.ts'
 import type { ConnectionInfo } from '../../../src/broker/net/handler.ts'
 import { type ExchangeOwner, KafkaExchange } from '../../../src/broker/net/kafka-exchange.ts'
 import type { RequestDispatcher } from '../../../src/broker/net/request-dispatcher.ts'
+import { ANONYMOUS } from '../../../src/model/security/access-control.ts'
 import { FrameSplitter } from '../../../src/protocol/frame-splitter.ts'
-import { ANONYMOUS } from '../../../src/security/model/access-control.ts'
 
 /** All connections read into this buffer, because `filled` copies the bytes out at once. */
 const READ_BUFFER = Buffer.allocUnsafeSlow(64 * 1024)

@@ -7,7 +7,7 @@ import type {
 } from '../../../src/extensions/webhooks/state/commands.ts'
 import { WebhookMachine } from '../../../src/extensions/webhooks/state/webhook-machine.ts'
 import { WebhookWorker } from '../../../src/extensions/webhooks/worker/webhook-worker.ts'
-import { Keyring } from '../../../src/security/model/keyring.ts'
+import { Keyring } from '../../../src/model/security/keyring.ts'
 import type { Rejected } from '../../../src/state-machine/pending-requests.ts'
 import { messagePackCodec } from '../../../src/state-machine/service/message-pack-codec.ts'
 import { UNRESTRICTED_ACCESS } from '../../../src/state-machine/service/service-access.ts'

@@ -1,4 +1,5 @@
 import type { Handler, RequestContext } from '../../../src/broker/net/handler.ts'
+import { ANONYMOUS } from '../../../src/model/security/access-control.ts'
 import {
   API_TABLE,
   type Api,
@@ -14,7 +15,6 @@ import {
 } from '../../../src/protocol/api.ts'
 import { Reader } from '../../../src/protocol/reader.ts'
 import type { EncodedFrame } from '../../../src/protocol/writer.ts'
-import { ANONYMOUS } from '../../../src/security/model/access-control.ts'
 
 /** Calls a handler, encoding and decoding both request and response in the given API version. */
 export async function throughCodecs<Name extends ApiName>(

@@ -1,7 +1,7 @@
 import { Kafka, type KafkaConfig, logLevel } from 'kafkajs'
 import { systemEnvironment } from '../../../src/base/environment.ts'
 import { COMMAND_CONFIG_ENV, loadCommandConfig } from '../../../src/cli/common/connection/command-config.ts'
-import type { ClientSecurity } from '../../../src/sdk/kafka/client-security.ts'
+import type { ClientSecurity } from '../../../src/kafka-client/connection/client-security.ts'
 import { FakeIo } from '../fakes/fake-cli-io.ts'
 
 /**

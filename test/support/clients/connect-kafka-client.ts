@@ -1,7 +1,7 @@
 import { systemEnvironment } from '../../../src/base/environment.ts'
-import { parseBootstrap } from '../../../src/sdk/kafka/address.ts'
-import { Cluster } from '../../../src/sdk/kafka/cluster.ts'
-import { DEFAULT_RETRY_POLICY } from '../../../src/sdk/kafka/retry.ts'
+import { Cluster } from '../../../src/kafka-client/cluster.ts'
+import { parseBootstrap } from '../../../src/kafka-client/connection/address.ts'
+import { DEFAULT_RETRY_POLICY } from '../../../src/kafka-client/retry.ts'
 import { clientSecurity } from './client-security.ts'
 
 const DEFAULT_PORT = 9092

@@ -1,12 +1,12 @@
 import { decodeProtobuf, encodeProtobuf } from '../../../src/base/protobuf.ts'
-import type { HttpRoute } from '../../../src/extensions/api/http-route.ts'
-import type { RespCommand } from '../../../src/extensions/api/resp-command.ts'
+import type { HttpRoute } from '../../../src/endpoint/http-route.ts'
+import type { RespCommand } from '../../../src/endpoint/resp-command.ts'
 import { rlsGrpcMethod } from '../../../src/extensions/rate-limiter/envoy/rls-handler.ts'
 import { rlsJsonRoute } from '../../../src/extensions/rate-limiter/envoy/rls-json-route.ts'
 import { limitCheckRoute } from '../../../src/extensions/rate-limiter/http/check-route.ts'
 import type { LimitChecker } from '../../../src/extensions/rate-limiter/local/limit-checker.ts'
 import { limitCheckCommand } from '../../../src/extensions/rate-limiter/resp/resp-commands.ts'
-import { ANONYMOUS } from '../../../src/security/model/access-control.ts'
+import { ANONYMOUS } from '../../../src/model/security/access-control.ts'
 import { httpRequest } from '../fakes/http-request.ts'
 
 /** The part of a check result that every endpoint reports. */

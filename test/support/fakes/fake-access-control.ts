@@ -3,8 +3,8 @@ import type {
   Authorizer,
   Operation,
   Principal,
-} from '../../../src/security/model/access-control.ts'
-import type { ListenerAuth } from '../../../src/security/model/permissions.ts'
+} from '../../../src/model/security/access-control.ts'
+import type { ListenerAuth } from '../../../src/model/security/permissions.ts'
 
 const IMPLYING_DESCRIBE: readonly Operation[] = ['read', 'write', 'alter', 'delete']
 

@@ -9,7 +9,7 @@ import type {
 } from '../../../src/extensions/keyspace/state/keyspace-command.ts'
 import { type KeyspaceEvent, keyspaceCodec } from '../../../src/extensions/keyspace/state/keyspace-event.ts'
 import { BrokerState, KeyspaceMachine } from '../../../src/extensions/keyspace/state/keyspace-machine.ts'
-import { ANONYMOUS } from '../../../src/security/model/access-control.ts'
+import { ANONYMOUS } from '../../../src/model/security/access-control.ts'
 import { ServicePort } from '../../../src/state-machine/service/define-service.ts'
 import { unlimitedMemory } from '../../../src/state-machine/service/memory-budget.ts'
 import type { DenialOf } from '../../../src/state-machine/service/service-access.ts'

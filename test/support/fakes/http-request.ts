@@ -1,5 +1,5 @@
-import type { HttpRequest } from '../../../src/extensions/api/http-route.ts'
-import { ANONYMOUS } from '../../../src/security/model/access-control.ts'
+import type { HttpRequest } from '../../../src/endpoint/http-route.ts'
+import { ANONYMOUS } from '../../../src/model/security/access-control.ts'
 
 /** Builds a route's request from a local client with all permissions. */
 export function httpRequest(overrides: Partial<HttpRequest> = {}): HttpRequest {

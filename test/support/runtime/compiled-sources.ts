@@ -11,7 +11,7 @@ import { packageRoot } from './package-root.ts'
  * and turns every use of an import into a getter call.
  */
 
-const FOLDERS = ['src', 'bin', 'bench', 'scripts', 'test']
+const FOLDERS = ['src', 'sdk/javascript/src', 'bin', 'bench', 'scripts', 'test']
 const PREFIX = 'millrace-compiled-'
 const SOURCE_IMPORT =
   /((?:^import |^(?:import |export |\}).*from |\bawait import\(|= import\()"\.[^"]*)\.ts"/gm

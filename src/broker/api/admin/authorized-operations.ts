@@ -1,4 +1,4 @@
-import type { Operation } from '../../../security/model/access-control.ts'
+import type { Operation } from '../../../model/security/access-control.ts'
 import { ACL_OPERATION_CODES } from '../security/acl-codes.ts'
 
 /** The value of an authorized-operations bit field if the client did not request that field (C5). */

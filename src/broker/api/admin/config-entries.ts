@@ -1,9 +1,9 @@
 import { canonicalText, type OptionDefinition, type OptionType } from '../../../base/options.ts'
+import { HEALTH_CONFIG, type HealthReport } from '../../../model/broker/health-report.ts'
 import {
   type DescribeConfigsResponseResultConfig,
   defaultDescribeConfigsResponseResultConfig,
 } from '../../../protocol/generated/index.ts'
-import { HEALTH_CONFIG, type HealthReport } from '../../model/health-report.ts'
 import { brokerOptions } from '../../options/broker-option-table.ts'
 import type { BrokerOptions } from '../../options/broker-options.ts'
 import { clientMetricsOptions } from '../../options/client-metrics-options.ts'

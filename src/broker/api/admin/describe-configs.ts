@@ -1,4 +1,5 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
+import { HEALTH_CONFIG } from '../../../model/broker/health-report.ts'
 import { type ApiError, apiError, ERROR_CODES, invalidRequest } from '../../../protocol/error-codes.ts'
 import {
   type DescribeConfigsRequestResource,
@@ -8,7 +9,6 @@ import {
 import { effectiveOverrides } from '../../metadata/internal-topic-configs.ts'
 import { defaultReplicationFactor } from '../../metadata/topic-changes.ts'
 import { validateTopicName } from '../../metadata/topic-name.ts'
-import { HEALTH_CONFIG } from '../../model/health-report.ts'
 import type { Handler } from '../../net/handler.ts'
 import {
   brokerConfigEntries,

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
+import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   defaultFetchRequest,
   defaultFetchRequestTopicPartition,
 } from '../../../protocol/generated/produce-fetch.ts'
 import { encodeBatch } from '../../../protocol/records.ts'
-import { ANONYMOUS } from '../../../security/model/access-control.ts'
 import type { RequestContext } from '../../net/handler.ts'
 import type { BatchWorkerPool } from '../../partition/batch-worker-pool.ts'
 import { failedRead, type Partition } from '../../partition/partition.ts'

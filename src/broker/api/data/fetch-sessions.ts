@@ -2,9 +2,9 @@ import { ByteAccount } from '../../../base/byte-account.ts'
 import type { Environment } from '../../../base/environment.ts'
 import type { TimeSlice } from '../../../base/time-slice.ts'
 import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
+import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
-import { ANONYMOUS } from '../../../security/model/access-control.ts'
 
 /**
  * One partition of a fetch: the consumer's latest request parameters, and the offsets last sent to the

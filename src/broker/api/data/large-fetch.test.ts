@@ -3,12 +3,12 @@ import { deferred, promisesSettled } from '../../../../test/support/runtime/wait
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { silentLogger } from '../../../base/logger.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
+import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
 import {
   defaultFetchRequest,
   defaultFetchRequestTopicPartition,
 } from '../../../protocol/generated/produce-fetch.ts'
-import { ANONYMOUS } from '../../../security/model/access-control.ts'
 import type { RequestContext } from '../../net/handler.ts'
 import { type ReplicaNetwork, STANDALONE_NETWORK } from '../../partition/consensus.ts'
 import { PartitionRegistry } from '../../partition/partition-registry.ts'

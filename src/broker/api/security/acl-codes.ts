@@ -1,5 +1,5 @@
+import { KAFKA_RESOURCE_TYPES, OPERATIONS } from '../../../model/security/access-control.ts'
 import { PATTERN_TYPES } from '../../../security/acl/acl-binding.ts'
-import { KAFKA_RESOURCE_TYPES, OPERATIONS } from '../../../security/model/access-control.ts'
 
 /** The UNKNOWN code of Kafka's ACL enums. Apache Kafka closes the connection if a request contains it. */
 export const ACL_CODE_UNKNOWN = 0

@@ -1,5 +1,6 @@
 import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
+import { KAFKA_RESOURCE_TYPES } from '../../../model/security/access-control.ts'
 import { type ApiError, apiError, invalidRequest } from '../../../protocol/error-codes.ts'
 import type {
   CreateAclsRequestCreation,
@@ -10,7 +11,6 @@ import type {
 } from '../../../protocol/generated/index.ts'
 import { type AclBinding, validateAcl } from '../../../security/acl/acl-binding.ts'
 import type { AclBindingFilter, AclStore } from '../../../security/acl/acl-store.ts'
-import { KAFKA_RESOURCE_TYPES } from '../../../security/model/access-control.ts'
 import type { HandlersFor } from '../../net/handler.ts'
 import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import {

@@ -1,9 +1,9 @@
 import { uuidToString } from '../../../base/uuid.ts'
+import { AUDIT_TOPIC } from '../../../model/security/audit-topic.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES, errorName } from '../../../protocol/error-codes.ts'
 import { truncateAuditNames } from '../../../security/audit/audit-event.ts'
 import type { AuditLog } from '../../../security/audit/audit-log.ts'
-import { AUDIT_TOPIC } from '../../../security/model/audit-topic.ts'
 import type { Guard, RequestContext } from '../../net/handler.ts'
 import { ACL_OPERATION_CODES, ACL_PERMISSION_CODES, ACL_RESOURCE_CODES } from './acl-codes.ts'
 

@@ -1,12 +1,12 @@
 import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
+import { ANONYMOUS, type Authorizer } from '../../../model/security/access-control.ts'
 import type { ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   type CreateDelegationTokenRequest,
   defaultCreateDelegationTokenResponse,
 } from '../../../protocol/generated/index.ts'
-import { ANONYMOUS, type Authorizer } from '../../../security/model/access-control.ts'
 import type { DelegationTokens, TokenRejection } from '../../../security/tokens/delegation-tokens.ts'
 import type { DelegationToken } from '../../../security/tokens/token-entry.ts'
 import type { ConnectionInfo, Handler, HandlersFor } from '../../net/handler.ts'

@@ -1,5 +1,5 @@
+import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import { ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
-import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import { isProtectedTopic } from '../../../security/protected-topics.ts'
 import { THROTTLE_CONFIG_NAMES } from '../../options/topic-config.ts'
 import {

@@ -1,8 +1,8 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
+import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import type { ResponseOf } from '../../../protocol/api.ts'
 import { standardError } from '../../../protocol/error-codes.ts'
 import { defaultDescribeGroupsResponseGroup } from '../../../protocol/generated/index.ts'
-import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import { mapTimeSliced } from '../../api/time-sliced-iteration.ts'
 import { checkOffsetFetch } from './offset-fetch.ts'
 import {

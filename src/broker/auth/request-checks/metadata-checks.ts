@@ -1,5 +1,6 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
+import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
@@ -7,7 +8,6 @@ import {
   defaultDescribeTopicPartitionsResponseTopic,
   defaultMetadataResponseTopic,
 } from '../../../protocol/generated/index.ts'
-import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import { mapTimeSliced } from '../../api/time-sliced-iteration.ts'
 import type { RequestContext } from '../../net/handler.ts'
 import {

@@ -1,3 +1,4 @@
+import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
@@ -6,7 +7,6 @@ import {
   defaultProduceResponseResponsePartitionResponse,
 } from '../../../protocol/generated/index.ts'
 import { BATCH_HEADER_BYTES, batchIsTransactional } from '../../../protocol/record-batch.ts'
-import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import { CLOSE_CONNECTION } from '../../net/handler.ts'
 import {
   authorizationErrorCode,

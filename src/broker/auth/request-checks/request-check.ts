@@ -1,15 +1,15 @@
 import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
-import type { Api, ApiName, RequestOf, ResponseOf } from '../../../protocol/api.ts'
-import { ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
 import {
   type Authorizer,
   CLUSTER_RESOURCE_NAME,
   type KAFKA_RESOURCE_TYPES,
   OPERATIONS,
   type Operation,
-} from '../../../security/model/access-control.ts'
+} from '../../../model/security/access-control.ts'
+import type { Api, ApiName, RequestOf, ResponseOf } from '../../../protocol/api.ts'
+import { ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
 import {
   CLOSE_CONNECTION,
   type Guard,

@@ -1,3 +1,9 @@
+import {
+  createPermissionCheck,
+  createVisibilityCheck,
+  permissionDeniedMessage,
+} from '../../../model/security/permissions.ts'
+import { findMissingServicePermission } from '../../../model/security/service-permissions.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
@@ -5,12 +11,6 @@ import {
   defaultCreateTopicsResponse,
   defaultCreateTopicsResponseTopic,
 } from '../../../protocol/generated/index.ts'
-import {
-  createPermissionCheck,
-  createVisibilityCheck,
-  permissionDeniedMessage,
-} from '../../../security/model/permissions.ts'
-import { findMissingServicePermission } from '../../../security/model/service-permissions.ts'
 import { truncateForMessage } from '../../api/truncate-for-message.ts'
 import type { RequestContext } from '../../net/handler.ts'
 import { DEAD_LETTER_NAME_CONFIG } from '../../options/dead-letter-options.ts'

@@ -1,6 +1,6 @@
 import type { Uuid } from '../../../base/uuid.ts'
+import type { TopicCheck } from '../../../model/security/permissions.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
-import type { TopicCheck } from '../../../security/model/permissions.ts'
 
 /**
  * The commands, events and replies of the group state machine, independent of Kafka API versions. The state

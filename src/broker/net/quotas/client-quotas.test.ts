@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { ManualEnvironment } from '../../../base/environment.ts'
-import { ANONYMOUS } from '../../../security/model/access-control.ts'
+import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import type { ConnectionInfo, RequestContext } from '../handler.ts'
 import { ClientQuotas } from './client-quotas.ts'
 import { ConnectionQuotas } from './connection-quotas.ts'

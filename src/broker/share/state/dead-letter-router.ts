@@ -1,4 +1,4 @@
-import { autoCreatedTopicPermissions } from '../../../security/model/owner.ts'
+import { autoCreatedTopicPermissions } from '../../../model/security/owner.ts'
 import { BROKER_DEFAULT } from '../../metadata/metadata-command.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import { acceptsDeadLetters, DEAD_LETTER_TOPIC_CONFIG } from '../../options/dead-letter-options.ts'

@@ -1,5 +1,5 @@
 import type { Uuid } from '../../../base/uuid.ts'
-import type { Owner } from '../../../security/model/owner.ts'
+import type { Owner } from '../../../model/security/owner.ts'
 import type { EffectRecord, PartitionId } from '../../../state-machine/service/service-machine.ts'
 import type { LoadedShareState } from './share-state-store.ts'
 import type { ShareProgress } from './state-runs.ts'

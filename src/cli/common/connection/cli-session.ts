@@ -1,4 +1,3 @@
-import { parseBootstrap } from '../../../sdk/kafka/address.ts'
 import {
   ClientError,
   ConnectionError,
@@ -6,9 +5,10 @@ import {
   KafkaError,
   SecurityError,
   TimeoutError,
-} from '../../../sdk/kafka/client-error.ts'
-import type { Cluster } from '../../../sdk/kafka/cluster.ts'
-import { StallTracker } from '../../../sdk/kafka/stall-tracker.ts'
+} from '../../../kafka-client/client-error.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
+import { parseBootstrap } from '../../../kafka-client/connection/address.ts'
+import { StallTracker } from '../../../kafka-client/connection/stall-tracker.ts'
 import {
   CliError,
   EXIT_FAILED,
@@ -92,7 +92,7 @@ export async function openCluster(io: Io, waitReasons = new StallTracker(io.envi
   if (bootstrap === null)
     throw usageError(`invalid bootstrap address '${text}': expected HOST:PORT, or a comma-separated list`)
   // `millrace start` loads this file too, and needs no Kafka client.
-  const { Cluster } = await import('../../../sdk/kafka/cluster.ts')
+  const { Cluster } = await import('../../../kafka-client/cluster.ts')
   try {
     return await Cluster.open({
       bootstrap,

@@ -8,8 +8,8 @@ import type {
   PasswordLogin,
   SaslOptions,
   TlsOptions,
-} from '../../../sdk/kafka/client-security.ts'
-import { parseJaasOptions } from '../../../security/model/jaas-options.ts'
+} from '../../../kafka-client/connection/client-security.ts'
+import { parseJaasOptions } from '../../../model/security/jaas-options.ts'
 import { EXIT_USAGE, usageError } from '../cli-error.ts'
 import type { Io } from '../io/io.ts'
 import { fileReadError } from '../io/read-file.ts'

@@ -1,5 +1,5 @@
 import { OptionsError } from '../../../base/options.ts'
-import type { TlsOptions } from '../../../sdk/kafka/client-security.ts'
+import type { TlsOptions } from '../../../kafka-client/connection/client-security.ts'
 
 type Properties = ReadonlyMap<string, string>
 

@@ -4,10 +4,10 @@ import { FakeIo } from '../../../../test/support/fakes/fake-cli-io.ts'
 import { FakeCluster } from '../../../../test/support/fakes/fake-cluster.ts'
 import { advanceUntilSettled, nextTurn } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
+import { StallTracker } from '../../../kafka-client/connection/stall-tracker.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { defaultProduceResponse } from '../../../protocol/generated/produce-fetch.ts'
 import { defaultInitProducerIdResponse } from '../../../protocol/generated/transactions.ts'
-import { StallTracker } from '../../../sdk/kafka/stall-tracker.ts'
 import { runCli } from '../../program.ts'
 import { reportWaitReasons } from './report-wait-reasons.ts'
 
@@ -74,7 +74,7 @@ describe('blocked commands', () => {
       log.call(io, line)
     }
     // The CLI loads its Kafka client on first use, and the manual clock would advance meanwhile.
-    await import('../../../sdk/kafka/cluster.ts')
+    await import('../../../kafka-client/cluster.ts')
     const { host, port } = fake!.bootstrap[0]!
     const running = runCli([...args.split(' '), '--bootstrap', `${host}:${port}`], io)
     const startMs = environment.monotonicMs()

@@ -1,5 +1,5 @@
 import { PeriodicTask } from '../../../base/timing.ts'
-import type { StallTracker } from '../../../sdk/kafka/stall-tracker.ts'
+import type { StallTracker } from '../../../kafka-client/connection/stall-tracker.ts'
 import type { Io } from '../io/io.ts'
 
 const POLL_INTERVAL_MS = 250

@@ -1,4 +1,4 @@
-import type { Problem } from '../../../sdk/http/generated/paths.ts'
+import type { Problem } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_USAGE } from '../cli-error.ts'
 
 const NOT_AUTHENTICATED = 401

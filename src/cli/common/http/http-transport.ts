@@ -1,6 +1,6 @@
 import type { Agent } from 'undici'
-import type { MillraceOptions } from '../../../sdk/http/transport/options.ts'
-import type { ClientSecurity, SaslOptions } from '../../../sdk/kafka/client-security.ts'
+import type { MillraceOptions } from '../../../../sdk/javascript/src/transport/options.ts'
+import type { ClientSecurity, SaslOptions } from '../../../kafka-client/connection/client-security.ts'
 import type { CommandConfig } from '../connection/command-config.ts'
 
 /** Sends the CLI's HTTP requests with the TLS settings and credentials from the `--command-config` file. */

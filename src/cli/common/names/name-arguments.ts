@@ -1,5 +1,5 @@
-import { isKafkaError } from '../../../sdk/kafka/client-error.ts'
-import { listTopics } from '../../../sdk/kafka/topic-admin.ts'
+import { listTopics } from '../../../kafka-client/admin/topic-admin.ts'
+import { isKafkaError } from '../../../kafka-client/client-error.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK } from '../cli-error.ts'
 import { type CliSession, printError } from '../connection/cli-session.ts'
 import { matchingNames } from './name-selection.ts'

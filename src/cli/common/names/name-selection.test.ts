@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { isPartitionSelected } from '../../../sdk/kafka/topic-partition.ts'
+import { isPartitionSelected } from '../../../kafka-client/topic-partition.ts'
 import { formatOffsetFile, parseOffsetFile } from '../../group/offset-file.ts'
 import { matchingNames, parseTopicSelection, parseTopicSelections } from './name-selection.ts'
 

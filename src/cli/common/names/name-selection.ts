@@ -1,4 +1,4 @@
-import type { TopicSelection } from '../../../sdk/kafka/topic-partition.ts'
+import type { TopicSelection } from '../../../kafka-client/topic-partition.ts'
 import { CliError, EXIT_NOT_FOUND, messageOf, usageError } from '../cli-error.ts'
 
 /**

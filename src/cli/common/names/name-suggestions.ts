@@ -1,10 +1,10 @@
 import { nearestNames } from '../../../base/options.ts'
-import { ClientError, type ErrorSubject, KafkaError } from '../../../sdk/kafka/client-error.ts'
-import type { Cluster } from '../../../sdk/kafka/cluster.ts'
-import { listGroups } from '../../../sdk/kafka/group-admin.ts'
-import { listTopics } from '../../../sdk/kafka/topic-admin.ts'
-import { listTransactions } from '../../../sdk/kafka/transaction-admin.ts'
-import { describeUsers } from '../../../sdk/kafka/user-admin.ts'
+import { listGroups } from '../../../kafka-client/admin/group-admin.ts'
+import { listTopics } from '../../../kafka-client/admin/topic-admin.ts'
+import { listTransactions } from '../../../kafka-client/admin/transaction-admin.ts'
+import { describeUsers } from '../../../kafka-client/admin/user-admin.ts'
+import { ClientError, type ErrorSubject, KafkaError } from '../../../kafka-client/client-error.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
 import { NOT_FOUND_ERRORS } from '../cli-error.ts'
 
 /**

@@ -1,4 +1,4 @@
-import type { AccessRule } from '../../../sdk/http/client.ts'
+import type { AccessRule } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { formatCount } from '../../lib/format.ts'
 import { bindParameter, href, parameter } from '../../lib/router.ts'

@@ -1,4 +1,4 @@
-import type { ApiKey, CreatedApiKey } from '../../../sdk/http/client.ts'
+import type { ApiKey, CreatedApiKey } from '../../../../sdk/javascript/src/client.ts'
 import { api, apiWithLogin } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount, parseDuration } from '../../lib/format.ts'

@@ -1,4 +1,4 @@
-import type { AccessRule } from '../../../sdk/http/client.ts'
+import type { AccessRule } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { identity } from '../../lib/session.ts'

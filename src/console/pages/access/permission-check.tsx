@@ -1,4 +1,4 @@
-import type { AccessCheck, AccessDecision } from '../../../sdk/http/client.ts'
+import type { AccessCheck, AccessDecision } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { bindParameter, parameter, setParameters } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'

@@ -1,4 +1,4 @@
-import type { RoleMember } from '../../../sdk/http/client.ts'
+import type { RoleMember } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { confirmationOf } from '../../lib/format.ts'

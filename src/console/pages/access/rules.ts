@@ -1,4 +1,4 @@
-import type { AccessCheck, AccessRule, ApiKeyPermission } from '../../../sdk/http/client.ts'
+import type { AccessCheck, AccessRule, ApiKeyPermission } from '../../../../sdk/javascript/src/client.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 
 type ResourceType = AccessRule['type']

@@ -1,4 +1,4 @@
-import type { DeletedUser } from '../../../sdk/http/client.ts'
+import type { DeletedUser } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { confirmationOf, formatCount } from '../../lib/format.ts'

@@ -1,4 +1,4 @@
-import type { User } from '../../../sdk/http/client.ts'
+import type { User } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { useAllowed } from '../../lib/permissions.ts'
 import { href } from '../../lib/router.ts'

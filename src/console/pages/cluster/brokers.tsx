@@ -1,4 +1,4 @@
-import type { ClusterBroker } from '../../../sdk/http/client.ts'
+import type { ClusterBroker } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { formatBytes } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'

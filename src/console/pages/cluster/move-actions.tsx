@@ -1,4 +1,4 @@
-import type { PartitionChanges } from '../../../sdk/http/client.ts'
+import type { PartitionChanges } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatBytes, formatCount } from '../../lib/format.ts'

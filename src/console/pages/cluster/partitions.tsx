@@ -1,4 +1,4 @@
-import type { PartitionPlacement } from '../../../sdk/http/client.ts'
+import type { PartitionPlacement } from '../../../../sdk/javascript/src/client.ts'
 import { href } from '../../lib/router.ts'
 
 export type Placement = PartitionPlacement

@@ -1,4 +1,4 @@
-import type { ClientQuota } from '../../../sdk/http/client.ts'
+import type { ClientQuota } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { confirmationOf, formatBytes, formatNumber, MIB } from '../../lib/format.ts'

@@ -1,4 +1,4 @@
-import type { Config, ConfigChanges } from '../../../sdk/http/client.ts'
+import type { Config, ConfigChanges } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import type { Permission } from '../../lib/permissions.ts'

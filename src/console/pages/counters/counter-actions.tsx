@@ -1,4 +1,4 @@
-import type { CounterSettings } from '../../../sdk/http/client.ts'
+import type { CounterSettings } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import type { SendEach } from '../../lib/bulk.ts'
 import { cliCommand } from '../../lib/cli-command.ts'

@@ -1,5 +1,5 @@
 import { useLayoutEffect } from 'preact/hooks'
-import type { DeadLetter, RedriveRequest } from '../../../sdk/http/client.ts'
+import type { DeadLetter, RedriveRequest } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount } from '../../lib/format.ts'

@@ -1,5 +1,5 @@
 import { MailWarning } from 'lucide'
-import type { DeadLetter } from '../../../sdk/http/client.ts'
+import type { DeadLetter } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { href, parameter, setParameters } from '../../lib/router.ts'

@@ -1,5 +1,5 @@
 import { Hourglass } from 'lucide'
-import type { DelayedRecord } from '../../../sdk/http/client.ts'
+import type { DelayedRecord } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'

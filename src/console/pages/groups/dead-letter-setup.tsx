@@ -1,4 +1,4 @@
-import type { Group } from '../../../sdk/http/client.ts'
+import type { Group } from '../../../../sdk/javascript/src/client.ts'
 import { api, hasStatus } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { useAllowed } from '../../lib/permissions.ts'

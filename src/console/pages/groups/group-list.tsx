@@ -1,4 +1,4 @@
-import type { GroupSummary } from '../../../sdk/http/client.ts'
+import type { GroupSummary } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount, formatDuration, formatNumber, ifKnown } from '../../lib/format.ts'

@@ -1,4 +1,4 @@
-import type { Group, GroupMember, Subtopology } from '../../../sdk/http/client.ts'
+import type { Group, GroupMember, Subtopology } from '../../../../sdk/javascript/src/client.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import { Properties } from '../../ui/layout.tsx'

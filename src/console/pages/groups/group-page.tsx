@@ -1,4 +1,4 @@
-import type { Group } from '../../../sdk/http/client.ts'
+import type { Group } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { formatCompact, formatDuration, formatNumber, ifKnown } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'

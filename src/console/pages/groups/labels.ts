@@ -1,4 +1,4 @@
-import type { GroupPartition, GroupSummary } from '../../../sdk/http/client.ts'
+import type { GroupPartition, GroupSummary } from '../../../../sdk/javascript/src/client.ts'
 
 const NAME_LENGTH_MAX = 120
 

@@ -1,4 +1,4 @@
-import type { Group, GroupPartition } from '../../../sdk/http/client.ts'
+import type { Group, GroupPartition } from '../../../../sdk/javascript/src/client.ts'
 import { formatCompact, formatCount, formatDuration } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import { Notice, type Tone } from '../../ui/status.tsx'

@@ -1,4 +1,4 @@
-import type { Group, GroupPartition, OffsetResetPlan } from '../../../sdk/http/client.ts'
+import type { Group, GroupPartition, OffsetResetPlan } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount, formatNumber, ifKnown } from '../../lib/format.ts'

@@ -1,5 +1,5 @@
 import { Database } from 'lucide'
-import type { RedisKey, RedisKeySummary } from '../../../sdk/http/client.ts'
+import type { RedisKey, RedisKeySummary } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { shellQuote } from '../../lib/cli-command.ts'
 import { formatBytes, formatCount, formatDuration, formatNumber, ifKnown } from '../../lib/format.ts'

@@ -1,4 +1,4 @@
-import type { BatchCheckResponse, BatchCheckResult } from '../../../sdk/http/client.ts'
+import type { BatchCheckResponse, BatchCheckResult } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatDuration } from '../../lib/format.ts'

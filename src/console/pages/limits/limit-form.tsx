@@ -1,4 +1,4 @@
-import type { Limit, LimitDefinition } from '../../../sdk/http/client.ts'
+import type { Limit, LimitDefinition } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { navigate } from '../../lib/router.ts'

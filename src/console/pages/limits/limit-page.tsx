@@ -1,5 +1,5 @@
 import { useMemo } from 'preact/hooks'
-import type { LimitWithCounts } from '../../../sdk/http/client.ts'
+import type { LimitWithCounts } from '../../../../sdk/javascript/src/client.ts'
 import { API_URL, api } from '../../lib/api.ts'
 import { shellQuote } from '../../lib/cli-command.ts'
 import { formatCompact, formatNumber } from '../../lib/format.ts'

@@ -1,4 +1,4 @@
-import type { ClusterHealth, ClusterRates } from '../../../sdk/http/client.ts'
+import type { ClusterHealth, ClusterRates } from '../../../../sdk/javascript/src/client.ts'
 import { formatBytes, formatCount, formatNumber, ifKnown } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import { Card } from '../../ui/layout.tsx'

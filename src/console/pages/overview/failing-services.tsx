@@ -1,4 +1,4 @@
-import type { Schedule, Webhook } from '../../../sdk/http/client.ts'
+import type { Schedule, Webhook } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'

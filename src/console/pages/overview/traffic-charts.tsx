@@ -1,4 +1,4 @@
-import type { ClusterRates } from '../../../sdk/http/client.ts'
+import type { ClusterRates } from '../../../../sdk/javascript/src/client.ts'
 import { formatBytes, formatCompact, formatDuration } from '../../lib/format.ts'
 import type { Query } from '../../lib/use-query.ts'
 import { Chart, useHistory } from '../../ui/chart.tsx'

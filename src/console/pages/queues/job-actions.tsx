@@ -1,4 +1,4 @@
-import type { EnqueuedJob, JobSummary, NewJob } from '../../../sdk/http/generated/paths.ts'
+import type { EnqueuedJob, JobSummary, NewJob } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount } from '../../lib/format.ts'

@@ -1,4 +1,4 @@
-import type { Job } from '../../../sdk/http/generated/paths.ts'
+import type { Job } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
 import { href } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'

@@ -1,4 +1,4 @@
-import type { JobSummary } from '../../../sdk/http/generated/paths.ts'
+import type { JobSummary } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { Badge } from '../../ui/status.tsx'
 
 export const STATE_LABELS = {

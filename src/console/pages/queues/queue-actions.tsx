@@ -1,4 +1,4 @@
-import type { Queue, QueueSettings } from '../../../sdk/http/generated/paths.ts'
+import type { Queue, QueueSettings } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { confirmationOf, formatCount } from '../../lib/format.ts'

@@ -1,4 +1,4 @@
-import type { Queue } from '../../../sdk/http/generated/paths.ts'
+import type { Queue } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatNumber } from '../../lib/format.ts'

@@ -1,5 +1,5 @@
 import { ListChecks } from 'lucide'
-import type { Queue } from '../../../sdk/http/generated/paths.ts'
+import type { Queue } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'

@@ -1,4 +1,4 @@
-import type { StoredRecord } from '../../../sdk/http/client.ts'
+import type { StoredRecord } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand, shellQuote } from '../../lib/cli-command.ts'
 import { Action, type Form } from '../../ui/action.tsx'

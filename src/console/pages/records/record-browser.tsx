@@ -1,5 +1,5 @@
 import { useLayoutEffect, useState } from 'preact/hooks'
-import type { FoundRecord } from '../../../sdk/http/client.ts'
+import type { FoundRecord } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatBytes } from '../../lib/format.ts'

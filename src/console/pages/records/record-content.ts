@@ -1,4 +1,4 @@
-import type { StoredRecord } from '../../../sdk/http/client.ts'
+import type { StoredRecord } from '../../../../sdk/javascript/src/client.ts'
 
 /** A key, value or header value: text, binary data or null. */
 export type Content = StoredRecord['value']

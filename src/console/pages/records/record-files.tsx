@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks'
-import type { StoredRecord } from '../../../sdk/http/client.ts'
+import type { StoredRecord } from '../../../../sdk/javascript/src/client.ts'
 import { api, errorMessage } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount } from '../../lib/format.ts'

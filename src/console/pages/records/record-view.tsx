@@ -1,5 +1,5 @@
 import { useMemo, useState } from 'preact/hooks'
-import type { FoundRecord, StoredRecord } from '../../../sdk/http/client.ts'
+import type { FoundRecord, StoredRecord } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { formatBytes } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'

@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals'
 import { useState } from 'preact/hooks'
-import type { Paths, RecordSearchPage } from '../../../sdk/http/client.ts'
+import type { Paths, RecordSearchPage } from '../../../../sdk/javascript/src/client.ts'
 import { useQuery } from '../../lib/use-query.ts'
 
 export type SearchQuery = NonNullable<

@@ -1,4 +1,4 @@
-import type { Run } from '../../../sdk/http/generated/paths.ts'
+import type { Run } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { formatDuration } from '../../lib/format.ts'
 import { Properties } from '../../ui/layout.tsx'
 import { Badge } from '../../ui/status.tsx'

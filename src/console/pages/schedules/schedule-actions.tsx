@@ -1,4 +1,4 @@
-import type { NewSchedule, Schedule } from '../../../sdk/http/generated/paths.ts'
+import type { NewSchedule, Schedule } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api, hasStatus } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount } from '../../lib/format.ts'

@@ -1,4 +1,4 @@
-import type { Dependency } from '../../../sdk/http/generated/paths.ts'
+import type { Dependency } from '../../../../sdk/javascript/src/generated/paths.ts'
 import {
   DURATION,
   type Field,

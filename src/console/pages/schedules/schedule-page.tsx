@@ -1,4 +1,4 @@
-import type { Run, Schedule } from '../../../sdk/http/generated/paths.ts'
+import type { Run, Schedule } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatNumber } from '../../lib/format.ts'

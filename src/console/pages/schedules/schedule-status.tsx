@@ -1,4 +1,4 @@
-import type { Schedule } from '../../../sdk/http/generated/paths.ts'
+import type { Schedule } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { Badge, type Tone } from '../../ui/status.tsx'
 
 /** Returns the health of a schedule. `GET /v1/schedules?only=failing` lists the blocked and failing ones. */

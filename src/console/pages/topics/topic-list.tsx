@@ -1,4 +1,4 @@
-import type { TopicSummary } from '../../../sdk/http/client.ts'
+import type { TopicSummary } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { formatBytes, formatCount, formatNumber, ifKnown } from '../../lib/format.ts'
 import { href, parameter, setParameters } from '../../lib/router.ts'

@@ -1,4 +1,4 @@
-import type { TopicPartition } from '../../../sdk/http/client.ts'
+import type { TopicPartition } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { formatBytes, formatNumber, ifKnown } from '../../lib/format.ts'
 import { href, parameter } from '../../lib/router.ts'

@@ -1,5 +1,5 @@
 import { useMemo } from 'preact/hooks'
-import type { Webhook, WebhookAttempt } from '../../../sdk/http/generated/paths.ts'
+import type { Webhook, WebhookAttempt } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
 import { formatCount, formatDuration, ifKnown } from '../../lib/format.ts'
 import { useAllowed, useMissingPermission } from '../../lib/permissions.ts'

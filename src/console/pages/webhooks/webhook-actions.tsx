@@ -1,4 +1,4 @@
-import type { NewWebhook, Webhook } from '../../../sdk/http/generated/paths.ts'
+import type { NewWebhook, Webhook } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount, formatDuration, parseDuration } from '../../lib/format.ts'

@@ -1,4 +1,4 @@
-import type { Webhook } from '../../../sdk/http/generated/paths.ts'
+import type { Webhook } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'

@@ -1,4 +1,4 @@
-import type { Webhook } from '../../../sdk/http/generated/paths.ts'
+import type { Webhook } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { Badge } from '../../ui/status.tsx'
 
 /** The health of a webhook. `GET /v1/webhooks?only=failing` lists those with a red badge. */

@@ -11,7 +11,7 @@ import {
   object,
   ownershipProperties,
   string,
-} from '../../api/json-schemas.ts'
+} from '../../../endpoint/json-schemas.ts'
 import { COUNTER_NAME } from '../counter-increment.ts'
 import { COUNTER_NAMESPACE_PATTERN } from '../counter-name.ts'
 import { NAMESPACE_SETTINGS_SCHEMA } from '../state/settings/namespace-settings.ts'

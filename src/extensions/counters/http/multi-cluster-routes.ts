@@ -1,8 +1,14 @@
 import { type FieldValidators, integerField, parseFields } from '../../../base/rate/limit-definition.ts'
+import { bindRoutes, defineRoute } from '../../../endpoint/define-route.ts'
+import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
+import {
+  exactObject,
+  type JsonOf,
+  nonNegativeInteger,
+  object,
+  string,
+} from '../../../endpoint/json-schemas.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
-import { bindRoutes, defineRoute } from '../../api/define-route.ts'
-import { type HttpRoute, jsonResponse } from '../../api/http-route.ts'
-import { exactObject, type JsonOf, nonNegativeInteger, object, string } from '../../api/json-schemas.ts'
 import { COUNTER_NAMESPACE_PATTERN, counterMachineKey } from '../counter-name.ts'
 import type { CounterReply } from '../state/counter-command.ts'
 import { addAmounts, type Contribution } from '../state/multi-cluster/contributions.ts'

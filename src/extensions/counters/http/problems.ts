@@ -1,7 +1,12 @@
+import {
+  defineProblems,
+  failWith,
+  PERMISSION_DENIED,
+  type ProblemResponse,
+} from '../../../endpoint/http-problem.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import { replyUnwrapper } from '../../../state-machine/service/crud-routes.ts'
 import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
-import { defineProblems, failWith, PERMISSION_DENIED, type ProblemResponse } from '../../api/http-problem.ts'
 import { validateCounterName } from '../counter-name.ts'
 
 const REJECTIONS = rejectionMessages('counters', 'the counter service is overloaded')

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { httpRequest } from '../../../../test/support/fakes/http-request.ts'
-import { ANONYMOUS } from '../../../security/model/access-control.ts'
+import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import { recountRoute } from './recount-route.ts'
 
 it('allows one concurrent recount per user', async () => {

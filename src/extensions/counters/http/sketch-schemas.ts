@@ -7,7 +7,7 @@ import {
   number,
   object,
   string,
-} from '../../api/json-schemas.ts'
+} from '../../../endpoint/json-schemas.ts'
 import {
   COUNTER_NAME_SCHEMA,
   GET_COUNTER_QUERY,

@@ -1,5 +1,5 @@
 import { type Int64, parseInt64 } from '../../../base/int64.ts'
-import { type RespCall, type RespCommand, type RespLine, respError } from '../../api/resp-command.ts'
+import { type RespCall, type RespCommand, type RespLine, respError } from '../../../endpoint/resp-command.ts'
 import { SketchMerger } from '../worker/sketch-merger.ts'
 import { keyPermissions } from './counter-key-parser.ts'
 import { expirationCommands } from './expiration-commands.ts'

@@ -1,6 +1,6 @@
-import type { Operation } from '../../../security/model/access-control.ts'
-import type { Permission } from '../../../security/model/permissions.ts'
-import { type RespCall, type RespLine, respError } from '../../api/resp-command.ts'
+import { type RespCall, type RespLine, respError } from '../../../endpoint/resp-command.ts'
+import type { Operation } from '../../../model/security/access-control.ts'
+import type { Permission } from '../../../model/security/permissions.ts'
 import { counterMachineKey, validateCounterName } from '../counter-name.ts'
 
 /** The counter namespace for Redis keys without a `namespace:` prefix. */

@@ -1,4 +1,4 @@
-import { type RespCommand, respError } from '../../api/resp-command.ts'
+import { type RespCommand, respError } from '../../../endpoint/resp-command.ts'
 import { keyPermissions } from './counter-key-parser.ts'
 import { NOT_AN_INTEGER_ERROR, type RespCounters } from './resp-counters.ts'
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { settled } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
-import { ANONYMOUS } from '../../../security/model/access-control.ts'
+import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import { ServicePort } from '../../../state-machine/service/define-service.ts'
 import type { CounterChange } from '../state/counter-change-batch.ts'
 import type { CounterCommand, CounterQuery, CounterReply } from '../state/counter-command.ts'

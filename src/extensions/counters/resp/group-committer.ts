@@ -1,7 +1,7 @@
 import { groupBy } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { GroupCommitTrigger } from '../../../base/group-commit-trigger.ts'
-import type { Principal } from '../../../security/model/access-control.ts'
+import type { Principal } from '../../../model/security/access-control.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
 import { type CounterChange, type CounterChangeResult, changeWeight } from '../state/counter-change-batch.ts'

@@ -1,6 +1,6 @@
 import { elementHash } from '../../../base/sketch/element-hash.ts'
 import type { HyperLogLog } from '../../../base/sketch/hyperloglog.ts'
-import { RESP_OK, type RespCall, type RespCommand, type RespLine } from '../../api/resp-command.ts'
+import { RESP_OK, type RespCall, type RespCommand, type RespLine } from '../../../endpoint/resp-command.ts'
 import type { CounterChange } from '../state/counter-change-batch.ts'
 import type { SketchMerger } from '../worker/sketch-merger.ts'
 import { keyPermissions } from './counter-key-parser.ts'

@@ -1,11 +1,6 @@
-import { ownershipFields } from '../../../security/model/owner.ts'
-import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import type { RoutePort } from '../../../state-machine/service/define-service.ts'
-import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
-import type { SourceTopic } from '../../../state-machine/service/source-topics.ts'
-import { bindRoutes, defineRoute } from '../../api/define-route.ts'
-import { defineProblems, failWith, type ProblemResponse } from '../../api/http-problem.ts'
-import { type HttpRoute, jsonResponse } from '../../api/http-route.ts'
+import { bindRoutes, defineRoute } from '../../../endpoint/define-route.ts'
+import { defineProblems, failWith, type ProblemResponse } from '../../../endpoint/http-problem.ts'
+import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import {
   CURSOR_SCHEMA,
   integer,
@@ -14,7 +9,12 @@ import {
   object,
   ownershipProperties,
   string,
-} from '../../api/json-schemas.ts'
+} from '../../../endpoint/json-schemas.ts'
+import { ownershipFields } from '../../../model/security/owner.ts'
+import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
+import type { RoutePort } from '../../../state-machine/service/define-service.ts'
+import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
+import type { SourceTopic } from '../../../state-machine/service/source-topics.ts'
 import { DELAYED_COPIES_TOPIC, delayQueueKey } from '../manifest.ts'
 import type { DelayedCommand, DelayedReply, PendingRecordsQuery } from '../state/delayed-machine.ts'
 import { DELAYED_ROUTE_DOCS } from './route-docs.ts'

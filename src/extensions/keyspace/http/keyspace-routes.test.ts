@@ -1,7 +1,7 @@
 import type { Redis } from 'ioredis'
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest'
+import type { RedisKeyPage } from '../../../../sdk/javascript/src/client.ts'
 import { AdminApi } from '../../../../test/support/fixtures/admin-api.ts'
-import type { RedisKeyPage } from '../../../sdk/http/client.ts'
 import { keyspaceService } from '../service.ts'
 import { ELEMENTS_MAX } from '../store/limits.ts'
 

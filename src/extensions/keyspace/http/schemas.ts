@@ -8,7 +8,7 @@ import {
   object,
   string,
   withOptional,
-} from '../../api/json-schemas.ts'
+} from '../../../endpoint/json-schemas.ts'
 
 export const PREVIEW_ELEMENTS_MAX = 100
 export const PREVIEW_BYTES_MAX = 32 * 1024

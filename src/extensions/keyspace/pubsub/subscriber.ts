@@ -1,5 +1,5 @@
 import { sumBy } from '../../../base/collections.ts'
-import { type RespLine, type RespPeer, respError } from '../../api/resp-command.ts'
+import { type RespLine, type RespPeer, respError } from '../../../endpoint/resp-command.ts'
 import { encodeReply } from '../encode-reply.ts'
 import { type ByteString, type Reply, textOf } from '../reply.ts'
 import type { HubPool } from './hub-pool.ts'

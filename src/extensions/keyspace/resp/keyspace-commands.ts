@@ -1,12 +1,12 @@
-import type { Permission } from '../../../security/model/permissions.ts'
-import { isRejected } from '../../../state-machine/pending-requests.ts'
 import {
   type RespCall,
   type RespCommand,
   type RespPeer,
   type RespValue,
   respError,
-} from '../../api/resp-command.ts'
+} from '../../../endpoint/resp-command.ts'
+import type { Permission } from '../../../model/security/permissions.ts'
+import { isRejected } from '../../../state-machine/pending-requests.ts'
 import type { Command } from '../commands/command.ts'
 import { HubPool } from '../pubsub/hub-pool.ts'
 import { KeyspaceRouter } from '../router/keyspace-router.ts'

@@ -1,4 +1,3 @@
-import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
 import {
   RESP_OK,
   type RespCall,
@@ -7,7 +6,8 @@ import {
   type RespSession,
   type RespValue,
   respError,
-} from '../../api/resp-command.ts'
+} from '../../../endpoint/resp-command.ts'
+import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import type { Command } from '../commands/command.ts'
 import { checkAccess } from '../commands/execute.ts'
 import type { HubPool } from '../pubsub/hub-pool.ts'

@@ -1,7 +1,7 @@
 import { GroupCommitTrigger } from '../../../base/group-commit-trigger.ts'
 import { sleep, withTimeout } from '../../../base/timing.ts'
-import { ANONYMOUS } from '../../../security/model/access-control.ts'
-import { ALLOW_ALL_CHECK } from '../../../security/model/permissions.ts'
+import { ANONYMOUS } from '../../../model/security/access-control.ts'
+import { ALLOW_ALL_CHECK } from '../../../model/security/permissions.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
 import {

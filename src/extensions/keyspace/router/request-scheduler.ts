@@ -1,6 +1,6 @@
 import { groupBy, sumBy } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
-import type { Owner } from '../../../security/model/owner.ts'
+import type { Owner } from '../../../model/security/owner.ts'
 import type { ByteString } from '../reply.ts'
 import type { Pipeline, Request } from '../state/keyspace-command.ts'
 

@@ -1,5 +1,5 @@
 import { sumBy } from '../../../base/collections.ts'
-import type { Principal } from '../../../security/model/access-control.ts'
+import type { Principal } from '../../../model/security/access-control.ts'
 import type { ByteString } from '../reply.ts'
 import { callerOf } from '../state/caller.ts'
 import type { Args, Request, WatchToken } from '../state/keyspace-command.ts'

@@ -1,4 +1,4 @@
-import type { Owner } from '../../../security/model/owner.ts'
+import type { Owner } from '../../../model/security/owner.ts'
 import { FairCache } from '../fair-cache.ts'
 import type { Args, Pipeline } from '../state/keyspace-command.ts'
 

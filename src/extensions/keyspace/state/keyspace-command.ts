@@ -1,4 +1,4 @@
-import type { Owner } from '../../../security/model/owner.ts'
+import type { Owner } from '../../../model/security/owner.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
 import type { PubSubCommand, PubSubReply } from '../pubsub/messages.ts'

@@ -2,9 +2,9 @@ import {
   CLUSTER_RESOURCE_NAME,
   type Operation,
   type ResourceType,
-} from '../../../security/model/access-control.ts'
-import type { Owner } from '../../../security/model/owner.ts'
-import type { PermissionCheck } from '../../../security/model/permissions.ts'
+} from '../../../model/security/access-control.ts'
+import type { Owner } from '../../../model/security/owner.ts'
+import type { PermissionCheck } from '../../../model/security/permissions.ts'
 import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import type { Command } from '../commands/command.ts'
 import { findCommand } from '../commands/command-table.ts'

@@ -1,4 +1,3 @@
-import { LOCK_NAME } from '../../../broker/model/fencing-token.ts'
 import {
   arrayOf,
   eventStream,
@@ -8,7 +7,8 @@ import {
   nonNegativeInteger,
   object,
   string,
-} from '../../api/json-schemas.ts'
+} from '../../../endpoint/json-schemas.ts'
+import { LOCK_NAME } from '../../../model/broker/fencing-token.ts'
 
 /** The maximum number of concurrent holders of one lock. */
 const HOLDERS_MAX = 1_000

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { httpRequest } from '../../../../test/support/fakes/http-request.ts'
 import { advanceUntilSettled, promisesSettled } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
-import { Keyring } from '../../../security/model/keyring.ts'
+import { Keyring } from '../../../model/security/keyring.ts'
 import { LockRouter } from '../lock-router.ts'
 import type { LockCommand, LockReply } from '../state/lock-command.ts'
 

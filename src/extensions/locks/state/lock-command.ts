@@ -1,6 +1,6 @@
 import { textBytes } from '../../../base/byte-account.ts'
 import type { PageRequest } from '../../../base/page-collector.ts'
-import type { LockTokenRange } from '../../../broker/model/fencing-token.ts'
+import type { LockTokenRange } from '../../../model/broker/fencing-token.ts'
 
 /** A request to acquire a distributed lock. */
 export interface AcquireRequest {

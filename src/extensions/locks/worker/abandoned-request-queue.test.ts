@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { DelayTopicFixture } from '../../../../test/support/fixtures/delay-topic-fixture.ts'
 import { promisesSettled } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
-import { ANONYMOUS } from '../../../security/model/access-control.ts'
+import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import { lockService } from '../service.ts'
 import { LockWithdrawalQueue } from './abandoned-request-queue.ts'
 

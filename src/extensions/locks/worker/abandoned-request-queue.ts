@@ -1,7 +1,7 @@
 import { chunksOf } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { sleep } from '../../../base/timing.ts'
-import type { Principal } from '../../../security/model/access-control.ts'
+import type { Principal } from '../../../model/security/access-control.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { AcquireRequest, LockCommand, LockReply } from '../state/lock-command.ts'
 

@@ -1,4 +1,4 @@
-import { arrayOf, boolean, exactObject, nonNegativeInteger } from '../../api/json-schemas.ts'
+import { arrayOf, boolean, exactObject, nonNegativeInteger } from '../../../endpoint/json-schemas.ts'
 import { DESCRIPTOR_DEPTH_MAX, IMPORTED_TEXT_MAX, REPLACES_MAX } from './imported-rule.ts'
 
 const TEXT = { type: 'string', minLength: 1, maxLength: IMPORTED_TEXT_MAX } as const

@@ -1,5 +1,5 @@
-import { defineRoute } from '../../api/define-route.ts'
-import { type HttpRoute, jsonResponse } from '../../api/http-route.ts'
+import { defineRoute } from '../../../endpoint/define-route.ts'
+import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import {
   arrayOf,
   boolean,
@@ -8,7 +8,7 @@ import {
   OPENAPI_SCHEMA,
   object,
   string,
-} from '../../api/json-schemas.ts'
+} from '../../../endpoint/json-schemas.ts'
 import { limiterProblem } from '../http/problems.ts'
 import { LIMITER_ROUTE_DOCS } from '../http/route-docs.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'

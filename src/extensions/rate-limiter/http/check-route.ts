@@ -1,6 +1,6 @@
+import { bindRoutes, defineRoute } from '../../../endpoint/define-route.ts'
+import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
-import { bindRoutes, defineRoute } from '../../api/define-route.ts'
-import { type HttpRoute, jsonResponse } from '../../api/http-route.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
 import { formatLeases, type LimitAction, type LimitCheck, parseLimitCheck } from '../checks/limit-check.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'

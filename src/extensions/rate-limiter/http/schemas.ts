@@ -13,7 +13,7 @@ import {
   object,
   ownershipProperties,
   string,
-} from '../../api/json-schemas.ts'
+} from '../../../endpoint/json-schemas.ts'
 import { LIMIT_ACTIONS } from '../checks/limit-check.ts'
 import { IMPORTED_DESCRIPTOR_SCHEMA } from '../envoy/imported-descriptor-schema.ts'
 import { REQUESTS_PER_UNIT_MAX } from '../envoy/imported-rule.ts'

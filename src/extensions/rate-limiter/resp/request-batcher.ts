@@ -1,4 +1,4 @@
-import type { RespCall } from '../../api/resp-command.ts'
+import type { RespCall } from '../../../endpoint/resp-command.ts'
 
 /** Maximum requests per batch, so that one batch does not stall other clients. */
 const BATCH_MAX = 1_000

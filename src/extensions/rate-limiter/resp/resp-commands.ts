@@ -1,15 +1,15 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import { AMOUNT_MAX } from '../../../base/rate/limit-definition.ts'
 import type { LimitResult } from '../../../base/rate/meter.ts'
-import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import type { ServicePort } from '../../../state-machine/service/define-service.ts'
 import {
   type RespCall,
   type RespCommand,
   type RespLine,
   type RespValue,
   respError,
-} from '../../api/resp-command.ts'
+} from '../../../endpoint/resp-command.ts'
+import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
+import type { ServicePort } from '../../../state-machine/service/define-service.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
 import { limiterUnavailableMessage } from '../http/problems.ts'

@@ -15,7 +15,7 @@ import {
   windowMsOf,
 } from '../../../base/rate/limit-definition.ts'
 import type { Meter } from '../../../base/rate/meter.ts'
-import type { Permission } from '../../../security/model/permissions.ts'
+import type { Permission } from '../../../model/security/permissions.ts'
 import { ENVOY_COUNTERS_NAME, IMPORTED_FIELDS, type ImportedDescriptor } from '../envoy/imported-rule.ts'
 
 /**

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
-import type { Owner } from '../../../security/model/owner.ts'
+import type { Owner } from '../../../model/security/owner.ts'
 import { LimitEventBuffer } from './limit-event-buffer.ts'
 
 const target = { topicId: ZERO_UUID, partition: 0 }

@@ -1,4 +1,4 @@
-import type { Owner } from '../../../security/model/owner.ts'
+import type { Owner } from '../../../model/security/owner.ts'
 import type { Effect, EffectRecord, ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import { keyReadPermissions } from '../rules/limit-rule.ts'
 

@@ -1,5 +1,5 @@
 import { ByteAccount, textBytes } from '../../../base/byte-account.ts'
-import type { Owner } from '../../../security/model/owner.ts'
+import type { Owner } from '../../../model/security/owner.ts'
 import {
   type MemoryAccount,
   type MemoryPool,

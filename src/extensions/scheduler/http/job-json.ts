@@ -1,4 +1,4 @@
-import type { HttpResponse } from '../../api/http-route.ts'
+import type { HttpResponse } from '../../../endpoint/http-route.ts'
 import type { JobSummary, LeasedJob } from '../state/jobs/job-commands.ts'
 import { formatRunTime } from '../state/runs/run-record.ts'
 

@@ -2,7 +2,7 @@ import { setImmediate as nextIteration } from 'node:timers/promises'
 import { describe, expect, it, vi } from 'vitest'
 import { httpRequest } from '../../../../test/support/fakes/http-request.ts'
 import { systemEnvironment } from '../../../base/environment.ts'
-import type { HttpRequest } from '../../api/http-route.ts'
+import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { scheduler } from '../service.ts'
 
 const FLOOD_SIZE = 500

@@ -12,7 +12,7 @@ import {
   pageLimit,
   string,
   withOptional,
-} from '../../api/json-schemas.ts'
+} from '../../../endpoint/json-schemas.ts'
 import { JOB_STATES } from '../state/jobs/job-commands.ts'
 
 /** The maximum size of a job's payload or result, as JSON text. */

@@ -1,5 +1,5 @@
-import { failWith, recheckAccess } from '../../api/http-problem.ts'
-import type { HttpRequest } from '../../api/http-route.ts'
+import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
+import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { schedulerUnavailableProblem } from './problems.ts'
 import type { SchedulerFacade } from './scheduler-facade.ts'
 

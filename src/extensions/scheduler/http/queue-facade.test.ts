@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import type { HttpRequest } from '../../api/http-route.ts'
+import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { QueueFacade } from './queue-facade.ts'
 
 it('sends nothing to the leader before a rolling upgrade is finalized', async () => {

@@ -8,7 +8,7 @@ import {
   ownershipProperties,
   string,
   withOptional,
-} from '../../api/json-schemas.ts'
+} from '../../../endpoint/json-schemas.ts'
 import { QUEUE_FIELDS } from '../queue-settings.ts'
 
 const IGNORED = 'Ignored. Accepted so that you can send back a queue exactly as you read it.'

@@ -1,6 +1,6 @@
 import { ByteBudget } from '../../../base/byte-budget.ts'
-import { failWith, recheckAccess } from '../../api/http-problem.ts'
-import type { HttpRequest } from '../../api/http-route.ts'
+import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
+import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import type { JobCommand, JobQuery } from '../state/jobs/job-commands.ts'
 import { TAKE_BYTES_MAX } from '../state/leases/work-source.ts'
 import { VALUE_BYTES_MAX } from './job-schemas.ts'

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { ManualEnvironment } from '../../../base/environment.ts'
-import type { HttpRequest } from '../../api/http-route.ts'
+import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import type { WorkCommand } from '../state/commands.ts'
 import { INITIAL_WORK_STATE } from '../state/runs/run-store.ts'
 import type { SchedulerFacade } from './scheduler-facade.ts'

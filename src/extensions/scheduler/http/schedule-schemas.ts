@@ -13,7 +13,7 @@ import {
   pageLimit,
   string,
   withOptional,
-} from '../../api/json-schemas.ts'
+} from '../../../endpoint/json-schemas.ts'
 import { SCHEDULE_FIELDS } from '../definition.ts'
 import { RUN_STATES } from '../state/runs/run-store.ts'
 

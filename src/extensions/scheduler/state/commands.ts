@@ -1,6 +1,6 @@
 import type { PageRequest } from '../../../base/page-collector.ts'
-import type { Owner } from '../../../security/model/owner.ts'
-import type { VersionCondition } from '../../api/version-condition.ts'
+import type { VersionCondition } from '../../../endpoint/version-condition.ts'
+import type { Owner } from '../../../model/security/owner.ts'
 import type { NamedSchedule, ScheduleTarget } from '../definition.ts'
 import type { JobCommand, JobQuery, JobReply, ReportStatus } from './jobs/job-commands.ts'
 import type { QueueEvent } from './jobs/queue-store.ts'

@@ -1,5 +1,6 @@
 import type { Uuid } from '../../../base/uuid.ts'
-import { isSameOwner } from '../../../security/model/owner.ts'
+import { validateVersionCondition } from '../../../endpoint/version-condition.ts'
+import { isSameOwner } from '../../../model/security/owner.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
@@ -12,7 +13,6 @@ import {
 import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
 import { ClockJumpDetector } from '../../../state-machine/timers/clock-jump-detector.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
-import { validateVersionCondition } from '../../api/version-condition.ts'
 import { dueTime, nextRun } from '../cron/next-run.ts'
 import { isSameTiming, type NamedSchedule, type OverlapPolicy, requiresLease } from '../definition.ts'
 import { JOBS_METRIC, SCHEDULER_METRICS } from '../metrics.ts'

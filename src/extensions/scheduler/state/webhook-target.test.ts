@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import type { Problem } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { WebhookFixture } from '../../../../test/support/fixtures/webhook-fixture.ts'
-import type { Problem } from '../../../sdk/http/generated/paths.ts'
 
 let fixture: WebhookFixture
 beforeAll(async () => {

@@ -1,4 +1,11 @@
-import { arrayOf, boolean, documentedAs, exactObject, number, string } from '../../api/json-schemas.ts'
+import {
+  arrayOf,
+  boolean,
+  documentedAs,
+  exactObject,
+  number,
+  string,
+} from '../../../endpoint/json-schemas.ts'
 
 const CONDITIONS_MAX = 20
 const VALUES_MAX = 1_000

@@ -1,6 +1,6 @@
 import { Ajv } from 'ajv'
 import { describe, expect, it } from 'vitest'
-import { exactObject } from '../../api/json-schemas.ts'
+import { exactObject } from '../../../endpoint/json-schemas.ts'
 import { RECORD_FILTER_FIELDS } from './filter-schemas.ts'
 import { eventTypeOf, ParsedRecord } from './parsed-record.ts'
 import { type FilterCondition, RecordFilter, type RecordFilterSettings } from './record-filter.ts'

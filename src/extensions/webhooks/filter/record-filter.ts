@@ -1,6 +1,6 @@
 import { invalidJsonPathMessage, type JsonPath, parseJsonPath, valueAt } from '../../../base/json-path.ts'
 import { extractRawJson } from '../../../base/raw-json.ts'
-import type { FieldsOf, JsonOf } from '../../api/json-schemas.ts'
+import type { FieldsOf, JsonOf } from '../../../endpoint/json-schemas.ts'
 import { FILTER_CONDITION_SCHEMA, type RECORD_FILTER_FIELDS } from './filter-schemas.ts'
 import type { ParsedRecord } from './parsed-record.ts'
 

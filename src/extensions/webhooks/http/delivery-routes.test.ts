@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import type { AttemptPage, Problem } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { WebhookFixture } from '../../../../test/support/fixtures/webhook-fixture.ts'
-import type { AttemptPage, Problem } from '../../../sdk/http/generated/paths.ts'
 
 let fixture: WebhookFixture
 beforeAll(async () => {

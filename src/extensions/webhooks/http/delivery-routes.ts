@@ -1,8 +1,8 @@
 import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
+import { bindRoutes, defineRoute } from '../../../endpoint/define-route.ts'
+import { requireAccess } from '../../../endpoint/http-problem.ts'
+import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
-import { bindRoutes, defineRoute } from '../../api/define-route.ts'
-import { requireAccess } from '../../api/http-problem.ts'
-import { type HttpRoute, jsonResponse } from '../../api/http-route.ts'
 import { redactingSender } from '../credentials.ts'
 import { AttemptLog, type AttemptLogEntry } from './attempt-log.ts'
 import {

@@ -9,7 +9,7 @@ import {
   nullableString,
   number,
   string,
-} from '../../api/json-schemas.ts'
+} from '../../../endpoint/json-schemas.ts'
 import { WEBHOOK_TOPIC_SCHEMA } from '../definition.ts'
 import { ATTEMPT_STATES } from '../worker/attempt-record.ts'
 import { NON_ATTEMPT_EVENT_TYPES } from './attempt-log.ts'

@@ -1,4 +1,4 @@
-import type { HttpRoute } from '../../api/http-route.ts'
+import type { HttpRoute } from '../../../endpoint/http-route.ts'
 
 type RouteDocs = Pick<HttpRoute, 'summary' | 'description' | 'responses' | 'example'>
 

@@ -1,7 +1,7 @@
 import type { Environment } from '../../../base/environment.ts'
 import type { HttpSender } from '../../../base/http-sender.ts'
+import type { Validated } from '../../../endpoint/json-schemas.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'
-import type { Validated } from '../../api/json-schemas.ts'
 import { ParsedRecord } from '../filter/parsed-record.ts'
 import { RecordFilter } from '../filter/record-filter.ts'
 import { WebhookSigner } from '../message/build-request.ts'

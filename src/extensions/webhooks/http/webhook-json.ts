@@ -1,5 +1,5 @@
-import { ownershipFields } from '../../../security/model/owner.ts'
-import type { JsonOf } from '../../api/json-schemas.ts'
+import type { JsonOf } from '../../../endpoint/json-schemas.ts'
+import { ownershipFields } from '../../../model/security/owner.ts'
 import { mapCredentials, REDACTED } from '../credentials.ts'
 import type { Webhook, WebhookState } from '../state/commands.ts'
 import type { WEBHOOK_SCHEMA } from './webhook-schemas.ts'

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import type { WebhookBatchResponse, WebhookPage } from '../../../../sdk/javascript/src/generated/paths.ts'
 import {
   RECEIVER_CERTIFICATE,
   RECEIVER_KEY,
@@ -7,7 +8,6 @@ import {
 } from '../../../../test/support/data/certificates.ts'
 import { createSigningKeyPair } from '../../../../test/support/data/signing-key-pair.ts'
 import { WebhookFixture } from '../../../../test/support/fixtures/webhook-fixture.ts'
-import type { WebhookBatchResponse, WebhookPage } from '../../../sdk/http/generated/paths.ts'
 
 let fixture: WebhookFixture
 beforeAll(async () => {

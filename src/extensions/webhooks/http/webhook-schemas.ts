@@ -9,7 +9,7 @@ import {
   ownershipProperties,
   string,
   withOptional,
-} from '../../api/json-schemas.ts'
+} from '../../../endpoint/json-schemas.ts'
 import { WEBHOOK_FIELDS, WEBHOOK_TOPIC_SCHEMA } from '../definition.ts'
 
 /** The maximum number of webhooks per request. Each needs a check of its URL. */

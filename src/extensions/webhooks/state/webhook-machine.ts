@@ -1,6 +1,7 @@
 import { sumBy } from '../../../base/collections.ts'
 import { PageCollector } from '../../../base/page-collector.ts'
-import { isSameOwner } from '../../../security/model/owner.ts'
+import { validateVersionCondition } from '../../../endpoint/version-condition.ts'
+import { isSameOwner } from '../../../model/security/owner.ts'
 import { type DeadLetter, routeDeadLetter } from '../../../state-machine/service/dead-letter.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import { partitionKey } from '../../../state-machine/service/outbox.ts'
@@ -20,7 +21,6 @@ import {
   type ServiceMachine,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
-import { validateVersionCondition } from '../../api/version-condition.ts'
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../attempts-topic.ts'
 import { deadLetterOrigin, webhookDeadLetterTopic } from '../dead-letter-topic.ts'
 import { subscribedTopics } from '../definition.ts'

@@ -1,5 +1,5 @@
 import { assert } from '../../../base/assert.ts'
-import { exactObject, integer, type JsonOf, number } from '../../api/json-schemas.ts'
+import { exactObject, integer, type JsonOf, number } from '../../../endpoint/json-schemas.ts'
 
 const HOUR_MS = 3_600_000
 export const CIRCUIT_BREAKER_SCHEMA = exactObject('WebhookBreaker', {

@@ -1,7 +1,7 @@
 import type { Environment } from '../../../base/environment.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
 import { type Actor, SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
 import type { PartitionId, SourceRecord } from '../../../state-machine/service/service-machine.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../formats/scheduled-webhook-records.ts'
 import type { RecordFilter } from '../filter/record-filter.ts'
 import type { Webhook } from '../state/commands.ts'
 import type { CursorUpdate, DeliveryCursor } from '../state/delivery-cursor.ts'

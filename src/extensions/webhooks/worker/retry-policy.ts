@@ -1,6 +1,6 @@
 import { backoffMs } from '../../../base/backoff.ts'
 import type { OutboundResponse, SendErrorCode } from '../../../base/http-sender.ts'
-import { arrayOf, enumOf, exactObject, type JsonOf, number } from '../../api/json-schemas.ts'
+import { arrayOf, enumOf, exactObject, type JsonOf, number } from '../../../endpoint/json-schemas.ts'
 
 const SECOND_MS = 1_000
 const MINUTE_MS = 60_000

@@ -1,6 +1,6 @@
 import { chunksOf, getOrCreate, sumBy } from '../../../base/collections.ts'
-import { defineRoute } from '../../../extensions/api/define-route.ts'
-import { jsonResponse } from '../../../extensions/api/http-route.ts'
+import { defineRoute } from '../../../endpoint/define-route.ts'
+import { jsonResponse } from '../../../endpoint/http-route.ts'
 import {
   arrayOf,
   boolean,
@@ -10,28 +10,28 @@ import {
   nullableString,
   object,
   string,
-} from '../../../extensions/api/json-schemas.ts'
-import { alterBrokerState } from '../../../sdk/kafka/broker-state-admin.ts'
-import type { Cluster } from '../../../sdk/kafka/cluster.ts'
+} from '../../../endpoint/json-schemas.ts'
+import { alterBrokerState } from '../../../kafka-client/admin/broker-state-admin.ts'
 import {
   describeLogDirectories,
   describeMetadataQuorum,
   unregisterBroker,
-} from '../../../sdk/kafka/cluster-admin.ts'
+} from '../../../kafka-client/admin/cluster-admin.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
 import {
   cancelMovesFrom,
   findDrainObstacles,
   rackWarning,
   restoreLeadership,
   successorsOf,
-} from '../../../sdk/kafka/drain-and-decommission.ts'
+} from '../../../kafka-client/reassignment/drain-and-decommission.ts'
 import {
   countReplicas,
   PARTITIONS_PER_REQUEST,
   type Placement,
   scanPlacements,
-} from '../../../sdk/kafka/partition-placement.ts'
-import { formatPartitions } from '../../../sdk/kafka/topic-partition.ts'
+} from '../../../kafka-client/reassignment/partition-placement.ts'
+import { formatPartitions } from '../../../kafka-client/topic-partition.ts'
 import { httpProblemError } from '../../http/problem.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { describeMembers, findBroker, ifAvailable, type Members, recentPlacements } from './cluster-view.ts'

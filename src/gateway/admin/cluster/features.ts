@@ -1,9 +1,13 @@
-import { defineRoute } from '../../../extensions/api/define-route.ts'
-import { jsonResponse } from '../../../extensions/api/http-route.ts'
-import { arrayOf, nonNegativeInteger, object, string } from '../../../extensions/api/json-schemas.ts'
-import type { Cluster } from '../../../sdk/kafka/cluster.ts'
-import { describeBrokers } from '../../../sdk/kafka/cluster-admin.ts'
-import { describeFeatureState, describeFeatures, finalizeFeatures } from '../../../sdk/kafka/feature-admin.ts'
+import { defineRoute } from '../../../endpoint/define-route.ts'
+import { jsonResponse } from '../../../endpoint/http-route.ts'
+import { arrayOf, nonNegativeInteger, object, string } from '../../../endpoint/json-schemas.ts'
+import { describeBrokers } from '../../../kafka-client/admin/cluster-admin.ts'
+import {
+  describeFeatureState,
+  describeFeatures,
+  finalizeFeatures,
+} from '../../../kafka-client/admin/feature-admin.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { onCluster } from './schemas.ts'
 

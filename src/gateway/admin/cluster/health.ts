@@ -1,5 +1,5 @@
-import { defineRoute } from '../../../extensions/api/define-route.ts'
-import { jsonResponse } from '../../../extensions/api/http-route.ts'
+import { defineRoute } from '../../../endpoint/define-route.ts'
+import { jsonResponse } from '../../../endpoint/http-route.ts'
 import {
   arrayOf,
   boolean,
@@ -8,15 +8,15 @@ import {
   nonNegativeInteger,
   object,
   string,
-} from '../../../extensions/api/json-schemas.ts'
+} from '../../../endpoint/json-schemas.ts'
 import {
   type ClusterHealth,
   checkClusterHealth,
   isHealthy,
   liveBrokerCount,
-} from '../../../sdk/kafka/cluster-health.ts'
-import { describeFeatureState } from '../../../sdk/kafka/feature-admin.ts'
-import { formatPartitions, type TopicPartition } from '../../../sdk/kafka/topic-partition.ts'
+} from '../../../kafka-client/admin/cluster-health.ts'
+import { describeFeatureState } from '../../../kafka-client/admin/feature-admin.ts'
+import { formatPartitions, type TopicPartition } from '../../../kafka-client/topic-partition.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { describeMembers, PROBE_MS, recentPlacements } from './cluster-view.ts'
 import { nullable, onCluster } from './schemas.ts'

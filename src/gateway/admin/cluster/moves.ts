@@ -1,7 +1,7 @@
 import { chunksOf, sumBy } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { defineRoute } from '../../../extensions/api/define-route.ts'
-import { jsonResponse } from '../../../extensions/api/http-route.ts'
+import { defineRoute } from '../../../endpoint/define-route.ts'
+import { jsonResponse } from '../../../endpoint/http-route.ts'
 import {
   arrayOf,
   boolean,
@@ -9,15 +9,15 @@ import {
   integer,
   nonNegativeInteger,
   object,
-} from '../../../extensions/api/json-schemas.ts'
-import { fetchBalanceInput } from '../../../sdk/kafka/balance-input.ts'
-import type { Cluster } from '../../../sdk/kafka/cluster.ts'
-import { describeBrokers } from '../../../sdk/kafka/cluster-admin.ts'
-import { alterConfigs, describeConfigs } from '../../../sdk/kafka/config-admin.ts'
-import { electLeaders } from '../../../sdk/kafka/election-admin.ts'
-import { scanPlacements } from '../../../sdk/kafka/partition-placement.ts'
-import { listOngoingReassignments, reassign } from '../../../sdk/kafka/reassignments.ts'
-import { planRebalanceTimeSliced } from '../../../sdk/kafka/rebalance-plan.ts'
+} from '../../../endpoint/json-schemas.ts'
+import { describeBrokers } from '../../../kafka-client/admin/cluster-admin.ts'
+import { alterConfigs, describeConfigs } from '../../../kafka-client/admin/config-admin.ts'
+import { electLeaders } from '../../../kafka-client/admin/election-admin.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
+import { fetchBalanceInput } from '../../../kafka-client/reassignment/balance-input.ts'
+import { scanPlacements } from '../../../kafka-client/reassignment/partition-placement.ts'
+import { listOngoingReassignments, reassign } from '../../../kafka-client/reassignment/reassignments.ts'
+import { planRebalanceTimeSliced } from '../../../kafka-client/reassignment/rebalance-plan.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { describeMembers, findBroker, ifAvailable } from './cluster-view.ts'
 import { alsoOnCluster, brokerId, brokerIds, onCluster, PARTITION } from './schemas.ts'

@@ -1,8 +1,8 @@
 import { filterInBackground } from '../../../base/background-scan.ts'
 import { partitionPoint } from '../../../base/collections.ts'
 import { compareStrings } from '../../../base/page-collector.ts'
-import { defineRoute, type QueryOf } from '../../../extensions/api/define-route.ts'
-import { jsonResponse } from '../../../extensions/api/http-route.ts'
+import { defineRoute, type QueryOf } from '../../../endpoint/define-route.ts'
+import { jsonResponse } from '../../../endpoint/http-route.ts'
 import {
   arrayOf,
   boolean,
@@ -12,10 +12,13 @@ import {
   object,
   pageLimit,
   string,
-} from '../../../extensions/api/json-schemas.ts'
-import { type Placement, scanPlacements } from '../../../sdk/kafka/partition-placement.ts'
-import { fetchReassignmentProgress, listOngoingReassignments } from '../../../sdk/kafka/reassignments.ts'
-import type { TopicPartition } from '../../../sdk/kafka/topic-partition.ts'
+} from '../../../endpoint/json-schemas.ts'
+import { type Placement, scanPlacements } from '../../../kafka-client/reassignment/partition-placement.ts'
+import {
+  fetchReassignmentProgress,
+  listOngoingReassignments,
+} from '../../../kafka-client/reassignment/reassignments.ts'
+import type { TopicPartition } from '../../../kafka-client/topic-partition.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { describeMembers, ifAvailable, recentPlacements } from './cluster-view.ts'
 import { brokerId, brokerIds, nullable, onCluster, PARTITION } from './schemas.ts'

@@ -1,5 +1,5 @@
-import { arrayOf, COUNT_SCHEMA, nonNegativeInteger, string } from '../../../extensions/api/json-schemas.ts'
-import { CLUSTER_RESOURCE_NAME, type Operation } from '../../../security/model/access-control.ts'
+import { arrayOf, COUNT_SCHEMA, nonNegativeInteger, string } from '../../../endpoint/json-schemas.ts'
+import { CLUSTER_RESOURCE_NAME, type Operation } from '../../../model/security/access-control.ts'
 
 const INT32 = { maximum: 2 ** 31 - 1 } as const
 

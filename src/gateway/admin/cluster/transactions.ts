@@ -1,5 +1,5 @@
-import { defineRoute } from '../../../extensions/api/define-route.ts'
-import { jsonResponse } from '../../../extensions/api/http-route.ts'
+import { defineRoute } from '../../../endpoint/define-route.ts'
+import { jsonResponse } from '../../../endpoint/http-route.ts'
 import {
   arrayOf,
   boolean,
@@ -8,16 +8,16 @@ import {
   nonNegativeInteger,
   object,
   string,
-} from '../../../extensions/api/json-schemas.ts'
-import { describeBrokers } from '../../../sdk/kafka/cluster-admin.ts'
+} from '../../../endpoint/json-schemas.ts'
+import { describeBrokers } from '../../../kafka-client/admin/cluster-admin.ts'
 import {
   abortHangingTransaction,
   abortTransaction,
   describeTransaction,
   listTransactionsOn,
   type TransactionListing,
-} from '../../../sdk/kafka/transaction-admin.ts'
-import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
+} from '../../../kafka-client/admin/transaction-admin.ts'
+import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { PAGE_FIELDS, searchQuery, selectPage } from '../name-page.ts'
 import { ifAvailable } from './cluster-view.ts'

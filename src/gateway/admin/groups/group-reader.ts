@@ -1,6 +1,22 @@
 import { createHash } from 'node:crypto'
 import { scanInBackground } from '../../../base/background-scan.ts'
 import { groupBy } from '../../../base/collections.ts'
+import {
+  type GroupDescription,
+  groupPartitions,
+  type PartitionLag,
+  withLag,
+} from '../../../kafka-client/admin/group-admin.ts'
+import {
+  type GroupType,
+  requestMemberships,
+  toGroupType,
+} from '../../../kafka-client/admin/group-membership.ts'
+import { type GroupOffset, toShareOffsets } from '../../../kafka-client/admin/share-offsets.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
+import type { Connection } from '../../../kafka-client/connection/connection.ts'
+import { FETCH_BY_NAME_VERSION_MAX } from '../../../kafka-client/consume/committed-offsets.ts'
+import { partitionKey } from '../../../kafka-client/topic-partition.ts'
 import { defaultOffsetFetchRequestGroup } from '../../../protocol/generated/offsets.ts'
 import {
   batchBaseTimestamp,
@@ -10,18 +26,6 @@ import {
   batchMaxTimestamp,
   batchNextOffset,
 } from '../../../protocol/record-batch.ts'
-import type { Cluster } from '../../../sdk/kafka/cluster.ts'
-import { FETCH_BY_NAME_VERSION_MAX } from '../../../sdk/kafka/committed-offsets.ts'
-import type { Connection } from '../../../sdk/kafka/connection.ts'
-import {
-  type GroupDescription,
-  groupPartitions,
-  type PartitionLag,
-  withLag,
-} from '../../../sdk/kafka/group-admin.ts'
-import { type GroupType, requestMemberships, toGroupType } from '../../../sdk/kafka/group-membership.ts'
-import { type GroupOffset, toShareOffsets } from '../../../sdk/kafka/share-offsets.ts'
-import { partitionKey } from '../../../sdk/kafka/topic-partition.ts'
 import type { AdminBackend, ListedGroup } from '../admin-backend.ts'
 import { PartitionReader } from '../topics/partition-reader.ts'
 

@@ -1,16 +1,16 @@
-import { defineRoute } from '../../../extensions/api/define-route.ts'
-import { jsonResponse } from '../../../extensions/api/http-route.ts'
-import type { Validated } from '../../../extensions/api/json-schemas.ts'
-import type { Cluster } from '../../../sdk/kafka/cluster.ts'
-import { deleteGroup, deleteGroupOffsets } from '../../../sdk/kafka/group-admin.ts'
-import { describeMembership } from '../../../sdk/kafka/group-membership.ts'
+import { defineRoute } from '../../../endpoint/define-route.ts'
+import { jsonResponse } from '../../../endpoint/http-route.ts'
+import type { Validated } from '../../../endpoint/json-schemas.ts'
+import { deleteGroup, deleteGroupOffsets } from '../../../kafka-client/admin/group-admin.ts'
+import { describeMembership } from '../../../kafka-client/admin/group-membership.ts'
 import {
   applyOffsetReset,
   expandSelections,
   planOffsetReset,
   type ResetTarget,
-} from '../../../sdk/kafka/offset-reset.ts'
-import type { TopicSelection } from '../../../sdk/kafka/topic-partition.ts'
+} from '../../../kafka-client/admin/offset-reset.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
+import type { TopicSelection } from '../../../kafka-client/topic-partition.ts'
 import { httpProblemError } from '../../http/problem.ts'
 import { type AdminContext, adminRouteGroup } from '../admin-route.ts'
 import { positionOf, rejectUnusedFields, requireField } from '../topics/log-position.ts'

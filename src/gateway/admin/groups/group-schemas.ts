@@ -8,8 +8,8 @@ import {
   object,
   string,
   withOptional,
-} from '../../../extensions/api/json-schemas.ts'
-import { GROUP_TYPES } from '../../../sdk/kafka/group-membership.ts'
+} from '../../../endpoint/json-schemas.ts'
+import { GROUP_TYPES } from '../../../kafka-client/admin/group-membership.ts'
 import { PARTITION_PARAMETERS } from '../../http/record-schemas.ts'
 import { PAGE_FIELDS, searchQuery } from '../name-page.ts'
 import { POSITION_FIELDS } from '../topics/log-position.ts'

@@ -1,6 +1,5 @@
 import { partitionPoint, sumBy } from '../../../base/collections.ts'
-import type { NoParameters, RequestOf } from '../../../extensions/api/define-route.ts'
-import type { Cluster } from '../../../sdk/kafka/cluster.ts'
+import type { NoParameters, RequestOf } from '../../../endpoint/define-route.ts'
 import {
   fetchGroupOffsets,
   type GroupDescription,
@@ -8,11 +7,12 @@ import {
   type PartitionLag,
   totalLag,
   withLag,
-} from '../../../sdk/kafka/group-admin.ts'
-import { describeMembership, type MemberDescription } from '../../../sdk/kafka/group-membership.ts'
-import { indexesByTopic, partitionKey } from '../../../sdk/kafka/topic-partition.ts'
-import { CLUSTER_RESOURCE_NAME } from '../../../security/model/access-control.ts'
-import type { PermissionCheck } from '../../../security/model/permissions.ts'
+} from '../../../kafka-client/admin/group-admin.ts'
+import { describeMembership, type MemberDescription } from '../../../kafka-client/admin/group-membership.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
+import { indexesByTopic, partitionKey } from '../../../kafka-client/topic-partition.ts'
+import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
+import type { PermissionCheck } from '../../../model/security/permissions.ts'
 import type { AdminBackend, ListedGroup } from '../admin-backend.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { selectPage } from '../name-page.ts'

@@ -1,26 +1,26 @@
-import { defineRoute } from '../../../extensions/api/define-route.ts'
-import { type HttpRequest, jsonResponse } from '../../../extensions/api/http-route.ts'
-import { boolean } from '../../../extensions/api/json-schemas.ts'
+import { defineRoute } from '../../../endpoint/define-route.ts'
+import { type HttpRequest, jsonResponse } from '../../../endpoint/http-route.ts'
+import { boolean } from '../../../endpoint/json-schemas.ts'
+import { ignoreClientError } from '../../../kafka-client/client-error.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
+import type { ConsumedRecord } from '../../../kafka-client/record.ts'
 import {
   deadLetterSource,
   isReferenceOnly,
   parseDeadLetterInfo,
   reasonFilter,
   toRedriveRecord,
-} from '../../../sdk/consumer/dead-letter.ts'
+} from '../../../kafka-client/retries/dead-letter.ts'
 import {
   DEAD_LETTER_TOPIC_NAME,
   describeDeadLetterPartitions,
   isDeadLetterTopic,
   redriveGroupId,
   summarizeDeadLetters,
-} from '../../../sdk/consumer/dead-letter-topic.ts'
-import { readOriginalRecord } from '../../../sdk/consumer/original-record.ts'
-import { Redrive, RedriveError } from '../../../sdk/consumer/redrive.ts'
-import { ignoreClientError } from '../../../sdk/kafka/client-error.ts'
-import type { Cluster } from '../../../sdk/kafka/cluster.ts'
-import type { ConsumedRecord } from '../../../sdk/kafka/record.ts'
-import type { Scanner } from '../../../sdk/kafka/record-scan.ts'
+} from '../../../kafka-client/retries/dead-letter-topic.ts'
+import { readOriginalRecord } from '../../../kafka-client/retries/original-record.ts'
+import { Redrive, RedriveError } from '../../../kafka-client/retries/redrive.ts'
+import type { Scanner } from '../../../kafka-client/search/record-scan.ts'
 import { httpProblemError } from '../../http/problem.ts'
 import { TOPIC_PARAMETERS } from '../../http/record-schemas.ts'
 import { type AdminContext, adminRouteGroup } from '../admin-route.ts'

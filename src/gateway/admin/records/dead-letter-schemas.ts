@@ -11,7 +11,7 @@ import {
   object,
   string,
   withOptional,
-} from '../../../extensions/api/json-schemas.ts'
+} from '../../../endpoint/json-schemas.ts'
 import { EXAMPLE_RECORD } from '../../http/record-routes.ts'
 import { PARTITION_PARAMETERS, TOPIC_PARAMETERS } from '../../http/record-schemas.ts'
 import { EXAMPLE_PAGE, FOUND_RECORD_FIELDS, OFFSET_RANGE, SEARCH_PAGE_FIELDS } from './record-search.ts'

@@ -1,6 +1,6 @@
-import { defineRoute } from '../../../extensions/api/define-route.ts'
-import { jsonResponse } from '../../../extensions/api/http-route.ts'
-import { arrayOf, nullableString, object, string } from '../../../extensions/api/json-schemas.ts'
+import { defineRoute } from '../../../endpoint/define-route.ts'
+import { jsonResponse } from '../../../endpoint/http-route.ts'
+import { arrayOf, nullableString, object, string } from '../../../endpoint/json-schemas.ts'
 import { type AdminContext, adminRouteGroup } from '../admin-route.ts'
 import { PAGE_FIELDS, searchQuery, selectPage } from '../name-page.ts'
 

@@ -1,6 +1,6 @@
 import { ByteBudget } from '../../../base/byte-budget.ts'
-import type { RequestOf } from '../../../extensions/api/define-route.ts'
-import type { HttpRequest } from '../../../extensions/api/http-route.ts'
+import type { RequestOf } from '../../../endpoint/define-route.ts'
+import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import {
   arrayOf,
   boolean,
@@ -10,12 +10,12 @@ import {
   nonNegativeInteger,
   object,
   string,
-} from '../../../extensions/api/json-schemas.ts'
-import type { Cluster } from '../../../sdk/kafka/cluster.ts'
-import { recordToJson } from '../../../sdk/kafka/json-record.ts'
-import type { ConsumedRecord } from '../../../sdk/kafka/record.ts'
-import { createRecordFilter } from '../../../sdk/kafka/record-filter.ts'
-import { SCAN_CURSOR_PATTERN, type Scanner, scanRecords } from '../../../sdk/kafka/record-scan.ts'
+} from '../../../endpoint/json-schemas.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
+import { recordToJson } from '../../../kafka-client/json-record.ts'
+import type { ConsumedRecord } from '../../../kafka-client/record.ts'
+import { createRecordFilter } from '../../../kafka-client/search/record-filter.ts'
+import { SCAN_CURSOR_PATTERN, type Scanner, scanRecords } from '../../../kafka-client/search/record-scan.ts'
 import { httpProblemError } from '../../http/problem.ts'
 import { PAGE_BYTES_MAX } from '../../http/record-page.ts'
 import { quotaBytesOf } from '../../http/record-quotas.ts'

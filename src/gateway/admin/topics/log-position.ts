@@ -1,6 +1,6 @@
 import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
-import { type FieldsOf, nonNegativeInteger, string } from '../../../extensions/api/json-schemas.ts'
-import type { StartPosition } from '../../../sdk/kafka/topic-partition.ts'
+import { type FieldsOf, nonNegativeInteger, string } from '../../../endpoint/json-schemas.ts'
+import type { StartPosition } from '../../../kafka-client/topic-partition.ts'
 import { httpProblemError } from '../../http/problem.ts'
 
 /** The schemas of the request fields that `positionOf` reads. */

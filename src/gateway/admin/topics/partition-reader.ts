@@ -1,16 +1,16 @@
 import { chunksOf, groupBy } from '../../../base/collections.ts'
 import { sleep, withTimeout } from '../../../base/timing.ts'
-import { ignoreClientError } from '../../../sdk/kafka/client-error.ts'
-import type { Cluster } from '../../../sdk/kafka/cluster.ts'
-import { fetchOutcomes, fetchRequest } from '../../../sdk/kafka/fetch-request.ts'
-import { listOffsetsOnBroker } from '../../../sdk/kafka/offset-lookup.ts'
-import { type TopicMetadata, toTopicMetadata } from '../../../sdk/kafka/topic-metadata.ts'
+import { ignoreClientError } from '../../../kafka-client/client-error.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
+import { fetchOutcomes, fetchRequest } from '../../../kafka-client/consume/fetch-request.ts'
+import { listOffsetsOnBroker } from '../../../kafka-client/consume/offset-lookup.ts'
+import { type TopicMetadata, toTopicMetadata } from '../../../kafka-client/topic-metadata.ts'
 import {
   indexesByTopic,
   type PartitionOffset,
   partitionKey,
   type TopicPartition,
-} from '../../../sdk/kafka/topic-partition.ts'
+} from '../../../kafka-client/topic-partition.ts'
 
 /** The number of topics or partitions per Kafka request, which bounds how long it blocks the event loop. */
 const CHUNK_SIZE = 200

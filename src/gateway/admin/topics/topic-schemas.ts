@@ -10,7 +10,7 @@ import {
   pageLimit,
   string,
   withOptional,
-} from '../../../extensions/api/json-schemas.ts'
+} from '../../../endpoint/json-schemas.ts'
 import { PARTITION_PARAMETERS, TOPIC_PARAMETERS } from '../../http/record-schemas.ts'
 import { CONFIG_VALUES } from '../config-routes.ts'
 import { PAGE_FIELDS, searchQuery } from '../name-page.ts'

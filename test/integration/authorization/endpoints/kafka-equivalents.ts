@@ -1,11 +1,11 @@
 import { ZERO_UUID } from '../../../../src/base/uuid.ts'
+import type { RequestFields } from '../../../../src/kafka-client/connection/connection.ts'
+import { toCommitTopics } from '../../../../src/kafka-client/consume/committed-offsets.ts'
 import type { ApiName } from '../../../../src/protocol/api.ts'
 import {
   defaultCreateTopicsRequestTopic,
   defaultFetchRequestTopicPartition,
 } from '../../../../src/protocol/generated/index.ts'
-import { toCommitTopics } from '../../../../src/sdk/kafka/committed-offsets.ts'
-import type { RequestFields } from '../../../../src/sdk/kafka/connection.ts'
 import { batchOf } from '../../../support/clients/kafka-request-helpers.ts'
 import { NAMES } from './resource-fixtures.ts'
 

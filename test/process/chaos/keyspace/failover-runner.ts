@@ -1,4 +1,4 @@
-import { findTopic } from '../../../../src/sdk/kafka/topic-admin.ts'
+import { findTopic } from '../../../../src/kafka-client/admin/topic-admin.ts'
 import { Random } from '../../../fuzz/random.ts'
 import { BrokerCluster } from '../../../support/brokers/broker-cluster.ts'
 import { openCluster } from '../../../support/clients/connect-kafka-client.ts'

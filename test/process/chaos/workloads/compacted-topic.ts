@@ -1,4 +1,4 @@
-import { createTopic } from '../../../../src/sdk/kafka/topic-admin.ts'
+import { createTopic } from '../../../../src/kafka-client/admin/topic-admin.ts'
 import { topicEnds } from '../../crash/committed-records.ts'
 import { TransactionalWriter } from '../../crash/exactly-once/transactional-writer.ts'
 import { describe, type ReplicaLocation, readReplica, replicasOf } from './replica-reader.ts'

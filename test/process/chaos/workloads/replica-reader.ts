@@ -1,10 +1,14 @@
-import { throwOnError } from '../../../../src/sdk/kafka/client-error.ts'
-import type { Cluster } from '../../../../src/sdk/kafka/cluster.ts'
-import { type FetchOutcome, fetchOutcomes, fetchRequest } from '../../../../src/sdk/kafka/fetch-request.ts'
-import { decodeFetched } from '../../../../src/sdk/kafka/fetched-records.ts'
-import type { ConsumedRecord } from '../../../../src/sdk/kafka/record.ts'
-import { findTopic } from '../../../../src/sdk/kafka/topic-admin.ts'
-import { partitionKey, type TopicPartition } from '../../../../src/sdk/kafka/topic-partition.ts'
+import { findTopic } from '../../../../src/kafka-client/admin/topic-admin.ts'
+import { throwOnError } from '../../../../src/kafka-client/client-error.ts'
+import type { Cluster } from '../../../../src/kafka-client/cluster.ts'
+import {
+  type FetchOutcome,
+  fetchOutcomes,
+  fetchRequest,
+} from '../../../../src/kafka-client/consume/fetch-request.ts'
+import { decodeFetched } from '../../../../src/kafka-client/consume/fetched-records.ts'
+import type { ConsumedRecord } from '../../../../src/kafka-client/record.ts'
+import { partitionKey, type TopicPartition } from '../../../../src/kafka-client/topic-partition.ts'
 
 const LIMITS = {
   maxWaitMs: 0,

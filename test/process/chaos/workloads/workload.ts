@@ -1,5 +1,5 @@
-import { ClientError } from '../../../../src/sdk/kafka/client-error.ts'
-import type { Cluster } from '../../../../src/sdk/kafka/cluster.ts'
+import { ClientError } from '../../../../src/kafka-client/client-error.ts'
+import type { Cluster } from '../../../../src/kafka-client/cluster.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 
 /** A client that repeats one operation during a chaos run and checks the results. */

@@ -1,4 +1,6 @@
 import { ZERO_UUID } from '../../../../src/base/uuid.ts'
+import { throwOnError } from '../../../../src/kafka-client/client-error.ts'
+import type { Cluster } from '../../../../src/kafka-client/cluster.ts'
 import {
   defaultProduceRequest,
   defaultProduceRequestTopicData,
@@ -11,8 +13,6 @@ import {
   defaultTxnOffsetCommitRequestTopicPartition,
 } from '../../../../src/protocol/generated/transactions.ts'
 import { encodeBatch, type RecordInput } from '../../../../src/protocol/records.ts'
-import { throwOnError } from '../../../../src/sdk/kafka/client-error.ts'
-import type { Cluster } from '../../../../src/sdk/kafka/cluster.ts'
 
 /** The last Produce version with topic names, and the first with transaction version 2. */
 const PRODUCE_VERSION = 12

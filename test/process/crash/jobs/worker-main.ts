@@ -1,4 +1,4 @@
-import { Millrace } from '../../../../src/sdk/http/node-client.ts'
+import { Millrace } from '../../../../sdk/javascript/src/node-client.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 
 // A worker process on the JavaScript SDK. Its handlers ignore cancellation, and some outlast their first

@@ -1,5 +1,5 @@
-import type { Cluster } from '../../../../src/sdk/kafka/cluster.ts'
-import { Producer } from '../../../../src/sdk/kafka/producer.ts'
+import type { Cluster } from '../../../../src/kafka-client/cluster.ts'
+import { Producer } from '../../../../src/kafka-client/produce/producer.ts'
 import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { TransactionalWriter } from '../exactly-once/transactional-writer.ts'

@@ -1,6 +1,6 @@
 import { serviceTopic } from '../../../../src/broker/metadata/internal-topics.ts'
-import type { Cluster } from '../../../../src/sdk/kafka/cluster.ts'
-import { resolveOffsets } from '../../../../src/sdk/kafka/offset-lookup.ts'
+import type { Cluster } from '../../../../src/kafka-client/cluster.ts'
+import { resolveOffsets } from '../../../../src/kafka-client/consume/offset-lookup.ts'
 import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { readCommittedRecords, topicEnds } from '../committed-records.ts'
 import { parseValue } from '../history.ts'

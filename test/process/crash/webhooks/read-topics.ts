@@ -1,6 +1,6 @@
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../../../../src/extensions/webhooks/attempts-topic.ts'
-import type { Cluster } from '../../../../src/sdk/kafka/cluster.ts'
-import type { ConsumedRecord } from '../../../../src/sdk/kafka/record.ts'
+import type { Cluster } from '../../../../src/kafka-client/cluster.ts'
+import type { ConsumedRecord } from '../../../../src/kafka-client/record.ts'
 import { readCommittedRecords } from '../committed-records.ts'
 import type { DeadLetter, LoggedAttempt, WebhookHistory, WrittenRecord } from './history.ts'
 

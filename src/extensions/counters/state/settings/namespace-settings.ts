@@ -5,10 +5,10 @@ import {
   parseFields,
   parseLimitDurationMs,
 } from '../../../../base/rate/limit-definition.ts'
-import type { Owner } from '../../../../security/model/owner.ts'
-import type { Permission } from '../../../../security/model/permissions.ts'
+import { boolean, type JsonOf, ownershipProperties, string } from '../../../../endpoint/json-schemas.ts'
+import type { Owner } from '../../../../model/security/owner.ts'
+import type { Permission } from '../../../../model/security/permissions.ts'
 import type { DenialOf } from '../../../../state-machine/service/service-access.ts'
-import { boolean, type JsonOf, ownershipProperties, string } from '../../../api/json-schemas.ts'
 
 export const NAMESPACE_SETTINGS_SCHEMA = {
   type: 'object',

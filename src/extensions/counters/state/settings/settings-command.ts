@@ -1,5 +1,5 @@
-import type { Owner } from '../../../../security/model/owner.ts'
-import type { VersionCondition } from '../../../api/version-condition.ts'
+import type { VersionCondition } from '../../../../endpoint/version-condition.ts'
+import type { Owner } from '../../../../model/security/owner.ts'
 import type { CounterEntry } from '../counter-event.ts'
 import type { ActiveSettings, NamespaceSettings } from './namespace-settings.ts'
 

@@ -1,10 +1,10 @@
+import { validateVersionCondition } from '../../../../endpoint/version-condition.ts'
 import type { MemoryPool } from '../../../../state-machine/service/memory-account.ts'
 import {
   replyWith,
   type ServiceContext,
   type ServiceDecision,
 } from '../../../../state-machine/service/service-machine.ts'
-import { validateVersionCondition } from '../../../api/version-condition.ts'
 import type { CounterEvent } from '../counter-event.ts'
 import { expiryTimer } from '../expiration/idle-expiry.ts'
 import type { NamespaceState, Namespaces } from '../namespace-state.ts'

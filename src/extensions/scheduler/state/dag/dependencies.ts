@@ -1,4 +1,4 @@
-import { definitionName, enumOf, exactObject, type JsonOf } from '../../../api/json-schemas.ts'
+import { definitionName, enumOf, exactObject, type JsonOf } from '../../../../endpoint/json-schemas.ts'
 import type { Run } from '../runs/run-store.ts'
 
 /**

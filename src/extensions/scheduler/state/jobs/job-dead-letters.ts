@@ -1,3 +1,4 @@
+import { QUEUE_HEADER } from '../../../../model/formats/job-headers.ts'
 import type { DenialOf } from '../../../../state-machine/service/service-access.ts'
 import {
   type Effect,
@@ -6,7 +7,6 @@ import {
   type ServiceContext,
   textHeader,
 } from '../../../../state-machine/service/service-machine.ts'
-import { QUEUE_HEADER } from '../../../formats/job-headers.ts'
 import { queueOwnerPermissions } from '../../permissions.ts'
 import { deadLetterEffect, ERROR_HEADER } from '../leases/dead-letters.ts'
 import type { SchedulerDecision } from '../state-transition-result.ts'

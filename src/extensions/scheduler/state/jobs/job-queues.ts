@@ -1,12 +1,12 @@
 import { sumBy } from '../../../../base/collections.ts'
 import type { PageRequest } from '../../../../base/page-collector.ts'
+import { validateVersionCondition } from '../../../../endpoint/version-condition.ts'
 import {
   replyWith,
   type ServiceContext,
   type ValueWrite,
 } from '../../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../../state-machine/service/service-metric.ts'
-import { validateVersionCondition } from '../../../api/version-condition.ts'
 import { cancelLeaseTimer } from '../leases/attempts.ts'
 import { topicEffect } from '../runs/run-output.ts'
 import type { SchedulerDecision } from '../state-transition-result.ts'

@@ -1,6 +1,6 @@
 import { textBytes } from '../../../../base/byte-account.ts'
 import { addTo, getOrCreate, groupBy } from '../../../../base/collections.ts'
-import type { Owner } from '../../../../security/model/owner.ts'
+import type { Owner } from '../../../../model/security/owner.ts'
 import type { MemoryAccount } from '../../../../state-machine/service/memory-account.ts'
 import type { PartitionMemory } from '../../../../state-machine/service/memory-budget.ts'
 import { StateMap } from '../../../../state-machine/state-map.ts'

@@ -1,5 +1,5 @@
 import type { Uuid } from '../../../../base/uuid.ts'
-import type { Owner } from '../../../../security/model/owner.ts'
+import type { Owner } from '../../../../model/security/owner.ts'
 import { partitionOfKey } from '../../../../state-machine/partition-of-key.ts'
 import type {
   Effect,

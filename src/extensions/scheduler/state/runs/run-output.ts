@@ -1,5 +1,6 @@
 import type { Uuid } from '../../../../base/uuid.ts'
-import type { Owner } from '../../../../security/model/owner.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../../../model/formats/scheduled-webhook-records.ts'
+import type { Owner } from '../../../../model/security/owner.ts'
 import { type DenialOf, SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
 import type {
   Effect,
@@ -7,7 +8,6 @@ import type {
   PartitionId,
   ServiceContext,
 } from '../../../../state-machine/service/service-machine.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../../formats/scheduled-webhook-records.ts'
 import type { NamedSchedule } from '../../definition.ts'
 import { scheduleOwnerPermissions } from '../../permissions.ts'
 import { RUNS_TOPIC } from '../../runs-topic.ts'

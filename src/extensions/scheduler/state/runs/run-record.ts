@@ -1,7 +1,10 @@
 import { getOrCreate } from '../../../../base/collections.ts'
+import { SCHEDULE_ID } from '../../../../model/formats/delay-headers.ts'
+import {
+  WEBHOOK_ENDPOINT_HEADER,
+  WEBHOOK_ID_HEADER,
+} from '../../../../model/formats/scheduled-webhook-records.ts'
 import { type EffectRecord, textHeader } from '../../../../state-machine/service/service-machine.ts'
-import { SCHEDULE_ID } from '../../../formats/delay-headers.ts'
-import { WEBHOOK_ENDPOINT_HEADER, WEBHOOK_ID_HEADER } from '../../../formats/scheduled-webhook-records.ts'
 import type { ScheduleTarget } from '../../definition.ts'
 import { ERROR_HEADER } from '../leases/dead-letters.ts'
 import { type FiredRun, scheduleIdOfRun, type WorkerRun } from './run-store.ts'

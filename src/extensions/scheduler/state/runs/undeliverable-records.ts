@@ -1,3 +1,4 @@
+import { WEBHOOK_CALLS_TOPIC } from '../../../../model/formats/scheduled-webhook-records.ts'
 import { type Actor, SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
 import {
   type Effect,
@@ -6,7 +7,6 @@ import {
   type ServiceContext,
   timerOnly,
 } from '../../../../state-machine/service/service-machine.ts'
-import { WEBHOOK_CALLS_TOPIC } from '../../../formats/scheduled-webhook-records.ts'
 import { RUNS_TOPIC } from '../../runs-topic.ts'
 import { queueOfDeadLetter } from '../jobs/job-dead-letters.ts'
 import type { QueueStore } from '../jobs/queue-store.ts'

@@ -1,0 +1,232 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { inspect } from 'node:util'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { ManualEnvironment } from '../../../src/base/environment.ts'
+import { counterService } from '../../../src/extensions/counters/service.ts'
+import { lockService } from '../../../src/extensions/locks/service.ts'
+import { rateLimiterService } from '../../../src/extensions/rate-limiter/service.ts'
+import { scheduler } from '../../../src/extensions/scheduler/service.ts'
+import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
+import { uniqueName } from '../../../test/support/data/unique-names.ts'
+import { packageRoot } from '../../../test/support/runtime/package-root.ts'
+import { advanceUntilSettled, nextTurn, until } from '../../../test/support/runtime/wait.ts'
+import { COST_MAX, KEY_LENGTH_MAX } from './middleware/request-limiter.ts'
+import { expressRateLimit, LockLostError, Millrace, WaitTimeoutError } from './node-client.ts'
+import { BATCH_ITEMS_MAX } from './transport/batcher.ts'
+import { NODE_RUNTIME } from './transport/node-runtime.ts'
+import { LONG_POLL_MS_MAX } from './transport/transport.ts'
+
+// The scenarios in test/sdk cover the behaviour that all SDKs share.
+
+let broker: MemoryBroker
+beforeAll(async () => {
+  const services = [counterService, lockService, rateLimiterService, scheduler]
+  broker = await MemoryBroker.withServices(...services.map((service) => service.clone()))
+})
+afterAll(() => broker.stop())
+
+/** Creates a client, and records the requests that it sends. */
+function connect(runtime = NODE_RUNTIME) {
+  const millrace = new Millrace(broker.httpUrl, runtime)
+  const requests: { path: string; headers: string[] }[] = []
+  const record = (message: unknown) => requests.push((message as { request: never }).request)
+  subscribe('undici:request:create', record)
+  onTestFinished(async () => {
+    unsubscribe('undici:request:create', record)
+    await millrace.close()
+  })
+  return { ...millrace, close: () => millrace.close(), requests, name: uniqueName('sdk') }
+}
+
+const range = (length: number) => Array.from({ length }, (_, index) => index)
+const outcomesOf = (calls: Promise<unknown>[]) =>
+  Promise.all(calls.map((call) => call.then(() => 'ok').catch((error: Error) => error.name)))
+
+describe('batching', () => {
+  it('sends concurrent checks in one request', async () => {
+    const { limits, requests, name } = connect()
+    await limits.set(name, { limit: 2, window: '1h' })
+    const results = await Promise.all(range(3).map(() => limits.check(name, 'ann')))
+    expect(results.map(({ allowed }) => allowed)).toEqual([true, true, false])
+    expect(requests).toHaveLength(2)
+  })
+
+  it('fails only the invalid checks, and counts the others once', async () => {
+    const { limits, name } = connect()
+    await limits.set(name, { limit: 5, window: '1h' })
+    const checks = [limits.check(name), limits.check('a b'), limits.check('unknown'), limits.check(name)]
+    expect(await outcomesOf(checks)).toEqual(['ok', 'InvalidRequestError', 'NotFoundError', 'ok'])
+    expect(await limits.check(name)).toMatchObject({ remaining: 2 })
+  })
+
+  it('enqueues and runs many jobs in order, in few requests', async () => {
+    const { queues, jobs, requests, name } = connect()
+    await queues.set(name)
+    await Promise.all(range(1_500).map((index) => jobs.enqueue(name, index)))
+    expect(requests).toHaveLength(3)
+    const payloads: unknown[] = []
+    const worker = jobs.worker(name, ({ payload }) => payloads.push(payload), { concurrency: 100 })
+    await until(() => payloads.length === 1_500)
+    await worker.stop()
+    expect(payloads).toEqual(range(1_500))
+    expect((await queues.get(name)).counts).toMatchObject({ completed: 1_500 })
+    expect(requests.length).toBeLessThan(25)
+  })
+
+  it('fails only the invalid jobs, and splits large ones over several requests', async () => {
+    const { queues, jobs, name } = connect()
+    await queues.set(name)
+    const outcomes = await outcomesOf([
+      jobs.enqueue(name, 1n),
+      jobs.enqueue(name, 1, { priority: -1 }),
+      jobs.enqueue(name, '€'.repeat(90_000)),
+      ...range(6).map(() => jobs.enqueue(name, '€'.repeat(80_000))),
+    ])
+    expect(outcomes).toEqual([
+      'InvalidRequestError',
+      'InvalidRequestError',
+      'PayloadTooLargeError',
+      ...Array(6).fill('ok'),
+    ])
+    expect((await queues.get(name)).counts).toMatchObject({ waiting: 6 })
+  })
+})
+
+describe('the transport', () => {
+  it('uses at most 64 idempotency slots for any number of concurrent calls', async () => {
+    const { counters, requests, name } = connect()
+    await Promise.all(range(200).map(() => counters.increment(name, 'views')))
+    expect(new Set(requests.map(({ headers }) => /slot:(.*):/.exec(headers.join())![1])).size).toBe(64)
+    expect(await counters.get(name, 'views')).toBe(200n)
+  })
+
+  it('fails waiting calls within the same retry timeout in an outage', async () => {
+    const time = new ManualEnvironment()
+    const { counters } = new Millrace('http://127.0.0.1:1', time)
+    const startMs = time.monotonicMs()
+    const outcomes = outcomesOf(range(300).map(() => counters.get('web', 'views')))
+    expect(new Set(await advanceUntilSettled(time, outcomes, { stepMs: 1_000 }))).toEqual(
+      new Set(['UnavailableError']),
+    )
+    expect(time.monotonicMs() - startMs).toBeLessThan(30_000)
+  })
+
+  it('reveals no credentials', async () => {
+    for (const token of [undefined, 'hunter2', 'hunter2\nx']) {
+      const millrace = new Millrace({ url: 'http://ann:hunter2@127.0.0.1:1', token, retryTimeoutMs: 0 })
+      const error = await millrace.locks.get('report').catch((thrown) => thrown)
+      expect(inspect([millrace, error], { depth: null, showHidden: true })).not.toContain('hunter2')
+    }
+    expect(() => new Millrace('ann:hunter2@broker')).toThrow(/^the option url must be [^@]*$/)
+  })
+})
+
+describe('locks', () => {
+  it('reports a loss while the event loop was blocked', async () => {
+    let nowMs = 0
+    const { locks, name } = connect({ ...NODE_RUNTIME, monotonicMs: () => nowMs })
+    await expect(locks.withLock(name, () => (nowMs += 30_000))).rejects.toThrow(LockLostError)
+  })
+
+  it('withdraws a cancelled wait', async () => {
+    const { locks, name } = connect()
+    const first = await locks.acquire(name)
+    const cancel = new AbortController()
+    const second = locks.acquire(name, { signal: cancel.signal })
+    while ((await locks.get(name)).waiting === 0);
+    cancel.abort(new Error('no longer needed'))
+    await expect(second).rejects.toThrow('no longer needed')
+    while ((await locks.get(name)).waiting === 1);
+    await first.release()
+    expect(await locks.tryAcquire(name)).not.toBeNull()
+  })
+
+  it('cancels holders, waiters and later calls when the client closes', async () => {
+    const { locks, close, name } = connect()
+    const { signal } = await locks.acquire(name)
+    const waiters = outcomesOf([locks.acquire(name), locks.elect(name, () => {})])
+    while ((await locks.get(name)).waiting < 2);
+    await close()
+    expect(signal.reason).toBeInstanceOf(LockLostError)
+    expect(await waiters).toEqual(['MillraceError', 'ok'])
+    await expect(locks.get(name)).rejects.toThrow('the client was closed')
+  })
+})
+
+describe('jobs', () => {
+  it('leaves no job leased, whenever a worker stops', async () => {
+    const { queues, jobs, name } = connect()
+    await queues.set(name)
+    const { id } = await jobs.enqueue(name, null)
+    for (const turnCount of range(12)) {
+      const worker = jobs.worker(name, () => new Promise(() => {}))
+      for (const _ of range(turnCount)) await nextTurn()
+      await worker.stop({ timeoutMs: 0 })
+      expect(await jobs.get(name, id)).toMatchObject({ state: 'waiting', attempt: 0 })
+    }
+    await expect(jobs.waitFor(name, id, { timeoutMs: 0 })).rejects.toThrow(WaitTimeoutError)
+  })
+
+  it.each([
+    ['null prototype', () => Promise.reject(Object.create(null))],
+    ['nested too deeply', () => JSON.parse('['.repeat(200) + ']'.repeat(200))],
+  ])('fails an attempt with an unusual outcome: %s', async (error, handler) => {
+    const { queues, jobs, name } = connect()
+    await queues.set(name, { retry: { attempts: 1 } })
+    jobs.worker(name, handler)
+    const { id } = await jobs.enqueue(name, null)
+    expect(await jobs.waitFor(name, id)).toMatchObject({
+      state: 'failed',
+      error: expect.stringContaining(error),
+    })
+  })
+})
+
+const read = (path: string) => readFileSync(join(packageRoot, path), 'utf8')
+
+it('uses the limits of the OpenAPI document', () => {
+  expect(JSON.parse(read('docs/reference/openapi.json')).components.schemas).toMatchObject({
+    Check: { properties: { key: { maxLength: KEY_LENGTH_MAX }, cost: { maximum: COST_MAX } } },
+    JobBatch: { properties: { jobs: { maxItems: BATCH_ITEMS_MAX } } },
+    JobReports: { properties: { reports: { maxItems: BATCH_ITEMS_MAX } } },
+    TakeJobsRequest: {
+      properties: { max_jobs: { maximum: BATCH_ITEMS_MAX }, wait_ms: { maximum: LONG_POLL_MS_MAX } },
+    },
+  })
+})
+
+it('shows the tested example in its quick start', () => {
+  expect(read('docs/guides/sdk-javascript.md')).toContain(read('examples/javascript/app.js'))
+})
+
+describe('mistakes in the application', () => {
+  it.each<[string, (client: Millrace, options: object) => unknown]>([
+    ['apiKey', (_, options) => new Millrace(options)],
+    ['delay', ({ jobs }, options) => jobs.enqueue('mail', 1, options)],
+    ['deduplication_id', ({ jobs }, options) => jobs.enqueueMany('mail', [{ payload: 1, ...options }])],
+    ['timeout', ({ jobs }, options) => jobs.waitFor('mail', '1', options)],
+    ['lease', ({ jobs }, options) => jobs.worker('mail', () => {}, options).done],
+    ['ttl', ({ locks }, options) => locks.acquire('report', options)],
+    ['points', ({ limits }, options) => limits.check('api', 'ann', options)],
+    ['fail_closed', (client, options) => expressRateLimit(client, { limit: 'api', ...options })],
+  ])('rejects the unknown option %s', async (option, call) => {
+    const client = new Millrace(broker.httpUrl)
+    onTestFinished(() => client.close())
+    await expect(async () => call(client, { [option]: 1 })).rejects.toThrow(`unknown option '${option}'`)
+  })
+
+  it('logs the error that a job handler throws', async () => {
+    const log = vi.spyOn(console, 'error').mockImplementation(() => {})
+    onTestFinished(() => log.mockRestore())
+    const { queues, jobs, name } = connect()
+    await queues.set(name, { retry: { attempts: 1 } })
+    const { id } = await jobs.enqueue(name, null)
+    const error = new TypeError('no address')
+    const worker = jobs.worker(name, () => Promise.reject(error))
+    await jobs.waitFor(name, id)
+    await worker.stop()
+    expect(log).toHaveBeenCalledWith(`millrace: attempt 1 of job ${id} failed:`, error)
+  })
+})

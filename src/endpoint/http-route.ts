@@ -1,0 +1,201 @@
+import type { Readable } from 'node:stream'
+import type { Fence } from '../model/broker/fencing-token.ts'
+import type { UserTraffic } from '../model/broker/user-traffic.ts'
+import type { Caller, Operation, ResourceType } from '../model/security/access-control.ts'
+import type { Permission, PermissionCheck } from '../model/security/permissions.ts'
+import type { IdempotencyKey } from './idempotency-key.ts'
+import type { JsonSchema } from './json-schemas.ts'
+
+type ParameterValues = Readonly<Record<string, unknown>>
+
+/**
+ * An HTTP request as passed to a route handler. Path and query parameters have the types that their schemas
+ * declare, or are strings if they have no schema. Do not retain the request after responding.
+ */
+export interface HttpRequest<Path = ParameterValues, Query = ParameterValues, Body = unknown> extends Caller {
+  /** Checks a permission of the client, for cases that the route's `requires` cannot express. */
+  readonly isAllowed: PermissionCheck
+  /**
+   * Checks a permission in order to filter a list. Unlike `isAllowed`, it writes no audit record, because no
+   * request is denied.
+   */
+  readonly isVisible: PermissionCheck
+  /** The values of the route's `:name` path parameters. */
+  readonly parameters: Path
+  readonly query: Query
+  /**
+   * The parsed JSON body, or undefined if there is none. Validated only if the route declares a body schema.
+   */
+  readonly body: Body
+  /** The request headers, by lowercase name. */
+  readonly headers?: Readonly<Record<string, string>>
+  /**
+   * The Idempotency-Key of a write request. Set only if the client sent one and the route has `isIdempotent`.
+   */
+  readonly idempotency?: IdempotencyKey
+  /**
+   * The lock and fencing token sent with a write request. The write must have no effect if the lock has a
+   * newer holder.
+   */
+  readonly fence?: Fence
+  /** The user's quotas and share of the event loop. Absent if the route has `isPlain`. */
+  readonly traffic?: UserTraffic
+  /**
+   * Resolves when the streamed response data is no longer buffered, or the client has disconnected. Absent if
+   * the route has `isPlain`.
+   */
+  readonly flushed?: () => Promise<void>
+  /** Fires if the client disconnects before the response is sent. */
+  readonly aborted: AbortSignal
+}
+
+/**
+ * The response of an HTTP route. A stream body is sent incrementally, and a stream error closes the
+ * connection.
+ */
+export interface HttpResponse<Json = unknown> {
+  readonly status: number
+  readonly contentType: string
+  readonly headers?: Readonly<Record<string, string>> | undefined
+  readonly body: string | Buffer | Readable
+  /** Never set. Lets the compiler check the value in `body` against the route's response schemas. */
+  readonly jsonType?: Json
+}
+
+/** One example call for the API reference. A test validates each part against its schema. */
+interface HttpExample {
+  /** A value for every path parameter, and for any query parameter or header that the call needs. */
+  readonly parameters?: Readonly<Record<string, string | number | boolean>>
+  /** The request body. */
+  readonly request?: unknown
+  /** The body of the 2xx responses. A string if the media type is not JSON. */
+  readonly response?: unknown
+}
+
+/**
+ * The optional schemas and documentation of a route, published in `/openapi.json`. A request that violates
+ * the schemas is rejected before the handler runs.
+ */
+interface HttpRouteSchema {
+  /**
+   * The OpenAPI `operationId`, such as `listLimits`, which names the method in generated clients. Default:
+   * derived from the path.
+   */
+  readonly operation?: string
+  /**
+   * The operation's OpenAPI tag. Default: `Broker`. Each tag is described in `gateway/http/openapi-tags.ts`.
+   */
+  readonly group?: string
+  /** A short imperative title without a final period, such as "List rate limits". */
+  readonly summary?: string
+  /**
+   * The description of the operation, in full sentences (Markdown). The required permission is appended
+   * automatically.
+   */
+  readonly description?: string
+  /** Response descriptions by status. Default: the `description` of the schema in `responseSchemas`. */
+  readonly responses?: Readonly<Record<number, string>>
+  readonly example?: HttpExample
+  /** Leaves the route out of the OpenAPI document. For static assets. */
+  readonly isUnlisted?: boolean
+  /** The schemas of the path parameters, by name. */
+  readonly parameters?: Readonly<Record<string, JsonSchema>>
+  /**
+   * The schemas of the query parameters, by name. If set, unknown parameters are rejected and missing ones
+   * get their default.
+   */
+  readonly query?: Readonly<Record<string, JsonSchema>>
+  readonly body?: JsonSchema
+  /**
+   * The names of body fields, at any depth, that hold opaque JSON. The handler receives their values as
+   * `RawJson`. See `parseJsonEnvelope`.
+   */
+  readonly rawJsonFields?: readonly string[]
+  /** If true, a missing request body is treated as `{}`. */
+  readonly isBodyOptional?: boolean
+  /**
+   * If true, the handler validates the path, the body and string query parameters, in order to give better
+   * error messages. Their schemas are then only documentation.
+   */
+  readonly isSelfValidating?: boolean
+  /**
+   * The response body schemas by status, excluding problem responses. A schema with a `title` is published
+   * once, under that name.
+   */
+  readonly responseSchemas?: Readonly<Record<number, JsonSchema>>
+}
+
+/**
+ * The access check that runs before a route's handler:
+ *
+ * - `nothing`: the route is public, even if the listener requires authentication.
+ * - `authentication`: any client that the listener admits is served. The handler checks permissions itself.
+ * - An operation on the cluster, or on the resource named by the path or query parameter `nameParameter`.
+ */
+type RouteAccess =
+  | 'nothing'
+  | 'authentication'
+  | { readonly operation: Operation; readonly type: 'cluster' }
+  | {
+      readonly operation: Operation
+      readonly type: Exclude<ResourceType, 'cluster'>
+      readonly nameParameter: string
+    }
+
+/** An endpoint of the HTTP listener: its method, path, access check and handler. */
+export interface HttpRoute extends HttpRouteSchema {
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'
+  /** The path pattern. A segment of the form `:name` matches any single segment. */
+  readonly path: string
+  readonly requires: RouteAccess
+  /**
+   * Returns further required permissions, e.g. on resources named in the body. The body has been validated,
+   * unless the route has `isSelfValidating`.
+   */
+  extraPermissions?(request: HttpRequest): Iterable<Permission>
+  /**
+   * If true, the route writes detailed audit records of its changes. The permission check then audits only
+   * denials.
+   */
+  readonly isSelfAuditing?: boolean
+  /**
+   * If true, the listener serves the route directly, on a fast path. Only for a GET without query parameters
+   * whose response is not a stream. The only supported path parameter is a final, undecoded `:file`.
+   */
+  readonly isPlain?: boolean
+  /**
+   * If true, a web console request without a session is served as `ANONYMOUS` instead of rejected. Only for
+   * fast-path routes (`isPlain`).
+   */
+  readonly allowsSignedOut?: boolean
+  /**
+   * Whether a request changes no data although its method is not GET, such as a search or a dry run. Browsers
+   * can send such a request in spite of `console.read.only`.
+   */
+  readonly isReadOnly?: true | ((request: HttpRequest) => boolean)
+  /**
+   * Whether the client controls how long the response takes, either always or depending on the body. Limited
+   * by `http.max.waiting.requests`.
+   */
+  readonly longPolls?: true | ((body: unknown) => boolean)
+  /**
+   * If true, a retry with the same Idempotency-Key gets the original response, and a request with a stale
+   * fencing token is not executed. Other routes reject these headers.
+   */
+  readonly isIdempotent?: boolean
+  /**
+   * If true, responses have an ETag and the route supports If-Match and If-None-Match. See
+   * `conditional-requests.ts`.
+   */
+  readonly isVersioned?: boolean
+  handle(request: HttpRequest): HttpResponse | Promise<HttpResponse>
+}
+
+/** Creates an HTTP response with a JSON body. */
+export function jsonResponse<const Json>(
+  status: number,
+  value: Json,
+  headers?: HttpResponse['headers'],
+): HttpResponse<Json> {
+  return { status, contentType: 'application/json', headers, body: `${JSON.stringify(value)}\n` }
+}

@@ -1,0 +1,139 @@
+import type { Caller, Principal } from '../model/security/access-control.ts'
+import type { Permission, PermissionCheck } from '../model/security/permissions.ts'
+
+/**
+ * A single-line Redis protocol (RESP) reply: a status such as `+OK`, an error such as `-ERR no such key`, or
+ * an integer beyond 2^53.
+ */
+export interface RespLine {
+  readonly sign: '+' | '-' | ':'
+  /** The text after the sign. In an error, the first word is the uppercase error code. */
+  readonly line: string
+  /** True if `line` has one character per byte. Default: it is encoded as UTF-8. */
+  readonly isLatin1?: boolean
+}
+
+/**
+ * The reply of a Redis command handler. A Map is encoded as a map in RESP3, and as alternating keys and
+ * values in RESP2.
+ */
+export type RespValue =
+  | string
+  | number
+  | null
+  | Buffer
+  | RespLine
+  | readonly RespValue[]
+  | ReadonlyMap<string, RespValue>
+
+/**
+ * A received Redis command. Read the arguments before the handler returns, because their buffer is then
+ * reused.
+ */
+export interface RespCall {
+  /** The user that sent the command. */
+  readonly principal: Principal
+  /** The number of arguments, excluding the command name. */
+  readonly count: number
+  /** Returns the argument at the zero-based `index` as a string. */
+  text(index: number): string
+  bytes(index: number): Buffer
+  /** Returns a copy of an argument with one character per byte. */
+  latin1(index: number): string
+  /** The estimated memory for copies of all arguments, in bytes. */
+  readonly size: number
+  /** Parses an argument as a safe integer, or returns null if it is not one. */
+  integer(index: number): number | null
+  /**
+   * Calls `callback` after the commands that have already arrived from all clients are read. Lets handlers
+   * batch their work.
+   */
+  defer(callback: () => void): void
+}
+
+/** A Redis command that the broker serves if `resp.listener` is set. */
+export interface RespCommand {
+  /** The command name, in uppercase. */
+  readonly name: string
+  /**
+   * The argument syntax, such as `key [quantity]`. Brackets mark optional arguments, and `...` repeats the
+   * previous argument.
+   */
+  readonly usage: string
+  readonly summary: string
+  /**
+   * Set for a command that Redis also has: the number of arguments including the name, or a negated minimum.
+   * Default: derived from `usage`, which the error then quotes.
+   */
+  readonly arity?: number
+  /** The first key, the last key and the step, for COMMAND INFO. Default: derived from `usage`. */
+  readonly keyPositions?: readonly [number, number, number]
+  /** Raises the limits of 1,024 arguments and 128 KiB. The handler must then limit its own work. */
+  readonly acceptsLargeInput?: boolean
+  /** Exempts the command from load shedding, because pipelined commands would be unsafe without it. */
+  readonly isNeverShed?: boolean
+  /** The command starts after the connection's earlier commands complete, and later ones wait for it. */
+  readonly isExclusive?: boolean
+  /** Returns the permissions that a call requires. `nothing` allows every client that the listener admits. */
+  readonly requires: 'nothing' | ((call: RespCall) => Iterable<Permission>)
+  /**
+   * Executes the command. Called in the order in which a client sent its commands, even while earlier replies
+   * are pending. Returns undefined only after calling `peer.replyLater`.
+   */
+  handle(call: RespCall, peer: RespPeer): RespValue | Promise<RespValue> | undefined
+}
+
+/** Creates a Redis error reply. The first word of `line` is the error code. */
+export function respError(line: string): RespLine {
+  return { sign: '-', line }
+}
+
+/** Returns Redis's error for a wrong number of arguments. */
+export function wrongArity(name: string): RespLine {
+  return respError(`ERR wrong number of arguments for '${name.toLowerCase()}' command`)
+}
+
+export const RESP_OK: RespLine = { sign: '+', line: 'OK' }
+
+/** A Redis connection, as a command handler sees it. Encoded data is RESP in a latin1 string. */
+export interface RespPeer {
+  readonly protocol: 2 | 3
+  readonly login: Caller & {
+    /** True if `authorize` allows everything and audits nothing. */
+    readonly isUnrestricted: boolean
+    /** Returns a NOPERM error if the user is missing a permission. */
+    authorize(permissions: () => Iterable<Permission>): RespLine | null
+    /** Checks a permission without an audit record. Always false after the credentials are revoked. */
+    readonly isVisible: PermissionCheck
+  }
+  /** Set by the first handler that needs it. Only one service may use sessions. */
+  session: RespSession | null
+  /**
+   * Returns a function that must be called once with the encoded reply of the current command. The handler
+   * must then return undefined. Until the reply, the command and `extraBytes` count as request memory.
+   * A connection's functions must be called in the order in which they were returned.
+   */
+  replyLater(extraBytes?: number): (encoded: string) => void
+  /** Sends data ahead of the replies of incomplete commands. Disconnects a client that reads too slowly. */
+  push(encoded: string): void
+  /** Charges request memory until `release` or the end of the connection. Returns an error if it is full. */
+  reserve(bytes: number): RespLine | null
+  release(bytes: number): void
+  /** Logs the reason and closes the connection without sending pending replies. */
+  disconnect(reason: string): void
+}
+
+/** A service's state for one Redis connection, such as an open transaction. */
+export interface RespSession {
+  /** True if the client waits for pushes, which disables the idle timeout. */
+  readonly isListening: boolean
+  /** Called before the handler of any command. A result other than undefined replaces the handler. */
+  intercept(name: string, call: RespCall): RespValue | undefined
+  /** Called if the listener rejects a command before its handler runs. Returns the error to send. */
+  onRejected(name: string, error: RespLine): RespLine
+  /** While paused, the connection has too many unsent bytes, and the session should not produce replies. */
+  setPaused(isPaused: boolean): void
+  /** Restores the initial state, for the RESET command. */
+  reset(): Promise<void>
+  close(): void
+}

@@ -1,0 +1,215 @@
+import { filterInBackground } from '../../base/background-scan.ts'
+import { groupBy } from '../../base/collections.ts'
+import { withTimeout } from '../../base/timing.ts'
+import type { BrokerState } from '../../model/broker/broker-state.ts'
+import { HEALTH_CONFIG, type HealthProblem, type HealthReport } from '../../model/broker/health-report.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { ClientError, ignoreClientError } from '../client-error.ts'
+import type { Cluster } from '../cluster.ts'
+import { formatAddress } from '../connection/address.ts'
+import type { Placement } from '../reassignment/partition-placement.ts'
+import { listOngoingReassignments } from '../reassignment/reassignments.ts'
+import { partitionKey, type TopicPartition } from '../topic-partition.ts'
+import { describeBrokerStates } from './broker-state-admin.ts'
+import { type BrokerDescription, describeBrokers } from './cluster-admin.ts'
+import { describeConfigs } from './config-admin.ts'
+import { describeFeatures, type FeatureDescription } from './feature-admin.ts'
+
+/** A log directory that cannot accept records, because its disk is full or has failed. */
+export interface UnwritableDisk {
+  readonly brokerId: number
+  readonly path: string
+  readonly state: 'full' | 'failed'
+}
+
+/** The result of a cluster health check: the problems found, and operations in progress. */
+export interface ClusterHealth {
+  readonly brokers: number
+  readonly topics: number
+  readonly partitions: number
+  readonly hasController: boolean
+  /** The IDs of brokers that the cluster has lost contact with. */
+  readonly fenced: readonly number[]
+  /**
+   * Groups of broker IDs that advertise the same address. Clients can reach only one broker of each group.
+   */
+  readonly duplicateAddresses: readonly (readonly number[])[]
+  /**
+   * The IDs of responding brokers whose broker list differs from the most common one. They are partitioned
+   * from the cluster or have stale metadata.
+   */
+  readonly isolated: readonly number[]
+  /** The IDs of unfenced brokers that did not respond to this client. */
+  readonly unreachable: readonly number[]
+  readonly disks: readonly UnwritableDisk[]
+  readonly leaderless: readonly TopicPartition[]
+  /** Partitions with an offline replica on a responding broker, caused by a corrupt log or a failed disk. */
+  readonly offline: readonly TopicPartition[]
+  /**
+   * Partitions with out-of-sync replicas. Excludes partitions listed in `offline`, and replicas that a
+   * reassignment is still adding.
+   */
+  readonly underReplicated: readonly TopicPartition[]
+  /** The problems that brokers report about their own state, and brokers whose report could not be read. */
+  readonly problems: readonly (HealthProblem & { readonly brokerId: number })[]
+  /** Partitions that are being reassigned. Informational only. */
+  readonly reassigning: readonly TopicPartition[]
+  /** Brokers that are in maintenance, draining or leaving. Informational only. */
+  readonly brokerStates: readonly { readonly brokerId: number; readonly state: BrokerState }[]
+  /** Features for which a broker supports a higher level than the finalized one. Informational only. */
+  readonly unfinalizedFeatures: readonly FeatureDescription[]
+}
+
+/**
+ * Checks the replication of `partitions`, and that each unfenced broker responds and has writable disks.
+ * @param probeMs the time after which a broker counts as unreachable. Default: the client's timeouts.
+ */
+export async function checkClusterHealth(
+  cluster: Cluster,
+  partitions: readonly Placement[],
+  probeMs?: number,
+): Promise<ClusterHealth> {
+  const { brokers } = await describeBrokers(cluster)
+  const toTopicPartition = ({ topic, partition }: TopicPartition): TopicPartition => ({ topic, partition })
+  const unfenced = brokers.filter(({ fenced }) => !fenced).map(({ brokerId }) => brokerId)
+  const views = new Map<number, string>()
+  await Promise.all(
+    unfenced.map(async (brokerId) => {
+      const probe = fetchMembershipView(cluster, brokerId)
+      const view = await (probeMs === undefined
+        ? probe
+        : withTimeout(cluster.environment, probeMs, probe, null))
+      if (view !== null) views.set(brokerId, view)
+    }),
+  )
+  const [reassignments, brokerStates] = await Promise.all([
+    // A missing controller is reported separately.
+    listOngoingReassignments(cluster)
+      .catch(ignoreClientError)
+      .then((ongoing) => ongoing ?? []),
+    describeBrokerStates(cluster),
+  ])
+  const addingCounts = new Map(
+    reassignments.map(({ topic, partition, adding }) => [partitionKey(topic, partition), adding.length]),
+  )
+  const disks = await Promise.all([...views.keys()].map((brokerId) => findUnwritableDisks(cluster, brokerId)))
+  const responding = unfenced.filter((brokerId) => views.has(brokerId))
+  const reports = await Promise.all(responding.map((brokerId) => fetchHealthReport(cluster, brokerId)))
+  const features = await describeFeatures(
+    cluster,
+    brokers.filter(({ brokerId }) => views.has(brokerId)),
+  )
+  const hasOfflineReplica = ({ offline }: Placement): boolean => offline.some((id) => views.has(id))
+  const select = (accepts: (entry: Placement) => boolean) =>
+    filterInBackground(cluster.environment, partitions, accepts)
+  const degraded = await select(isDegraded)
+  return {
+    brokers: brokers.length,
+    topics: (await select(({ partition }) => partition === 0)).length,
+    partitions: partitions.length,
+    hasController:
+      brokers.some(({ controller }) => controller) &&
+      reports.some((report) => report?.isController !== false),
+    fenced: brokers.filter(({ fenced }) => fenced).map(({ brokerId }) => brokerId),
+    duplicateAddresses: findDuplicateAddresses(brokers),
+    isolated: findDivergentBrokers(views),
+    unreachable: unfenced.filter((brokerId) => !views.has(brokerId)),
+    disks: disks.flat(),
+    leaderless: degraded.filter(({ leaderId }) => leaderId < 0).map(toTopicPartition),
+    offline: degraded.filter(hasOfflineReplica).map(toTopicPartition),
+    underReplicated: degraded
+      .filter((entry) => {
+        const missing = entry.replicas.length - entry.inSync.length
+        if (missing <= 0 || hasOfflineReplica(entry)) return false
+        return missing > (addingCounts.get(partitionKey(entry.topic, entry.partition)) ?? 0)
+      })
+      .map(toTopicPartition),
+    problems: responding.flatMap((brokerId, index) =>
+      (reports[index]?.problems ?? []).map((problem) => ({ brokerId, ...problem })),
+    ),
+    reassigning: reassignments.map(toTopicPartition),
+    unfinalizedFeatures: features.filter((feature) => feature.brokers.some(({ max }) => max > feature.level)),
+    brokerStates: [...brokerStates].map(([brokerId, state]) => ({ brokerId, state })),
+  }
+}
+
+/**
+ * Fetches a broker's health report, or returns null if the broker has none, as with Apache Kafka. A failed
+ * request is reported as an `unchecked` problem.
+ */
+async function fetchHealthReport(cluster: Cluster, brokerId: number): Promise<Partial<HealthReport> | null> {
+  try {
+    const [entry] = await describeConfigs(cluster, { kind: 'broker', name: String(brokerId) }, [
+      HEALTH_CONFIG,
+    ])
+    return entry?.value == null ? null : (JSON.parse(entry.value) as HealthReport)
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error
+    return {
+      problems: [{ kind: 'unchecked', message: `its replicas could not be checked: ${error.message}` }],
+    }
+  }
+}
+
+function isDegraded({ leaderId, replicas, inSync, offline }: Placement): boolean {
+  return leaderId < 0 || offline.length > 0 || inSync.length < replicas.length
+}
+
+function findDuplicateAddresses(brokers: readonly BrokerDescription[]): number[][] {
+  const groups = [...groupBy(brokers, formatAddress).values()]
+  return groups.filter((group) => group.length > 1).map((group) => group.map(({ brokerId }) => brokerId))
+}
+
+/** Returns a broker's full or failed log directories, or an empty list if the request fails. */
+async function findUnwritableDisks(cluster: Cluster, brokerId: number): Promise<UnwritableDisk[]> {
+  const response = await cluster
+    .sendToNode(brokerId, 'DescribeLogDirs', { topics: [] })
+    .catch(ignoreClientError)
+  return (response?.results ?? []).flatMap(({ errorCode, logDir, usableBytes }): UnwritableDisk[] => {
+    if (errorCode === ERROR_CODES.KAFKA_STORAGE_ERROR) return [{ brokerId, path: logDir, state: 'failed' }]
+    return errorCode === 0 && usableBytes === 0 ? [{ brokerId, path: logDir, state: 'full' }] : []
+  })
+}
+
+/**
+ * Returns the broker IDs in one broker's metadata as a sorted, comma-separated string, or null if the request
+ * fails.
+ */
+async function fetchMembershipView(cluster: Cluster, brokerId: number): Promise<string | null> {
+  const response = await cluster.sendToNode(brokerId, 'Metadata', { topics: [] }).catch(ignoreClientError)
+  const ids = response?.brokers.map(({ nodeId }) => nodeId)
+  return ids?.sort((a, b) => a - b).join() ?? null
+}
+
+/** Returns the IDs of brokers whose view of the cluster membership differs from the most common view. */
+function findDivergentBrokers(views: ReadonlyMap<number, string>): number[] {
+  const counts = new Map<string, number>()
+  for (const view of views.values()) counts.set(view, (counts.get(view) ?? 0) + 1)
+  const [commonView] = [...counts].sort(([, a], [, b]) => b - a)[0] ?? []
+  return [...views].filter(([, view]) => view !== commonView).map(([brokerId]) => brokerId)
+}
+
+/**
+ * Returns whether the cluster has a controller, at least `brokersMin` live brokers and no broker, disk or
+ * replication issue. It then has the full fault tolerance of its replication factors.
+ */
+export function isHealthy(health: ClusterHealth, brokersMin: number): boolean {
+  const { hasController, unreachable, fenced, duplicateAddresses, isolated, disks } = health
+  const { leaderless, offline, underReplicated } = health
+  const issues = [
+    unreachable,
+    fenced,
+    duplicateAddresses,
+    isolated,
+    disks,
+    leaderless,
+    offline,
+    underReplicated,
+  ]
+  const isComplete = hasController && liveBrokerCount(health) >= brokersMin
+  return isComplete && health.problems.length === 0 && issues.every((result) => result.length === 0)
+}
+
+export function liveBrokerCount({ brokers, fenced, unreachable }: ClusterHealth): number {
+  return brokers - fenced.length - unreachable.length
+}

@@ -1,0 +1,196 @@
+import { type ApiError, ERROR_CODES } from '../../protocol/error-codes.ts'
+import type { DescribeConfigsResponseResultConfig } from '../../protocol/generated/index.ts'
+import { missingEntryError, throwOnError } from '../client-error.ts'
+import type { Cluster } from '../cluster.ts'
+
+/** The kinds of resources that have a configuration. */
+export type ConfigKind = 'topic' | 'broker' | 'group'
+
+/**
+ * A topic, broker or group that has configs. A broker resource with an empty name holds the cluster-wide
+ * defaults.
+ */
+export interface ConfigResource {
+  readonly kind: ConfigKind
+  readonly name: string
+}
+
+/** The source of a config value, as reported by DescribeConfigs. */
+type ConfigOrigin =
+  | 'topic'
+  | 'broker'
+  | 'all brokers'
+  | 'broker file'
+  | 'default'
+  | 'group'
+  | 'client metrics'
+  | 'unknown'
+
+/** One config of a resource. `value` is null if the config is sensitive or not set. */
+interface ConfigEntry {
+  readonly name: string
+  readonly value: string | null
+  readonly origin: ConfigOrigin
+  /** Whether the value is set on the resource itself rather than inherited, so it can be unset. */
+  readonly own: boolean
+  readonly readOnly: boolean
+  readonly sensitive: boolean
+}
+
+/**
+ * A change to one config. A string sets the value, null resets it to the inherited value, and `append` and
+ * `subtract` edit a list.
+ */
+export type ConfigChange = string | null | { readonly append: string } | { readonly subtract: string }
+export type ConfigChanges = ReadonlyMap<string, ConfigChange>
+
+const RESOURCE_TYPE = { topic: 2, broker: 4, group: 32 } as const satisfies Record<ConfigKind, number>
+const OPERATION_SET = 0
+const OPERATION_DELETE = 1
+const OPERATION_APPEND = 2
+const OPERATION_SUBTRACT = 3
+
+/** The names of Kafka's config types, by protocol code. */
+const TYPES = ['unknown', 'boolean', 'string', 'int', 'short', 'long', 'double', 'list', 'class', 'password']
+
+const ORIGINS: Readonly<Record<number, ConfigOrigin>> = {
+  1: 'topic',
+  2: 'broker',
+  3: 'all brokers',
+  4: 'broker file',
+  5: 'default',
+  7: 'client metrics',
+  8: 'group',
+}
+
+/**
+ * Returns the named configs of a resource, or all of them if `names` is null, sorted by name.
+ * @throws KafkaError if the request fails
+ */
+export async function describeConfigs(
+  cluster: Cluster,
+  resource: ConfigResource,
+  names: readonly string[] | null = null,
+): Promise<ConfigEntry[]> {
+  return (await fetchConfigs(cluster, resource, names)).sort((a, b) => (a.name < b.name ? -1 : 1))
+}
+
+/**
+ * Returns the configs of a topic, broker or group in the broker's order. `describeConfigs` sorts them by
+ * name.
+ */
+export async function fetchConfigs(
+  cluster: Cluster,
+  resource: ConfigResource,
+  names: readonly string[] | null,
+) {
+  const configs = await requestConfigs(cluster, resource, names, false)
+  return configs.map((config) => toConfigEntry(resource, config))
+}
+
+/** Returns all configs of a resource, each with its type, its documentation and the value that it inherits. */
+export async function explainConfigs(cluster: Cluster, resource: ConfigResource) {
+  return (await requestConfigs(cluster, resource, null, true)).map((config) => {
+    const entry = toConfigEntry(resource, config)
+    const fallback = config.synonyms.find(({ source }) => source !== config.configSource)
+    const inherited = entry.own ? (fallback?.value ?? null) : entry.value
+    return {
+      ...entry,
+      inherited,
+      type: TYPES[config.configType] ?? 'unknown',
+      documentation: config.documentation ?? '',
+    }
+  })
+}
+
+async function requestConfigs(
+  cluster: Cluster,
+  resource: ConfigResource,
+  names: readonly string[] | null,
+  isDetailed: boolean,
+) {
+  const body = {
+    resources: [{ ...resourceFields(resource), configurationKeys: names && [...names] }],
+    includeSynonyms: isDetailed,
+    includeDocumentation: isDetailed,
+  }
+  const result = await cluster.withRetries({}, async () => {
+    const nodeId = targetBrokerId(resource)
+    const response = await (nodeId === null
+      ? cluster.sendToAny('DescribeConfigs', body)
+      : cluster.sendToNode(nodeId, 'DescribeConfigs', body))
+    return response.results[0]
+  })
+  checkResult(result, resource, 'read')
+  return result!.configs
+}
+
+function toConfigEntry(
+  resource: ConfigResource,
+  { name, value, configSource, readOnly, isSensitive }: DescribeConfigsResponseResultConfig,
+): ConfigEntry {
+  const origin = ORIGINS[configSource] ?? 'unknown'
+  return { name, value, origin, own: isSetOnResource(resource, origin), readOnly, sensitive: isSensitive }
+}
+
+/**
+ * Changes the configs of one resource atomically. `validateOnly` performs a dry run. `viaController` allows
+ * changing an offline broker's configs, which Apache Kafka rejects.
+ * @throws KafkaError such as INVALID_CONFIG or UNKNOWN_TOPIC_OR_PARTITION
+ */
+export async function alterConfigs(
+  cluster: Cluster,
+  resource: ConfigResource,
+  changes: ConfigChanges,
+  options: { validateOnly?: boolean; viaController?: boolean } = {},
+): Promise<void> {
+  const configs = [...changes].map(([name, change]) => ({ name, ...operationOf(change) }))
+  const resources = [{ ...resourceFields(resource), configs }]
+  const body = { validateOnly: options.validateOnly === true, resources }
+  const result = await cluster.withRetries({}, async () => {
+    const nodeId = options.viaController === true ? null : targetBrokerId(resource)
+    const response = await (nodeId === null
+      ? cluster.sendToController('IncrementalAlterConfigs', body)
+      : cluster.sendToNode(nodeId, 'IncrementalAlterConfigs', body))
+    const [first] = response.responses
+    if (first?.errorCode === ERROR_CODES.NOT_CONTROLLER) checkResult(first, resource, 'change')
+    return first
+  })
+  checkResult(result, resource, 'change')
+}
+
+function operationOf(change: ConfigChange): { value: string | null; configOperation: number } {
+  if (change === null) return { value: null, configOperation: OPERATION_DELETE }
+  if (typeof change === 'string') return { value: change, configOperation: OPERATION_SET }
+  return 'append' in change
+    ? { value: change.append, configOperation: OPERATION_APPEND }
+    : { value: change.subtract, configOperation: OPERATION_SUBTRACT }
+}
+
+/**
+ * Throws if a config result is missing or has an error. Call it outside the retry loop so that an unknown
+ * topic fails immediately.
+ */
+function checkResult(result: ApiError | undefined, resource: ConfigResource, verb: 'read' | 'change'): void {
+  if (result === undefined) throw missingEntryError(formatResource(resource))
+  const operation = `${verb} the configuration of ${formatResource(resource)}`
+  throwOnError(result.errorCode, operation, result.errorMessage, resource)
+}
+
+/** Returns the ID of the broker that must handle a per-broker config request, or null for other resources. */
+function targetBrokerId({ kind, name }: ConfigResource): number | null {
+  return kind === 'broker' && name !== '' ? Number(name) : null
+}
+
+function isSetOnResource({ kind, name }: ConfigResource, origin: ConfigOrigin): boolean {
+  if (kind === 'broker') return origin === (name === '' ? 'all brokers' : 'broker')
+  return origin === kind
+}
+
+function formatResource({ kind, name }: ConfigResource): string {
+  return kind === 'broker' && name === '' ? 'all brokers' : `${kind} ${name}`
+}
+
+function resourceFields({ kind, name }: ConfigResource) {
+  return { resourceType: RESOURCE_TYPE[kind], resourceName: name }
+}

@@ -1,0 +1,117 @@
+import type { AlterUserScramCredentialsRequestUpsertion } from '../../protocol/generated/index.ts'
+import {
+  SCRAM_ITERATIONS_MIN,
+  SCRAM_MECHANISMS,
+  type ScramMechanism,
+  saltPassword,
+} from '../../protocol/scram/keys.ts'
+import { isKafkaError, missingEntryError, throwOnError } from '../client-error.ts'
+import type { Cluster } from '../cluster.ts'
+
+/** A SCRAM user, with the hash iteration count for each mechanism that has a credential. */
+interface ScramUserDescription {
+  readonly name: string
+  readonly iterations: ReadonlyMap<ScramMechanism, number>
+}
+
+const SALT_BYTES = 16
+
+/**
+ * Describes the named SCRAM users, or all of them if `names` is null.
+ * @throws KafkaError if a user does not exist
+ */
+export async function describeUsers(
+  cluster: Cluster,
+  names: readonly string[] | null,
+): Promise<ScramUserDescription[]> {
+  const users = names?.map((name) => ({ name })) ?? null
+  const response = await cluster.withRetries({}, () =>
+    cluster.sendToAny('DescribeUserScramCredentials', { users }),
+  )
+  throwOnError(response.errorCode, 'list users', response.errorMessage)
+  return response.results.map(({ user, errorCode, errorMessage, credentialInfos }) => {
+    throwOnError(errorCode, `find user ${user}`, errorMessage, { kind: 'user', name: user })
+    const iterations = credentialInfos.flatMap((info) => {
+      const mechanism = SCRAM_MECHANISMS[info.mechanism - 1]
+      return mechanism === undefined ? [] : [[mechanism, info.iterations] as const]
+    })
+    return { name: user, iterations: new Map(iterations) }
+  })
+}
+
+/**
+ * Returns the SCRAM mechanisms for which a user has credentials.
+ * @throws KafkaError if the user does not exist
+ */
+export async function describeUserMechanisms(
+  cluster: Cluster,
+  user: string,
+): Promise<readonly ScramMechanism[]> {
+  const [described] = await describeUsers(cluster, [user])
+  if (described === undefined) throw missingEntryError('the requested user')
+  return [...described.iterations.keys()]
+}
+
+/** Like `describeUserMechanisms`, but returns no mechanisms if the user does not exist. */
+export async function findUserMechanisms(cluster: Cluster, user: string): Promise<readonly ScramMechanism[]> {
+  try {
+    return await describeUserMechanisms(cluster, user)
+  } catch (error) {
+    if (isKafkaError(error, 'RESOURCE_NOT_FOUND')) return []
+    throw error
+  }
+}
+
+/**
+ * Sets a user's password for each SCRAM mechanism. Only the salted hash is sent to the broker.
+ * @throws KafkaError if a request fails
+ */
+export async function setPassword(
+  cluster: Cluster,
+  user: string,
+  password: string,
+  mechanisms: readonly ScramMechanism[],
+): Promise<void> {
+  for (const mechanism of mechanisms) {
+    const salt = cluster.environment.randomBytes(SALT_BYTES)
+    const saltedPassword = await saltPassword(mechanism, password, salt, SCRAM_ITERATIONS_MIN)
+    const upsertion = { iterations: SCRAM_ITERATIONS_MIN, salt, saltedPassword }
+    await alterCredential(cluster, user, mechanism, `set the password of user ${user}`, upsertion)
+  }
+}
+
+/**
+ * Deletes a user's credentials for the SCRAM mechanisms. Deleting the last credential deletes the user.
+ * @throws KafkaError if a request fails
+ */
+export async function deletePasswords(
+  cluster: Cluster,
+  user: string,
+  mechanisms: readonly ScramMechanism[],
+): Promise<void> {
+  for (const mechanism of mechanisms)
+    await alterCredential(cluster, user, mechanism, `delete the password of user ${user}`, null)
+}
+
+/**
+ * Sets one SCRAM credential, or deletes it if `upsertion` is null. Kafka rejects two changes to the same user
+ * in one request.
+ */
+async function alterCredential(
+  cluster: Cluster,
+  name: string,
+  mechanism: ScramMechanism,
+  operation: string,
+  upsertion: Omit<AlterUserScramCredentialsRequestUpsertion, 'name' | 'mechanism'> | null,
+): Promise<void> {
+  const credential = { name, mechanism: SCRAM_MECHANISMS.indexOf(mechanism) + 1 }
+  const body = {
+    deletions: upsertion === null ? [credential] : [],
+    upsertions: upsertion === null ? [] : [{ ...credential, ...upsertion }],
+  }
+  await cluster.withRetries({}, async () => {
+    const [result] = (await cluster.sendToController('AlterUserScramCredentials', body)).results
+    if (result === undefined) throw missingEntryError('the requested user')
+    throwOnError(result.errorCode, operation, result.errorMessage, { kind: 'user', name })
+  })
+}

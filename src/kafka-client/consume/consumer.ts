@@ -1,0 +1,343 @@
+import { getOrCreate } from '../../base/collections.ts'
+import { loadCompression } from '../../protocol/compression.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import {
+  ClientError,
+  InvalidResponseError,
+  KafkaError,
+  missingEntryError,
+  throwOnError,
+} from '../client-error.ts'
+import type { Cluster } from '../cluster.ts'
+import type { ConsumedRecord } from '../record.ts'
+import { backoff, DEFAULT_RETRY_POLICY } from '../retry.ts'
+import { type PartitionOffset, partitionKey, type TopicPartition } from '../topic-partition.ts'
+import {
+  type FetchEntry,
+  type FetchLimits,
+  type FetchOutcome,
+  fetchOutcomes,
+  fetchRequest,
+  fetchVersionMax,
+} from './fetch-request.ts'
+import { decodeFetched, usesZstd } from './fetched-records.ts'
+import { type IsolationLevel, resolveOffsets } from './offset-lookup.ts'
+
+/** Fetch and retry options for `Consumer`. */
+export interface ConsumerOptions {
+  /** How long the broker may wait for `minBytes` of data before it responds to a fetch. */
+  readonly maxWaitMs?: number
+  readonly minBytes?: number
+  readonly maxBytes?: number
+  readonly partitionBytesMax?: number
+  /**
+   * 0 for read_uncommitted, or 1 for read_committed, which hides aborted and open transactions. Default: 1.
+   */
+  readonly isolationLevel?: IsolationLevel
+  /**
+   * The position to reset to if an offset is out of range. With `fail`, `poll` throws OFFSET_OUT_OF_RANGE
+   * instead.
+   */
+  readonly offsetReset?: 'earliest' | 'latest' | 'fail'
+  /** How long retriable errors on a partition are retried before `poll` throws the last one. */
+  readonly retryTimeoutMs?: number
+}
+
+const DEFAULTS = {
+  maxWaitMs: 500,
+  minBytes: 1,
+  maxBytes: 16 * 1024 * 1024,
+  partitionBytesMax: 1024 * 1024,
+  isolationLevel: 1,
+  offsetReset: 'earliest',
+  retryTimeoutMs: 60_000,
+} as const satisfies Required<ConsumerOptions>
+
+/** The time added to a fetch's `maxWaitMs` to get the client-side request timeout. */
+const RESPONSE_GRACE_MS = 30_000
+
+interface PartitionFetchState extends TopicPartition {
+  offset: number
+  /**
+   * True while a fetch is in flight or the partition is backing off after an error. No new fetch starts
+   * meanwhile.
+   */
+  isBusy: boolean
+  /** Data fetched from broker `nodeId` that `poll` has not returned yet, or null. */
+  fetched: FetchOutcome | null
+  nodeId: number
+  failures: number
+  failingSinceMs: number
+}
+
+/**
+ * A consumer with manually assigned partitions and offsets, and no group. It prefetches with one in-flight
+ * request per broker. A partition is fetched again once `poll` has returned its buffered records.
+ */
+export class Consumer {
+  readonly #cluster: Cluster
+  readonly #options: Required<ConsumerOptions>
+  readonly #partitions = new Map<string, PartitionFetchState>()
+  readonly #busyNodes = new Set<number>()
+  readonly #paused = new Set<string>()
+  #failure: Error | null = null
+  #wake: (() => void) | null = null
+  #isClosed = false
+
+  constructor(cluster: Cluster, options: ConsumerOptions = {}) {
+    this.#cluster = cluster
+    this.#options = { ...DEFAULTS, ...options }
+  }
+
+  /** Replaces the assigned partitions and their offsets. Discards all buffered records. */
+  assign(partitions: readonly PartitionOffset[]): void {
+    this.#clearAssignment()
+    this.#failure = null
+    for (const { topic, partition, offset } of partitions)
+      this.#partitions.set(partitionKey(topic, partition), {
+        topic,
+        partition,
+        offset,
+        isBusy: false,
+        fetched: null,
+        nodeId: -1,
+        failures: 0,
+        failingSinceMs: 0,
+      })
+  }
+
+  /** Stops reading a partition. */
+  unassign(topic: string, partition: number): void {
+    const key = partitionKey(topic, partition)
+    const state = this.#partitions.get(key)
+    if (state !== undefined) this.#cluster.stalls.clear(state)
+    this.#partitions.delete(key)
+  }
+
+  /**
+   * Stops returning a partition's records until it is resumed or assigned again. An in-flight fetch may still
+   * complete and be buffered.
+   */
+  pause({ topic, partition }: TopicPartition): void {
+    this.#paused.add(partitionKey(topic, partition))
+  }
+
+  /** Resumes a paused partition. */
+  resume({ topic, partition }: TopicPartition): void {
+    this.#paused.delete(partitionKey(topic, partition))
+    this.#wake?.()
+  }
+
+  /**
+   * Returns the next offset of each assigned partition, past the records that `poll` has returned and any
+   * transaction markers and gaps.
+   */
+  positions(): PartitionOffset[] {
+    return [...this.#partitions.values()].map(({ topic, partition, offset }) => ({
+      topic,
+      partition,
+      offset,
+    }))
+  }
+
+  /**
+   * Returns the next records of one partition, in order. Returns an empty array after `timeoutMs`, or if a
+   * fetch contained only transaction markers and aborted records.
+   * @throws ClientError if an error is not retriable or lasts longer than `retryTimeoutMs`
+   */
+  async poll(timeoutMs: number): Promise<ConsumedRecord[]> {
+    const { environment } = this.#cluster
+    const deadlineMs = environment.monotonicMs() + timeoutMs
+    while (!this.#isClosed) {
+      if (this.#failure !== null) throw this.#takeFailure()
+      const ready = this.#nextReady()
+      if (ready !== undefined) return this.#drainFetched(ready)
+      this.#fetchIdle()
+      const remainingMs = deadlineMs - environment.monotonicMs()
+      if (remainingMs <= 0) return []
+      await this.#sleep(remainingMs)
+    }
+    return []
+  }
+
+  /** Stops consuming. Does not close the `Cluster`. */
+  close(): void {
+    this.#isClosed = true
+    this.#clearAssignment()
+    this.#wake?.()
+  }
+
+  #clearAssignment(): void {
+    for (const state of this.#partitions.values()) this.#cluster.stalls.clear(state)
+    this.#partitions.clear()
+    this.#paused.clear()
+  }
+
+  #takeFailure(): Error {
+    const failure = this.#failure!
+    this.#failure = null
+    return failure
+  }
+
+  #nextReady(): PartitionFetchState | undefined {
+    for (const [key, state] of this.#partitions) {
+      if (state.fetched === null || this.#paused.has(key)) continue
+      // Move the partition to the end of the map so that it cannot starve the others.
+      this.#partitions.delete(key)
+      this.#partitions.set(key, state)
+      return state
+    }
+    return undefined
+  }
+
+  async #drainFetched(state: PartitionFetchState): Promise<ConsumedRecord[]> {
+    const fetched = state.fetched!
+    if (usesZstd(fetched.bytes)) await loadCompression()
+    const { records, nextOffset } = decodeFetched(fetched, state.offset)
+    if (nextOffset === state.offset && fetched.bytes.length > 0)
+      throw new InvalidResponseError(
+        `the fetch response for ${state.topic} [${state.partition}] contains no complete record batch`,
+      )
+    state.fetched = null
+    state.offset = nextOffset
+    this.#fetchIdle()
+    return records
+  }
+
+  #sleep(timeoutMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#cluster.environment.setTimer(timeoutMs, () => this.#wake?.())
+      this.#wake = () => {
+        this.#wake = null
+        timer.cancel()
+        resolve()
+      }
+    })
+  }
+
+  /**
+   * Starts fetches for idle partitions. Skips brokers with an in-flight fetch or buffered records: a fetch of
+   * only their quiet partitions would long-poll and delay the active ones.
+   */
+  #fetchIdle(): void {
+    const idle: PartitionFetchState[] = []
+    for (const [key, state] of this.#partitions)
+      if (!state.isBusy && state.fetched === null && !this.#paused.has(key)) idle.push(state)
+    if (idle.length === 0 || this.#isClosed) return
+    for (const state of idle) state.isBusy = true
+    void this.#fetch(idle)
+  }
+
+  async #fetch(states: readonly PartitionFetchState[]): Promise<void> {
+    const byNode = new Map<number, PartitionFetchState[]>()
+    for (const state of states) {
+      try {
+        const { nodeId } = await this.#cluster.leader(state.topic, state.partition)
+        if (this.#busyNodes.has(nodeId) || this.#hasBufferedFrom(nodeId)) state.isBusy = false
+        else getOrCreate(byNode, nodeId, () => []).push(state)
+      } catch (error) {
+        this.#handleFailure(state, error)
+      }
+    }
+    await Promise.all([...byNode].map(([nodeId, list]) => this.#fetchFrom(nodeId, list)))
+  }
+
+  #hasBufferedFrom(nodeId: number): boolean {
+    for (const [key, state] of this.#partitions)
+      if (state.fetched !== null && state.nodeId === nodeId && !this.#paused.has(key)) return true
+    return false
+  }
+
+  async #fetchFrom(nodeId: number, states: readonly PartitionFetchState[]): Promise<void> {
+    this.#busyNodes.add(nodeId)
+    try {
+      const outcomes = await this.#sendFetch(nodeId, states)
+      for (const state of states)
+        this.#handleOutcome(state, nodeId, outcomes.get(partitionKey(state.topic, state.partition)))
+    } catch (error) {
+      for (const state of states) this.#handleFailure(state, error)
+    } finally {
+      this.#busyNodes.delete(nodeId)
+      this.#wake?.()
+    }
+  }
+
+  async #sendFetch(
+    nodeId: number,
+    states: readonly PartitionFetchState[],
+  ): Promise<Map<string, FetchOutcome>> {
+    const entries: FetchEntry[] = []
+    for (const { topic, partition, offset } of states)
+      entries.push({ topic, partition, offset, topicId: (await this.#cluster.topic(topic)).id })
+    const limits: FetchLimits = this.#options
+    const response = await this.#cluster.sendToNode(nodeId, 'Fetch', fetchRequest(entries, limits), {
+      channel: 'fetch',
+      timeoutMs: limits.maxWaitMs + RESPONSE_GRACE_MS,
+      versionMax: fetchVersionMax(entries),
+    })
+    throwOnError(response.errorCode, 'fetch')
+    return fetchOutcomes(entries, response, limits.isolationLevel)
+  }
+
+  #handleOutcome(state: PartitionFetchState, nodeId: number, outcome: FetchOutcome | undefined): void {
+    const { topic, partition } = state
+    if (outcome === undefined) {
+      this.#handleFailure(state, missingEntryError(`${topic} [${partition}]`))
+    } else if (
+      outcome.errorCode === ERROR_CODES.OFFSET_OUT_OF_RANGE &&
+      this.#options.offsetReset !== 'fail'
+    ) {
+      void this.#resetOffset(state, this.#options.offsetReset)
+    } else if (outcome.errorCode !== 0) {
+      this.#handleFailure(
+        state,
+        new KafkaError(outcome.errorCode, `read ${topic} [${partition}] at offset ${state.offset}`),
+      )
+    } else {
+      state.isBusy = false
+      state.failures = 0
+      this.#cluster.stalls.clear(state)
+      state.nodeId = nodeId
+      if (outcome.bytes.length > 0) state.fetched = outcome
+    }
+  }
+
+  async #resetOffset(state: PartitionFetchState, kind: 'earliest' | 'latest'): Promise<void> {
+    const { topic, partition } = state
+    try {
+      const offsets = await resolveOffsets(
+        this.#cluster,
+        [{ topic, partition, start: { kind } }],
+        this.#options.isolationLevel,
+      )
+      state.offset = offsets.get(partitionKey(topic, partition))!
+      state.isBusy = false
+      this.#wake?.()
+    } catch (error) {
+      this.#handleFailure(state, error)
+    }
+  }
+
+  /** Backs off the partition after a retriable error, or stores the error for `poll` to throw. */
+  #handleFailure(state: PartitionFetchState, error: unknown): void {
+    if (this.#partitions.get(partitionKey(state.topic, state.partition)) !== state) return
+    const { environment } = this.#cluster
+    const nowMs = environment.monotonicMs()
+    if (state.failures === 0) state.failingSinceMs = nowMs
+    state.failures++
+    const canRetry = nowMs - state.failingSinceMs < this.#options.retryTimeoutMs
+    if (error instanceof ClientError && error.retriable && canRetry) {
+      this.#cluster.recordRetry(state, error)
+      this.#cluster.invalidateTopic(state.topic)
+      environment.setTimer(backoff(DEFAULT_RETRY_POLICY, state.failures, environment.random()), () => {
+        state.isBusy = false
+        this.#wake?.()
+      })
+      return
+    }
+    this.#cluster.stalls.clear(state)
+    state.isBusy = false
+    this.#failure = error instanceof Error ? error : new Error(String(error))
+    this.#wake?.()
+  }
+}

@@ -1,0 +1,104 @@
+import { type Uuid, ZERO_UUID } from '../../base/uuid.ts'
+import type { IncomingResponseOf, OutgoingRequestOf } from '../../protocol/api.ts'
+import {
+  defaultFetchRequest,
+  defaultFetchRequestTopic,
+  defaultFetchRequestTopicPartition,
+} from '../../protocol/generated/produce-fetch.ts'
+import { groupByTopic, partitionKey, type TopicPartition } from '../topic-partition.ts'
+import type { FetchedBytes } from './fetched-records.ts'
+import type { IsolationLevel } from './offset-lookup.ts'
+
+/** A partition and the offset to fetch from. */
+export interface FetchEntry extends TopicPartition {
+  readonly topicId: Uuid
+  readonly offset: number
+}
+
+/** The size limits, maximum wait and isolation level of a Fetch request. */
+export interface FetchLimits {
+  readonly maxWaitMs: number
+  readonly minBytes: number
+  readonly maxBytes: number
+  readonly partitionBytesMax: number
+  readonly isolationLevel: IsolationLevel
+}
+
+/** The result for one partition in a Fetch response. */
+export interface FetchOutcome extends FetchedBytes {
+  readonly errorCode: number
+  readonly highWatermark: number
+}
+
+/**
+ * The last Fetch version that identifies topics by name. Later versions need topic IDs, which old brokers do
+ * not provide.
+ */
+const FETCH_BY_NAME_VERSION_MAX = 12
+
+const NO_BYTES = Buffer.alloc(0)
+
+/** Returns the highest usable Fetch version, which is capped if any entry has no topic ID. */
+export function fetchVersionMax(entries: readonly FetchEntry[]): number {
+  return entries.some(({ topicId }) => topicId === ZERO_UUID)
+    ? FETCH_BY_NAME_VERSION_MAX
+    : Number.POSITIVE_INFINITY
+}
+
+/** Builds a full Fetch request that lists every partition. Fetch sessions (KIP-227) are not used. */
+export function fetchRequest(
+  entries: readonly FetchEntry[],
+  limits: FetchLimits,
+): OutgoingRequestOf<'Fetch'> {
+  return {
+    ...defaultFetchRequest(),
+    maxWaitMs: limits.maxWaitMs,
+    minBytes: limits.minBytes,
+    maxBytes: limits.maxBytes,
+    isolationLevel: limits.isolationLevel,
+    topics: [...groupByTopic(entries)].map(([topic, list]) => ({
+      ...defaultFetchRequestTopic(),
+      topic,
+      topicId: list[0]!.topicId,
+      partitions: list.map(({ partition, offset }) => ({
+        ...defaultFetchRequestTopicPartition(),
+        partition,
+        fetchOffset: offset,
+        partitionMaxBytes: limits.partitionBytesMax,
+      })),
+    })),
+  }
+}
+
+/**
+ * Returns the partition results of a Fetch response, keyed by `partitionKey`. Partitions that the broker
+ * omitted are absent.
+ */
+export function fetchOutcomes(
+  entries: readonly FetchEntry[],
+  result: IncomingResponseOf<'Fetch'>,
+  isolationLevel: IsolationLevel,
+): Map<string, FetchOutcome> {
+  const names = new Map(entries.map(({ topic, topicId }) => [topicId, topic]))
+  const outcomes = new Map<string, FetchOutcome>()
+  for (const response of result.responses) {
+    const topic = response.topic !== '' ? response.topic : names.get(response.topicId)
+    if (topic === undefined) continue
+    for (const {
+      partitionIndex,
+      errorCode,
+      highWatermark,
+      abortedTransactions,
+      records,
+    } of response.partitions)
+      outcomes.set(partitionKey(topic, partitionIndex), {
+        topic,
+        partition: partitionIndex,
+        errorCode,
+        highWatermark,
+        bytes: records ?? NO_BYTES,
+        aborted: isolationLevel === 1 ? (abortedTransactions ?? []) : null,
+      })
+  }
+  return outcomes
+}

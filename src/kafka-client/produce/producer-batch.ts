@@ -1,0 +1,81 @@
+import type { OutgoingRecord } from '../record.ts'
+
+/** The ID and epoch of an idempotent producer, which brokers use to drop duplicate batches (KIP-98). */
+export interface ProducerIdentity {
+  readonly producerId: number
+  readonly producerEpoch: number
+}
+
+/** A record that is not yet acknowledged, with the callbacks that settle its `send` promise. */
+export interface PendingRecord {
+  readonly record: OutgoingRecord
+  readonly timestampMs: number
+  readonly bytes: number
+  readonly resolve: (offset: number, timestampMs: number) => void
+  readonly reject: (error: Error) => void
+}
+
+/** The producer identity and base sequence number of a batch. They stay the same across retries. */
+interface BatchSequence extends ProducerIdentity {
+  readonly baseSequence: number
+}
+
+const RECORD_OVERHEAD_BYTES = 24
+
+/** Returns an upper estimate of a record's size in a batch, before compression. */
+export function estimateRecordBytes(record: OutgoingRecord): number {
+  let bytes = RECORD_OVERHEAD_BYTES + (record.key?.length ?? 0) + (record.value?.length ?? 0)
+  for (const header of record.headers ?? [])
+    bytes += 10 + Buffer.byteLength(header.key) + (header.value?.length ?? 0)
+  return bytes
+}
+
+/** Records for one partition that are sent together and succeed or fail together. */
+export class ProducerBatch {
+  readonly records: PendingRecord[] = []
+  readonly createdMs: number
+  bytes = 0
+  /** Whether the batch has stopped accepting records. */
+  isClosed = false
+  /** The number of send attempts so far. */
+  attempts = 0
+  sequence: BatchSequence | null = null
+
+  constructor(createdMs: number) {
+    this.createdMs = createdMs
+  }
+
+  add(pending: PendingRecord): void {
+    this.records.push(pending)
+    this.bytes += pending.bytes
+  }
+
+  /**
+   * Resolves every record with its offset and timestamp. `baseOffset` is -1 if unknown. `appendTimeMs` is -1
+   * unless the topic uses LogAppendTime.
+   */
+  succeed(baseOffset: number, appendTimeMs: number): void {
+    for (const [index, pending] of this.records.entries())
+      pending.resolve(
+        baseOffset < 0 ? -1 : baseOffset + index,
+        appendTimeMs >= 0 ? appendTimeMs : pending.timestampMs,
+      )
+  }
+
+  /** Rejects every record in the batch. The broker may or may not have stored them. */
+  fail(error: Error): void {
+    for (const pending of this.records) pending.reject(error)
+  }
+
+  /** Splits an oversized batch into two closed halves. The original must not be used afterwards. */
+  split(): [ProducerBatch, ProducerBatch] {
+    const halves: [ProducerBatch, ProducerBatch] = [
+      new ProducerBatch(this.createdMs),
+      new ProducerBatch(this.createdMs),
+    ]
+    const middle = this.records.length >> 1
+    for (const [index, pending] of this.records.entries()) halves[index < middle ? 0 : 1].add(pending)
+    for (const half of halves) half.isClosed = true
+    return halves
+  }
+}

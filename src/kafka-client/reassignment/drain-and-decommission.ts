@@ -1,0 +1,74 @@
+import type { BrokerState } from '../../model/broker/broker-state.ts'
+import type { BrokerDescription } from '../admin/cluster-admin.ts'
+import { electLeaders } from '../admin/election-admin.ts'
+import { ignoreClientError } from '../client-error.ts'
+import type { Cluster } from '../cluster.ts'
+import { partitionKey } from '../topic-partition.ts'
+import type { Placement } from './partition-placement.ts'
+import { listOngoingReassignments, reassign } from './reassignments.ts'
+
+/** Racks needed to survive the loss of one rack. With fewer, one rack holds a majority of the replicas. */
+const RACKS_MIN = 3
+
+/** Returns the IDs of the active brokers that can take over from broker `id`. */
+export function successorsOf(
+  id: number,
+  brokers: readonly BrokerDescription[],
+  states: ReadonlyMap<number, BrokerState>,
+): number[] {
+  return brokers
+    .filter(({ brokerId, fenced }) => brokerId !== id && !fenced && !states.has(brokerId))
+    .map(({ brokerId }) => brokerId)
+}
+
+/**
+ * Returns those of a broker's `partitions` that make a drain impossible. The `leaderless` ones cannot be copied
+ * while the broker is down. The `stuck` ones already have a replica on every successor.
+ */
+export async function findDrainObstacles(
+  cluster: Cluster,
+  { brokerId, fenced }: BrokerDescription,
+  successors: readonly number[],
+  partitions: readonly Placement[],
+): Promise<Record<'leaderless' | 'stuck', Placement[]>> {
+  const moves = await listOngoingReassignments(cluster)
+  const removals = new Map(moves.map((move) => [partitionKey(move.topic, move.partition), move.removing]))
+  const ids = [brokerId, ...successors]
+  return {
+    leaderless: fenced ? partitions.filter(({ leaderId }) => leaderId < 0) : [],
+    stuck: partitions.filter(({ topic, partition, replicas }) => {
+      const removing = removals.get(partitionKey(topic, partition))
+      return ids.every((id) => replicas.includes(id) && !removing?.includes(id))
+    }),
+  }
+}
+
+/** Returns a warning if removing a broker leaves too few racks to survive a rack failure, or else null. */
+export function rackWarning(id: number, brokers: readonly BrokerDescription[]): string | null {
+  const racksOf = (subset: readonly BrokerDescription[]) => new Set(subset.flatMap(({ rack }) => rack ?? []))
+  const remaining = racksOf(brokers.filter(({ brokerId }) => brokerId !== id))
+  return racksOf(brokers).size >= RACKS_MIN && remaining.size < RACKS_MIN
+    ? `without broker ${id}, only racks ${[...remaining].join(' and ')} remain, and the loss of one rack can stop the cluster`
+    : null
+}
+
+/** Cancels the reassignments that remove a replica from broker `id`. */
+export async function cancelMovesFrom(cluster: Cluster, id: number): Promise<void> {
+  const cancellations = (await listOngoingReassignments(cluster))
+    .filter(({ removing }) => removing.includes(id))
+    .map((move) => ({ ...move, replicas: null }))
+  if (cancellations.length > 0) await reassign(cluster, cancellations)
+}
+
+/**
+ * Runs a preferred leader election for the partitions that prefer broker `id`. Failures are ignored, because
+ * automatic leader rebalancing retries later.
+ */
+export async function restoreLeadership(
+  cluster: Cluster,
+  id: number,
+  placements: readonly Placement[],
+): Promise<void> {
+  const partitions = placements.filter(({ replicas, leaderId }) => replicas[0] === id && leaderId !== id)
+  if (partitions.length > 0) await electLeaders(cluster, partitions, 'preferred').catch(ignoreClientError)
+}
