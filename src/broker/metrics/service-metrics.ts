@@ -1,5 +1,5 @@
+import type { MemoryLevel } from '../../base/memory-pool.ts'
 import type { RunningService } from '../../state-machine/service/define-service.ts'
-import type { MemoryLevel } from '../../state-machine/service/memory-account.ts'
 import type { MemoryUsage } from '../../state-machine/service/memory-budget.ts'
 import { LIMIT_CONFIGS } from '../../state-machine/service/memory-budget.ts'
 import type { ServiceMetric } from '../../state-machine/service/service-metric.ts'

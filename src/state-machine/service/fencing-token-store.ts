@@ -1,8 +1,8 @@
+import type { MemoryPool } from '../../base/memory-pool.ts'
 import { createProblemResponse } from '../../endpoint/http-problem.ts'
 import type { HttpResponse } from '../../endpoint/http-route.ts'
 import type { Fence } from '../../model/broker/fencing-token.ts'
 import { StateMap } from '../state-map.ts'
-import type { MemoryPool } from './memory-account.ts'
 import type { FencingTokenEvent, InternalEvent } from './service-runtime-event.ts'
 
 /**

@@ -1,11 +1,11 @@
 import { Packr } from 'msgpackr'
 import { getOrCreate } from '../../base/collections.ts'
+import type { MemoryPool } from '../../base/memory-pool.ts'
 import { createProblemResponse, type ProblemKind } from '../../endpoint/http-problem.ts'
 import type { HttpResponse } from '../../endpoint/http-route.ts'
 import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
 import type { RequestReply } from '../state-machine.ts'
 import { StateMap } from '../state-map.ts'
-import type { MemoryPool } from './memory-account.ts'
 import type { InternalEvent, WrapperEvent } from './service-runtime-event.ts'
 
 /**

@@ -1,5 +1,5 @@
+import { type MemoryLevel, MemoryPool, NO_USER, type PoolLimits } from '../../base/memory-pool.ts'
 import type { MachineLog } from '../machine-log.ts'
-import { type MemoryLevel, MemoryPool, NO_USER, type PoolLimits } from './memory-account.ts'
 
 /** The `service.memory.*` configs, as they apply to one service. */
 export interface MemoryConfig {

@@ -1,6 +1,6 @@
 import { groupBy } from '../../base/collections.ts'
+import type { MemoryPool } from '../../base/memory-pool.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import type { MemoryPool } from './memory-account.ts'
 import { type Outbox, partitionKey } from './outbox.ts'
 import type { PartitionId } from './service-machine.ts'
 

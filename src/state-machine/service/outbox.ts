@@ -1,7 +1,7 @@
 import { getOrCreate, groupBy, partitionPoint, sumBy } from '../../base/collections.ts'
+import { MemoryPool } from '../../base/memory-pool.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { StateMap } from '../state-map.ts'
-import { MemoryPool } from './memory-account.ts'
 import type { Effect, EffectRecord, PartitionId } from './service-machine.ts'
 import type { EffectsEvent, InternalEvent, OutboxTargetEvent } from './service-runtime-event.ts'
 

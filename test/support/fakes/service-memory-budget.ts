@@ -1,6 +1,6 @@
+import { MemoryPool } from '../../../src/base/memory-pool.ts'
 import { MemoryReservations } from '../../../src/extensions/counters/state/memory-reservations.ts'
 import { NamespaceState } from '../../../src/extensions/counters/state/namespace-state.ts'
-import { MemoryPool } from '../../../src/state-machine/service/memory-account.ts'
 import { MemoryBudget, type PartitionMemory } from '../../../src/state-machine/service/memory-budget.ts'
 
 /**

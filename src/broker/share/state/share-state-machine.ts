@@ -1,5 +1,5 @@
+import { NO_USER } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
-import { NO_USER } from '../../../state-machine/service/memory-account.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import { messagePackCodec } from '../../../state-machine/service/message-pack-codec.ts'
 import type {

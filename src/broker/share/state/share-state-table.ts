@@ -1,6 +1,6 @@
 import { getOrCreate } from '../../../base/collections.ts'
+import { type MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
-import { type MemoryPool, NO_USER } from '../../../state-machine/service/memory-account.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import type { PartitionRegistry } from '../../partition/partition-registry.ts'
 import type { SharePartitionHeader } from './share-state-command.ts'

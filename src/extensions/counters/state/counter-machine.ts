@@ -1,5 +1,5 @@
 import { chunksOf } from '../../../base/collections.ts'
-import { type MemoryPool, NO_USER } from '../../../state-machine/service/memory-account.ts'
+import { type MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {

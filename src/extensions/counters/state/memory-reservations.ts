@@ -1,8 +1,4 @@
-import {
-  type MemoryAccount,
-  type MemoryPool,
-  NO_USER,
-} from '../../../state-machine/service/memory-account.ts'
+import { type MemoryAccount, type MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { CounterEvent } from './counter-event.ts'
 import { type Namespaces, openNamespaceAccount } from './namespace-state.ts'
 

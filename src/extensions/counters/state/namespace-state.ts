@@ -1,6 +1,6 @@
 import type { Int64 } from '../../../base/int64.ts'
+import { type MemoryAccount, MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { SlidingHyperLogLog } from '../../../base/sketch/sliding-hyperloglog.ts'
-import { type MemoryAccount, MemoryPool, NO_USER } from '../../../state-machine/service/memory-account.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import type { CounterExpiration } from './expiration/counter-expiration.ts'
 import type { CounterHistory, CounterSnapshot } from './history/counter-history.ts'

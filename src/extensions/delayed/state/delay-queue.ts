@@ -1,6 +1,6 @@
 import { textBytes } from '../../../base/byte-account.ts'
+import type { MemoryAccount } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
-import type { MemoryAccount } from '../../../state-machine/service/memory-account.ts'
 import { partitionKey } from '../../../state-machine/service/outbox.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import { delayQueueKey } from '../manifest.ts'

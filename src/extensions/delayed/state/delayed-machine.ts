@@ -1,6 +1,6 @@
+import { type MemoryAccount, MemoryPool } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'
-import { type MemoryAccount, MemoryPool } from '../../../state-machine/service/memory-account.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
   type Effect,

@@ -1,6 +1,6 @@
 import { addTo } from '../../../base/collections.ts'
+import type { MemoryPool } from '../../../base/memory-pool.ts'
 import { type HashSecret, keyHash } from '../../../base/rate/key-hash.ts'
-import type { MemoryPool } from '../../../state-machine/service/memory-account.ts'
 import type { ByteString } from '../reply.ts'
 import { HashIndex } from './hash-index.ts'
 import {

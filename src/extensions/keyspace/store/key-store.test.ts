@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../test/support/data/seeded-random.ts'
 import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
-import { MemoryPool } from '../../../state-machine/service/memory-account.ts'
+import { MemoryPool } from '../../../base/memory-pool.ts'
 import { LimitError } from '../reply.ts'
 import { KeyStore, NO_DEADLINE } from './key-store.ts'
 import { ELEMENTS_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX } from './limits.ts'

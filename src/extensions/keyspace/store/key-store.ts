@@ -1,6 +1,6 @@
 import { assert } from '../../../base/assert.ts'
+import { MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { HashSecret } from '../../../base/rate/key-hash.ts'
-import { MemoryPool, NO_USER } from '../../../state-machine/service/memory-account.ts'
 import { type ByteString, LimitError } from '../reply.ts'
 import { unsharedCopy } from './byte-strings.ts'
 import { EntryTable } from './entry-table.ts'

@@ -1,6 +1,6 @@
+import type { MemoryPool } from '../../../base/memory-pool.ts'
 import type { HashSecret } from '../../../base/rate/key-hash.ts'
 import { Reader } from '../../../protocol/reader.ts'
-import type { MemoryPool } from '../../../state-machine/service/memory-account.ts'
 import type { ByteString } from '../reply.ts'
 import { writeByteString } from './byte-strings.ts'
 import { EntryTable } from './entry-table.ts'

@@ -1,5 +1,5 @@
 import { getOrCreate, partitionPoint } from '../../../base/collections.ts'
-import type { MemoryPool } from '../../../state-machine/service/memory-account.ts'
+import type { MemoryPool } from '../../../base/memory-pool.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import { type LockGrant, lockRequestBytes } from './lock-command.ts'
 

@@ -1,6 +1,6 @@
 import { getOrCreate } from '../../../base/collections.ts'
+import { MemoryPool } from '../../../base/memory-pool.ts'
 import { PageCollector } from '../../../base/page-collector.ts'
-import { MemoryPool } from '../../../state-machine/service/memory-account.ts'
 import {
   NO_CHANGE,
   replyWith,

@@ -1,5 +1,5 @@
 import { getOrCreate } from '../../../base/collections.ts'
-import type { MemoryPool } from '../../../state-machine/service/memory-account.ts'
+import type { MemoryPool } from '../../../base/memory-pool.ts'
 import { type AcquireRequest, isSameAcquisition, lockRequestBytes } from './lock-command.ts'
 
 /** A request that waits for a lock. */

@@ -1,7 +1,7 @@
+import { MemoryPool, UNLIMITED_POOL } from '../../../base/memory-pool.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
-import { MemoryPool, UNLIMITED_POOL } from '../../../state-machine/service/memory-account.ts'
 import { CHECK_WORK_PER_ITERATION_MAX, type CheckResult } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
 import { limiterUnavailableMessage } from '../http/problems.ts'

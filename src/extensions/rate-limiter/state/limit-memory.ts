@@ -1,10 +1,6 @@
 import { ByteAccount, textBytes } from '../../../base/byte-account.ts'
+import { type MemoryAccount, type MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { Owner } from '../../../model/security/owner.ts'
-import {
-  type MemoryAccount,
-  type MemoryPool,
-  NO_USER,
-} from '../../../state-machine/service/memory-account.ts'
 import { createRuleMeter, type LimitRule } from '../rules/limit-rule.ts'
 
 /** Key memory that is reserved when a limit is created, so that every limit can track some keys. */

@@ -1,10 +1,10 @@
 import { getOrCreate } from '../../../base/collections.ts'
+import { MemoryPool } from '../../../base/memory-pool.ts'
 import { PageCollector, type PageRequest } from '../../../base/page-collector.ts'
 import type { StoredRow } from '../../../base/rate/keyed-limit.ts'
 import { SteadyClock } from '../../../base/rate/steady-clock.ts'
 import { type VersionCondition, validateVersionCondition } from '../../../endpoint/version-condition.ts'
 import type { Owner } from '../../../model/security/owner.ts'
-import { MemoryPool } from '../../../state-machine/service/memory-account.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
   replyWith,

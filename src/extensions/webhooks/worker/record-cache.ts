@@ -1,4 +1,4 @@
-import type { MemoryPool } from '../../../state-machine/service/memory-account.ts'
+import type { MemoryPool } from '../../../base/memory-pool.ts'
 import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import type { Webhook } from '../state/commands.ts'
 import type { WebhookDelivery } from './partition-progress.ts'

@@ -1,5 +1,5 @@
+import type { MemoryPool } from '../../../../base/memory-pool.ts'
 import { validateVersionCondition } from '../../../../endpoint/version-condition.ts'
-import type { MemoryPool } from '../../../../state-machine/service/memory-account.ts'
 import {
   replyWith,
   type ServiceContext,

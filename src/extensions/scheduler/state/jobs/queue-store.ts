@@ -1,7 +1,7 @@
 import { textBytes } from '../../../../base/byte-account.ts'
 import { addTo, getOrCreate, groupBy } from '../../../../base/collections.ts'
+import type { MemoryAccount } from '../../../../base/memory-pool.ts'
 import type { Owner } from '../../../../model/security/owner.ts'
-import type { MemoryAccount } from '../../../../state-machine/service/memory-account.ts'
 import type { PartitionMemory } from '../../../../state-machine/service/memory-budget.ts'
 import { StateMap } from '../../../../state-machine/state-map.ts'
 import type { QueueSettings } from '../../queue-settings.ts'

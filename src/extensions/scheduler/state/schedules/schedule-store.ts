@@ -1,7 +1,7 @@
 import { textBytes } from '../../../../base/byte-account.ts'
 import { addTo } from '../../../../base/collections.ts'
+import type { MemoryPool } from '../../../../base/memory-pool.ts'
 import type { PageRequest } from '../../../../base/page-collector.ts'
-import type { MemoryPool } from '../../../../state-machine/service/memory-account.ts'
 import { StateMap } from '../../../../state-machine/state-map.ts'
 import type { NamedSchedule } from '../../definition.ts'
 import { DependencyGraph, type DependencyJoin } from '../dag/dependencies.ts'

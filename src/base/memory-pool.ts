@@ -1,4 +1,4 @@
-import { ByteAccount } from '../../base/byte-account.ts'
+import { ByteAccount } from './byte-account.ts'
 
 /**
  * The level at which an allocation was rejected: the whole pool, one user's share, or one resource's share.
