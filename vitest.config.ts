@@ -40,7 +40,6 @@ const SLOW = [
   'src/storage/compaction/compaction-faults.test.ts',
   'test/process/crash/counters/counters.test.ts',
   'test/process/crash/rolling/rolling.test.ts',
-  'test/process/crash/rolling/group-protocols-upgrade.test.ts',
   'src/storage/recovery/fault-sweep.test.ts',
   'test/fuzz/smoke.test.ts',
   'test/process/crash/drain/drain.test.ts',

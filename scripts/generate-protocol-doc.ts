@@ -45,7 +45,7 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
     'An unclean election never elects a replica that is missing committed records. It returns ELIGIBLE_LEADERS_NOT_AVAILABLE.',
   DescribeQuorum: "Describes Millrace's metadata log. Voters are listed with their client addresses.",
   UpdateFeatures:
-    'Upgrades features to levels that all brokers support. Downgrades are not supported. `metadata.version` is fixed at level 25 (4.0-IV3). `group.version`, `share.version` and `streams.version` follow `millrace.version`, so enabling one enables all three.',
+    'Upgrades features to levels that all brokers support. Downgrades are not supported. `metadata.version` is fixed at level 25 (4.0-IV3). `group.version`, `share.version` and `streams.version` are fixed at their highest levels.',
   SaslHandshake: LOGIN,
   SaslAuthenticate: `${LOGIN} Any other request during authentication gets the same error, if its response has an error field, and the connection is closed.`,
   DescribeAcls: ACLS,
@@ -74,8 +74,8 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
 
 const GROUP_DIFFERENCES = `## Group protocols
 
-Consumer, share and streams groups need [feature level 2](../operations/upgrades.md#feature-levels), and have
-[limits](limits.md) that Kafka does not have. They differ from Kafka 4.3.1 as follows.
+Consumer, share and streams groups have [limits](limits.md) that Kafka does not have. They differ from
+Kafka 4.3.1 as follows.
 
 ### All group types
 

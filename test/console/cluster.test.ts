@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import type { Config } from '../../sdk/javascript/src/client.ts'
-import { FEATURES, RELEASE_FEATURE, SUPPORTED_FEATURE_RANGES } from '../../src/broker/metadata/features.ts'
+import { RELEASE_FEATURE } from '../../src/broker/metadata/features.ts'
 import { createTopic } from '../../src/kafka-client/admin/topic-admin.ts'
 import { describeProducers } from '../../src/kafka-client/admin/transaction-admin.ts'
 import { Producer } from '../../src/kafka-client/produce/producer.ts'
@@ -8,6 +8,7 @@ import { TransactionalProducer } from '../../src/kafka-client/produce/transactio
 import { listPlacements } from '../../src/kafka-client/reassignment/partition-placement.ts'
 import { MARKUP, useBrowser } from '../support/browser/console-page.ts'
 import { runCli } from '../support/clients/run-cli.ts'
+import { supportNextLevel } from '../support/fakes/next-release.ts'
 import { AdminApi } from '../support/fixtures/admin-api.ts'
 
 const EVENTUALLY = { timeout: 60_000, interval: 100 }
@@ -211,15 +212,7 @@ test('aborts transactions and edits quotas with hostile names', async () => {
 })
 
 test('finalizes an upgrade, and shows a standalone broker with its configs and how to add brokers', async () => {
-  // Pretend that this release supports one more level than a new cluster starts with.
-  const index = FEATURES.findIndex(({ name }) => name === RELEASE_FEATURE)
-  const { max } = FEATURES[index]!
-  function support(level: number): void {
-    Object.assign(FEATURES[index]!, { max: level })
-    Object.assign(SUPPORTED_FEATURE_RANGES[index]!, { 2: level })
-  }
-  onTestFinished(() => support(max))
-  support(max + 1)
+  supportNextLevel()
   const { api } = await start(1)
   const ui = await open(api.httpUrl, 'cluster?tab=features')
   await ui.see('all brokers support', ui.row(RELEASE_FEATURE))

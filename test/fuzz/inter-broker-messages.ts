@@ -1,5 +1,6 @@
 import type { Uuid } from '../../src/base/uuid.ts'
 import { isMetadataCommand } from '../../src/broker/cluster/metadata-command-schema.ts'
+import { SUPPORTED_FEATURE_RANGES } from '../../src/broker/metadata/features.ts'
 import type { MetadataCommand } from '../../src/broker/metadata/metadata-command.ts'
 import { FrameError, packr } from '../../src/broker/peers/frame.ts'
 import { FrameReader } from '../../src/broker/peers/frame-reader.ts'
@@ -205,7 +206,14 @@ function commandsOn(id: Uuid): readonly MetadataCommand[] {
       validateOnly: false,
     },
     { kind: 'allocate-producer-ids', brokerId: 1 },
-    { kind: 'register-broker', brokerId: 4, directoryId: directoryOf('disk 4'), endpoints, ...rest },
+    {
+      kind: 'register-broker',
+      brokerId: 4,
+      directoryId: directoryOf('disk 4'),
+      endpoints,
+      features: SUPPORTED_FEATURE_RANGES,
+      ...rest,
+    },
     { kind: 'fence-broker', brokerId: 2, brokerEpoch: 1 },
     { kind: 'finalize-features', levels: [['millrace.version', 1]], validateOnly: false },
     { kind: 'unregister-broker', brokerId: 2 },

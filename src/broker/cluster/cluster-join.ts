@@ -10,7 +10,7 @@ import { formatHostAndPort, parseHostAndPort } from '../options/host-and-port.ts
 import { requestAsNonMember } from '../peers/non-member-connection.ts'
 import { PeerRejectedError } from '../peers/peer-rejected-error.ts'
 import { PeerRequestError, PeerRequestRejection } from '../peers/peer-requests.ts'
-import { boundedString, type Infer, isUuid, listOf, nullOr, objectOf, optional } from '../peers/schemas.ts'
+import { boundedString, type Infer, isUuid, listOf, nullOr, objectOf } from '../peers/schemas.ts'
 import {
   type BootstrapContext,
   checkAddressUnclaimed,
@@ -68,7 +68,7 @@ interface JoinContext extends BootstrapContext {
 const isRequest = objectOf({
   directoryId: isUuid,
   nodeId: nullOr(isNodeId),
-  features: optional(isFeatureRangeList),
+  features: isFeatureRangeList,
 })
 
 type JoinResponse = Infer<typeof isResponse>

@@ -5,7 +5,7 @@ import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { NotAMemberError } from '../metadata/not-a-member-error.ts'
 import { ReleaseTooOldError } from '../metadata/release-too-old-error.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
-import { boundedString, type Infer, isUuid, listOf, objectOf, optional } from '../peers/schemas.ts'
+import { boundedString, type Infer, isUuid, listOf, objectOf } from '../peers/schemas.ts'
 import type { AddressBook } from './address-book.ts'
 import type { PeerBroker } from './cluster-join.ts'
 import { isNodeId } from './metadata-command-schema.ts'
@@ -34,7 +34,7 @@ const isRequest = objectOf({
   nodeId: isNodeId,
   directoryId: isUuid,
   /** The feature ranges that the requesting broker supports, encoded as in `PeerIdentity`. */
-  features: optional(listOf(boundedString(100), 100)),
+  features: listOf(boundedString(100), 100),
 })
 
 const REASONS = {
@@ -56,7 +56,7 @@ export function serveMembership(peers: PeerNetwork, metadata: Pick<MetadataNode,
     const { nodeId, directoryId, features } = request
     const { brokers, levels, nodeId: selfId } = metadata.image
     if (!brokers.has(selfId)) return 'unknown'
-    const tooOld = validateHandshakeFeatures(levels, features ?? [])
+    const tooOld = validateHandshakeFeatures(levels, features)
     if (tooOld !== null) return { tooOld }
     const broker = brokers.get(nodeId)
     if (broker === undefined) return 'removed'

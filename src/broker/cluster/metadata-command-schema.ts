@@ -119,7 +119,7 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
     ),
     peerAddress: nullOr(objectOf<PeerAddress>(ADDRESS_FIELDS)),
     isJoining: optional(booleanValue),
-    features: optional(isFeatureRangeList),
+    features: isFeatureRangeList,
     isDiskLow: optional(booleanValue),
   }),
   'fence-broker': objectOf<Fields<'fence-broker'>>(BROKER_FIELDS),

@@ -38,7 +38,7 @@ export interface BrokerImage {
    * broker, and clients are not directed to it.
    */
   readonly isFenced: boolean
-  /** The feature levels that the broker supports. Empty if its release predates feature levels. */
+  /** The feature levels that the broker supports. */
   readonly features: readonly FeatureRange[]
   /**
    * Whether the broker is low on disk space. If so, new replicas go to other brokers as long as there are

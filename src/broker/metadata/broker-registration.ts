@@ -1,6 +1,6 @@
 import type { BrokerImage } from './broker-image.ts'
 import { retainedReplicaCount } from './broker-states.ts'
-import { initialFeatureLevels, validateFeatureRanges } from './features.ts'
+import { RELEASE_FEATURE, RELEASE_LEVEL_MAX, validateFeatureRanges } from './features.ts'
 import { type CommandOf, type ItemRejection, reject } from './metadata-command.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 import type { MetadataState } from './metadata-image.ts'
@@ -22,7 +22,7 @@ export function planRegistration(
   command: CommandOf<'register-broker'>,
   state: MetadataState,
 ): { readonly broker: BrokerImage; readonly events: readonly MetadataEvent[] } | ItemRejection {
-  const { directoryId, incarnation, rack, endpoints, peerAddress } = command
+  const { directoryId, incarnation, rack, endpoints, peerAddress, features } = command
   const owner = [...state.brokers.values()].find((broker) => broker.directoryId === directoryId)
   const id = command.brokerId ?? owner?.id ?? nextBrokerId(state)
   if (owner !== undefined && owner.id !== id)
@@ -36,7 +36,6 @@ export function planRegistration(
       'DUPLICATE_BROKER_REGISTRATION',
       `Broker id ${id} is in use by another broker that is running or stopped only recently`,
     )
-  const features = command.features ?? []
   const error = validateFeatureRanges(state.levels, features)
   if (error !== null) return reject('UNSUPPORTED_VERSION', error)
   if (existing === undefined && state.brokers.size >= BROKERS_MAX)
@@ -65,7 +64,7 @@ export function planRegistration(
 const INITIAL_FEATURES_EVENT: MetadataEvent = {
   kind: 'features-finalized',
   epoch: 1,
-  levels: [...initialFeatureLevels()],
+  levels: [[RELEASE_FEATURE, RELEASE_LEVEL_MAX]],
 }
 
 /** Whether a broker was ever registered. */
@@ -78,7 +77,7 @@ function isDuplicateRegistration(command: CommandOf<'register-broker'>, existing
   type Registration = typeof command | BrokerImage
   const fingerprint = ({ incarnation, rack, endpoints, peerAddress, features, isDiskLow }: Registration) =>
     JSON.stringify([
-      features ?? [],
+      features,
       isDiskLow === true,
       incarnation,
       rack,

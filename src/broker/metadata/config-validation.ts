@@ -27,7 +27,6 @@ import {
 } from '../options/service-topic-configs.ts'
 import { validateTopicDefaults } from '../options/topic-config.ts'
 import { topicOptions } from '../options/topic-options.ts'
-import { GROUP_PROTOCOLS_LEVEL, isAtLevel } from './features.ts'
 import { type ConfigAlteration, type ItemOutcome, reject } from './metadata-command.ts'
 import type { ConfigChange, ConfigResource } from './metadata-event.ts'
 import { configsLengthOf, type MetadataImage } from './metadata-image.ts'
@@ -306,8 +305,6 @@ function validateDeadLetterTopic(
 ): string | null {
   const topic = values.get(DEAD_LETTER_NAME_CONFIG)
   if (topic === '' || topic === image.groupConfigs(groupId).get(DEAD_LETTER_NAME_CONFIG)) return null
-  if (!isAtLevel(image, GROUP_PROTOCOLS_LEVEL))
-    return `${DEAD_LETTER_NAME_CONFIG} requires a finalized upgrade: run 'millrace cluster features --upgrade'`
   if (topic.startsWith('__')) return `${DEAD_LETTER_NAME_CONFIG} must not start with __`
   const prefix = values.broker('errors.deadletterqueue.topic.name.prefix')
   return topic.startsWith(prefix)

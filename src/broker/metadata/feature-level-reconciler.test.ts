@@ -1,15 +1,14 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { MemoryMachineLog } from '../../../test/support/fakes/memory-state-machine-log.ts'
+import { supportNextLevel, THIS_RELEASE_RANGES } from '../../../test/support/fakes/next-release.ts'
 import { recordingLogger } from '../../../test/support/fakes/recording-logger.ts'
 import { CLUSTER_ID } from '../../../test/support/fixtures/metadata-fixture.ts'
 import { directoryOf } from '../../../test/support/fixtures/metadata-state-machine-fixture.ts'
 import { promisesSettled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
-import { encodeBatch } from '../../protocol/records.ts'
 import { BrokerOptions } from '../options/broker-options.ts'
 import { FeatureLevelReconciler } from './feature-level-reconciler.ts'
 import { isAtLevel, SUPPORTED_FEATURE_RANGES } from './features.ts'
-import { metadataEventCodec } from './metadata-event.ts'
 import { MetadataNode } from './metadata-node.ts'
 
 const DELAY_MS = 60_000
@@ -21,12 +20,10 @@ describe('FeatureLevelReconciler', () => {
   let isAutomatic: boolean
   let lines: readonly string[]
 
-  /**
-   * Two brokers were registered by a release without feature levels. The first has been upgraded and is the
-   * controller.
-   */
+  /** Only the first of two brokers has been upgraded. It is the controller. */
   beforeEach(async () => {
     isAutomatic = true
+    supportNextLevel()
     const captured = recordingLogger('info')
     lines = captured.lines
     metadata = new MetadataNode({
@@ -37,22 +34,9 @@ describe('FeatureLevelReconciler', () => {
       logger: captured.logger,
       controllerClient: null,
     })
-    const log = new MemoryMachineLog()
-    for (const id of [1, 2]) {
-      const directoryId = directoryOf(`disk ${id}`)
-      const identity = { id, incarnation: directoryId, epoch: id, directoryId, firstDirectoryId: directoryId }
-      const broker = {
-        ...identity,
-        rack: null,
-        endpoints: [],
-        peerAddress: null,
-        isFenced: false,
-        features: [],
-      }
-      log.append(encodeBatch({ records: [metadataEventCodec.encode({ kind: 'broker-registered', broker })] }))
-    }
-    await metadata.becomeController(log)
+    await metadata.becomeController(new MemoryMachineLog())
     await metadata.register()
+    await registerSecond('old run', THIS_RELEASE_RANGES)
     const delayMs = () => DELAY_MS
     reconciler = new FeatureLevelReconciler({
       metadata,
@@ -67,7 +51,7 @@ describe('FeatureLevelReconciler', () => {
     metadata.close()
   })
 
-  const registerSecond = (incarnation = 'run') =>
+  const registerSecond = (incarnation = 'run', features = SUPPORTED_FEATURE_RANGES) =>
     metadata.submit({
       kind: 'register-broker',
       brokerId: 2,
@@ -76,7 +60,7 @@ describe('FeatureLevelReconciler', () => {
       rack: null,
       endpoints: [],
       peerAddress: null,
-      features: SUPPORTED_FEATURE_RANGES,
+      features,
     })
 
   async function advance(ms: number): Promise<void> {
@@ -86,7 +70,7 @@ describe('FeatureLevelReconciler', () => {
     }
   }
 
-  const isFinalized = () => isAtLevel(metadata.image, 1)
+  const isFinalized = () => isAtLevel(metadata.image, 2)
 
   it('finalizes a level after all brokers have run the new release for the configured delay', async () => {
     await advance(2 * DELAY_MS)
@@ -95,7 +79,7 @@ describe('FeatureLevelReconciler', () => {
     await advance(DELAY_MS - 10_000)
     expect(isFinalized()).toBe(false)
     expect(lines.join()).toMatch(
-      /roll back to the previous release until they are finalized.*millrace.version=3/,
+      /roll back to the previous release until they are finalized.*millrace.version=2/,
     )
     // A broker restart resets the delay.
     await registerSecond('another run')

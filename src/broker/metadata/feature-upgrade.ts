@@ -4,6 +4,7 @@ import {
   type FinalizedLevels,
   featureLevelOf,
   featureRangeOf,
+  isAtLevel,
   RELEASE_FEATURE,
 } from './features.ts'
 import { type CommandOf, type ItemRejection, reject } from './metadata-command.ts'
@@ -53,20 +54,20 @@ function validateLevel(name: string, level: number, { levels, brokers }: Metadat
  * release cannot decode out of the metadata log.
  */
 const EVENT_LEVELS: Readonly<Record<MetadataEvent['kind'], number>> = {
-  'topic-created': 0,
-  'topic-deleted': 0,
-  'partitions-added': 0,
-  'replicas-changed': 0,
-  'partitions-reported': 0,
-  'configs-changed': 0,
-  'producer-ids-allocated': 0,
-  'broker-registered': 0,
-  'fencing-changed': 0,
-  'broker-unregistered': 0,
-  'topic-checkpoint': 0,
-  'configs-checkpoint': 0,
-  'deletion-checkpoint': 0,
-  'ids-checkpoint': 0,
+  'topic-created': 1,
+  'topic-deleted': 1,
+  'partitions-added': 1,
+  'replicas-changed': 1,
+  'partitions-reported': 1,
+  'configs-changed': 1,
+  'producer-ids-allocated': 1,
+  'broker-registered': 1,
+  'fencing-changed': 1,
+  'broker-unregistered': 1,
+  'topic-checkpoint': 1,
+  'configs-checkpoint': 1,
+  'deletion-checkpoint': 1,
+  'ids-checkpoint': 1,
   'features-finalized': 1,
 }
 
@@ -78,9 +79,8 @@ export function validateEventLevels(
   levels: FinalizedLevels,
   events: readonly MetadataEvent[],
 ): string | null {
-  const finalized = events.find((event) => event.kind === 'features-finalized')
-  const level = featureLevelOf(finalized === undefined ? levels : new Map(finalized.levels), RELEASE_FEATURE)
   const requiredLevel = Math.max(0, ...events.map(({ kind }) => EVENT_LEVELS[kind]))
-  if (requiredLevel <= level) return null
+  if (isAtLevel({ levels }, requiredLevel)) return null
+  const level = featureLevelOf(levels, RELEASE_FEATURE)
   return `This operation requires ${RELEASE_FEATURE} level ${requiredLevel}, but the cluster is at level ${level}: see 'millrace cluster features' to raise the feature level`
 }

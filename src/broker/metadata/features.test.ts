@@ -1,5 +1,5 @@
-import { Packr } from 'msgpackr'
 import { describe, expect, it } from 'vitest'
+import { supportNextLevel, THIS_RELEASE_RANGES } from '../../../test/support/fakes/next-release.ts'
 import {
   directoryOf,
   MetadataCluster,
@@ -9,22 +9,11 @@ import { isAtLevel, SUPPORTED_FEATURE_RANGES } from './features.ts'
 import { metadataEventCodec } from './metadata-event.ts'
 import { ReleaseTooOldError } from './release-too-old-error.ts'
 
-/** Creates three brokers that were registered by a release without feature levels. */
-function legacyCluster(): MetadataCluster {
+/** Creates a controller that supports level 2, and three brokers that do not yet. */
+function clusterBeforeUpgrade(): MetadataCluster {
+  supportNextLevel()
   const cluster = new MetadataCluster()
-  for (const id of [1, 2, 3]) {
-    const directoryId = directoryOf(`disk ${id}`)
-    const addresses = { rack: null, endpoints: [], peerAddress: null }
-    const identity = { id, incarnation: directoryOf('old run'), epoch: id, directoryId }
-    const broker = {
-      ...identity,
-      ...addresses,
-      firstDirectoryId: directoryId,
-      isFenced: false,
-      features: [],
-    }
-    cluster.machine.apply({ kind: 'broker-registered', broker })
-  }
+  for (const id of [1, 2, 3]) cluster.register(id, { features: THIS_RELEASE_RANGES })
   return cluster
 }
 
@@ -39,83 +28,82 @@ describe('a feature level', () => {
   })
 
   it('can be finalized only when all brokers support it, including fenced ones', () => {
-    const cluster = legacyCluster()
-    expect(isAtLevel(cluster.state, 1)).toBe(false)
+    const cluster = clusterBeforeUpgrade()
+    expect(isAtLevel(cluster.state, 2)).toBe(false)
     for (const id of [1, 2]) cluster.register(id)
     cluster.fence(3)
-    expect(finalize(cluster, 1)).toMatchObject({
+    expect(finalize(cluster, 2)).toMatchObject({
       errorCode: ERROR_CODES.INVALID_UPDATE_VERSION,
       message: expect.stringMatching(
-        /broker 3 last ran a release that supports this feature only up to level 0/,
+        /broker 3 last ran a release that supports this feature only up to level 1/,
       ),
     })
     cluster.register(3)
-    expect(finalize(cluster, 1, 'millrace.version', true).errorCode).toBe(0)
-    expect(isAtLevel(cluster.state, 1)).toBe(false)
-    expect(finalize(cluster, 1).errorCode).toBe(0)
-    expect(isAtLevel(cluster.state, 1)).toBe(true)
-    expect(cluster.events.at(-1)).toMatchObject({ kind: 'features-finalized', epoch: 1 })
+    expect(finalize(cluster, 2, 'millrace.version', true).errorCode).toBe(0)
+    expect(isAtLevel(cluster.state, 2)).toBe(false)
+    expect(finalize(cluster, 2).errorCode).toBe(0)
+    expect(isAtLevel(cluster.state, 2)).toBe(true)
+    expect(cluster.events.at(-1)).toMatchObject({ kind: 'features-finalized', epoch: 2 })
   })
 
   it('allows a rollback to an older release only until it is finalized', () => {
-    const cluster = legacyCluster()
+    const cluster = clusterBeforeUpgrade()
     for (const id of [1, 2, 3]) cluster.register(id)
-    const older = { incarnation: directoryOf('old again'), features: undefined }
+    const older = { incarnation: directoryOf('old again'), features: THIS_RELEASE_RANGES }
     expect(cluster.register(3, older).errorCode).toBe(0)
-    expect(finalize(cluster, 1).errorCode).toBe(ERROR_CODES.INVALID_UPDATE_VERSION)
+    expect(finalize(cluster, 2).errorCode).toBe(ERROR_CODES.INVALID_UPDATE_VERSION)
     cluster.register(3)
-    expect(finalize(cluster, 1).errorCode).toBe(0)
+    expect(finalize(cluster, 2).errorCode).toBe(0)
     expect(cluster.register(3, older)).toMatchObject({
       errorCode: ERROR_CODES.UNSUPPORTED_VERSION,
       message: expect.stringMatching(
-        /millrace.version at level 1, but this release supports only levels 0 to 0: run/,
+        /millrace.version at level 2, but this release supports only levels 1 to 1: run/,
       ),
     })
-    expect(finalize(cluster, 0)).toMatchObject({
+    expect(finalize(cluster, 1)).toMatchObject({
       errorCode: ERROR_CODES.INVALID_UPDATE_VERSION,
-      message: expect.stringMatching(/finalized at level 1 and cannot be downgraded/),
+      message: expect.stringMatching(/finalized at level 2 and cannot be downgraded/),
     })
   })
 
-  it('is rejected if no broker supports it', () => {
+  it('is rejected if it is unsupported or a downgrade', () => {
     const cluster = MetadataCluster.of([null])
     for (const [level, name] of [
       [99, 'millrace.version'],
       [1, 'bogus'],
+      [0, 'share.version'],
+      [2, 'group.version'],
     ] as const)
       expect(finalize(cluster, level, name).errorCode).toBe(ERROR_CODES.INVALID_UPDATE_VERSION)
     const { length } = cluster.events
-    expect(finalize(cluster, 3).errorCode).toBe(0)
+    expect(finalize(cluster, 1).errorCode).toBe(0)
     expect(cluster.events).toHaveLength(length)
   })
 
   it('is the first event of a metadata checkpoint', () => {
     const cluster = MetadataCluster.of([null, null])
     expect(cluster.machine.checkpoint().next().value).toMatchObject({ kind: 'features-finalized' })
-    const before = legacyCluster()
-    expect([...before.machine.checkpoint()].map(({ kind }) => kind)).not.toContain('features-finalized')
   })
 
   it('fails metadata decoding with ReleaseTooOldError if this release does not support it', () => {
-    const value = new Packr({ useRecords: false }).pack([
-      3,
-      'features-finalized',
-      9,
-      [['millrace.version', 9]],
-    ])
+    const { value } = metadataEventCodec.encode({
+      kind: 'features-finalized',
+      epoch: 9,
+      levels: [['millrace.version', 9]],
+    })
     const read = () => metadataEventCodec.decode(null, value)
     expect(read).toThrow(ReleaseTooOldError)
     expect(read).toThrow(
-      /finalized millrace.version at level 9, but this release supports only levels 0 to 3: run the release/,
+      /finalized millrace.version at level 9, but this release supports only levels 1 to 1: run the release/,
     )
   })
 })
 
-it('registers a broker with a new epoch when it first reports its feature levels', () => {
-  const cluster = legacyCluster()
+it('registers a broker with a new epoch when it supports other feature levels', () => {
+  const cluster = clusterBeforeUpgrade()
   const incarnation = directoryOf('run')
-  const { epoch } = cluster.register(1, { incarnation, features: undefined })
-  expect(cluster.register(1, { incarnation, features: undefined }).epoch).toBe(epoch)
+  const { epoch } = cluster.register(1, { incarnation, features: THIS_RELEASE_RANGES })
+  expect(cluster.register(1, { incarnation, features: THIS_RELEASE_RANGES }).epoch).toBe(epoch)
   expect(cluster.register(1, { incarnation }).epoch).toBe(epoch + 1)
   expect(cluster.state.brokers.get(1)!.features).toEqual(SUPPORTED_FEATURE_RANGES)
 })

@@ -18,11 +18,8 @@ interface Feature {
 
 /** The feature that versions Millrace's own storage formats and peer messages. */
 export const RELEASE_FEATURE = 'millrace.version'
-/** Level 3 enables job queues. The scheduler checks it as `JOBS_LEVEL`. */
-const RELEASE_LEVEL_MAX = 3
-
-/** The level of `millrace.version` that enables consumer, share and streams groups. */
-export const GROUP_PROTOCOLS_LEVEL = 2
+/** The highest level of `millrace.version` that this release supports. A new cluster starts at it. */
+export const RELEASE_LEVEL_MAX = 1
 
 /**
  * The fixed level of Kafka's `metadata.version`, 4.0-IV3. It selects nothing in Millrace, but consoles derive
@@ -42,13 +39,14 @@ export const FEATURES: readonly Feature[] = [
     max: KAFKA_METADATA_LEVEL,
     defaultLevel: KAFKA_METADATA_LEVEL,
   },
-  // Level 1: feature levels are stored in the cluster metadata.
-  // Level 2: the records and peer requests of consumer, share and streams groups.
-  // Level 3: the scheduler's events and commands for job queues.
-  { name: RELEASE_FEATURE, min: 0, max: RELEASE_LEVEL_MAX, defaultLevel: 0 },
+  { name: RELEASE_FEATURE, min: 1, max: RELEASE_LEVEL_MAX, defaultLevel: 1 },
   // Level 1: offset and transaction records support tagged fields (KIP-915).
   // Level 2: each transaction gets a new producer epoch, and partitions are added on first write (KIP-890).
   { name: 'transaction.version', min: 0, max: 2, defaultLevel: 2 },
+  { name: 'group.version', min: 0, max: 1, defaultLevel: 1 },
+  // Level 2: dead-letter topics (KIP-1191).
+  { name: 'share.version', min: 0, max: 2, defaultLevel: 2 },
+  { name: 'streams.version', min: 0, max: 1, defaultLevel: 1 },
 ]
 
 /** The feature levels that this release supports, as sent in a broker registration. */
@@ -87,16 +85,6 @@ export function isAtLevel({ levels }: { readonly levels: FinalizedLevels }, leve
 /** Returns the finalized level of a feature, or its default level if none is finalized. */
 export function featureLevelOf(levels: FinalizedLevels, name: string): number {
   return levels.get(name) ?? defaultLevelOf(name)
-}
-
-/**
- * Returns the feature levels of a new cluster. They are the highest supported levels, since no older broker
- * exists.
- */
-export function initialFeatureLevels(): FinalizedLevels {
-  return new Map(
-    FEATURES.filter((feature) => feature.max > feature.defaultLevel).map(({ name, max }) => [name, max]),
-  )
 }
 
 /**

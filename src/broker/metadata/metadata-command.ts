@@ -124,8 +124,8 @@ export type MetadataCommand =
        * a new broker stays fenced until it registers itself.
        */
       readonly isJoining?: boolean | undefined
-      /** The feature levels that the broker supports. Absent in releases that predate feature levels. */
-      readonly features?: readonly FeatureRange[] | undefined
+      /** The feature levels that the broker supports. */
+      readonly features: readonly FeatureRange[]
       readonly isDiskLow?: boolean | undefined
     }
   /** Fences a broker that the controller cannot reach. `unfence-broker` reverses this. */

@@ -23,7 +23,6 @@ import { SpillFile } from '../../storage/files/spill-file.ts'
 import type { BrokerSecurity } from '../auth/broker-security.ts'
 import { OwnerAuthorizer } from '../auth/owner-authorizer.ts'
 import { StateMachineTopic } from '../cluster/state-machine-topic.ts'
-import { isAtLevel } from '../metadata/features.ts'
 import {
   isInternalTopic,
   SERVICE_BATCH_BYTES_MAX,
@@ -155,7 +154,6 @@ export class HostedServices implements ServiceHooks {
       logger,
       batchBytesMax: SERVICE_BATCH_BYTES_MAX,
       memory,
-      isAtLevel: (level) => isAtLevel(metadata.image, level),
     })
     this.hosts.set(service.name, host)
     if (service.isLazy) await topic.attachHostOnFirstUse(host, () => this.#load(service))

@@ -14,7 +14,6 @@ import type { FetchOptions } from '../api/data/fetch.ts'
 import { FetchSessions } from '../api/data/fetch-sessions.ts'
 import { dataHandlers } from '../api/data/handlers.ts'
 import { createReplicaSelector } from '../api/data/replica-selector.ts'
-import { withFeatureGate } from '../api/groups/feature-gate.ts'
 import type { CoordinatorLocator } from '../api/groups/handler-dependencies.ts'
 import { groupHandlers } from '../api/groups/handlers.ts'
 import { withChangeAuditing } from '../api/security/change-auditing.ts'
@@ -51,12 +50,8 @@ export function createBrokerDispatcher(
   const { image } = metadata
   const topics = createTopicLookup(metadata)
   const isAutoCreateEnabled = () => options.get('auto.create.topics.enable')
-  const guards = withFeatureGate(
-    authorizer === null
-      ? null
-      : createRequestGuards({ authorizer, environment, topics, isAutoCreateEnabled }),
-    metadata,
-  )
+  const guards =
+    authorizer === null ? null : createRequestGuards({ authorizer, environment, topics, isAutoCreateEnabled })
   const stranded = new StrandedClients(environment, () =>
     components.quorum.isIsolatedFrom(image.brokers.keys()),
   )

@@ -208,7 +208,6 @@ export class ServicePort<Command, Reply, Query = never> {
   #sender: HttpSender | null = null
   #access: ServiceAccess | null = null
   #keyring = new Keyring()
-  #isAtLevel: ServiceDependencies['isAtLevel']
 
   /**
    * Submits a command to the state machine that owns `key`, and resolves when the result is committed.
@@ -288,20 +287,12 @@ export class ServicePort<Command, Reply, Query = never> {
     return this.#keyring
   }
 
-  /** Returns false if the cluster has not finalized `millrace.version` at `level` yet (ADR 26). */
-  isAtLevel(level: number): boolean {
-    return this.#isAtLevel?.(level) ?? true
-  }
-
   /** Connects the port to the host that handles its requests from now on. */
   attach(
     host: AttachedHost<Command, Reply, Query>,
-    dependencies: Partial<
-      Pick<ServiceDependencies, 'access' | 'sourceTopics' | 'sender' | 'keyring' | 'isAtLevel'>
-    > = {},
+    dependencies: Partial<Pick<ServiceDependencies, 'access' | 'sourceTopics' | 'sender' | 'keyring'>> = {},
   ): void {
     this.#host = host
-    this.#isAtLevel = dependencies.isAtLevel
     this.#access = dependencies.access ?? UNRESTRICTED_ACCESS
     this.#sourceTopics =
       dependencies.sourceTopics === undefined
@@ -319,7 +310,7 @@ export class ServicePort<Command, Reply, Query = never> {
 export interface RoutePort<Command, Reply, Query = never>
   extends Pick<
     ServicePort<Command, Reply, Query>,
-    'authorize' | 'query' | 'isUnused' | 'isAtLevel' | 'sourceTopics' | 'environment' | 'sender' | 'keyring'
+    'authorize' | 'query' | 'isUnused' | 'sourceTopics' | 'environment' | 'sender' | 'keyring'
   > {
   /**
    * Submits a command to the state machine that owns `key` (see `ServicePort.submit`). A request may submit
@@ -343,8 +334,6 @@ type AttachedHost<Command, Reply, Query> = Pick<
 interface ServiceDependencies
   extends Omit<ServiceHostOptions<never, never, never, never>, 'name' | 'codec' | 'createMachine'> {
   readonly memory: MemoryConfig
-  /** Checks the finalized level of `millrace.version`. Default: every level is finalized. */
-  readonly isAtLevel?: (level: number) => boolean
 }
 
 /**

@@ -21,7 +21,6 @@ export class FakeKeyspaceCluster {
   machine!: KeyspaceMachine
   wallStepMs = 0
   isUnused = true
-  isFinalized = true
   denialOf: DenialOf = () => null
   /** Each entry replaces the delivery of one attempt. */
   readonly faults: ((command: KeyspaceCommand) => KeyspaceReply | Promise<KeyspaceReply>)[] = []
@@ -29,16 +28,13 @@ export class FakeKeyspaceCluster {
 
   constructor() {
     const port: KeyspacePort = new ServicePort()
-    port.attach(
-      {
-        environment: this.environment,
-        isUnused: async () => this.isUnused,
-        isLeaderFor: () => false,
-        query: async () => ({ rejected: 'unavailable' }),
-        submit: async (_key, command) => this.faults.shift()?.(command) ?? this.deliver(command),
-      },
-      { isAtLevel: () => this.isFinalized },
-    )
+    port.attach({
+      environment: this.environment,
+      isUnused: async () => this.isUnused,
+      isLeaderFor: () => false,
+      query: async () => ({ rejected: 'unavailable' }),
+      submit: async (_key, command) => this.faults.shift()?.(command) ?? this.deliver(command),
+    })
     this.#router = new KeyspaceRouter(port)
     this.failOver()
   }

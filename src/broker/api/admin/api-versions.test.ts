@@ -6,8 +6,7 @@ import { advertisedFeaturesOf } from './features.ts'
 
 const software = { clientSoftwareName: 'a.client-1', clientSoftwareVersion: '1.2.3' }
 
-/** Metadata of a cluster that predates feature levels. */
-const NO_LEVELS = { levels: new Map(), levelsEpoch: 0 }
+const DEFAULT_LEVELS = { levels: new Map(), levelsEpoch: 0 }
 
 describe('ApiVersions', () => {
   it('A13: advertises exactly the served APIs at every version', async () => {
@@ -25,22 +24,25 @@ describe('ApiVersions', () => {
     expect(apiKeys.find(({ apiKey }) => apiKey === 0)).toEqual({ apiKey: 0, minVersion: 0, maxVersion: 13 })
   })
 
-  const supportedMetadata = { name: 'metadata.version', minVersion: 25, maxVersion: 25 }
-  const finalizedMetadata = { name: 'metadata.version', minVersionLevel: 25, maxVersionLevel: 25 }
+  const alwaysSupported = [
+    { name: 'metadata.version', minVersion: 25, maxVersion: 25 },
+    { name: 'millrace.version', minVersion: 1, maxVersion: 1 },
+  ]
+  const alwaysFinalized = [
+    { name: 'metadata.version', minVersionLevel: 25, maxVersionLevel: 25 },
+    { name: 'millrace.version', minVersionLevel: 1, maxVersionLevel: 1 },
+  ]
 
   it('A3: advertises no feature whose APIs are not served', async () => {
     const fixture = await AdminFixture.start()
     expect(await fixture.call('ApiVersions', 3, software)).toMatchObject({
-      supportedFeatures: [supportedMetadata],
-      finalizedFeatures: [
-        finalizedMetadata,
-        { name: 'millrace.version', maxVersionLevel: 3, minVersionLevel: 3 },
-      ],
+      supportedFeatures: alwaysSupported,
+      finalizedFeatures: alwaysFinalized,
       finalizedFeaturesEpoch: 1,
       zkMigrationReady: false,
     })
-    expect(advertisedFeaturesOf([], 3, NO_LEVELS)).toMatchObject({
-      finalizedFeatures: [finalizedMetadata],
+    expect(advertisedFeaturesOf([], 3, DEFAULT_LEVELS)).toMatchObject({
+      finalizedFeatures: alwaysFinalized,
       finalizedFeaturesEpoch: 0,
     })
   })
@@ -48,20 +50,16 @@ describe('ApiVersions', () => {
   it('A3: G8: advertises transaction.version 2, but only as finalized before version 4', () => {
     const { advertised } = new ServedApis(['Produce', 'AddPartitionsToTxn', 'EndTxn', 'TxnOffsetCommit'])
     const finalizedFeatures = [
-      finalizedMetadata,
+      ...alwaysFinalized,
       { name: 'transaction.version', maxVersionLevel: 2, minVersionLevel: 2 },
     ]
-    expect(advertisedFeaturesOf(advertised, 3, NO_LEVELS)).toEqual({
-      supportedFeatures: [supportedMetadata],
+    expect(advertisedFeaturesOf(advertised, 3, DEFAULT_LEVELS)).toEqual({
+      supportedFeatures: alwaysSupported,
       finalizedFeatures,
       finalizedFeaturesEpoch: 0,
     })
-    expect(advertisedFeaturesOf(advertised, 4, NO_LEVELS)).toMatchObject({
-      supportedFeatures: [
-        supportedMetadata,
-        { name: 'millrace.version', minVersion: 0, maxVersion: 3 },
-        { name: 'transaction.version', minVersion: 0, maxVersion: 2 },
-      ],
+    expect(advertisedFeaturesOf(advertised, 4, DEFAULT_LEVELS)).toMatchObject({
+      supportedFeatures: [...alwaysSupported, { name: 'transaction.version', minVersion: 0, maxVersion: 2 }],
       finalizedFeatures,
     })
   })

@@ -1,10 +1,9 @@
 import type { RequestOf } from '../../../protocol/api.ts'
 import { type ApiError, apiError, ERROR_CODES, type ErrorName } from '../../../protocol/error-codes.ts'
-import { GROUP_PROTOCOLS_LEVEL, isAtLevel, RELEASE_FEATURE } from '../../metadata/features.ts'
 import type { Handler } from '../../net/handler.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
 import { controllerResult } from './controller-outcome.ts'
-import { advertisedFeaturesOf, GROUP_FEATURES } from './features.ts'
+import { advertisedFeaturesOf } from './features.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
 import { REQUESTED_RESOURCES_MAX } from './request-limits.ts'
 
@@ -35,19 +34,16 @@ export function updateFeaturesHandler({ advertisedApis, metadata }: AdminPorts):
       Number.POSITIVE_INFINITY,
       metadata.image,
     )
-    const hasGroups = isAtLevel(metadata.image, GROUP_PROTOCOLS_LEVEL)
     for (const update of featureUpdates) {
       const isKnown = supportedFeatures.some(({ name }) => name === update.feature)
-      const error = isKnown
-        ? (validateUpgradeType(upgradeTypeOf(update, apiVersion)) ?? validateGroupFeature(update, hasGroups))
-        : 'unknown feature'
+      const error = isKnown ? validateUpgradeType(upgradeTypeOf(update, apiVersion)) : 'unknown feature'
       if (error !== null)
         return reject(
           'INVALID_UPDATE_VERSION',
           `No feature was updated: ${truncateForMessage(update.feature)} cannot be set to ${update.maxVersionLevel}: ${error}`,
         )
     }
-    const levels = storedLevelsOf(featureUpdates, hasGroups)
+    const levels = featureUpdates.map(({ feature, maxVersionLevel }) => [feature, maxVersionLevel] as const)
     const outcome = await metadata.submit({ kind: 'finalize-features', levels, validateOnly })
     const result = controllerResult(outcome)
     if (result.errorCode !== ERROR_CODES.NONE) return responseOf(result)
@@ -58,29 +54,6 @@ export function updateFeaturesHandler({ advertisedApis, metadata }: AdminPorts):
       results: reportedUpdates.map(({ feature }) => ({ feature, ...success })),
     }
   }
-}
-
-function validateGroupFeature(
-  { feature, maxVersionLevel: level }: FeatureUpdate,
-  hasGroups: boolean,
-): string | null {
-  const max = GROUP_FEATURES.get(feature)
-  if (max === undefined) return null
-  if (level < 0 || level > max) return `the supported levels are 0 to ${max}`
-  return hasGroups && level < max ? `the feature is finalized at level ${max} and cannot be downgraded` : null
-}
-
-/** Returns the levels to finalize. Enabling one of Kafka's group features raises `millrace.version`. */
-function storedLevelsOf(
-  updates: readonly FeatureUpdate[],
-  hasGroups: boolean,
-): (readonly [string, number])[] {
-  const requested = updates.map(({ feature, maxVersionLevel }) => [feature, maxVersionLevel] as const)
-  const levels = requested.filter(([name]) => !GROUP_FEATURES.has(name))
-  const enablesGroups = !hasGroups && requested.some(([name, level]) => GROUP_FEATURES.has(name) && level > 0)
-  if (enablesGroups && !isAtLevel({ levels: new Map(levels) }, GROUP_PROTOCOLS_LEVEL))
-    levels.push([RELEASE_FEATURE, GROUP_PROTOCOLS_LEVEL])
-  return levels
 }
 
 function upgradeTypeOf({ upgradeType, allowDowngrade }: FeatureUpdate, apiVersion: number): number {

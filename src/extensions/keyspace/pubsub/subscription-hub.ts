@@ -1,7 +1,7 @@
 import { addTo, getOrCreate, sumBy } from '../../../base/collections.ts'
 import { sleep, withTimeout } from '../../../base/timing.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
-import { KEYSPACE_LEVEL, type KeyspacePort, MACHINE_KEY } from '../state/keyspace-command.ts'
+import { type KeyspacePort, MACHINE_KEY } from '../state/keyspace-command.ts'
 import { type Delivery, POLL_WAIT_MS, type PollResult, type Selector } from './messages.ts'
 
 /** A leader behind a network partition never responds. */
@@ -72,8 +72,6 @@ export class SubscriptionHub {
 
   /** Counts one subscription for each of the distinct selectors. Returns an error instead if it cannot. */
   add(user: string, selectors: readonly Selector[]): string | null {
-    if (!this.#port.isAtLevel(KEYSPACE_LEVEL))
-      return `ERR pub/sub needs millrace.version ${KEYSPACE_LEVEL}: finish the rolling upgrade first`
     const bytes = sumBy(selectors, (selector) => (this.#entries.has(selector) ? 0 : bytesOf(selector)))
     if (
       this.#totalBytes() + bytes > TOTAL_BYTES_MAX ||

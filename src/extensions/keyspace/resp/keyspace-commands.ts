@@ -10,7 +10,7 @@ import { isRejected } from '../../../state-machine/pending-requests.ts'
 import type { Command } from '../commands/command.ts'
 import { HubPool } from '../pubsub/hub-pool.ts'
 import { KeyspaceRouter } from '../router/keyspace-router.ts'
-import { KEYSPACE_LEVEL, type KeyspacePort, MACHINE_KEY } from '../state/keyspace-command.ts'
+import { type KeyspacePort, MACHINE_KEY } from '../state/keyspace-command.ts'
 import { KeyspaceSession, wordsOf } from './keyspace-session.ts'
 
 /** The leader runs these commands only inside a transaction or script. */
@@ -119,7 +119,7 @@ async function countSubscribers(port: KeyspacePort, call: RespCall): Promise<Res
   const origin = { principal: call.principal }
   const replyOf = (counts: readonly number[]) =>
     channels.flatMap((channel, index) => [Buffer.from(channel, 'latin1'), counts[index] ?? 0])
-  if (!port.isAtLevel(KEYSPACE_LEVEL) || (await port.isUnused())) return replyOf([])
+  if (await port.isUnused()) return replyOf([])
   const result = await port.submit(MACHINE_KEY, { kind: 'pubsub-count', channels }, origin)
   if (!isRejected(result) && result.kind === 'pubsub-count') return replyOf(result.counts)
   return respError("TRYAGAIN the keyspace's leader is unavailable")

@@ -27,13 +27,6 @@ it('creates the topic for the first write, but not for reads', async () => {
   expect(cluster.log).toHaveLength(length)
 })
 
-it('rejects commands until a rolling upgrade is finalized', async () => {
-  const { cluster, client } = setUp()
-  cluster.isFinalized = false
-  expect(await client.send('SET a 1')).toMatch(/rolling upgrade.*was not run/)
-  expect(cluster.isUnused).toBe(true)
-})
-
 describe('failover', () => {
   it('returns the original reply if the leader fails after the commit', async () => {
     const { cluster, loseReply, client } = setUp()

@@ -7,7 +7,6 @@ import { rejectionMessages } from '../../../state-machine/service/rejection-mess
 import {
   type Batch,
   type BatchResult,
-  KEYSPACE_LEVEL,
   type KeyspacePort,
   MACHINE_KEY,
   type Pipeline,
@@ -26,7 +25,6 @@ const RETRY_MS = 20
 const NO_PROGRESS_MS = 2
 const TIMED_OUT: Rejected = { rejected: 'unavailable' }
 const REJECTIONS = rejectionMessages('the keyspace', 'the keyspace has too many pending requests')
-const NOT_FINALIZED = `the keyspace needs millrace.version ${KEYSPACE_LEVEL}, so finish the rolling upgrade first`
 const ANONYMOUS_REQUEST = {
   principal: ANONYMOUS,
   clientHost: '',
@@ -81,7 +79,6 @@ export class KeyspaceRouter {
   }
 
   async #commit(queue: RequestScheduler): Promise<number> {
-    if (!this.#port.isAtLevel(KEYSPACE_LEVEL)) queue.reject(notRunError(NOT_FINALIZED))
     if (this.#scriptLoads.length > 0) await this.#loadScripts(queue)
     const turns = queue.select()
     if (turns.length === 0) return 0

@@ -88,9 +88,6 @@ export type KeyspacePort = ServicePort<KeyspaceCommand, KeyspaceReply, KeyspaceQ
 /** The partition key for `KeyspacePort`. The keyspace has one partition. */
 export const MACHINE_KEY = ''
 
-/** The level of `millrace.version` from which every broker can lead the keyspace (ADR 26). */
-export const KEYSPACE_LEVEL = 3
-
 /** Returns the Redis commands that a request runs. */
 export function commandsOf(request: Request): readonly Args[] {
   if (Array.isArray(request)) return [request]

@@ -15,7 +15,6 @@ function locksOf(
   return new LockRouter({
     environment,
     submit,
-    isAtLevel: () => true,
     isUnused: async () => false,
     authorize: () => undefined,
     sourceTopics: null,

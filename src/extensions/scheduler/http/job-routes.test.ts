@@ -17,7 +17,6 @@ function setUp() {
     submit: send,
     query: send,
     isUnused: async () => false,
-    isAtLevel: () => true,
     environment: systemEnvironment,
   } as never)
   async function call(count: number, operation: string, fields: object, user = newUser()): Promise<void> {

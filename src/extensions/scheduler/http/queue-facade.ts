@@ -13,14 +13,6 @@ import { MACHINE_KEY, type SchedulerFacade } from './scheduler-facade.ts'
 type Port = RoutePort<SchedulerCommand, SchedulerReply, SchedulerQuery>
 type ReplyOf<Kind> = Extract<JobReply, { readonly kind: Kind }>
 
-/** The level of `millrace.version` that enables job queues. */
-const JOBS_LEVEL = 3
-/** Clients may retry this error, because this broker can lag behind the finalized level. */
-const NOT_FINALIZED = schedulerProblem(
-  'not-ready',
-  `job queues require millrace.version ${JOBS_LEVEL}: upgrade all brokers, then finalize it with 'millrace cluster features'`,
-)
-
 /**
  * The interface through which HTTP handlers reach the job queues in the scheduler's state machine. Each method
  * resolves to a reply of the `expected` kind, or ends the HTTP request with an error.
@@ -39,7 +31,6 @@ export class QueueFacade {
     expected: Kind,
     request: HttpRequest,
   ): Promise<ReplyOf<Kind>> {
-    if (!this.port.isAtLevel(JOBS_LEVEL)) failWith(NOT_FINALIZED)
     // A command for a missing queue must not create the service's topic.
     if (command.kind !== 'put-queue' && (await this.port.isUnused()))
       return expectReply(emptyReply(command), expected)
@@ -52,9 +43,7 @@ export class QueueFacade {
     expected: Kind,
     request: HttpRequest,
   ): Promise<ReplyOf<Kind>> {
-    const isSupported = this.port.isAtLevel(JOBS_LEVEL)
-    if (!isSupported && query.kind !== 'list-queues') failWith(NOT_FINALIZED)
-    if (!isSupported || (await this.port.isUnused())) return expectReply(emptyReply(query), expected)
+    if (await this.port.isUnused()) return expectReply(emptyReply(query), expected)
     const send = () => this.port.query(MACHINE_KEY, query, request)
     return expectReply(await withReplyMemory(query, request, send), expected)
   }

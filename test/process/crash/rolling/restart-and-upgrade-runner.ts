@@ -60,7 +60,7 @@ export function runRollingUpgrade(plan: RollingPlan, next: string): Promise<Roll
     await run.restartAll('rollback')
     run.release = next
     await run.restartAll('second upgrade')
-    await run.finalise(4)
+    await run.finalise(2)
     await run.restartAll('restart at the finalised level')
     await run.expectDowngradeRejected(THIS_RELEASE)
   })

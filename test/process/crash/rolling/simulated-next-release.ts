@@ -12,11 +12,11 @@ const LEVEL_IMPORT = "import { isAtLevel } from '../metadata/features.js';\n"
 export const NEXT_RELEASE: Mutant = {
   name: 'the next release',
   edits: [
-    edit(`${METADATA}/features.js`, 'const RELEASE_LEVEL_MAX = 3;', 'const RELEASE_LEVEL_MAX = 4;'),
+    edit(`${METADATA}/features.js`, 'const RELEASE_LEVEL_MAX = 1;', 'const RELEASE_LEVEL_MAX = 2;'),
     edit(
       `${METADATA}/feature-upgrade.js`,
       "'features-finalized': 1,",
-      "'features-finalized': 1, 'report-logged': 4,",
+      "'features-finalized': 1, 'report-logged': 2,",
     ),
     edit(
       `${METADATA}/metadata-event.js`,
@@ -38,7 +38,7 @@ export const NEXT_RELEASE: Mutant = {
       'return singleItemResult(command.kind, planPartitionReports(command, this.state));',
       `{
                     const decision = singleItemResult(command.kind, planPartitionReports(command, this.state));
-                    if (isAtLevel(this.state, 4) && decision.events.length > 0)
+                    if (isAtLevel(this.state, 2) && decision.events.length > 0)
                         decision.events.push({ kind: 'report-logged', leader: command.brokerId });
                     return decision;
                 }`,
@@ -56,7 +56,7 @@ export const NEXT_RELEASE: Mutant = {
     edit(
       'src/broker/cluster/peer-controller-client.js',
       'const response = await this.#peers.request(node, REQUEST, command',
-      "const isNew = this.metadataNode !== undefined && isAtLevel(this.metadataNode.image, 4);\n        const response = await this.#peers.request(node, isNew ? 'commands' : REQUEST, command",
+      "const isNew = this.metadataNode !== undefined && isAtLevel(this.metadataNode.image, 2);\n        const response = await this.#peers.request(node, isNew ? 'commands' : REQUEST, command",
     ),
     edit(
       'src/broker/cluster/peer-controller-client.js',
@@ -71,18 +71,18 @@ export const UNGATED_MUTANTS: readonly Mutant[] = [
   {
     name: 'a new record type is written before the level is finalised, and the level table does not gate it',
     edits: [
-      edit(`${METADATA}/metadata-machine.js`, 'isAtLevel(this.state, 4)', 'true'),
-      edit(`${METADATA}/feature-upgrade.js`, "'report-logged': 4,", "'report-logged': 0,"),
+      edit(`${METADATA}/metadata-machine.js`, 'isAtLevel(this.state, 2)', 'true'),
+      edit(`${METADATA}/feature-upgrade.js`, "'report-logged': 2,", "'report-logged': 1,"),
     ],
   },
   {
     name: 'a new record type is proposed before the level is finalised',
-    edits: [edit(`${METADATA}/metadata-machine.js`, 'isAtLevel(this.state, 4)', 'true')],
+    edits: [edit(`${METADATA}/metadata-machine.js`, 'isAtLevel(this.state, 2)', 'true')],
   },
   {
     name: 'a new peer request is sent before the level is finalised',
     edits: [
-      edit('src/broker/cluster/peer-controller-client.js', 'isAtLevel(this.metadataNode.image, 4)', 'true'),
+      edit('src/broker/cluster/peer-controller-client.js', 'isAtLevel(this.metadataNode.image, 2)', 'true'),
     ],
   },
 ]

@@ -201,7 +201,6 @@ export class QueueStore {
   }
 
   *checkpoint(): Generator<QueueEvent, void, undefined> {
-    // A cluster that has never had a job must write no event that the previous release cannot read.
     if (this.#lastRange > 0) yield { kind: 'job-range', range: this.#lastRange }
     for (const [name, queue] of this.#queues.checkpointEntries()) {
       // Later jobs follow the queue's event in the log.
