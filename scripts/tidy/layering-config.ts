@@ -436,7 +436,7 @@ export const EDGES: readonly Edge[] = [
     calls: ['process'],
   },
   {
-    files: ['src/backup/repository/manifest.ts', 'src/backup/repository/untrusted-json.ts'],
+    files: ['src/backup/repository/manifest.ts', 'src/backup/repository/json-document.ts'],
     modules: ['node:zlib'],
   },
   { files: ['src/backup/store/encrypted-store.ts'], modules: ['node:crypto'] },

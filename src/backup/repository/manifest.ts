@@ -2,7 +2,6 @@ import { gzipSync } from 'node:zlib'
 import { FORMAT_VERSION, unsupportedFormatMessage } from '../../base/format-version.ts'
 import { validateTopicName } from '../../broker/metadata/topic-name.ts'
 import { StoreError } from '../store/object-store.ts'
-import { PACK_NAME, type PackRef, type PartitionRef, sha256Hex } from './pack-file-writer.ts'
 import {
   BACKUP_OFFSET_MAX,
   DOCUMENT_BYTES_MAX,
@@ -10,7 +9,8 @@ import {
   SHA256_HEX_PATTERN,
   TOPIC_ID_PATTERN,
   UntrustedJson,
-} from './untrusted-json.ts'
+} from './json-document.ts'
+import { PACK_NAME, type PackRef, type PartitionRef, sha256Hex } from './pack-file-writer.ts'
 
 /** A partition's entry in a backup manifest. The backup has the records in [`startOffset`, `endOffset`). */
 export interface ManifestPartition extends PartitionRef {

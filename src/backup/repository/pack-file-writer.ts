@@ -8,7 +8,7 @@ import {
   SHA256_HEX_PATTERN,
   TOPIC_ID_PATTERN,
   UntrustedJson,
-} from './untrusted-json.ts'
+} from './json-document.ts'
 
 /** Identifies a partition by topic ID and partition number. */
 export interface PartitionRef {

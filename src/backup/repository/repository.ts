@@ -6,6 +6,7 @@ import {
   StoreError,
 } from '../store/object-store.ts'
 import { listWrappedKeys, unwrapDataKey, wrapDataKey } from './data-encryption-key.ts'
+import { DOCUMENT_BYTES_MAX } from './json-document.ts'
 import {
   type BackupManifest,
   decodeManifest,
@@ -18,7 +19,6 @@ import {
   manifestKey,
 } from './manifest.ts'
 import { isPackKey, PACKS_PREFIX, type PackRef } from './pack-file-writer.ts'
-import { DOCUMENT_BYTES_MAX } from './untrusted-json.ts'
 
 /** Maximum number of concurrent requests to the object store. */
 const CONCURRENT_REQUESTS_MAX = 16

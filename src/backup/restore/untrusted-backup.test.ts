@@ -7,6 +7,7 @@ import { METADATA_TOPIC, METADATA_TOPIC_ID } from '../../broker/metadata/interna
 import { metadataEventCodec } from '../../broker/metadata/metadata-event.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
+import { DOCUMENT_BYTES_MAX } from '../repository/json-document.ts'
 import {
   type BackupManifest,
   encodeManifest,
@@ -14,7 +15,6 @@ import {
   manifestKey,
 } from '../repository/manifest.ts'
 import { type PackRef, PackWriter, readExtents, sha256Hex } from '../repository/pack-file-writer.ts'
-import { DOCUMENT_BYTES_MAX } from '../repository/untrusted-json.ts'
 import { splitBatches } from './split-batches.ts'
 
 /** The parts of a backup that an attacker replaces. All checksums are recomputed. */

@@ -1,5 +1,6 @@
 import { backoffMs } from '../../base/backoff.ts'
 import { OptionsError } from '../../base/options.ts'
+import { boundedString, listOf, nullOr, objectOf } from '../../base/peer-schemas.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import {
   formatKeyFile,
@@ -16,7 +17,6 @@ import { StorageError } from '../../storage/files/storage-error.ts'
 import type { BrokerSettings } from '../broker-settings.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
-import { boundedString, listOf, nullOr, objectOf } from '../peers/schemas.ts'
 
 const SECRETS_KEY_REQUEST = 'secrets-key'
 const REQUEST_TIMEOUT_MS = 2_000

@@ -1,5 +1,13 @@
+import {
+  boundedString,
+  either,
+  integerInRange,
+  listOf,
+  objectOf,
+  oneOf,
+  optional,
+} from '../../base/peer-schemas.ts'
 import type { BrokerActivity, ClientQuery } from '../../model/broker/broker-activity.ts'
-import { boundedString, either, integerInRange, listOf, objectOf, oneOf, optional } from '../peers/schemas.ts'
 
 /** The name of the inter-broker request for a broker's rates or connected clients. */
 export const ACTIVITY_REQUEST = 'activity'

@@ -1,11 +1,11 @@
 import type { Logger } from '../../base/logger.ts'
+import { listOf, objectOf } from '../../base/peer-schemas.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { ADDRESS_BOOK_NAME } from '../../storage/files/file-names.ts'
 import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../../storage/files/file-system.ts'
 import { isCorruptOrUnreadable, StorageError } from '../../storage/files/storage-error.ts'
 import { decodeMetadataBatches } from '../metadata/decode-metadata-batches.ts'
 import type { Partition } from '../partition/partition.ts'
-import { listOf, objectOf } from '../peers/schemas.ts'
 import type { PeerBroker } from './cluster-join.ts'
 import { ADDRESS_FIELDS, isNodeId } from './metadata-command-schema.ts'
 

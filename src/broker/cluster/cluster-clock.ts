@@ -1,9 +1,9 @@
 import type { Environment } from '../../base/environment.ts'
 import { JumpGuardedClock } from '../../base/jump-guarded-clock.ts'
 import type { Logger } from '../../base/logger.ts'
+import { anyValue, type Infer, integerInRange, nullOr, objectOf } from '../../base/peer-schemas.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
-import { anyValue, type Infer, integerInRange, nullOr, objectOf } from '../peers/schemas.ts'
 
 const CLOCK_REQUEST = 'clock'
 /** Two clocks agree if they differ by at most this much. */

@@ -1,3 +1,4 @@
+import { boundedString, type Infer, isUuid, listOf, nullOr, objectOf } from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidFromRandom, uuidFromString, uuidToString } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
@@ -10,7 +11,6 @@ import { formatHostAndPort, parseHostAndPort } from '../options/host-and-port.ts
 import { requestAsNonMember } from '../peers/non-member-connection.ts'
 import { PeerRejectedError } from '../peers/peer-rejected-error.ts'
 import { PeerRequestError, PeerRequestRejection } from '../peers/peer-requests.ts'
-import { boundedString, type Infer, isUuid, listOf, nullOr, objectOf } from '../peers/schemas.ts'
 import {
   type BootstrapContext,
   checkAddressUnclaimed,

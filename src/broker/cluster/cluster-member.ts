@@ -1,4 +1,5 @@
 import { LogThrottle } from '../../base/log-throttle.ts'
+import { anyValue } from '../../base/peer-schemas.ts'
 import { withTimeout } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
@@ -17,7 +18,6 @@ import type { ReplicaSource } from '../partition/segment-repairer.ts'
 import { StateMachinePartition } from '../partition/state-machine-partition.ts'
 import { PeerNetwork } from '../peers/peer-network.ts'
 import { RELAY_FEATURE } from '../peers/relays.ts'
-import { anyValue } from '../peers/schemas.ts'
 import type { AddressBook } from './address-book.ts'
 import { startAddressDiscovery } from './address-discovery.ts'
 import {

@@ -1,10 +1,3 @@
-import { sleep } from '../../base/timing.ts'
-import { type Uuid, uuidToString } from '../../base/uuid.ts'
-import { nodeOfReplica } from '../../raft/model/replica-id.ts'
-import { isReservedTopic, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
-import type { TopicImage } from '../metadata/metadata-image.ts'
-import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
-import { PeerRequestRejection } from '../peers/peer-requests.ts'
 import {
   anyValue,
   booleanValue,
@@ -13,7 +6,14 @@ import {
   listOf,
   objectOf,
   oneOf,
-} from '../peers/schemas.ts'
+} from '../../base/peer-schemas.ts'
+import { sleep } from '../../base/timing.ts'
+import { type Uuid, uuidToString } from '../../base/uuid.ts'
+import { nodeOfReplica } from '../../raft/model/replica-id.ts'
+import { isReservedTopic, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
+import type { TopicImage } from '../metadata/metadata-image.ts'
+import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
+import { PeerRequestRejection } from '../peers/peer-requests.ts'
 import type { ClusterContext } from './cluster-context.ts'
 import {
   ClusterSnapshotParticipant,

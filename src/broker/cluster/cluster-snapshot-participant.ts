@@ -1,6 +1,6 @@
 import type { Timer } from '../../base/environment.ts'
+import { isIntegerAtLeast, isUuid } from '../../base/peer-schemas.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import { isIntegerAtLeast, isUuid } from '../peers/schemas.ts'
 import type { ClusterContext } from './cluster-context.ts'
 
 /**

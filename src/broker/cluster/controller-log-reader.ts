@@ -1,8 +1,8 @@
 import { readByteSource } from '../../base/byte-source.ts'
+import { type Infer, integerInRange, objectOf } from '../../base/peer-schemas.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import type { Partition } from '../partition/partition.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
-import { type Infer, integerInRange, objectOf } from '../peers/schemas.ts'
 
 const REQUEST = 'read-metadata-log'
 const REQUEST_MS_MAX = 1000

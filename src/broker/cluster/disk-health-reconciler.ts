@@ -1,9 +1,9 @@
+import { anyValue } from '../../base/peer-schemas.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { DirectoryHealth } from '../../storage/files/directory-health.ts'
 import type { Partition } from '../partition/partition.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
-import { anyValue } from '../peers/schemas.ts'
 import type { ClusterContext } from './cluster-context.ts'
 import { handOverLeaderships } from './leadership-handover.ts'
 

@@ -1,8 +1,8 @@
 import { scanInBackground } from '../../base/background-scan.ts'
+import { integerInRange, listOf } from '../../base/peer-schemas.ts'
 import { TRANSACTION_TOPIC } from '../metadata/internal-topics.ts'
 import type { Partition } from '../partition/partition.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
-import { integerInRange, listOf } from '../peers/schemas.ts'
 import type { ClusterContext } from './cluster-context.ts'
 
 const REQUEST = 'tracked-transactions'

@@ -1,11 +1,11 @@
 import { chunksOf } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
+import { type Infer, integerInRange, isUuid, listOf, objectOf } from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
-import { type Infer, integerInRange, isUuid, listOf, objectOf } from '../peers/schemas.ts'
 import { isReplicaIdValue } from './metadata-command-schema.ts'
 
 const REQUEST = 'transfer-leaderships'

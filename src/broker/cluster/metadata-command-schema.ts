@@ -1,8 +1,3 @@
-import { isReplicaId, type ReplicaId } from '../../raft/model/replica-id.ts'
-import type { PeerAddress } from '../metadata/broker-image.ts'
-import type { FeatureRange } from '../metadata/features.ts'
-import type { CommandOf, MetadataCommand } from '../metadata/metadata-command.ts'
-import { CONFIG_RESOURCES } from '../metadata/metadata-event.ts'
 import {
   booleanValue,
   boundedString,
@@ -16,7 +11,12 @@ import {
   optional,
   type PeerSchema,
   tupleOf,
-} from '../peers/schemas.ts'
+} from '../../base/peer-schemas.ts'
+import { isReplicaId, type ReplicaId } from '../../raft/model/replica-id.ts'
+import type { PeerAddress } from '../metadata/broker-image.ts'
+import type { FeatureRange } from '../metadata/features.ts'
+import type { CommandOf, MetadataCommand } from '../metadata/metadata-command.ts'
+import { CONFIG_RESOURCES } from '../metadata/metadata-event.ts'
 
 const INT32_MAX = 2 ** 31 - 1
 /** The maximum string length in the Kafka protocol. The metadata state machine validates names further. */

@@ -1,11 +1,11 @@
 import type { Environment } from '../../base/environment.ts'
+import { oneOf } from '../../base/peer-schemas.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { QuorumReplica, QuorumState } from '../metadata/quorum-state.ts'
 import type { Partition } from '../partition/partition.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
 import { PeerRequestRejection } from '../peers/peer-requests.ts'
-import { oneOf } from '../peers/schemas.ts'
 
 const REQUEST = 'metadata-quorum'
 const REQUEST_MS_MAX = 5000

@@ -1,3 +1,4 @@
+import { anyValue } from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import { allVoters, isQuorum, type Voters } from '../../raft/quorum.ts'
@@ -7,7 +8,6 @@ import { resolveBrokerOption } from '../options/resolved-option.ts'
 import type { Consensus } from '../partition/consensus.ts'
 import { tryRequest } from '../peers/peer-network.ts'
 import { PeerRequestRejection } from '../peers/peer-requests.ts'
-import { anyValue } from '../peers/schemas.ts'
 import type { ClusterContext } from './cluster-context.ts'
 
 const REQUEST = 'vote-needed'

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
+import { integerInRange, type PeerSchema } from '../../base/peer-schemas.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
-import { integerInRange, type PeerSchema } from '../peers/schemas.ts'
 import { PartitionLeaderRpc } from './partition-leader-rpc.ts'
 
 it('does not serve a request for a topic with the same name but a different ID', async () => {

@@ -1,8 +1,15 @@
+import {
+  boundedString,
+  integerInRange,
+  isUuid,
+  nullOr,
+  objectOf,
+  type PeerSchema,
+} from '../../base/peer-schemas.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
 import type { RequesterConnection } from '../peers/peer-requests.ts'
-import { boundedString, integerInRange, isUuid, nullOr, objectOf, type PeerSchema } from '../peers/schemas.ts'
 
 const REQUEST_MS_MAX = 35_000
 const TOPIC_LENGTH_MAX = 249

@@ -6,6 +6,7 @@
 
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { boundedString, type Infer, objectOf } from '../../base/peer-schemas.ts'
 import { PeriodicTask, withTimeout } from '../../base/timing.ts'
 import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../../storage/files/file-system.ts'
 import type { PeerAddress } from '../metadata/broker-image.ts'
@@ -13,7 +14,6 @@ import { formatHostAndPort } from '../options/host-and-port.ts'
 import type { PeerContext } from '../peers/hello.ts'
 import { requestAsNonMember } from '../peers/non-member-connection.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
-import { boundedString, type Infer, objectOf } from '../peers/schemas.ts'
 import { ADDRESS_FIELDS, isNodeId } from './metadata-command-schema.ts'
 
 const REQUEST = 'address-claim'

@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { boundedString, integerInRange, objectOf } from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { MetadataCommand, MetadataOutcome, TopicOutcome } from '../metadata/metadata-command.ts'
@@ -8,7 +9,6 @@ import type { PartitionImage } from '../metadata/partition-image.ts'
 import type { Consensus } from '../partition/consensus.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
 import { PeerRequestError, PeerRequestRejection } from '../peers/peer-requests.ts'
-import { boundedString, integerInRange, objectOf } from '../peers/schemas.ts'
 import { isMetadataCommand } from './metadata-command-schema.ts'
 
 const REQUEST = 'metadata'

@@ -1,4 +1,5 @@
 import { readByteSource } from '../../base/byte-source.ts'
+import { type Infer, integerInRange, isUuid, objectOf } from '../../base/peer-schemas.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { readForRepair } from '../../storage/compaction/read-for-repair.ts'
 import type { Log } from '../../storage/log/log.ts'
@@ -6,7 +7,6 @@ import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ReplicaSource } from '../partition/segment-repairer.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
-import { type Infer, integerInRange, isUuid, objectOf } from '../peers/schemas.ts'
 
 const REQUEST = 'read-range'
 /**

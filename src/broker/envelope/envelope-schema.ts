@@ -1,4 +1,3 @@
-import type { ScopeRule } from '../../model/security/access-control.ts'
 import {
   boundedString,
   either,
@@ -9,7 +8,8 @@ import {
   objectOf,
   oneOf,
   type PeerSchema,
-} from '../peers/schemas.ts'
+} from '../../base/peer-schemas.ts'
+import type { ScopeRule } from '../../model/security/access-control.ts'
 
 /**
  * The name of the inter-broker request that carries one chunk of an envelope: a Kafka request forwarded to

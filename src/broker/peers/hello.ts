@@ -1,8 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Network } from '../../base/network.ts'
-import { type Uuid, uuidToString } from '../../base/uuid.ts'
-import { packr } from './frame.ts'
-import { PeerRejectedError } from './peer-rejected-error.ts'
 import {
   boundedString,
   integerInRange,
@@ -12,7 +9,10 @@ import {
   nullOr,
   objectOf,
   oneOf,
-} from './schemas.ts'
+} from '../../base/peer-schemas.ts'
+import { type Uuid, uuidToString } from '../../base/uuid.ts'
+import { packr } from './frame.ts'
+import { PeerRejectedError } from './peer-rejected-error.ts'
 
 /** Identifies the inter-broker protocol in the first frame of a connection. */
 const MAGIC = 'millrace-peer'

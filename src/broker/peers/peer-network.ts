@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import { errorFields, type LogFields, type Logger } from '../../base/logger.ts'
 import type { NetworkConnection, NetworkListener } from '../../base/network.ts'
+import type { PeerSchema } from '../../base/peer-schemas.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { ConnectionPair, type PeerChannel } from './connection-pair.ts'
@@ -32,7 +33,6 @@ import {
 } from './peer-requests.ts'
 import { RejectedConnectionLog } from './rejected-connection-log.ts'
 import { RELAY_FEATURE, Relays } from './relays.ts'
-import type { PeerSchema } from './schemas.ts'
 
 /**
  * Limits pending handshakes, and separately non-member connections. At the limit, the oldest handshake is

@@ -1,4 +1,4 @@
-import { truncatePeerMessage } from './schemas.ts'
+import { truncatePeerMessage } from '../../base/peer-schemas.ts'
 
 /** The reasons for rejecting an inter-broker handshake. */
 const REJECTION_CODES = [

@@ -2,9 +2,9 @@ import { describe, expect, test } from 'vitest'
 import { PEER_PORT, PeerFixture } from '../../../test/support/fixtures/peer-fixture.ts'
 import { deferred } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
+import { anyValue, integerInRange } from '../../base/peer-schemas.ts'
 import { FrameError, TRANSPORT_FRAME_KINDS } from './frame.ts'
 import { PeerRequestError, PeerRequestRejection, PeerRequests } from './peer-requests.ts'
-import { anyValue, integerInRange } from './schemas.ts'
 
 /** Exposes the state of a promise synchronously: `value` is 'pending', the result or the error. */
 function track(promise: Promise<unknown>): { value: unknown } {

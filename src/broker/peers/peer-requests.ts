@@ -1,10 +1,15 @@
 import { AssertionError } from '../../base/assert.ts'
 import { addTo } from '../../base/collections.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
+import {
+  isBoundedString,
+  isIntegerAtLeast,
+  type PeerSchema,
+  truncatePeerMessage,
+} from '../../base/peer-schemas.ts'
 import { RoundRobin } from '../../base/round-robin.ts'
 import { type Frame, FrameError, packr, TRANSPORT_FRAME_KINDS } from './frame.ts'
 import type { FrameConnection } from './frame-connection.ts'
-import { isBoundedString, isIntegerAtLeast, type PeerSchema, truncatePeerMessage } from './schemas.ts'
 
 /**
  * The maximum number of in-flight requests per name, peer and direction. A flood of one kind must not block

@@ -1,10 +1,10 @@
+import { isBoundedString, isIntegerAtLeast, isUuid, listOf } from '../../base/peer-schemas.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { findValidBatchPrefix } from '../../protocol/record-batch-prefix.ts'
 import type { Envelope, RaftEntry, RaftMessage } from '../../raft/messages.ts'
 import type { LogPosition } from '../../raft/model/log-position.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Mark } from '../../raft/model/term-marks.ts'
-import { isBoundedString, isIntegerAtLeast, isUuid, listOf } from './schemas.ts'
 
 /** Identifies a Raft group by its partition. */
 interface RaftGroupId {

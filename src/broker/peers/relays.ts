@@ -1,8 +1,8 @@
 import type { Environment } from '../../base/environment.ts'
 import type { NetworkConnection } from '../../base/network.ts'
+import { isIntegerAtLeast } from '../../base/peer-schemas.ts'
 import type { ConnectionPair, PeerChannel } from './connection-pair.ts'
 import { type Frame, FrameError } from './frame.ts'
-import { isIntegerAtLeast } from './schemas.ts'
 import { TUNNEL_STEPS, Tunnel, type TunnelStep } from './tunnel.ts'
 
 /**

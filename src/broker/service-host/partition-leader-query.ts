@@ -1,12 +1,12 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import type { PeerSchema } from '../../base/peer-schemas.ts'
 import type { PartitionId } from '../../state-machine/service/service-machine.ts'
 import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import type { PeerSchema } from '../peers/schemas.ts'
 
 /** The components needed to route a request to a partition's leader. */
 export interface LeaderRouting {

@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { either, integerInRange, listOf, objectOf } from '../../base/peer-schemas.ts'
 import { type RecordCursor, readRecord } from '../../protocol/records.ts'
 import type { BuiltInService } from '../../state-machine/service/define-service.ts'
 import type { SourceRecord } from '../../state-machine/service/service-machine.ts'
@@ -11,7 +12,6 @@ import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { sourceConfigOf } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { SourcePartition } from '../partition/service-input-partition.ts'
-import { either, integerInRange, listOf, objectOf } from '../peers/schemas.ts'
 import {
   type LeaderRouting,
   type PartitionLeaderQuery,

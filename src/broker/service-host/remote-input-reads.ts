@@ -1,5 +1,6 @@
 import { readByteSource } from '../../base/byte-source.ts'
 import type { Environment } from '../../base/environment.ts'
+import { integerInRange } from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
 import { batchMaxTimestamp } from '../../protocol/record-batch.ts'
 import type { ServiceSources } from '../../state-machine/service/define-service.ts'
@@ -8,7 +9,6 @@ import type { SourceEnd, SourcePage, SourceTopics } from '../../state-machine/se
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { hasBeenSource, sourceConfigOf } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
-import { integerInRange } from '../peers/schemas.ts'
 import { type LeaderRouting, registerLeaderQuery, type SourceDependencies } from './partition-leader-query.ts'
 import { SourcePartitionCache } from './source-partition-cache.ts'
 

@@ -1,3 +1,4 @@
+import { booleanValue, boundedString, integerInRange, listOf, objectOf } from '../../base/peer-schemas.ts'
 import type { ClusterMember } from '../cluster/cluster-member.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
@@ -12,7 +13,6 @@ import {
 } from '../net/quotas/cluster-quota-tracker.ts'
 import { ConnectionQuotas } from '../net/quotas/connection-quotas.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
-import { booleanValue, boundedString, integerInRange, listOf, objectOf } from '../peers/schemas.ts'
 import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
 
 /** The inter-broker request that reports how much of a cluster-wide quota clients have used. */

@@ -1,3 +1,4 @@
+import { booleanValue, integerInRange, objectOf } from '../../base/peer-schemas.ts'
 import { type ErrorName, errorName } from '../../protocol/error-codes.ts'
 import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
@@ -10,7 +11,6 @@ import type { PartitionImage } from '../metadata/partition-image.ts'
 import type { ReadBarrier } from '../metadata/read-barrier.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { booleanValue, integerInRange, objectOf } from '../peers/schemas.ts'
 
 /** The inter-broker request that writes a transaction marker to a partition led by another broker. */
 const WRITE_MARKER_REQUEST = 'write-marker'

@@ -1,4 +1,5 @@
 import { chunksOf } from '../../../base/collections.ts'
+import { anyValue, boundedString, integerInRange, objectOf } from '../../../base/peer-schemas.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { PeriodicTask } from '../../../base/timing.ts'
 import {
@@ -9,7 +10,6 @@ import {
 } from '../../../state-machine/service/define-service.ts'
 import { dynamicOption } from '../../metadata/dynamic-option.ts'
 import type { Partition } from '../../partition/partition.ts'
-import { anyValue, boundedString, integerInRange, objectOf } from '../../peers/schemas.ts'
 import { registerLeaderQuery } from '../../service-host/partition-leader-query.ts'
 import { createServiceMemoryConfig } from '../../service-host/service-memory-config.ts'
 import type { ShareStateClient } from './share-state-client.ts'

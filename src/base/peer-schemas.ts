@@ -1,4 +1,4 @@
-import type { Uuid } from '../../base/uuid.ts'
+import type { Uuid } from './uuid.ts'
 
 const TEXT_LENGTH_MAX = 500
 const UUID_LENGTH = 16
