@@ -45,7 +45,7 @@ function measureMachine(names: number, seconds: number): CountsOutcome {
   const context = fakeServiceContext()
   let digest = new IncrementDigest('bench', () => 0, false)
   const applyDigest = (): void => {
-    for (const event of machine.consumeDigest(digest.partOf(0), context)!) machine.apply(event)
+    for (const event of machine.consumeDigest(digest.partOf(0), context)!.events) machine.apply(event)
     digest = new IncrementDigest('bench', () => 0, false)
   }
   const countAll = (): void => {

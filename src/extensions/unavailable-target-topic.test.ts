@@ -110,7 +110,6 @@ async function hostMachine<Command, Event, Reply, Query>(
       fromOffset: 0,
       endOffset: count,
       startOffset: 0,
-      records: [],
       digest,
     })
     return offsets.map(String)

@@ -225,10 +225,10 @@ class CounterModel {
     const batch = encodeBatch({ records })
     for (let offset = 0; offset < records.length; ) {
       const sums = digestOf(topic, batch, offset, records.length, false)
-      let events = this.#machine.consumeDigest(sums.part, this.#context)
+      let events = this.#machine.consumeDigest(sums.part, this.#context)?.events ?? null
       if (events === null) {
         const { part } = digestOf(topic, batch, offset, sums.endOffset, true)
-        events = this.#machine.consumeDigest(part, this.#context)
+        events = this.#machine.consumeDigest(part, this.#context)?.events ?? null
         invariant(events !== null, 'a fine-grained digest must be accepted')
       }
       this.#apply({ events: events! })

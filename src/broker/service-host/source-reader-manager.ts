@@ -3,7 +3,7 @@ import { sleep } from '../../base/timing.ts'
 import type { InternalTopic } from '../../state-machine/internal-topic.ts'
 import type { RunningService, ServiceSources } from '../../state-machine/service/define-service.ts'
 import type { DefinitionStatus, ServiceAccess } from '../../state-machine/service/service-access.ts'
-import { type SourceDispatchMode, SourceReader } from '../../state-machine/service/source-reader.ts'
+import { SourceReader } from '../../state-machine/service/source-reader.ts'
 import { isInternalTopic } from '../metadata/internal-topics.ts'
 import type { Partition } from '../partition/partition.ts'
 import { SourcePartition } from '../partition/service-input-partition.ts'
@@ -172,30 +172,19 @@ export class SourceReaderManager {
 
   #createReader(partition: Partition): SourceReader {
     const { access, batchThreads, environment, logger } = this.#dependencies
+    const source = new SourcePartition(partition, batchThreads, environment)
+    // Never null, because readers start only after the service's internal topic exists.
+    const machineOf = (key: string) => this.#service.partitionOf(key)!
     return new SourceReader({
-      source: new SourcePartition(partition, batchThreads, environment),
+      source,
       consumers: this.#service,
-      dispatchMode: this.#dispatchModeOf(partition),
+      createDigest: (isFineGrained) =>
+        this.#sources.createDigest(partition.topic, machineOf, isFineGrained, source.id),
       startsAt: this.#sources.startsAt,
       isPaused: () => this.#sources.isIndexOnly !== true && access.sourceDenial(partition.topicId) !== null,
       environment,
       logger,
     })
-  }
-
-  #dispatchModeOf({ topic, topicId, index }: Partition): SourceDispatchMode {
-    const sources = this.#sources
-    if (sources.createDigest === undefined)
-      return {
-        partitionOf: (record) => {
-          const key = sources.keyOf(record)
-          return key === null ? null : this.#service.partitionOf(key)
-        },
-      }
-    // Never null, because readers start only after the service's internal topic exists.
-    const machineOf = (key: string) => this.#service.partitionOf(key)!
-    const source = { topicId, partition: index }
-    return { createDigest: (isPerRecord) => sources.createDigest(topic, machineOf, isPerRecord, source) }
   }
 
   /**

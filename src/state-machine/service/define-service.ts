@@ -21,19 +21,13 @@ import { MemoryBudget, type MemoryConfig, type MemorySplit, type PartitionMemory
 import { type DefinitionRequest, type ServiceAccess, UNRESTRICTED_ACCESS } from './service-access.ts'
 import type { ServiceHostOptions } from './service-host.ts'
 import { ServiceHost } from './service-host.ts'
-import type {
-  PartitionId,
-  ServiceContext,
-  ServiceDecision,
-  ServiceMachine,
-  SourceRecord,
-} from './service-machine.ts'
+import type { PartitionId, ServiceMachine } from './service-machine.ts'
 import type { ServiceMetric } from './service-metric.ts'
 import type { ServiceWorker, WorkerContext } from './service-worker.ts'
 import type { SourceTopics } from './source-topics.ts'
 
-/** Selects the topics that a built-in service consumes. */
-interface SourceSelector {
+/** Describes which topics a built-in service consumes, and how their records reach its state machines. */
+export interface ServiceSources {
   /**
    * Returns true if the service consumes the topic. Called when a topic appears and when its config changes.
    * Must be deterministic.
@@ -50,24 +44,6 @@ interface SourceSelector {
   ): { readonly owner: Owner | undefined; readonly permissions: readonly Permission[] }
   /** Where to start in a topic that the service has not consumed before, like Kafka's `auto.offset.reset`. */
   readonly startsAt: 'earliest' | 'latest'
-}
-
-/** Input topics whose records are delivered to the state machines individually. */
-interface RecordSources extends SourceSelector {
-  readonly createDigest?: never
-  readonly ownerOf?: never
-  readonly copiesTopic?: never
-  readonly recordBytesMax?: never
-  readonly isIndexOnly?: never
-  /**
-   * Returns the key that selects the state machine for a record, or null to skip the record. Must be
-   * deterministic.
-   */
-  keyOf(record: SourceRecord): string | null
-}
-
-/** Input topics whose records are pre-aggregated before they reach the state machines. See `SourceDigest`. */
-interface DigestSources extends SourceSelector {
   readonly createDigest: DigestFactory
   /**
    * Returns the key of the state machine that re-reads this partition's records through `recordFor`.
@@ -92,24 +68,6 @@ interface DigestSources extends SourceSelector {
   readonly copiesTopic?: string
 }
 
-/** Describes which topics a built-in service consumes, and how their records reach its state machines. */
-export type ServiceSources = RecordSources | DigestSources
-
-/** A service state machine that must implement `query` if the service has a query type. */
-type QueryableMachine<Command, Event, Reply, Query> = ServiceMachine<Command, Event, Reply, Query> &
-  ([Query] extends [never] ? unknown : { query(query: Query, context: ServiceContext): Reply })
-
-/**
- * A service state machine that must implement `consume`. Without that method, input records would be skipped
- * permanently.
- */
-type ConsumingMachine<Command, Event, Reply, Query> = QueryableMachine<Command, Event, Reply, Query> & {
-  consume(record: SourceRecord, context: ServiceContext): ServiceDecision<Command, Event, Reply>
-}
-
-type DigestingMachine<Command, Event, Reply, Query> = QueryableMachine<Command, Event, Reply, Query> &
-  Required<Pick<ServiceMachine<Command, Event, Reply, Query>, 'consumeDigest'>>
-
 /** Creates an empty state machine of a specific type. See `ServiceMachineFactory`. */
 type MachineFactory<Machine> = (
   timerQueue: TimerQueue,
@@ -126,7 +84,7 @@ export interface HostingManifest extends ServiceManifest {
   readonly memorySplit?: Partial<MemorySplit>
   /** The metrics that the state machines report through `samples`. */
   readonly metrics?: readonly ServiceMetric[]
-  readonly sources?: RecordSources | Omit<DigestSources, 'createDigest'>
+  readonly sources?: Omit<ServiceSources, 'createDigest'>
   /**
    * Set if the service has workers but no `sources`. The workers may read any topic, and delay its retention.
    */
@@ -138,20 +96,14 @@ export interface HostingManifest extends ServiceManifest {
 /** The argument of `defineService`. `createMachine` creates an empty state machine for one partition. */
 type ServiceDefinition<Command, Event, Reply, Query, Machine> = HostingManifest &
   ServiceCode<Command, Event, Reply, Query, Machine> &
-  (
-    | {
-        readonly sources?: never
-        readonly createMachine: MachineFactory<QueryableMachine<Command, Event, Reply, Query>>
-      }
-    | {
-        readonly sources: RecordSources
-        readonly createMachine: MachineFactory<ConsumingMachine<Command, Event, Reply, Query>>
-      }
-    | {
-        readonly sources: DigestSources
-        readonly createMachine: MachineFactory<DigestingMachine<Command, Event, Reply, Query>>
-      }
-  )
+  ([Query] extends [never] ? unknown : MachineWith<'query'>) &
+  ({ readonly sources?: never } | MachineWith<'input'>) &
+  ({ readonly metrics?: never } | MachineWith<'status'>)
+
+/** Requires a service's state machines to have an optional member of `ServiceMachine`. */
+interface MachineWith<Member extends keyof ServiceMachine<never, never, never>> {
+  readonly createMachine: MachineFactory<Record<Member, object>>
+}
 
 /** The part of a service's definition that the broker loads on first use. */
 interface ServiceCode<Command, Event, Reply, Query, Machine = ServiceMachine<Command, Event, Reply, Query>> {
@@ -415,10 +367,10 @@ function createService<Command, Event, Reply, Query>(
     const allRoutes = [...routes, ...(code().routes?.(port) ?? [])]
     return { routes: allRoutes.map((route) => ({ isIdempotent: true, ...route })), methods, commands }
   }
-  const createDigest: DigestFactory = (...args) => code().sources!.createDigest!(...args)
+  const createDigest: DigestFactory = (...args) => code().sources!.createDigest(...args)
   return {
     ...manifest,
-    sources: sources === null || 'keyOf' in sources ? sources : { ...sources, createDigest },
+    sources: sources && { ...sources, createDigest },
     port,
     code,
     isLazy,

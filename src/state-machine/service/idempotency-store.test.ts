@@ -17,6 +17,8 @@ const DAY_MS = 86_400_000
  * also writes an event immediately.
  */
 class Counter implements ServiceMachine<string, string, number> {
+  readonly timers = this
+  readonly timerName = String
   count = 0
   #parked = -1
 

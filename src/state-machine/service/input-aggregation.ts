@@ -2,8 +2,8 @@ import type { RecordCursor } from '../../protocol/records.ts'
 import type { PartitionId } from './service-machine.ts'
 
 /**
- * A pre-aggregated summary of a range of input records, for services that count or sum. It avoids allocating
- * an object per record. Each state machine consumes its part of the digest atomically.
+ * A pre-aggregated summary of a range of input records. It avoids allocating an object per record.
+ * Each state machine consumes its part of the digest atomically.
  */
 export interface SourceDigest {
   /**
@@ -15,7 +15,7 @@ export interface SourceDigest {
   /**
    * Returns the part of this summary of input records that belongs to one service partition, or undefined if
    * that part is empty. The result must be plain data, because it may be sent to another broker. See
-   * `ServiceMachine.consumeDigest`.
+   * `InputCapability.consumeDigest`.
    */
   partOf(partition: number): unknown
 }

@@ -1,7 +1,7 @@
 import type { Uuid } from '../../base/uuid.ts'
 import { StateMap } from '../state-map.ts'
 import { partitionKey } from './outbox.ts'
-import type { PartitionId, SourceRecord } from './service-machine.ts'
+import type { PartitionId } from './service-machine.ts'
 import type { InternalEvent } from './service-runtime-event.ts'
 
 /** How far a service's state machine has consumed an input partition. */
@@ -38,11 +38,7 @@ export interface SourceSlice {
   readonly endOffset: number
   /** The log start offset of the source partition. */
   readonly startOffset: number
-  readonly records: readonly SourceRecord[]
-  /**
-   * A pre-aggregated summary of the range for this state machine, sent instead of records. See
-   * `SourceDigest`.
-   */
+  /** The result of `SourceDigest.partOf`. Undefined if the range has no records for this state machine. */
   readonly digest?: unknown
 }
 

@@ -8,8 +8,8 @@ interface NamedTimer {
 }
 
 /**
- * A state machine input with no client to return an error to: a source record (or the digest that starts at
- * its offset), an undeliverable outbox record, a wall-clock timer, or the key of an in-memory timer.
+ * A state machine input with no client to return an error to: the digest that starts at a source
+ * offset, an undeliverable outbox record, a wall-clock timer, or the key of an in-memory timer.
  */
 export type BackgroundInput = Pick<SourceRecord, 'source' | 'offset'> | OutboxRecord | NamedTimer | string
 

@@ -16,7 +16,7 @@ import type {
 const PROBE_RECORD: EffectRecord = { key: Buffer.alloc(0), value: null }
 /**
  * The prefix of the placeholder IDs for topics that do not exist yet. Effects for these IDs are returned to
- * `ServiceMachine.undeliverable`.
+ * `OutboxCapability.undeliverable`.
  */
 const PLACEHOLDER_PREFIX = 'millrace-'
 

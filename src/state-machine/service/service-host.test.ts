@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { MemoryMachineLog } from '../../../test/support/fakes/memory-state-machine-log.ts'
 import { recordingLogger } from '../../../test/support/fakes/recording-logger.ts'
 import {
+  type DigestedWords,
   type WordCommand,
   WordCount,
   type WordEvent,
@@ -25,7 +26,7 @@ import { TimerService } from '../timers/timer-service.ts'
 import type { EffectTargets, OutboxProduceResult } from './outbox-sender.ts'
 import { UNRESTRICTED_ACCESS } from './service-access.ts'
 import { ServiceHost } from './service-host.ts'
-import type { Effect, PartitionId, ServiceContext, SourceRecord } from './service-machine.ts'
+import type { Effect, PartitionId, ServiceContext } from './service-machine.ts'
 import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-size-limits.ts'
 import type { RecordLookups } from './source-topics.ts'
 
@@ -91,9 +92,9 @@ class PoisonedMachine extends WordCount {
     return super.undeliverable(effect, context)
   }
 
-  override consume(record: SourceRecord, context: ServiceContext) {
-    if (String(record.key) === 'poison') throw new TypeError('no such word')
-    return super.consume(record, context)
+  override consumeDigest(digest: DigestedWords, context: ServiceContext) {
+    if (digest.records.some(({ word }) => word === 'poison')) throw new TypeError('no such word')
+    return super.consumeDigest(digest, context)
   }
 
   override apply(event: WordEvent): void {
@@ -177,11 +178,6 @@ function createFixture(options: FixtureOptions = {}) {
 
 async function settled(): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve))
-}
-
-function sourceRecord(offset: number, word: string): SourceRecord {
-  const value = Buffer.from(`record ${offset}`)
-  return { source: SOURCE, topic: 'words', offset, timestamp: 0, key: Buffer.from(word), value, headers: [] }
 }
 
 describe('an effect', () => {
@@ -323,28 +319,30 @@ describe('an effect', () => {
 })
 
 describe('a source record', () => {
-  const slice = (fromOffset: number, endOffset: number, ...records: SourceRecord[]) => ({
+  const slice = (fromOffset: number, endOffset: number, ...words: string[]) => ({
     source: SOURCE,
     fromOffset,
     endOffset,
     startOffset: 0,
-    records,
+    digest: { records: words.map((word) => ({ word, why: 'record' })) },
   })
 
   test('is consumed once even if it is delivered repeatedly', async () => {
     const { host, log } = createFixture()
     await host.lead(0, log)
-    await host.consume(0, slice(0, 2, sourceRecord(0, 'a'), sourceRecord(1, 'a')))
-    await host.consume(0, slice(0, 3, sourceRecord(0, 'a'), sourceRecord(1, 'a'), sourceRecord(2, 'b')))
+    await host.consume(0, slice(0, 2, 'a', 'a'))
+    await host.consume(0, slice(0, 2, 'a', 'a'))
+    await host.consume(0, slice(0, 3, 'a', 'a', 'b'))
+    await host.consume(0, slice(2, 3, 'b'))
     expect(await host.query('a', { word: 'a' })).toEqual({ count: 2 })
     expect(await host.query('b', { word: 'b' })).toEqual({ count: 1 })
     expect(await host.positionOf(0, SOURCE)).toMatchObject({ offset: 3, missed: 0 })
   })
 
-  test('is processed against the state left by the previous record', async () => {
+  test('is processed against the state left by the previous digest', async () => {
     const { host, log, machine } = createFixture()
     await host.lead(0, log)
-    await host.consume(0, slice(0, 3, sourceRecord(0, 'a'), sourceRecord(1, 'a'), sourceRecord(2, 'a')))
+    await Promise.all([host.consume(0, slice(0, 1, 'a')), host.consume(0, slice(1, 3, 'a', 'a'))])
     const replayed = createFixture({ log })
     await replayed.host.lead(0, log)
     expect(replayed.machine().describe()).toBe(machine().describe())
@@ -357,17 +355,17 @@ describe('a source record', () => {
       const { logger, lines } = recordingLogger('error')
       const { host, log, add, environment } = createFixture({ Machine: PoisonedMachine, logger })
       await host.lead(0, log)
-      const records = [sourceRecord(0, 'a'), sourceRecord(1, word), sourceRecord(2, 'a')]
+      await host.consume(0, slice(0, 1, 'a'))
       for (let round = 0; round < 2; round++) {
-        expect(await host.consume(0, slice(0, 3, ...records))).toEqual({ rejected: 'unavailable' })
+        expect(await host.consume(0, slice(1, 3, word, 'a'))).toEqual({ rejected: 'unavailable' })
         environment.advance(1_000)
         await settled()
       }
       expect(lines.filter((line) => line.includes('same input'))).toEqual([
         expect.stringContaining('offset=1'),
       ])
-      expect(await host.consume(0, slice(0, 3, ...records))).toMatchObject({ offset: 1 })
-      expect(await host.consume(0, slice(1, 3, ...records.slice(1)))).toMatchObject({ offset: 1 })
+      expect(await host.consume(0, slice(0, 3, 'a', word, 'a'))).toMatchObject({ offset: 1 })
+      expect(await host.consume(0, slice(1, 3, word, 'a'))).toMatchObject({ offset: 1 })
       expect(await add('a')).toEqual({ count: 2 })
     },
   )
@@ -375,8 +373,8 @@ describe('a source record', () => {
   test('blocks only its own source if its events exceed the batch size', async () => {
     const { host, log, add } = createFixture({ batchBytesMax: 20_000 })
     await host.lead(0, log)
-    const large = { ...sourceRecord(1, 'a'), value: Buffer.alloc(20_000) }
-    const records = slice(0, 3, sourceRecord(0, 'a'), large, sourceRecord(2, 'a'))
+    await host.consume(0, slice(0, 1, 'a'))
+    const records = slice(1, 3, 'x'.repeat(10_000), 'a')
     for (let round = 0; round < 2; round++) {
       expect(await host.consume(0, records)).toEqual({ rejected: 'unavailable' })
       await host.lead(0, log)
@@ -388,18 +386,19 @@ describe('a source record', () => {
   test('is not consumed after a gap, unless the missing records were deleted', async () => {
     const { host, log } = createFixture()
     await host.lead(0, log)
-    await host.consume(0, slice(0, 1, sourceRecord(0, 'a')))
-    expect(await host.consume(0, slice(5, 6, sourceRecord(5, 'a')))).toMatchObject({ offset: 1 })
-    const later = { ...slice(5, 6, sourceRecord(5, 'a')), startOffset: 5 }
+    await host.consume(0, slice(0, 1, 'a'))
+    expect(await host.consume(0, slice(5, 6, 'a'))).toMatchObject({ offset: 1 })
+    const later = { ...slice(5, 6, 'a'), startOffset: 5 }
     expect(await host.consume(0, later)).toMatchObject({ offset: 6, missed: 4 })
     expect(await host.query('a', { word: 'a' })).toEqual({ count: 2 })
   })
 
-  test('stays consistent with the source position if a crash keeps only some batches of a slice', async () => {
+  test('stays consistent with the source position if a crash keeps only some batches', async () => {
     const { host, log } = createFixture({ batchBytesMax: 2_000 })
     await host.lead(0, log)
-    const records = Array.from({ length: 30 }, (_, offset) => sourceRecord(offset, 'a'))
-    expect(await host.consume(0, slice(0, 30, ...records))).toMatchObject({ offset: 30 })
+    const slices = Array.from({ length: 30 }, (_, offset) => slice(offset, offset + 1, 'a'))
+    const positions = await Promise.all(slices.map((one) => host.consume(0, one)))
+    expect(positions.at(-1)).toMatchObject({ offset: 30 })
     expect(log.batches.length).toBeGreaterThan(2)
     for (let batchCount = 1; batchCount <= log.batches.length; batchCount++) {
       const recovered = createFixture({
@@ -410,18 +409,20 @@ describe('a source record', () => {
       expect(await recovered.host.positionOf(0, SOURCE)).toMatchObject({ offset: count })
     }
   })
+})
 
-  test('can produce half a batch of events regardless of the preceding records', async () => {
-    for (let length = 9_000; length < 9_900; length += 10) {
-      const { host, log } = createFixture({ batchBytesMax: 20_000 })
-      await host.lead(0, log)
-      const records = [0, 1, 2].map((offset) => ({
-        ...sourceRecord(offset, 'a'),
-        value: Buffer.alloc(length),
-      }))
-      expect(await host.consume(0, slice(0, 3, ...records)), `${length} bytes`).toMatchObject({ offset: 3 })
-    }
-  })
+test('a timer can produce half a batch of events regardless of the preceding timers', async () => {
+  for (let length = 9_000; length < 9_900; length += 10) {
+    const { host, log, environment } = createFixture({ batchBytesMax: 20_000 })
+    await host.lead(0, log)
+    // The word appears in both the event and the effect.
+    const word = 'x'.repeat(length / 2)
+    for (let count = 0; count < 3; count++)
+      await host.submit(word, { kind: 'later', word, dueMs: environment.wallMs() + 10 })
+    environment.advance(1_000)
+    await settled()
+    expect(await host.query(word, { word }), `${length} bytes`).toEqual({ count: 3 })
+  }
 })
 
 test('skips a timer whose command throws twice and keeps serving commands', async () => {
@@ -451,7 +452,7 @@ test('skips a wall-clock timer that throws twice, even if its ID changes between
       this.#shift = shift
     }
 
-    timerName(id: number) {
+    override timerName(id: number) {
       return `the ${id - this.#shift}th`
     }
 

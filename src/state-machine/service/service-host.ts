@@ -100,8 +100,8 @@ export interface ServiceHostOptions<Command, Event, Reply, Query> {
   readonly environment: Environment
   readonly logger: Logger
   /**
-   * The maximum batch size of the service's topic. The events of one command must fit in a batch. The events
-   * of one source record, timer or undeliverable record must fit in half a batch.
+   * The maximum batch size of the service's topic. The events of one command or digest must fit in a batch.
+   * The events of one timer or undeliverable record must fit in half a batch.
    */
   readonly batchBytesMax: number
   readonly commitTimeoutMs?: number
@@ -241,14 +241,14 @@ export class ServiceHost<Command, Event, Reply, Query = never> implements Source
     machine: ServiceMachine<Command, Event, Reply, Query>,
     options: Omit<ValueStoreOptions, 'environment' | 'cacheBytes' | 'offsetOf'>,
   ): ValueStore | null {
-    if (machine.valueOffset === undefined) return null
+    if (machine.values === undefined) return null
     const { environment, sizes } = this.#options
     const cacheBytes = sizes?.valueCacheBytes ?? VALUE_CACHE_BYTES
     return new ValueStore({
       ...options,
       environment,
       cacheBytes,
-      offsetOf: machine.valueOffset.bind(machine),
+      offsetOf: machine.values.valueOffset.bind(machine.values),
     })
   }
 

@@ -5,9 +5,17 @@ import type { SourceConfig } from '../../model/service-topic-option.ts'
 import type { DecodedRecord, RecordHeader } from '../../protocol/records.ts'
 import type { Decision, DecisionContext, TimerChange } from '../state-machine.ts'
 import type { TimerQueue } from '../timers/timer-queue.ts'
+import type {
+  InputCapability,
+  OutboxCapability,
+  RetentionCapability,
+  StatusCapability,
+  TimerCapability,
+  TopicCapability,
+  ValueCapability,
+} from './capabilities.ts'
 import type { PartitionMemory } from './memory-budget.ts'
-import type { Actor, DefinitionStatus, DenialChecks, DenialOf } from './service-access.ts'
-import type { ServiceSample } from './service-metric.ts'
+import type { Actor, DenialOf } from './service-access.ts'
 
 /** Identifies a partition by topic ID. A topic that is deleted and re-created has a different ID. */
 export interface PartitionId {
@@ -233,9 +241,9 @@ export interface FoundRecord extends SourceRecord {
 }
 
 /**
- * The state machine that each built-in service implements. `decide`, `consume`, `due` and `undeliverable`
- * read the state and return a decision. Only `apply` changes durable state. The machine performs no I/O and
- * gets time and randomness from `context`.
+ * The state machine that each built-in service implements. `decide` reads the state and returns a decision.
+ * Only `apply` changes durable state. The machine performs no I/O and gets time and randomness from `context`.
+ * Each property is an optional capability.
  *
  * The log is periodically trimmed to the start of a checkpoint, so `apply` can receive events for unknown
  * keys. Therefore:
@@ -251,92 +259,18 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
    * `StateMap.checkpointEntries`). When skipping many keys, yield null occasionally to let other work run.
    */
   checkpoint(): Iterator<Event | null, void>
-  /**
-   * Records the log offset of a key's stored value, when it is written, replayed or relocated. Must ignore an
-   * unknown key. The offset is durable state, so checkpoints must include it.
-   */
-  setValueOffset?(key: number, offset: number): void
-  /**
-   * Returns the offset last passed to `setValueOffset`, or undefined if the value is no longer needed. Both
-   * methods are required if decisions have `values`.
-   */
-  valueOffset?(key: number): number | undefined
-  /** Computes the reply to a query without changing the state. Required if the service has queries. */
+  /** Replies to a query without changing the state. `defineService` requires it for a `Query` type. */
   query?(query: Query, context: ServiceContext): Reply
   /** Called once after the log is replayed, to set the timers that the loaded state needs. */
   resume?(context: ServiceContext): ServiceDecision<Command, Event, Reply>
-  /**
-   * Processes one record from an input partition. Each record is processed once, in partition order, and has
-   * no request to reply to. Required if the service consumes individual records.
-   */
-  consume?(record: SourceRecord, context: ServiceContext): ServiceDecision<Command, Event, Reply>
-  /**
-   * Returns true if `user`, the owner of an input topic, has no memory left for `digest`, a pre-aggregated
-   * summary of that topic's records. That input is then retried later, while other inputs continue.
-   */
-  isFull?(digest: unknown, user: string | null): boolean
-  /**
-   * Returns the events for a pre-aggregated summary of input records (see `SourceDigest`). Return null to
-   * request a fine-grained digest with one entry per record, which must then be accepted.
-   */
-  consumeDigest?(digest: unknown, context: ServiceContext): readonly Event[] | null
-  /**
-   * Handles a timer from the `TimerQueue`. Required if the state machine adds timers. A timer can fire more
-   * than once or be obsolete, so check it against the state.
-   */
-  due?(
-    id: number,
-    context: ServiceContext,
-    record?: FoundRecord | null,
-  ): ServiceDecision<Command, Event, Reply>
-  /**
-   * Returns a unique name for an active timer that stays the same across reloads. Required if timer IDs are
-   * not stable. The name identifies a timer that fails repeatedly.
-   */
-  timerName?(id: number): string | undefined
-  /**
-   * Returns the location of the record to read and pass to `due` for a timer, or null if the timer is
-   * obsolete. This lets a state machine store offsets instead of records. `due` receives null if the record
-   * was deleted.
-   */
-  recordFor?(id: number): RecordReference | null
-  /**
-   * Returns the first offset at or after the log start offset that `recordFor` may still refer to, or
-   * infinity if no consumed record is needed. Required if `recordFor` is implemented. See also
-   * `SourceStart.isPausedOnly`.
-   */
-  neededFrom?(source: PartitionId, startOffset: number, isPausedOnly?: boolean): number
-  /**
-   * Called if records that the state machine still needs prevent retention from advancing to
-   * `desiredStartOffset`. The machine may copy some of them to the service's `copiesTopic`.
-   */
-  relocateRecords?(
-    source: PartitionId,
-    startOffset: number,
-    desiredStartOffset: number,
-    context: ServiceContext,
-  ): void
-  /**
-   * Returns the events that remove references to the deleted records before `offset`. The result may be
-   * partial, because the method is called until it returns no events. If `isClientDeletion` is true, copies
-   * of the records must be discarded too.
-   */
-  deletedBefore?(source: PartitionId, offset: number, isClientDeletion: boolean): readonly Event[]
-  /**
-   * Returns the events that remove the state for a deleted topic that the state machine has read or written.
-   */
-  topicDeleted?(topicId: Uuid): readonly Event[]
-  /** Yields further topics for which the state machine needs `topicDeleted`, besides those it reads or writes. */
-  topicIds?(): Iterable<Uuid>
-  /** Returns the current values of a metric at scrape time. Required if the service declares metrics. */
-  samples?(metric: string): Iterable<ServiceSample>
-  /**
-   * Lists the state machine's definitions (such as schedules or webhooks) and why each is paused, for logging
-   * and a metric. Iteration may span several event loop iterations.
-   */
-  statuses?(denials: DenialChecks, partition: number): Iterable<DefinitionStatus>
-  /** Handles outbox records whose target topic was deleted before they were delivered. */
-  undeliverable?(effect: Effect, context: ServiceContext): ServiceDecision<Command, Event, Reply>
+
+  readonly timers?: TimerCapability<Command, Event, Reply>
+  readonly values?: ValueCapability
+  readonly input?: InputCapability<Event>
+  readonly retention?: RetentionCapability<Event>
+  readonly outbox?: OutboxCapability<Command, Event, Reply>
+  readonly topics?: TopicCapability<Event>
+  readonly status?: StatusCapability
 }
 
 /**

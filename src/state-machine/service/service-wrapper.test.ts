@@ -9,7 +9,7 @@ import { ServiceWrapper } from './service-wrapper.ts'
 /** Parks every command. When a timer fires, replies to the request whose ID equals the timer ID. */
 const deferringMachine: ServiceMachine<string, string, string> = {
   decide: () => ({ events: [] }),
-  due: (id) => ({ events: [], replies: [{ requestId: id, reply: 'now' }] }),
+  timers: { due: (id) => ({ events: [], replies: [{ requestId: id, reply: 'now' }] }), timerName: String },
   apply: () => {},
   checkpoint: () => [].values(),
 }
@@ -29,16 +29,16 @@ test('replies to a parked command when its timer fires', () => {
 })
 
 test('consumes a digest atomically, in the same batch as its source position', () => {
-  const takeDigest = (digest: unknown) => (digest === 'coarse' ? null : [`took ${digest}`])
+  const takeDigest = (digest: unknown) => (digest === 'coarse' ? null : { events: [`took ${digest}`] })
   const wrapper = new ServiceWrapper(
-    { ...deferringMachine, consumeDigest: takeDigest },
+    { ...deferringMachine, input: { consumeDigest: takeDigest, isFull: () => false } },
     () => 'no-topic',
     new PoisonPills(silentLogger, 0),
     1_000_000,
   )
   const source = { topicId: 'source-topic-id!' as Uuid, partition: 0 }
   const consume = (fromOffset: number, endOffset: number, digest: string) => {
-    const slice = { source, fromOffset, endOffset, startOffset: 0, records: [], digest }
+    const slice = { source, fromOffset, endOffset, startOffset: 0, digest }
     let step = wrapper.decide({ kind: 'consume', slice }, 4, fakeServiceContext())
     const events = [...step.events]
     while (step.next !== undefined) {
@@ -60,10 +60,10 @@ test('consumes a digest atomically, in the same batch as its source position', (
 })
 
 test('a full state machine rejects source records but still accepts timers', () => {
-  const full = { ...deferringMachine, isFull: () => true }
+  const full = { ...deferringMachine, input: { consumeDigest: () => null, isFull: () => true } }
   const wrapper = new ServiceWrapper(full, () => 'no-topic', new PoisonPills(silentLogger, 0), 1_000_000)
   const source = { topicId: 'source-topic-id!' as Uuid, partition: 0 }
-  const slice = { source, fromOffset: 0, endOffset: 1, startOffset: 0, records: [] }
+  const slice = { source, fromOffset: 0, endOffset: 1, startOffset: 0 }
   expect(wrapper.isOverloaded({ kind: 'consume', slice })).toBe(true)
   expect(wrapper.isOverloaded({ kind: 'due', ids: [1] })).toBe(false)
 })

@@ -3,6 +3,7 @@ import { ANONYMOUS } from '../../model/security/access-control.ts'
 import type { HostedMachine } from '../machine-runtime.ts'
 import type { CheckpointSizes } from '../rolling-checkpoint.ts'
 import { type DecisionContext, EMPTY_DECISION } from '../state-machine.ts'
+import type { InputDecision } from './capabilities.ts'
 import { FencingTokenStore } from './fencing-token-store.ts'
 import { IdempotencyStore } from './idempotency-store.ts'
 import { Inbox, type SourcePosition, type SourceSlice } from './input-positions.ts'
@@ -155,7 +156,8 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     const { kind } = command
     if (
       kind === 'consume' &&
-      this.#machine.isFull?.(command.slice.digest, this.#contextFactory.userOf(command.slice.source)) === true
+      this.#machine.input?.isFull(command.slice.digest, this.#contextFactory.userOf(command.slice.source)) ===
+        true
     )
       return true
     const canAddEffects = kind === 'command' || kind === 'consume' || kind === 'due' || kind === 'timer'
@@ -235,7 +237,9 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
           context,
           (id, serviceContext) =>
             this.#withInput(this.#timerInput(id), () =>
-              this.#trackMissingTopic(this.#machine.due!(id, serviceContext, command.records?.get(id))),
+              this.#trackMissingTopic(
+                this.#machine.timers!.due(id, serviceContext, command.records?.get(id)),
+              ),
             ),
           () => EMPTY_DECISION,
         )
@@ -290,7 +294,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
   }
 
   #timerInput(id: number): BackgroundInput {
-    return { timerName: this.#machine.timerName?.(id) ?? String(id) }
+    return { timerName: this.#machine.timers?.timerName(id) ?? String(id) }
   }
 
   #trackMissingTopic<Decision extends ServiceDecision<Command, Event, Reply>>(decision: Decision): Decision {
@@ -316,12 +320,13 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     const consumedOffset = isFormer ? Number.POSITIVE_INFINITY : (this.inbox.positionOf(source)?.offset ?? 0)
     const neededFrom = Math.min(
       consumedOffset,
-      this.#machine.neededFrom?.(source, startOffset, isPausedOnly) ?? consumedOffset,
+      this.#machine.retention?.neededFrom(source, startOffset, isPausedOnly) ?? consumedOffset,
     )
-    const events = this.#machine.deletedBefore?.(source, startOffset, isClientDeletion) ?? []
+    const events =
+      this.#machine.retention?.references?.deletedBefore(source, startOffset, isClientDeletion) ?? []
     const isPartial = events.length > 0
     if (neededFrom < desiredStartOffset)
-      this.#machine.relocateRecords?.(source, startOffset, desiredStartOffset, context)
+      this.#machine.retention?.references?.relocateRecords(source, startOffset, desiredStartOffset, context)
     return { ...serviceDecision(events), replies: [{ requestId, reply: { neededFrom, isPartial } }] }
   }
 
@@ -330,7 +335,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
       if (this.#currentInput === null) this.#machine.apply(event)
       else this.#withInput(this.#currentInput, () => this.#machine.apply(event))
     } else if (internal.kind === 'values') {
-      for (const key of internal.keys) this.#machine.setValueOffset?.(key, offset)
+      for (const key of internal.keys) this.#machine.values?.setValueOffset(key, offset)
       this.#values?.add(internal, offset)
     } else {
       this.outbox.apply(internal)
@@ -379,7 +384,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
    * undefined if the service does not look up records.
    */
   recordFor(id: number): RecordReference | null | undefined {
-    return this.#machine.recordFor?.(id)
+    return this.#machine.retention?.references?.recordFor(id)
   }
 
   resume(context: DecisionContext): WrapperDecision<Command, Event, Reply> {
@@ -414,7 +419,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
 
   /** Returns the state machine's current values for a metric. */
   samples(metric: string): Iterable<ServiceSample> {
-    return this.#machine.samples!(metric)
+    return this.#machine.status!.samples(metric)
   }
 
   /**
@@ -422,7 +427,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
    * paused, if any.
    */
   statuses(denials: DenialChecks, partition: number): Iterable<DefinitionStatus> {
-    return this.#machine.statuses?.(denials, partition) ?? []
+    return this.#machine.status?.statuses?.(denials, partition) ?? []
   }
 
   /** Returns the IDs of the topics that the state machine has written to, has consumed or has state for. */
@@ -430,7 +435,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     return new Set([
       ...this.outbox.topicIds(),
       ...this.inbox.topicIds(),
-      ...(this.#machine.topicIds?.() ?? []),
+      ...(this.#machine.topics?.topicIds?.() ?? []),
     ])
   }
 
@@ -470,7 +475,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     context: ServiceContext,
   ) {
     if (heldFrom.has(partitionKey(target))) return undefined
-    const decision = this.#machine.undeliverable?.({ target, records: [record] }, context)
+    const decision = this.#machine.outbox?.undeliverable({ target, records: [record] }, context)
     if (decision?.missingTopic === undefined) return decision
     this.#trackMissingTopic(decision)
     heldFrom.set(partitionKey(target), sequence)
@@ -482,53 +487,42 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     // Sequences restart if a decision based on stale metadata writes to this topic again.
     for (const [key, { target }] of this.#acknowledged)
       if (target.topicId === topicId) this.#acknowledged.delete(key)
-    const events = this.#machine.topicDeleted?.(topicId) ?? []
+    const events = this.#machine.topics?.topicDeleted(topicId) ?? []
     return { ...internalDecision([{ kind: 'topic-deleted', topicId }]), next: () => serviceDecision(events) }
   }
 
-  /**
-   * Passes source records to the state machine one at a time, so that each sees the previous record's
-   * changes. The new position is written in the same batch as the resulting events.
-   */
+  /** Passes a digest to the state machine. The new position is written in the same batch as the result. */
   #consume(
     slice: SourceSlice,
     requestId: number,
     context: DecisionContext,
   ): WrapperDecision<Command, Event, Reply> {
-    const { source, fromOffset, startOffset } = slice
+    const { source, fromOffset, endOffset, startOffset } = slice
     const current = this.inbox.positionOf(source)
     const from = current?.offset ?? fromOffset
-    const unconsumed = slice.records.filter(({ offset }) => offset >= from)
-    const poisonIndex = unconsumed.findIndex((record) => this.#poisonPills.has(record))
-    const records = poisonIndex < 0 ? unconsumed : unconsumed.slice(0, poisonIndex)
-    const endOffset = poisonIndex < 0 ? slice.endOffset : unconsumed[poisonIndex]!.offset
     const isGap = fromOffset > Math.max(from, startOffset)
+    const isConsumed = current !== null && endOffset <= from
     const isPartlyConsumed = slice.digest !== undefined && from > fromOffset
     const isPoison = slice.digest !== undefined && this.#poisonPills.has({ source, offset: fromOffset })
-    if (isGap || isPartlyConsumed || isPoison || (current !== null && endOffset <= from))
+    if (isGap || isConsumed || isPartlyConsumed || isPoison)
       return { ...EMPTY_DECISION, replies: [{ requestId, reply: { position: current } }] }
-    const missed = (current?.missed ?? 0) + Math.max(0, Math.min(startOffset, endOffset) - from)
-    const needsPersisting = () => current === null || missed > current.missed
-    const digestEvents = slice.digest === undefined ? [] : this.#consumeDigest(slice, context)
-    if (digestEvents === null)
+    const decision = slice.digest === undefined ? NO_CHANGE : this.#consumeDigest(slice, context)
+    if (decision === null)
       return { ...EMPTY_DECISION, replies: [{ requestId, reply: { position: current, isTooCoarse: true } }] }
-    return this.#decideEach(
-      records,
-      context,
-      (record, serviceContext) =>
-        this.#withInput(record, () => this.#machine.consume?.(record, serviceContext)),
-      (_from, end, hasEvents) => {
-        const isLast = end === records.length
-        const offset = isLast ? endOffset : records[end]!.offset
-        const position: SourcePosition = { source, offset, missed }
-        const replies = isLast ? [{ requestId, reply: { position } }] : []
-        if (hasEvents || needsPersisting())
-          return { ...internalDecision([{ kind: 'position', ...position }]), replies }
-        this.inbox.advance(position)
-        return { ...this.#scheduleCommit(), replies }
-      },
-      digestEvents,
-    )
+    const missed = (current?.missed ?? 0) + Math.max(0, Math.min(startOffset, endOffset) - from)
+    const position: SourcePosition = { source, offset: endOffset, missed }
+    const replies = [{ requestId, reply: { position } }]
+    const outcome = this.#toWrapperDecision(decision, context)
+    const hasEvents = outcome.events.length > 0
+    if (hasEvents || current === null || missed > current.missed) {
+      const next = (byteLength: number) => {
+        this.#checkSize(byteLength)
+        return { ...internalDecision([{ kind: 'position', ...position }]), replies }
+      }
+      return { ...outcome, next }
+    }
+    this.inbox.advance(position)
+    return { ...this.#scheduleCommit(), replies }
   }
 
   /**
@@ -538,38 +532,34 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
   #consumeDigest(
     { source, fromOffset, digest }: SourceSlice,
     context: DecisionContext,
-  ): readonly Event[] | null {
+  ): InputDecision<Event> | null {
     const serviceContext = this.#contextFactory.create(context, this.#contextFactory.userOf(source))
-    const decide = () => this.#machine.consumeDigest!(digest, serviceContext)
+    const decide = () => this.#machine.input!.consumeDigest(digest, serviceContext)
     return this.#withInput({ source, offset: fromOffset }, decide)
   }
 
   /**
    * Processes inputs one at a time, in atomic groups that each fit in a batch.
    * @param trailer Returns the decision that ends the group of inputs in [from, end).
-   * @param extraEvents Precomputed events to write if there are no inputs.
    */
   #decideEach<Input>(
     inputs: readonly Input[],
     context: DecisionContext,
     decide: (input: Input, context: ServiceContext) => ServiceDecision<Command, Event, Reply> | undefined,
-    trailer: (from: number, end: number, hasEvents: boolean) => WrapperDecision<Command, Event, Reply>,
-    extraEvents: readonly Event[] = [],
+    trailer: (from: number, end: number) => WrapperDecision<Command, Event, Reply>,
   ): WrapperDecision<Command, Event, Reply> {
     const serviceContext = this.#contextFactory.create(context)
     const decideGroup = (from: number): WrapperDecision<Command, Event, Reply> => {
       const effects: Effect[] = []
-      let hasEvents = false
       let effectBytes = 0
       const step = (index: number, byteLength: number): WrapperDecision<Command, Event, Reply> => {
         this.#checkSize(byteLength)
         // The next input may add half a batch, and the last quarter is reserved for the trailer.
         if (index === inputs.length || byteLength + effectBytes > this.#batchBytesMax / 4) {
-          hasEvents ||= extraEvents.length > 0
-          const pending = this.#toWrapperDecision({ events: extraEvents, effects }, context)
+          const pending = this.#toWrapperDecision({ events: [], effects }, context)
           const last = (bytes: number) => {
             this.#checkSize(bytes)
-            return trailer(from, index, hasEvents || effects.length > 0)
+            return trailer(from, index)
           }
           if (index === inputs.length) return { ...pending, next: last }
           return {
@@ -584,7 +574,6 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
           effects.push(effect)
           for (const record of effect.records) effectBytes += effectRecordBytes(record)
         }
-        hasEvents ||= decision.events.length > 0
         return { ...this.#toWrapperDecision({ ...decision, effects: [] }, context), next }
       }
       return step(from, 0)

@@ -24,8 +24,7 @@ function createFixture<Clock extends Environment = ManualEnvironment>(
   {
     environment = new ManualEnvironment() as unknown as Clock,
     logger = silentLogger,
-    partitionOf = (): number | null => 0,
-    createDigest = undefined as ((isFine: boolean) => SourceDigest) | undefined,
+    createDigest = (_isFine: boolean): SourceDigest => ({ add: () => true, partOf: () => null }),
     sliceLength = Number.POSITIVE_INFINITY,
     rejected = 'unavailable' as Rejection,
   } = {},
@@ -73,7 +72,7 @@ function createFixture<Clock extends Environment = ManualEnvironment>(
         return { source: SOURCE, offset: slice.endOffset, missed: 0 }
       },
     },
-    dispatchMode: createDigest === undefined ? { partitionOf } : { createDigest },
+    createDigest,
     startsAt: 'earliest',
     environment,
     logger,
@@ -136,14 +135,15 @@ test('notifies state machines of missed records even if the source is now empty'
   ])
 })
 
-test('logs once and retries if routing a record throws', async () => {
+test('logs once and retries if adding a record to a digest throws', async () => {
   const { logger, lines } = recordingLogger('error')
   let isBroken = true
-  const partitionOf = () => {
+  const add = () => {
     if (isBroken) throw new TypeError('no such key')
-    return 0
+    return true
   }
-  const { environment, reader, positions } = createFixture(0, 5, { logger, partitionOf })
+  const createDigest = () => ({ add, partOf: () => null })
+  const { environment, reader, positions } = createFixture(0, 5, { logger, createDigest })
   reader.start()
   await advance(environment, 2_000)
   expect(lines).toEqual([expect.stringContaining('no such key')])
@@ -191,29 +191,25 @@ test('ends a digest at the position of a state machine that is ahead, and builds
 
 test('readUntil brings every state machine exactly to the given offset', async () => {
   const counted: number[] = []
-  const partitionOf = () => 0
   const createDigest = () => ({
     add: (record: RecordCursor) => counted.push(record.offset) > 0,
     partOf: () => null,
   })
-  for (const mode of [{ partitionOf }, { createDigest }]) {
-    const { environment, reader, rejections, positions, consumed, write } = createFixture(0, 5, mode)
-    let doneCount = 0
-    rejections[1] = 1
-    reader.start()
-    reader.readUntil(6, () => {
-      doneCount++
-      reader.close()
-    })
-    await advance(environment, 1_000)
-    expect([positions, doneCount]).toEqual([[5, 5], 0])
-    rejections[1] = 1
-    for (let more = 0; more < 3; more++) write()
-    await advance(environment, 100)
-    expect([positions, doneCount]).toEqual([[6, 5], 0])
-    await advance(environment, 1_000)
-    expect([positions, doneCount]).toEqual([[6, 6], 1])
-    expect(consumed.flatMap(({ records }) => records.map(({ offset }) => offset))).not.toContain(6)
-  }
+  const { environment, reader, rejections, positions, write } = createFixture(0, 5, { createDigest })
+  let doneCount = 0
+  rejections[1] = 1
+  reader.start()
+  reader.readUntil(6, () => {
+    doneCount++
+    reader.close()
+  })
+  await advance(environment, 1_000)
+  expect([positions, doneCount]).toEqual([[5, 5], 0])
+  rejections[1] = 1
+  for (let more = 0; more < 3; more++) write()
+  await advance(environment, 100)
+  expect([positions, doneCount]).toEqual([[6, 5], 0])
+  await advance(environment, 1_000)
+  expect([positions, doneCount]).toEqual([[6, 6], 1])
   expect(Math.max(...counted)).toBe(5)
 })

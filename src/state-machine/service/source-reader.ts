@@ -1,6 +1,5 @@
 import { AssertionError } from '../../base/assert.ts'
 import { backoffMs } from '../../base/backoff.ts'
-import { groupBy } from '../../base/collections.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import { errorFields, type Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
@@ -8,8 +7,8 @@ import type { RecordCursor } from '../../protocol/records.ts'
 import type { Rejected } from '../pending-requests.ts'
 import type { SourceDigest } from './input-aggregation.ts'
 import type { SourcePosition, SourceSlice } from './input-positions.ts'
-import { type PartitionId, partitionLogFields, type SourceRecord } from './service-machine.ts'
-import { readSourceRecords, type SourceLog } from './source-log.ts'
+import { type PartitionId, partitionLogFields } from './service-machine.ts'
+import type { SourceLog } from './source-log.ts'
 
 /**
  * The state machines that consume an input partition, addressed by service partition. A state machine
@@ -36,34 +35,16 @@ export interface SourceConsumers {
  */
 export type ConsumeResult = SourcePosition | 'too-coarse' | null
 
-/**
- * How input records reach a service's state machines: routed individually, or pre-aggregated into a digest
- * with one part per machine.
- */
-export type SourceDispatchMode =
-  /**
-   * `partitionOf` returns the service partition for a record, or null to skip the record. It must be
-   * deterministic.
-   */
-  | { readonly partitionOf: (record: SourceRecord) => number | null }
-  | { readonly createDigest: (isFineGrained: boolean) => SourceDigest }
-
 interface SourceReaderOptions {
   readonly source: SourceLog
   readonly consumers: SourceConsumers
-  readonly dispatchMode: SourceDispatchMode
+  readonly createDigest: (isFineGrained: boolean) => SourceDigest
   /** Where a state machine starts if it has no position in the source, like Kafka's `auto.offset.reset`. */
   readonly startsAt: 'earliest' | 'latest'
   /** Polled before each read. No records are delivered while it returns true. */
   readonly isPaused?: () => boolean
   readonly environment: Environment
   readonly logger: Logger
-}
-
-/** A range read from the source, before it is split between the state machines. */
-interface Chunk {
-  readonly endOffset: number
-  partOf(partition: number): Pick<SourceSlice, 'records' | 'digest'>
 }
 
 /** The reader's view of one consuming state machine. */
@@ -226,9 +207,7 @@ export class SourceReader {
     }
     const fromOffset = Math.max(startOffset, Math.min(...lagging.map(({ offset }) => offset!)))
     const timeSlice = new TimeSlice(this.#options.environment)
-    const chunk = await ('partitionOf' in this.#options.dispatchMode
-      ? this.#readRecords(fromOffset, this.#options.dispatchMode.partitionOf)
-      : this.#readDigest(fromOffset, this.#options.dispatchMode.createDigest, lagging, timeSlice))
+    const chunk = await this.#readDigest(fromOffset, lagging, timeSlice)
     const endOffset = Math.min(chunk.endOffset, this.#endOffsetMax)
     // Even a slice without records is delivered, so that lagging state machines learn which offsets they
     // missed.
@@ -238,23 +217,12 @@ export class SourceReader {
     const deliveries: Promise<void>[] = []
     for (const consumer of consumers) {
       if (timeSlice.isExpired) await timeSlice.next()
-      deliveries.push(this.#deliver(consumer, { ...slice, ...chunk.partOf(consumer.partition) }))
+      deliveries.push(this.#deliver(consumer, { ...slice, digest: chunk.digest.partOf(consumer.partition) }))
     }
     await Promise.all(deliveries)
     this.#deliveredAtMs = this.#options.environment.monotonicMs()
     this.#scheduleRecheck(RECHECK_MS)
     return true
-  }
-
-  async #readRecords(
-    fromOffset: number,
-    partitionOf: (record: SourceRecord) => number | null,
-  ): Promise<Chunk> {
-    const { endOffset, records } = await readSourceRecords(this.#source, fromOffset)
-    const recordsByPartition = groupBy(records, (record) =>
-      record.offset < this.#endOffsetMax ? partitionOf(record) : null,
-    )
-    return { endOffset, partOf: (partition) => ({ records: recordsByPartition.get(partition) ?? [] }) }
   }
 
   /**
@@ -263,13 +231,12 @@ export class SourceReader {
    */
   async #readDigest(
     fromOffset: number,
-    createDigest: (isFineGrained: boolean) => SourceDigest,
     lagging: readonly ConsumerState[],
     timeSlice: TimeSlice,
-  ): Promise<Chunk> {
+  ): Promise<{ readonly endOffset: number; readonly digest: SourceDigest }> {
     const laterOffsets = lagging.map(({ offset }) => offset!).filter((offset) => offset > fromOffset)
     const endOffsetMax = Math.min(...laterOffsets)
-    const digest = createDigest(this.#needsFineGrained)
+    const digest = this.#options.createDigest(this.#needsFineGrained)
     let isFinished = false
     const addRecord = (record: RecordCursor): boolean => {
       isFinished = record.offset >= Math.min(endOffsetMax, this.#endOffsetMax) || !digest.add(record)
@@ -283,8 +250,7 @@ export class SourceReader {
       endOffset = await this.#source.visit(endOffset, addRecord)
     }
     this.#needsFineGrained = false
-    const partOf = (partition: number) => ({ records: [], digest: digest.partOf(partition) })
-    return { endOffset: Math.min(endOffset, endOffsetMax), partOf }
+    return { endOffset: Math.min(endOffset, endOffsetMax), digest }
   }
 
   async #deliver(consumer: ConsumerState, slice: SourceSlice): Promise<void> {
@@ -320,7 +286,7 @@ export class SourceReader {
     if (position === null) {
       // Persist the initial position with an empty slice, so that a restart does not choose a different one.
       const offset = this.#options.startsAt === 'earliest' ? startOffset : lastStableOffset
-      const slice = { source: id, fromOffset: offset, endOffset: offset, startOffset, records: [] }
+      const slice = { source: id, fromOffset: offset, endOffset: offset, startOffset }
       position = await this.#options.consumers.consume(consumer.partition, slice)
     }
     if (position === null || position === 'too-coarse' || 'rejected' in position) this.#backOff(consumer)

@@ -33,13 +33,16 @@ interface Entry {
 
 /** A key-value store. A write returns the previous value, and an empty text deletes the key. */
 class Documents implements ServiceMachine<ValueWrite, Entry, StoredValue, number> {
-  readonly timers: TimerQueue
+  readonly timers = this
+  readonly values = this
+  readonly timerName = String
+  readonly timerQueue: TimerQueue
   readonly readByTimers: (string | null)[] = []
   readonly #disk: MemoryPool
   readonly #entries = new StateMap<number, Entry>()
 
-  constructor(timers: TimerQueue, disk: MemoryPool) {
-    this.timers = timers
+  constructor(timerQueue: TimerQueue, disk: MemoryPool) {
+    this.timerQueue = timerQueue
     this.#disk = disk
   }
 
@@ -168,7 +171,7 @@ describe('a stored value', () => {
     await Promise.all([put(1, 'a'), put(2, 'b'), put(3, 'c')])
     await reload()
     vi.spyOn(log, 'read').mockResolvedValueOnce([])
-    for (const key of [1, 2, 3]) machine().timers.add(0, key)
+    for (const key of [1, 2, 3]) machine().timerQueue.add(0, key)
     await idle()
     expect(machine().readByTimers).toEqual(['b', 'c', 'a'])
   })

@@ -86,8 +86,8 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
     { seed: 1, options: { only: 'kill', hosts: 'counters' } },
     edit(
       'src/state-machine/service/service-wrapper.js',
-      'if (hasEvents || needsPersisting())',
-      'if (needsPersisting())',
+      'const hasEvents = outcome.events.length > 0',
+      'const hasEvents = false',
     ),
   ),
   mutant(

@@ -16,6 +16,7 @@ import {
   type WordQuery,
   type WordReply,
   wordCodec,
+  wordDigest,
 } from '../../support/fakes/word-count.ts'
 import { Clock } from './clock.ts'
 import { Network } from './network.ts'
@@ -25,7 +26,6 @@ import { SourcePartition } from './source-partition.ts'
 import { type LeaderLog, MachinePartition } from './state-machine-partition.ts'
 import { simpleTimerQueues } from './timer-queues.ts'
 import { TargetTopics } from './topics.ts'
-import { WordDigest } from './word-count-preaggregation.ts'
 
 type Host = ServiceHost<WordCommand, WordEvent, WordReply, WordQuery>
 
@@ -40,11 +40,7 @@ interface RunProfile {
   readonly startsAt: 'earliest' | 'latest'
   readonly outboxBytesMax: number
   readonly batchBytesMax: number
-  /**
-   * Whether state machines consume digests (pre-aggregated summaries of input records) instead of single
-   * records.
-   */
-  readonly digests: boolean
+  readonly digestRecordsMax: number
 }
 
 /** A running reader and its source. */
@@ -97,7 +93,7 @@ export class EffectsSimulation {
     const random = new Random(seed)
     this.random = random
     this.clock = new Clock({ seed })
-    const digests = random.chance(0.3)
+    const hasLargeDigests = random.chance(0.3)
     this.profile = {
       isSingleReplica: random.chance(0.15),
       withTransactions: random.chance(0.5),
@@ -106,8 +102,8 @@ export class EffectsSimulation {
       losesProducerState: random.chance(0.1),
       startsAt: random.chance(0.8) ? 'earliest' : 'latest',
       outboxBytesMax: random.chance(0.3) ? 1_000 : 1_000_000,
-      batchBytesMax: random.chance(0.5) ? (digests ? DIGEST_BATCH_BYTES : 1_200) : 100_000,
-      digests,
+      batchBytesMax: random.chance(0.5) ? (hasLargeDigests ? DIGEST_BATCH_BYTES : 1_200) : 100_000,
+      digestRecordsMax: hasLargeDigests ? 8 : 3,
     }
     this.network = new Network(random, this.clock, {
       inOrder: random.chance(0.5) ? 0.9 : 0.3,
@@ -212,9 +208,8 @@ export class EffectsSimulation {
     const reader = new SourceReader({
       source: source.view,
       consumers: this.#newConsumers(),
-      dispatchMode: this.profile.digests
-        ? { createDigest: (isFine) => new WordDigest(MACHINES, isFine) }
-        : { partitionOf: ({ key }) => partitionOfKey(String(key), MACHINES) },
+      createDigest: (isFineGrained) =>
+        wordDigest((word) => partitionOfKey(word, MACHINES), isFineGrained, this.profile.digestRecordsMax),
       startsAt: this.profile.startsAt,
       environment: this.clock,
       logger: silentLogger,

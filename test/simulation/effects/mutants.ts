@@ -105,11 +105,11 @@ export const MUTANTS: readonly Mutant[] = [
   mutant(
     'the source position is not persisted with the events',
     WRAPPER,
-    'if (hasEvents || needsPersisting())',
-    'if (needsPersisting())',
+    'const hasEvents = outcome.events.length > 0',
+    'const hasEvents = false',
   ),
   mutant(
-    'a slice is not split when its output is too large',
+    'timers and undeliverable records are not split when their output is too large',
     WRAPPER,
     'byteLength + effectBytes > this.#batchBytesMax / 4',
     'false',
@@ -117,20 +117,14 @@ export const MUTANTS: readonly Mutant[] = [
   mutant(
     'source records are consumed twice',
     WRAPPER,
-    'slice.records.filter(({ offset }) => offset >= from)',
-    'slice.records',
+    'isConsumed || isPartlyConsumed',
+    '(!isConsumed && isPartlyConsumed)',
   ),
   mutant(
     'a partly consumed digest is consumed again',
     WRAPPER,
     'const isPartlyConsumed = slice.digest !== undefined && from > fromOffset',
     'const isPartlyConsumed = false',
-  ),
-  mutant(
-    'the source position is not persisted with the events of a digest',
-    WRAPPER,
-    'hasEvents ||= extraEvents.length > 0',
-    'void extraEvents.length',
   ),
   mutant(
     'a slice is consumed despite a gap before it',
@@ -141,8 +135,8 @@ export const MUTANTS: readonly Mutant[] = [
   mutant(
     'the source position advances by record count instead of offset',
     WRAPPER,
-    'isLast ? endOffset :',
-    'isLast ? from + records.length :',
+    'offset: endOffset, missed',
+    'offset: from + (slice.digest?.records.length ?? 0), missed',
   ),
   mutant(
     'records deleted before consumption are not counted as missed',

@@ -13,7 +13,7 @@ import {
 import { ServiceWrapper } from '../../../src/state-machine/service/service-wrapper.ts'
 import { type WordEvent, wordCodec } from '../../support/fakes/word-count.ts'
 import { EffectHistory, keyOf } from './effect-history.ts'
-import { type DigestedEvent, OUTPUT, ResendingWordCount } from './resending-word-count.ts'
+import { OUTPUT, ResendingWordCount } from './resending-word-count.ts'
 import type { SourcePartition } from './source-partition.ts'
 import type { MachineObserver, MachinePartition } from './state-machine-partition.ts'
 import { Violation } from './violation.ts'
@@ -99,16 +99,6 @@ export class Oracle implements MachineObserver {
     for (const { internal, event } of eventsOf(batch))
       if (internal !== null) this.#applyInternalEvent(partition, internal)
       else if (event.kind === 'waiting') this.#states[partition]!.waiting.add(event.id)
-      else if (event.kind === 'count' || event.kind === 'changed') this.#digested(partition, event)
-  }
-
-  #digested(partition: number, event: DigestedEvent & { readonly word: string }): void {
-    const { values } = this.#states[partition]!.effects
-    for (const name of event.names ?? []) {
-      if (values.has(name)) throw new Violation(`'${name}' was consumed twice`)
-      values.add(name)
-      this.#checkCounted(partition, event.word, name)
-    }
   }
 
   #applyInternalEvent(partition: number, event: InternalEvent): void {

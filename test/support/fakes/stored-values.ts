@@ -1,19 +1,14 @@
-import type {
-  ServiceMachine,
-  ValueReader,
-  ValueWrite,
-} from '../../../src/state-machine/service/service-machine.ts'
-
-type ValueIndex = Required<Pick<ServiceMachine<never, never, never>, 'valueOffset' | 'setValueOffset'>>
+import type { ValueCapability } from '../../../src/state-machine/service/capabilities.ts'
+import type { ValueReader, ValueWrite } from '../../../src/state-machine/service/service-machine.ts'
 
 /** Keeps the stored values of a state machine in memory, for tests that run it without a host. */
 export class FakeStoredValues {
-  readonly #machine: ValueIndex
+  readonly #machine: ValueCapability
   /** The values by offset. */
   readonly texts: string[]
 
   /** Pass the `texts` of another instance if `machine` was restored from a checkpoint. */
-  constructor(machine: ValueIndex, texts: string[] = ['']) {
+  constructor(machine: ValueCapability, texts: string[] = ['']) {
     this.#machine = machine
     this.texts = texts
   }

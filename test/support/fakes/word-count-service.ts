@@ -11,6 +11,7 @@ import {
   type WordQuery,
   type WordReply,
   wordCodec,
+  wordDigest,
 } from './word-count.ts'
 
 const PARAMETERS = { word: string('The word to count.') }
@@ -35,7 +36,7 @@ export function wordCountService(
     createMachine: (timerQueue) => new WordCount(timerQueue, 'changes'),
     sources: {
       reads: (topic) => topic === 'words',
-      keyOf: ({ key }) => (key === null ? null : String(key)),
+      createDigest: (_topic, partitionOf, isFineGrained) => wordDigest(partitionOf, isFineGrained),
       definitionOf: () => ({ owner: undefined, permissions: [] }),
       startsAt: 'earliest',
     },

@@ -1,10 +1,18 @@
+import { groupBy } from '../../../src/base/collections.ts'
+import { readRecord } from '../../../src/protocol/records.ts'
+import type {
+  InputCapability,
+  InputDecision,
+  OutboxCapability,
+  TimerCapability,
+} from '../../../src/state-machine/service/capabilities.ts'
+import type { SourceDigest } from '../../../src/state-machine/service/input-aggregation.ts'
 import { messagePackCodec } from '../../../src/state-machine/service/message-pack-codec.ts'
 import type {
   Effect,
   ServiceContext,
   ServiceDecision,
   ServiceMachine,
-  SourceRecord,
 } from '../../../src/state-machine/service/service-machine.ts'
 import { StateMap } from '../../../src/state-machine/state-map.ts'
 import type { TimerQueue } from '../../../src/state-machine/timers/timer-queue.ts'
@@ -37,6 +45,9 @@ type Decision = ServiceDecision<WordCommand, WordEvent, WordReply>
  * start with '-' count down.
  */
 export class WordCount implements ServiceMachine<WordCommand, WordEvent, WordReply, WordQuery> {
+  readonly timers: TimerCapability<WordCommand, WordEvent, WordReply> = this
+  readonly input: InputCapability<WordEvent> = this
+  readonly outbox: OutboxCapability<WordCommand, WordEvent, WordReply> = this
   readonly counts = new StateMap<string, number>()
   readonly #waiting = new StateMap<number, { readonly word: string; readonly dueMs: number }>()
   readonly #timerQueue: TimerQueue
@@ -67,9 +78,20 @@ export class WordCount implements ServiceMachine<WordCommand, WordEvent, WordRep
     return { events, replies: [{ requestId, reply }], timers: [] }
   }
 
-  consume(record: SourceRecord, context: ServiceContext): Decision {
-    const word = String(record.key)
-    return this.#changed(word, word.startsWith('-') ? -1 : 1, String(record.value), context)
+  consumeDigest({ records }: DigestedWords, context: ServiceContext): InputDecision<WordEvent> | null {
+    const events = Array.from(
+      groupBy(records, ({ word }) => word),
+      ([word, { length }]) => this.#event(word, word.startsWith('-') ? -length : length),
+    )
+    return { events, effects: records.flatMap(({ word, why }) => this.#effects(word, why, context)) }
+  }
+
+  isFull(): boolean {
+    return false
+  }
+
+  timerName(id: number): string {
+    return String(id)
   }
 
   due(id: number, context: ServiceContext): Decision {
@@ -85,13 +107,14 @@ export class WordCount implements ServiceMachine<WordCommand, WordEvent, WordRep
   }
 
   #changed(word: string, by: number, why: string, context: ServiceContext): Decision {
-    const effects: Effect[] = []
-    if (this.#output !== null) {
-      const record = { key: Buffer.from(word), value: Buffer.from(why) }
-      const target = context.routeOf(this.#output, record, undefined)
-      if (typeof target === 'object') effects.push({ target, records: [record] })
-    }
-    return { events: [this.#event(word, by)], replies: [], timers: [], effects }
+    return { events: [this.#event(word, by)], effects: this.#effects(word, why, context) }
+  }
+
+  #effects(word: string, why: string, context: ServiceContext): Effect[] {
+    if (this.#output === null) return []
+    const record = { key: Buffer.from(word), value: Buffer.from(why) }
+    const target = context.routeOf(this.#output, record, undefined)
+    return typeof target === 'object' ? [{ target, records: [record] }] : []
   }
 
   #event(word: string, by: number): WordEvent {
@@ -146,3 +169,30 @@ export class WordCount implements ServiceMachine<WordCommand, WordEvent, WordRep
 }
 
 export const wordCodec = messagePackCodec<WordEvent>()
+
+/** One state machine's input records, in order. `word` is a record's key, and `why` is its value. */
+export interface DigestedWords {
+  readonly isFineGrained: boolean
+  readonly records: readonly { readonly word: string; readonly why: string }[]
+}
+
+/** Creates a digest that lists up to `recordsMax` keyed records. */
+export function wordDigest(
+  partitionOf: (word: string) => number,
+  isFineGrained: boolean,
+  recordsMax = 250,
+): SourceDigest {
+  const all: DigestedWords['records'][number][] = []
+  return {
+    add(cursor) {
+      if (all.length === recordsMax) return false
+      const { key, value } = readRecord(cursor)
+      if (key !== null) all.push({ word: String(key), why: String(value) })
+      return true
+    },
+    partOf(partition): DigestedWords | undefined {
+      const records = all.filter(({ word }) => partitionOf(word) === partition)
+      return records.length === 0 ? undefined : { isFineGrained, records }
+    },
+  }
+}

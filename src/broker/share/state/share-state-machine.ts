@@ -1,5 +1,6 @@
 import { NO_USER } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
+import type { OutboxCapability, TopicCapability } from '../../../state-machine/service/capabilities.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import { messagePackCodec } from '../../../state-machine/service/message-pack-codec.ts'
 import type {
@@ -51,6 +52,8 @@ const OUTBOX_BYTES_MAX = DEFAULT_SERVICE_SIZES.outboxBytesMax / 2
 export class ShareStateMachine
   implements ServiceMachine<ShareStateCommand, ShareStateEvent, ShareStateReply, ShareStateQuery>
 {
+  readonly outbox: OutboxCapability<never, ShareStateEvent, never> = this
+  readonly topics: TopicCapability<ShareStateEvent> = this
   readonly table: ShareStateTable
   readonly #memory: PartitionMemory
   /** The last group version or state epoch. A value is never reused, even after a deletion or a restore. */

@@ -1,5 +1,11 @@
 import { chunksOf } from '../../../base/collections.ts'
 import { type MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
+import type {
+  InputCapability,
+  InputDecision,
+  StatusCapability,
+  TimerCapability,
+} from '../../../state-machine/service/capabilities.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
@@ -66,6 +72,9 @@ const SAMPLES_MAX = 200
 export class CounterMachine
   implements ServiceMachine<CounterCommand, CounterEvent, CounterReply, CounterQuery>
 {
+  readonly timers: TimerCapability<CounterCommand, CounterEvent, CounterReply> = this
+  readonly input: InputCapability<CounterEvent> = this
+  readonly status: StatusCapability = this
   readonly #namespaces = new StateMap<string, NamespaceState>()
   readonly #memory: MemoryPool
   readonly #reservations: MemoryReservations
@@ -148,7 +157,7 @@ export class CounterMachine
    * Returns the events for the pre-aggregated increments of a source topic, or null if they could overflow
    * and must be applied record by record.
    */
-  consumeDigest(digest: unknown, context: ServiceContext): readonly CounterEvent[] | null {
+  consumeDigest(digest: unknown, context: ServiceContext): InputDecision<CounterEvent> | null {
     const { namespace, increments, invalidCount } = digest as TopicIncrements
     const batch = this.#createBatch(context, false)
     this.#reservations.user = context.principal ?? NO_USER
@@ -171,7 +180,7 @@ export class CounterMachine
     }
     this.#skippedRecords += skipped
     this.#countIncrements(namespace, added)
-    return [...batch.events(context.wallMs), ...this.#reservations.release()]
+    return { events: [...batch.events(context.wallMs), ...this.#reservations.release()] }
   }
 
   timerName(id: number): string | undefined {

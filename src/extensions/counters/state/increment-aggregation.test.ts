@@ -59,7 +59,7 @@ it('ends a digest before its counter names become too large for a log batch', ()
 it('applies aggregated sums if order is irrelevant, and individual increments near overflow', () => {
   const machine = new CounterMachine()
   const consume = (entries: readonly string[], isFine: boolean) => {
-    const events = machine.consumeDigest(digestOf(entries, isFine).part, fakeServiceContext())
+    const events = machine.consumeDigest(digestOf(entries, isFine).part, fakeServiceContext())?.events ?? null
     for (const event of events ?? []) machine.apply(event)
     return events !== null
   }
@@ -80,7 +80,8 @@ it('applies aggregated sums if order is irrelevant, and individual increments ne
 it('skips no records when memory runs out, and defers new counters until memory is freed', () => {
   const machine = new CounterMachine(undefined, limitedMemory(2_000))
   const names = Array.from({ length: 20 }, (_, index) => `n${index}`)
-  for (const event of machine.consumeDigest(digestOf(names).part, fakeServiceContext())!) machine.apply(event)
+  for (const event of machine.consumeDigest(digestOf(names).part, fakeServiceContext())!.events)
+    machine.apply(event)
   expect([...machine.samples('millrace_counter_skipped_records_total')]).toEqual([{ labels: {}, value: 0 }])
 
   expect(machine.isFull(digestOf(['n0', 'new']).part, null)).toBe(true)

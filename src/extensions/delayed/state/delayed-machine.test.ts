@@ -22,7 +22,7 @@ function createFixture() {
   const machine = new DelayedMachine({ add: (...timer) => void timers.push(timer) })
   const enqueue = (rows: readonly number[], ids: readonly (number | string)[] = []) => {
     const part = { kind: 'pending', queue: QUEUE, topic: 'orders.delay', rows, scheduleIds: ids } as const
-    for (const event of machine.consumeDigest([part], fakeServiceContext())) machine.apply(event)
+    for (const event of machine.consumeDigest([part], fakeServiceContext()).events) machine.apply(event)
   }
   const fireTimer = (index: number, context: ServiceContext, record?: FoundRecord | null) => {
     const decision = machine.due(timers[index]![1], context, record)
@@ -333,7 +333,8 @@ describe('a record with a long delay', () => {
     const cursor = new RecordCursor(batch)
     while (cursor.next()) digest.add(cursor)
     expect(digest.partOf(3)).toBeUndefined()
-    for (const event of machine.consumeDigest(digest.partOf(2)!, fakeServiceContext())) machine.apply(event)
+    for (const event of machine.consumeDigest(digest.partOf(2)!, fakeServiceContext()).events)
+      machine.apply(event)
     expect([machine.neededFrom(QUEUE, 0), machine.neededFrom(COPIES, 0)]).toEqual([
       Number.POSITIVE_INFINITY,
       7,

@@ -1,6 +1,16 @@
 import { type MemoryAccount, MemoryPool } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'
+import type {
+  InputCapability,
+  InputDecision,
+  OutboxCapability,
+  RecordReferences,
+  RetentionCapability,
+  StatusCapability,
+  TimerCapability,
+  TopicCapability,
+} from '../../../state-machine/service/capabilities.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
   type Effect,
@@ -70,6 +80,13 @@ const DENIED_RETRY_MS = 1_000
 export class DelayedMachine
   implements ServiceMachine<DelayedCommand, DelayedEvent, DelayedReply, PendingRecordsQuery>
 {
+  readonly timers: TimerCapability<DelayedCommand, DelayedEvent, DelayedReply> = this
+  readonly input: InputCapability<DelayedEvent> = this
+  readonly retention: RetentionCapability<DelayedEvent> = this
+  readonly references: RecordReferences<DelayedEvent> = this
+  readonly outbox: OutboxCapability<DelayedCommand, DelayedEvent, DelayedReply> = this
+  readonly topics: TopicCapability<DelayedEvent> = this
+  readonly status: StatusCapability = this
   readonly #timerQueue: TimerQueue
   readonly #queues = new DelayQueueRegistry()
   readonly #stats = new DelayTopicStats()
@@ -126,14 +143,14 @@ export class DelayedMachine
     return this.#memory.of(user).resource(`delay topic ${topic}`)
   }
 
-  consumeDigest(digest: unknown, { principal: user }: ServiceContext): readonly DelayedEvent[] {
+  consumeDigest(digest: unknown, { principal: user }: ServiceContext): InputDecision<DelayedEvent> {
     const [pending, ...otherEvents] = digest as readonly DelayedEvent[]
-    if (pending?.kind !== 'pending') return digest as readonly DelayedEvent[]
+    if (pending?.kind !== 'pending') return { events: digest as readonly DelayedEvent[] }
     const queue = this.#queues.get(pending.queue)
     for (let index = 1; index < pending.scheduleIds.length; index += 2)
       if (queue !== undefined && queue.findOffset(pending.scheduleIds[index] as string) !== null)
         this.#stats.recordOutcome(pending.topic, 'replaced')
-    return [user === null ? pending : { ...pending, user }, ...otherEvents]
+    return { events: [user === null ? pending : { ...pending, user }, ...otherEvents] }
   }
 
   recordFor(id: number): RecordReference | null {

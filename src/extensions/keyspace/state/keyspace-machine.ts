@@ -1,4 +1,5 @@
 import { sumBy } from '../../../base/collections.ts'
+import type { StatusCapability } from '../../../state-machine/service/capabilities.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import {
   replyWith,
@@ -71,6 +72,7 @@ export class BrokerState {
 export class KeyspaceMachine
   implements ServiceMachine<KeyspaceCommand, KeyspaceEvent, KeyspaceReply, KeyspaceQuery>, KeyspaceState
 {
+  readonly status: StatusCapability = this
   readonly store: KeyStore
   readonly scripting: Scripting
   readonly watches = new Watches()

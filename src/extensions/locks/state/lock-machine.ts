@@ -1,6 +1,7 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import { MemoryPool } from '../../../base/memory-pool.ts'
 import { PageCollector } from '../../../base/page-collector.ts'
+import type { StatusCapability } from '../../../state-machine/service/capabilities.ts'
 import {
   NO_CHANGE,
   replyWith,
@@ -67,6 +68,7 @@ interface DraftDecision {
  * every lease, so none expires early. Wait queues are in memory only.
  */
 export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockReply, LockQuery> {
+  readonly status: StatusCapability = this
   readonly #grants: LockGrantStore
   readonly #waitQueues: LockWaitQueues
   readonly #memory: MemoryPool

@@ -5,6 +5,7 @@ import type { StoredRow } from '../../../base/rate/keyed-limit.ts'
 import { SteadyClock } from '../../../base/rate/steady-clock.ts'
 import { type VersionCondition, validateVersionCondition } from '../../../endpoint/version-condition.ts'
 import type { Owner } from '../../../model/security/owner.ts'
+import type { StatusCapability } from '../../../state-machine/service/capabilities.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
   replyWith,
@@ -163,6 +164,7 @@ const LIMITS_MAX = 1_000
  * the disk.
  */
 export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEvent, LimiterReply> {
+  readonly status: StatusCapability = this
   readonly #domains = new StateMap<string, StateMap<string, Limit>>()
   /** Index of the limits imported from Envoy, by domain. Rebuilt on the first check after a rule change. */
   readonly #imported = new Map<string, ImportedLimits>()

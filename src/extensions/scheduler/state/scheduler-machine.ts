@@ -1,6 +1,13 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import { validateVersionCondition } from '../../../endpoint/version-condition.ts'
 import { isSameOwner } from '../../../model/security/owner.ts'
+import type {
+  OutboxCapability,
+  StatusCapability,
+  TimerCapability,
+  TopicCapability,
+  ValueCapability,
+} from '../../../state-machine/service/capabilities.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
@@ -90,6 +97,11 @@ const RECOMPUTE_BATCH_SIZE = 50
 export class SchedulerMachine
   implements ServiceMachine<SchedulerCommand, SchedulerEvent, SchedulerReply, SchedulerQuery>
 {
+  readonly timers: TimerCapability<SchedulerCommand, SchedulerEvent, SchedulerReply> = this
+  readonly values: ValueCapability = this
+  readonly outbox: OutboxCapability<SchedulerCommand, SchedulerEvent, SchedulerReply> = this
+  readonly topics: TopicCapability<SchedulerEvent> = this
+  readonly status: StatusCapability = this
   readonly #timers: NamedTimers
   readonly #schedules: ScheduleStore
   readonly #runs: RunStore

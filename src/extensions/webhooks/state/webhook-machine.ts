@@ -2,6 +2,11 @@ import { sumBy } from '../../../base/collections.ts'
 import { PageCollector } from '../../../base/page-collector.ts'
 import { validateVersionCondition } from '../../../endpoint/version-condition.ts'
 import { isSameOwner } from '../../../model/security/owner.ts'
+import type {
+  OutboxCapability,
+  RetentionCapability,
+  StatusCapability,
+} from '../../../state-machine/service/capabilities.ts'
 import { type DeadLetter, routeDeadLetter } from '../../../state-machine/service/dead-letter.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import { partitionKey } from '../../../state-machine/service/outbox.ts'
@@ -66,6 +71,9 @@ const REPLAYS_MAX = 1_000
 export class WebhookMachine
   implements ServiceMachine<WebhookCommand, WebhookEvent, WebhookReply, WebhookQuery>
 {
+  readonly retention: RetentionCapability<WebhookEvent> = this
+  readonly outbox: OutboxCapability<WebhookCommand, WebhookEvent, WebhookReply> = this
+  readonly status: StatusCapability = this
   readonly store: WebhookStore
 
   constructor(memory?: PartitionMemory) {

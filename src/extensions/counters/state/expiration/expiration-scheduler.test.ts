@@ -187,7 +187,7 @@ it('hides an expired counter before it is deleted, and counts from zero on the n
   expect([read(9), read(10)]).toEqual([5, null])
   at(10, add('a'), expire('a', 10))
   expect([read(19), read(20)]).toEqual([1, null])
-  for (const event of machine.consumeDigest(digest(7), fakeServiceContext(20 * SECOND_MS))!)
+  for (const event of machine.consumeDigest(digest(7), fakeServiceContext(20 * SECOND_MS))!.events)
     machine.apply(event)
   expect(read(30)).toBe(7)
 })
