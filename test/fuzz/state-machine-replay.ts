@@ -3,14 +3,14 @@ import { silentLogger } from '../../src/base/logger.ts'
 import { uuidFromBytes } from '../../src/base/uuid.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
 import { visitEventBatch } from '../../src/state-machine/event-batcher.ts'
-import { PoisonPills } from '../../src/state-machine/service/poison-pills.ts'
+import { toValueBlocks } from '../../src/state-machine/service/values/value-block.ts'
+import { PoisonPills } from '../../src/state-machine/service/wrapper/poison-pills.ts'
+import { ServiceWrapper } from '../../src/state-machine/service/wrapper/service-wrapper.ts'
 import {
   type InternalEvent,
   type WrapperEvent,
   wrapperCodec,
-} from '../../src/state-machine/service/service-runtime-event.ts'
-import { ServiceWrapper } from '../../src/state-machine/service/service-wrapper.ts'
-import { toValueBlocks } from '../../src/state-machine/service/value-block.ts'
+} from '../../src/state-machine/service/wrapper/wrapper-event.ts'
 import { WordCount, type WordEvent, wordCodec } from '../support/fakes/word-count.ts'
 import { mutated } from './mutate-bytes.ts'
 import type { Random } from './random.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import type { ServiceSample } from '../../state-machine/service/service-metric.ts'
+import type { ServiceSample } from '../../state-machine/service/status/service-metric.ts'
 import { serviceMetrics } from './service-metrics.ts'
 
 const metric = { name: 'millrace_jobs', type: 'gauge', labels: ['queue'], help: 'Jobs.' } as const

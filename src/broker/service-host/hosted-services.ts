@@ -12,9 +12,9 @@ import type {
   ServiceSources,
 } from '../../state-machine/service/define-service.ts'
 import { lazyService } from '../../state-machine/service/define-service.ts'
+import type { SourceTopics } from '../../state-machine/service/input/source-topics.ts'
 import type { MemoryConfig } from '../../state-machine/service/memory-budget.ts'
 import type { EffectRouter } from '../../state-machine/service/service-machine.ts'
-import type { SourceTopics } from '../../state-machine/service/source-topics.ts'
 import { TIMER_BLOCK_BYTES } from '../../state-machine/timers/timer-block-store.ts'
 import { TimerService } from '../../state-machine/timers/timer-service.ts'
 import { TIMER_SPILL_FILE_NAME } from '../../storage/files/file-names.ts'

@@ -6,7 +6,7 @@ import {
   MACHINE_PRODUCER_ID_MIN,
   validateBatchHeader,
 } from '../../protocol/record-batch.ts'
-import type { EffectTargets, OutboxProduceResult } from '../../state-machine/service/outbox-sender.ts'
+import type { EffectTargets, OutboxProduceResult } from '../../state-machine/service/outbox/outbox-sender.ts'
 import type { PartitionId } from '../../state-machine/service/service-machine.ts'
 import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { promisesSettled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
-import type { SourceLimit } from '../../state-machine/service/input-positions.ts'
+import type { SourceLimit } from '../../state-machine/service/input/inbox.ts'
 import type { Partition } from '../partition/partition.ts'
 import { SourceReadLimits } from './source-read-limits.ts'
 

@@ -1,6 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import type { RunningService, ServiceSources } from '../../state-machine/service/define-service.ts'
-import type { SourceStart } from '../../state-machine/service/service-runtime-command.ts'
+import type { SourceStart } from '../../state-machine/service/wrapper/wrapper-command.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { SourceReaderManager } from './source-reader-manager.ts'

@@ -1,4 +1,4 @@
-import type { ServiceMetric } from '../../state-machine/service/service-metric.ts'
+import type { ServiceMetric } from '../../state-machine/service/status/service-metric.ts'
 
 export const INCREMENTS_METRIC = 'millrace_counter_increments_total'
 export const SKIPPED_RECORDS_METRIC = 'millrace_counter_skipped_records_total'

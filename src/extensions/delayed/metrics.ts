@@ -1,4 +1,4 @@
-import type { ServiceMetric } from '../../state-machine/service/service-metric.ts'
+import type { ServiceMetric } from '../../state-machine/service/status/service-metric.ts'
 
 /** Name of the gauge of delayed records that await delivery. */
 export const DELAYED_PENDING_METRIC = 'millrace_delayed_records'

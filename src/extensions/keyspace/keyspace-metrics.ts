@@ -1,4 +1,4 @@
-import { metricsByField } from '../../state-machine/service/service-metric.ts'
+import { metricsByField } from '../../state-machine/service/status/service-metric.ts'
 
 export const KEYSPACE_METRICS = [
   ...metricsByField({

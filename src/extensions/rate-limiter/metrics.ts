@@ -1,4 +1,4 @@
-import { metricsByField } from '../../state-machine/service/service-metric.ts'
+import { metricsByField } from '../../state-machine/service/status/service-metric.ts'
 
 const SPECS = {
   allowed: ['millrace_limit_allowed_total', 'counter', 'Rate limit checks that were allowed.'],

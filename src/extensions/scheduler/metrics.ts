@@ -1,4 +1,4 @@
-import { metricsByField, type ServiceMetric } from '../../state-machine/service/service-metric.ts'
+import { metricsByField, type ServiceMetric } from '../../state-machine/service/status/service-metric.ts'
 
 export const JOBS_METRIC: ServiceMetric = {
   name: 'millrace_jobs',

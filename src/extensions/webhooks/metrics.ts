@@ -1,4 +1,4 @@
-import type { ServiceMetric } from '../../state-machine/service/service-metric.ts'
+import type { ServiceMetric } from '../../state-machine/service/status/service-metric.ts'
 
 export const WEBHOOK_METRICS: readonly ServiceMetric[] = [
   {

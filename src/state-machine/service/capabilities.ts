@@ -13,7 +13,7 @@ import type {
   ServiceContext,
   ServiceDecision,
 } from './service-machine.ts'
-import type { ServiceSample } from './service-metric.ts'
+import type { ServiceSample } from './status/service-metric.ts'
 
 /** Handles the wall-clock timers that a state machine adds to its `TimerQueue`. */
 export interface TimerCapability<Command, Event, Reply> {

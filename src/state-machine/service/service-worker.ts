@@ -3,9 +3,9 @@ import type { HttpSender } from '../../base/http-sender.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { Keyring } from '../../model/security/keyring.ts'
-import type { AuthorizedLookups } from './authorized-topics.ts'
+import type { AuthorizedLookups } from './input/authorized-topics.ts'
+import type { SourceTopics } from './input/source-topics.ts'
 import type { ServiceAccess } from './service-access.ts'
-import type { SourceTopics } from './source-topics.ts'
 
 /** The dependencies that the host provides to a service's background worker. */
 export interface WorkerContext<Command, Reply> {

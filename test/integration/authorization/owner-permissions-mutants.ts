@@ -24,7 +24,7 @@ export const OWNER_MUTANTS: readonly (Mutant & { readonly scenario: string })[] 
   mutant(
     'a service writes without authorization',
     'a limit',
-    'src/state-machine/service/service-context-factory.js',
+    'src/state-machine/service/wrapper/service-context-factory.js',
     'if (!access.mayWrite(actor, topic))',
     'if (false)',
   ),
@@ -52,14 +52,14 @@ export const OWNER_MUTANTS: readonly (Mutant & { readonly scenario: string })[] 
   mutant(
     'delayed records are read without authorization',
     'a delay topic',
-    'src/state-machine/service/timer-dispatcher.js',
+    'src/state-machine/service/timers/timer-dispatcher.js',
     'access.sourceDenial(',
     '(() => null)(',
   ),
   mutant(
     'a paused topic is still counted',
     'is counted',
-    'src/state-machine/service/source-reader.js',
+    'src/state-machine/service/input/source-reader.js',
     'if (this.#options.isPaused?.())',
     'if (false)',
   ),

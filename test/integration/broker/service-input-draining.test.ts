@@ -4,7 +4,7 @@ import { SourceReadLimits } from '../../../src/broker/service-host/source-read-l
 import { counterService } from '../../../src/extensions/counters/service.ts'
 import { delayedService } from '../../../src/extensions/delayed/service.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
-import { ServiceHost } from '../../../src/state-machine/service/service-host.ts'
+import { ServiceHost } from '../../../src/state-machine/service/host/service-host.ts'
 import { DelayTopicFixture } from '../../support/fixtures/delay-topic-fixture.ts'
 import { deferred } from '../../support/runtime/wait.ts'
 

@@ -19,7 +19,7 @@ import { rateLimiterService } from '../../../src/extensions/rate-limiter/service
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
 import { webhooks } from '../../../src/extensions/webhooks/service.ts'
 import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
-import { DEFAULT_SERVICE_SIZES } from '../../../src/state-machine/service/service-size-limits.ts'
+import { DEFAULT_SERVICE_SIZES } from '../../../src/state-machine/service/host/service-size-limits.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { MemoryNetwork } from '../../support/fakes/memory-network.ts'
 import { type SimulatedClock, SimulatedProcess } from './clock.ts'

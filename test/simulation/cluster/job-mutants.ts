@@ -28,7 +28,7 @@ export const JOB_MUTANTS: readonly JobMutant[] = [
   {
     name: 'jobs: the log is trimmed before live payloads are relocated',
     symptom: /corrupt-payload|wrong-result/,
-    edits: [edit('src/state-machine/service/value-store.js', 'if (!this.#hasValues)', 'if (true)')],
+    edits: [edit('src/state-machine/service/values/value-store.js', 'if (!this.#hasValues)', 'if (true)')],
   },
   {
     name: 'jobs: a checkpoint omits waiting jobs',

@@ -3,12 +3,15 @@ import type { Uuid } from '../../../src/base/uuid.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { partitionOfKey } from '../../../src/state-machine/partition-of-key.ts'
 import type { Rejected } from '../../../src/state-machine/pending-requests.ts'
-import type { EffectTargets, OutboxProduceResult } from '../../../src/state-machine/service/outbox-sender.ts'
+import { ServiceHost } from '../../../src/state-machine/service/host/service-host.ts'
+import { DEFAULT_SERVICE_SIZES } from '../../../src/state-machine/service/host/service-size-limits.ts'
+import { type SourceConsumers, SourceReader } from '../../../src/state-machine/service/input/source-reader.ts'
+import type {
+  EffectTargets,
+  OutboxProduceResult,
+} from '../../../src/state-machine/service/outbox/outbox-sender.ts'
 import { UNRESTRICTED_ACCESS } from '../../../src/state-machine/service/service-access.ts'
-import { ServiceHost } from '../../../src/state-machine/service/service-host.ts'
-import type { InternalEvent } from '../../../src/state-machine/service/service-runtime-event.ts'
-import { DEFAULT_SERVICE_SIZES } from '../../../src/state-machine/service/service-size-limits.ts'
-import { type SourceConsumers, SourceReader } from '../../../src/state-machine/service/source-reader.ts'
+import type { InternalEvent } from '../../../src/state-machine/service/wrapper/wrapper-event.ts'
 import { Random } from '../../fuzz/random.ts'
 import {
   type WordCommand,

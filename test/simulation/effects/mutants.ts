@@ -2,11 +2,11 @@ import { edit, type Mutant } from '../../harness/mutant.ts'
 
 const RUNTIME = 'src/state-machine/machine-runtime.js'
 const CYCLE = 'src/state-machine/rolling-checkpoint.js'
-const OUTBOX = 'src/state-machine/service/outbox.js'
-const STORED_REPLIES = 'src/state-machine/service/idempotency-store.js'
-const WRAPPER = 'src/state-machine/service/service-wrapper.js'
-const SENDER = 'src/state-machine/service/outbox-sender.js'
-const READER = 'src/state-machine/service/source-reader.js'
+const OUTBOX = 'src/state-machine/service/outbox/outbox.js'
+const STORED_REPLIES = 'src/state-machine/service/requests/idempotency-store.js'
+const WRAPPER = 'src/state-machine/service/wrapper/service-wrapper.js'
+const SENDER = 'src/state-machine/service/outbox/outbox-sender.js'
+const READER = 'src/state-machine/service/input/source-reader.js'
 /**
  * The compiled file of the simulated output partition. It implements part of the exactly-once protocol, so
  * mutation tests edit it too.

@@ -3,14 +3,14 @@ import { batchProducerId } from '../../../src/protocol/record-batch.ts'
 import { decodeRecords } from '../../../src/protocol/records.ts'
 import { visitEventBatch } from '../../../src/state-machine/event-batcher.ts'
 import { partitionOfKey } from '../../../src/state-machine/partition-of-key.ts'
-import { PoisonPills } from '../../../src/state-machine/service/poison-pills.ts'
 import type { PartitionId } from '../../../src/state-machine/service/service-machine.ts'
+import { PoisonPills } from '../../../src/state-machine/service/wrapper/poison-pills.ts'
+import { ServiceWrapper } from '../../../src/state-machine/service/wrapper/service-wrapper.ts'
 import {
   type InternalEvent,
   type WrapperEvent,
   wrapperCodec,
-} from '../../../src/state-machine/service/service-runtime-event.ts'
-import { ServiceWrapper } from '../../../src/state-machine/service/service-wrapper.ts'
+} from '../../../src/state-machine/service/wrapper/wrapper-event.ts'
 import { type WordEvent, wordCodec } from '../../support/fakes/word-count.ts'
 import { EffectHistory, keyOf } from './effect-history.ts'
 import { OUTPUT, ResendingWordCount } from './resending-word-count.ts'

@@ -1,6 +1,6 @@
 import { encodeBatch, RecordCursor } from '../../../src/protocol/records.ts'
+import type { SourceLog } from '../../../src/state-machine/service/input/source-log.ts'
 import type { PartitionId } from '../../../src/state-machine/service/service-machine.ts'
-import type { SourceLog } from '../../../src/state-machine/service/source-log.ts'
 import type { Random } from '../../fuzz/random.ts'
 import type { Network } from './network.ts'
 

@@ -4,7 +4,7 @@ import {
   batchProducerId,
   stampBatch,
 } from '../../../src/protocol/record-batch.ts'
-import type { OutboxProduceResult } from '../../../src/state-machine/service/outbox-sender.ts'
+import type { OutboxProduceResult } from '../../../src/state-machine/service/outbox/outbox-sender.ts'
 import type { PartitionId } from '../../../src/state-machine/service/service-machine.ts'
 import { ProducerStateManager } from '../../../src/storage/producers/producer-state-manager.ts'
 import type { Random } from '../../fuzz/random.ts'

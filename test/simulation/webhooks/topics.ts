@@ -1,13 +1,13 @@
 import type { Uuid } from '../../../src/base/uuid.ts'
 import type { DecodedRecord } from '../../../src/protocol/records.ts'
-import type { PartitionId, SourceRecord } from '../../../src/state-machine/service/service-machine.ts'
 import type {
   FoundRecords,
   RecordLookups,
   SourcePage,
   SourceTopic,
   SourceTopics,
-} from '../../../src/state-machine/service/source-topics.ts'
+} from '../../../src/state-machine/service/input/source-topics.ts'
+import type { PartitionId, SourceRecord } from '../../../src/state-machine/service/service-machine.ts'
 import type { Random } from '../../fuzz/random.ts'
 import type { SimulatedProcess } from '../cluster/clock.ts'
 

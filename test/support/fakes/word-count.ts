@@ -6,7 +6,7 @@ import type {
   OutboxCapability,
   TimerCapability,
 } from '../../../src/state-machine/service/capabilities.ts'
-import type { SourceDigest } from '../../../src/state-machine/service/input-aggregation.ts'
+import type { SourceDigest } from '../../../src/state-machine/service/input/source-digest.ts'
 import { messagePackCodec } from '../../../src/state-machine/service/message-pack-codec.ts'
 import type {
   Effect,

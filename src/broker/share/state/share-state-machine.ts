@@ -1,6 +1,7 @@
 import { NO_USER } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { OutboxCapability, TopicCapability } from '../../../state-machine/service/capabilities.ts'
+import { DEFAULT_SERVICE_SIZES } from '../../../state-machine/service/host/service-size-limits.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import { messagePackCodec } from '../../../state-machine/service/message-pack-codec.ts'
 import type {
@@ -9,7 +10,6 @@ import type {
   ServiceDecision,
   ServiceMachine,
 } from '../../../state-machine/service/service-machine.ts'
-import { DEFAULT_SERVICE_SIZES } from '../../../state-machine/service/service-size-limits.ts'
 import { sourceOfDeadLetter } from './dead-letter-record.ts'
 import {
   NO_START_OFFSET,

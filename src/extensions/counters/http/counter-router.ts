@@ -4,7 +4,11 @@ import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
-import type { SourceEnd, SourceTopic, SourceTopics } from '../../../state-machine/service/source-topics.ts'
+import type {
+  SourceEnd,
+  SourceTopic,
+  SourceTopics,
+} from '../../../state-machine/service/input/source-topics.ts'
 import { COUNTER_MACHINE_KEYS, counterMachineKey } from '../counter-name.ts'
 import type { CounterChange, CounterChangeResult } from '../state/counter-change-batch.ts'
 import type { CounterCommand, CounterQuery, CounterReply, CounterValue } from '../state/counter-command.ts'

@@ -5,8 +5,8 @@ import {
   type ProblemResponse,
 } from '../../../endpoint/http-problem.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
-import { replyUnwrapper } from '../../../state-machine/service/crud-routes.ts'
-import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
+import { replyUnwrapper } from '../../../state-machine/service/requests/crud-routes.ts'
+import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
 import { validateCounterName } from '../counter-name.ts'
 
 const REJECTIONS = rejectionMessages('counters', 'the counter service is overloaded')

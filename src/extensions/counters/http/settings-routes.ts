@@ -4,7 +4,7 @@ import { failWith } from '../../../endpoint/http-problem.ts'
 import type { HttpRoute } from '../../../endpoint/http-route.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
-import { defineCrudRoutes } from '../../../state-machine/service/crud-routes.ts'
+import { defineCrudRoutes } from '../../../state-machine/service/requests/crud-routes.ts'
 import { COUNTER_MACHINE_KEYS } from '../counter-name.ts'
 import type { CounterReply } from '../state/counter-command.ts'
 import {

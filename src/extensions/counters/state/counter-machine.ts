@@ -6,6 +6,7 @@ import type {
   StatusCapability,
   TimerCapability,
 } from '../../../state-machine/service/capabilities.ts'
+import type { SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
@@ -16,8 +17,7 @@ import {
   type ServiceMachine,
   timerOnly,
 } from '../../../state-machine/service/service-machine.ts'
-import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
-import type { SourceTopic } from '../../../state-machine/service/source-topics.ts'
+import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import { END_OF_ITERATION } from '../../../state-machine/state-machine.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'

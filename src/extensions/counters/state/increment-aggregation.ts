@@ -1,7 +1,7 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import { addInt64, type Int64 } from '../../../base/int64.ts'
 import { type RecordCursor, readRecord } from '../../../protocol/records.ts'
-import type { SourceDigest } from '../../../state-machine/service/input-aggregation.ts'
+import type { SourceDigest } from '../../../state-machine/service/input/source-digest.ts'
 import { type Increment, isCounterName, parseIncrement, tryParseSimpleAmount } from '../counter-increment.ts'
 import { COUNTER_MACHINE_KEYS, counterMachineKey } from '../counter-name.ts'
 import { type AggregatedIncrements, type TopicIncrements, UNKNOWN_TIME_S } from './counter-change-batch.ts'

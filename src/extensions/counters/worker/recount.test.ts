@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import type { Uuid } from '../../../base/uuid.ts'
-import type { SourceTopics } from '../../../state-machine/service/source-topics.ts'
+import type { SourceTopics } from '../../../state-machine/service/input/source-topics.ts'
 import type { CounterHistory } from '../state/history/counter-history.ts'
 import { type RecountInput, recount } from './recount.ts'
 

@@ -1,7 +1,7 @@
 import type { Int64 } from '../../../base/int64.ts'
 import type { TimeSlice } from '../../../base/time-slice.ts'
+import type { SourceTopic, SourceTopics } from '../../../state-machine/service/input/source-topics.ts'
 import type { TopicPositions } from '../../../state-machine/service/service-machine.ts'
-import type { SourceTopic, SourceTopics } from '../../../state-machine/service/source-topics.ts'
 import { parseIncrement } from '../counter-increment.ts'
 import { type CounterSnapshot, wrappedSum } from '../state/history/counter-history.ts'
 

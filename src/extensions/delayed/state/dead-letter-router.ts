@@ -1,5 +1,5 @@
 import { getOrCreate } from '../../../base/collections.ts'
-import { routeDeadLetter } from '../../../state-machine/service/dead-letter.ts'
+import { routeDeadLetter } from '../../../state-machine/service/outbox/dead-letter.ts'
 import type {
   Effect,
   EffectRecord,

@@ -1,7 +1,7 @@
 import { textBytes } from '../../../base/byte-account.ts'
 import type { MemoryAccount } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
-import { partitionKey } from '../../../state-machine/service/outbox.ts'
+import { partitionKey } from '../../../state-machine/service/outbox/outbox.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import { delayQueueKey } from '../manifest.ts'
 import type { RecordCopies, RecordsPendingEvent } from './delayed-event.ts'

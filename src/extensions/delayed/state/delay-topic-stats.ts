@@ -1,5 +1,5 @@
 import { getOrCreate } from '../../../base/collections.ts'
-import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
+import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import { DELAYED_COMPLETED_METRIC, DELAYED_LATENESS_METRIC, DELAYED_PENDING_METRIC } from '../metrics.ts'
 import type { DelayQueue } from './delay-queue.ts'
 

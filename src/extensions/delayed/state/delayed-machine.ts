@@ -22,7 +22,7 @@ import {
   type ServiceDecision,
   type ServiceMachine,
 } from '../../../state-machine/service/service-machine.ts'
-import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
+import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import { DELAYED_TARGET } from '../delayed-target-option.ts'
 import { BlockedRecords, type RetryCommand } from './blocked-records.ts'

@@ -1,5 +1,5 @@
 import type { RecordCursor } from '../../../protocol/records.ts'
-import type { SourceDigest } from '../../../state-machine/service/input-aggregation.ts'
+import type { SourceDigest } from '../../../state-machine/service/input/source-digest.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import { DelayHeaders } from '../delay-header-parser.ts'
 import { delayQueueKey } from '../manifest.ts'

@@ -1,7 +1,7 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import { type Uuid, uuidFromString, uuidToString } from '../../../base/uuid.ts'
 import type { RecordCursor } from '../../../protocol/records.ts'
-import type { SourceDigest } from '../../../state-machine/service/input-aggregation.ts'
+import type { SourceDigest } from '../../../state-machine/service/input/source-digest.ts'
 import type {
   EffectRecord,
   FoundRecord,

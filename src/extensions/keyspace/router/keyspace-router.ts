@@ -3,7 +3,7 @@ import { sleep, withTimeout } from '../../../base/timing.ts'
 import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import { ALLOW_ALL_CHECK } from '../../../model/security/permissions.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
+import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
 import {
   type Batch,
   type BatchResult,

@@ -7,7 +7,7 @@ import {
   type ServiceDecision,
   type ServiceMachine,
 } from '../../../state-machine/service/service-machine.ts'
-import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
+import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import type { DecisionContext, TimerChange } from '../../../state-machine/state-machine.ts'
 import { findCommand } from '../commands/command-table.ts'
 import { encodeReply } from '../encode-reply.ts'

@@ -1,7 +1,7 @@
 import { type RespCall, type RespCommand, type RespLine, respError } from '../../../endpoint/resp-command.ts'
 import { LOCK_NAME } from '../../../model/broker/fencing-token.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import { respRejections } from '../../../state-machine/service/rejection-messages.ts'
+import { respRejections } from '../../../state-machine/service/requests/rejection-messages.ts'
 import { LOCK_DURATION_MS_MAX, LOCK_OWNER_LENGTH_MAX, LOCK_TTL_MS_MIN } from '../http/schemas.ts'
 import type { LockRouter } from '../lock-router.ts'
 import type { LockReply } from '../state/lock-command.ts'

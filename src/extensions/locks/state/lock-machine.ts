@@ -10,7 +10,7 @@ import {
   type ServiceMachine,
   timerOnly,
 } from '../../../state-machine/service/service-machine.ts'
-import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
+import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import type { RequestReply, TimerChange } from '../../../state-machine/state-machine.ts'
 import { LOCK_METRICS } from '../lock-metrics.ts'
 import {

@@ -1,8 +1,8 @@
 import { defineProblems, failWith } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
-import { replyUnwrapper } from '../../../state-machine/service/crud-routes.ts'
-import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
+import { replyUnwrapper } from '../../../state-machine/service/requests/crud-routes.ts'
+import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
 import { isLimitName, LIMIT_NAME_REQUIREMENT } from '../rules/limit-rule.ts'
 
 const REJECTION_MESSAGES = rejectionMessages('rate limits', 'the rate limiter is overloaded')

@@ -14,7 +14,7 @@ import {
   type ServiceMachine,
   timerOnly,
 } from '../../../state-machine/service/service-machine.ts'
-import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
+import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import type { TimerChange } from '../../../state-machine/state-machine.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'

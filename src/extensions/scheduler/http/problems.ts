@@ -1,7 +1,7 @@
 import { defineProblems, type ProblemResponse } from '../../../endpoint/http-problem.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
-import { replyUnwrapper } from '../../../state-machine/service/crud-routes.ts'
-import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
+import { replyUnwrapper } from '../../../state-machine/service/requests/crud-routes.ts'
+import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
 
 const REJECTION_MESSAGES = rejectionMessages(
   'schedules and jobs',

@@ -2,7 +2,7 @@ import { parseVersionCondition } from '../../../endpoint/conditional-requests.ts
 import { bindRoutes, resourceAccess } from '../../../endpoint/define-route.ts'
 import type { HttpRoute } from '../../../endpoint/http-route.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
-import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/crud-routes.ts'
+import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
 import { queueOwnerPermissions } from '../permissions.ts'
 import type { QueueState } from '../state/jobs/job-commands.ts'
 import { JOB_ROUTE_DOCS } from './job-route-docs.ts'

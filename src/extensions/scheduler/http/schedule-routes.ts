@@ -6,7 +6,7 @@ import { type HttpRequest, type HttpRoute, jsonResponse } from '../../../endpoin
 import { enumOf, type JsonOf } from '../../../endpoint/json-schemas.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
-import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/crud-routes.ts'
+import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
 import { dueTime } from '../cron/next-run.ts'
 import { ScheduleError } from '../cron/schedule-error.ts'
 import { TimeZoneCache } from '../cron/time-zone-cache.ts'

@@ -17,7 +17,7 @@ import {
   type ServiceContext,
   type ServiceMachine,
 } from '../../../state-machine/service/service-machine.ts'
-import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
+import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import { ClockJumpDetector } from '../../../state-machine/timers/clock-jump-detector.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import { dueTime, nextRun } from '../cron/next-run.ts'

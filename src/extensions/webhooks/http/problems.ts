@@ -1,6 +1,6 @@
 import { defineProblems, failWith, type ProblemResponse } from '../../../endpoint/http-problem.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import { rejectionMessages } from '../../../state-machine/service/rejection-messages.ts'
+import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
 import type { WebhookReply, WebhookState } from '../state/commands.ts'
 
 const REJECTION_MESSAGES = rejectionMessages(

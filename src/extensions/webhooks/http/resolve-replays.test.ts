@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import type { Uuid } from '../../../base/uuid.ts'
-import type { SourceTopics } from '../../../state-machine/service/source-topics.ts'
+import type { SourceTopics } from '../../../state-machine/service/input/source-topics.ts'
 import type { WebhookState } from '../state/commands.ts'
 import { AttemptLog } from './attempt-log.ts'
 import { type ReplayRequest, resolveReplays } from './resolve-replays.ts'

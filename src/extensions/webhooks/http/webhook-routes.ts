@@ -2,7 +2,7 @@ import { parseVersionCondition } from '../../../endpoint/conditional-requests.ts
 import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { enumOf } from '../../../endpoint/json-schemas.ts'
-import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/crud-routes.ts'
+import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
 import { REDACTED } from '../credentials.ts'
 import { formatSigningSecret, validateSigningSecret } from '../message/signing-secret.ts'
 import { putWebhookPermission, webhookOwnerPermissions } from '../permissions.ts'

@@ -5,7 +5,7 @@ import { fakeServiceContext } from '../../../../test/support/fakes/service-conte
 import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
-import { partitionKey } from '../../../state-machine/service/outbox.ts'
+import { partitionKey } from '../../../state-machine/service/outbox/outbox.ts'
 import type { WebhookDefinition } from '../definition.ts'
 import type { ProgressCommand, WebhookCommand, WebhookEvent, WebhookReply } from './commands.ts'
 import { WebhookMachine } from './webhook-machine.ts'

@@ -7,9 +7,9 @@ import type {
   RetentionCapability,
   StatusCapability,
 } from '../../../state-machine/service/capabilities.ts'
-import { type DeadLetter, routeDeadLetter } from '../../../state-machine/service/dead-letter.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
-import { partitionKey } from '../../../state-machine/service/outbox.ts'
+import { type DeadLetter, routeDeadLetter } from '../../../state-machine/service/outbox/dead-letter.ts'
+import { partitionKey } from '../../../state-machine/service/outbox/outbox.ts'
 import {
   type DefinitionStatus,
   type DenialChecks,
@@ -25,7 +25,7 @@ import {
   type ServiceDecision,
   type ServiceMachine,
 } from '../../../state-machine/service/service-machine.ts'
-import type { ServiceSample } from '../../../state-machine/service/service-metric.ts'
+import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../attempts-topic.ts'
 import { deadLetterOrigin, webhookDeadLetterTopic } from '../dead-letter-topic.ts'
 import { subscribedTopics } from '../definition.ts'

@@ -1,6 +1,6 @@
 import { textBytes } from '../../../base/byte-account.ts'
 import { type PartitionMemory, unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
-import { partitionKey } from '../../../state-machine/service/outbox.ts'
+import { partitionKey } from '../../../state-machine/service/outbox/outbox.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import type { SharedOffset, Webhook, WebhookEvent, WebhookLiveStatus } from './commands.ts'

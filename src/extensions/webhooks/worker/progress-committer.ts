@@ -1,5 +1,5 @@
 import { sumBy } from '../../../base/collections.ts'
-import type { DeadLetter } from '../../../state-machine/service/dead-letter.ts'
+import type { DeadLetter } from '../../../state-machine/service/outbox/dead-letter.ts'
 import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
 import type { EffectRecord, PartitionId } from '../../../state-machine/service/service-machine.ts'
 import type { WorkerContext } from '../../../state-machine/service/service-worker.ts'

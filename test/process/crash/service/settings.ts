@@ -1,7 +1,7 @@
 import {
   DEFAULT_SERVICE_SIZES,
   type ServiceSizes,
-} from '../../../../src/state-machine/service/service-size-limits.ts'
+} from '../../../../src/state-machine/service/host/service-size-limits.ts'
 
 /** The number of state machines that the words are partitioned over. */
 export const MACHINES = 3

@@ -1,7 +1,7 @@
 import { getOrCreate } from '../../../../base/collections.ts'
 import { HyperLogLog } from '../../../../base/sketch/hyperloglog.ts'
 import type { Sketch } from '../../../../base/sketch/sketch.ts'
-import type { ServiceSample } from '../../../../state-machine/service/service-metric.ts'
+import type { ServiceSample } from '../../../../state-machine/service/status/service-metric.ts'
 import { StateMap } from '../../../../state-machine/state-map.ts'
 import type { CounterEvent } from '../counter-event.ts'
 import type { CounterLimitError, MemoryReservations } from '../memory-reservations.ts'

@@ -6,7 +6,7 @@ import {
   type ServiceContext,
   type ValueWrite,
 } from '../../../../state-machine/service/service-machine.ts'
-import type { ServiceSample } from '../../../../state-machine/service/service-metric.ts'
+import type { ServiceSample } from '../../../../state-machine/service/status/service-metric.ts'
 import { cancelLeaseTimer } from '../leases/attempts.ts'
 import { topicEffect } from '../runs/run-output.ts'
 import type { SchedulerDecision } from '../state-transition-result.ts'

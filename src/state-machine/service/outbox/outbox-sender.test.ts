@@ -1,0 +1,132 @@
+import { expect, test } from 'vitest'
+import { recordingLogger } from '../../../../test/support/fakes/recording-logger.ts'
+import { ManualEnvironment } from '../../../base/environment.ts'
+import type { Uuid } from '../../../base/uuid.ts'
+import { batchProducerEpoch } from '../../../protocol/record-batch.ts'
+import { decodeRecords } from '../../../protocol/records.ts'
+import { Outbox } from './outbox.ts'
+import { type OutboxProduceResult, OutboxSender, type OutboxSenderCallbacks } from './outbox-sender.ts'
+
+const TARGET = { topicId: 'target-topic-id!' as Uuid, partition: 0 }
+const RETRIES_MS = 20_000
+
+/**
+ * Creates a sender with records 'a' and 'b' in its outbox, and captures its batches and reports.
+ * `acceptsReport` determines whether the state machine commits a report.
+ */
+function createFixture(
+  acceptsReport: (reported: keyof OutboxSenderCallbacks) => boolean,
+  results: OutboxProduceResult[] = [],
+  onReport: (reported: keyof OutboxSenderCallbacks, outbox: Outbox) => void = () => {},
+) {
+  const outbox = new Outbox()
+  const records = ['a', 'b'].map((value) => ({ key: null, value: Buffer.from(value) }))
+  outbox.apply({ kind: 'effects', target: TARGET, firstSequence: 0, timestamp: 0, records })
+  const environment = new ManualEnvironment()
+  const sent: string[] = []
+  const reported: string[] = []
+  const reporter =
+    (report: keyof OutboxSenderCallbacks) =>
+    async (..._args: unknown[]) => {
+      reported.push(report)
+      onReport(report, outbox)
+      return acceptsReport(report)
+    }
+  const { logger, lines } = recordingLogger('warn')
+  const sender = new OutboxSender({
+    outbox,
+    environment,
+    logger,
+    batchBytesMax: 1_000,
+    targets: {
+      newProducerId: async () => 7,
+      async deliver(_target, batch) {
+        const values = decodeRecords(batch).map(({ value }) => String(value))
+        sent.push(`${values.join('')} in epoch ${batchProducerEpoch(batch, 0)}`)
+        return results.shift() ?? { kind: 'committed' }
+      },
+    },
+    callbacks: {
+      onProducerId: reporter('onProducerId'),
+      onAcknowledged: reporter('onAcknowledged'),
+      onProducerStateLost: reporter('onProducerStateLost'),
+      onTopicDeleted: reporter('onTopicDeleted'),
+    },
+  })
+  sender.onCommitted({ target: TARGET, lastSequence: 1 })
+  return { environment, sent, reported, lines }
+}
+
+async function advance(environment: ManualEnvironment, ms = RETRIES_MS): Promise<void> {
+  for (let elapsedMs = 0; elapsedMs < ms; elapsedMs += 1_000) {
+    await new Promise((resolve) => setImmediate(resolve))
+    environment.advance(1_000)
+  }
+}
+
+test('sends nothing until the producer ID is committed', async () => {
+  let isCommitted = false
+  const { environment, sent } = createFixture(
+    () => isCommitted,
+    [],
+    (reported, outbox) => {
+      if (reported === 'onProducerId') outbox.apply({ kind: 'producer', producerId: 7 })
+    },
+  )
+  await advance(environment)
+  expect(sent).toEqual([])
+  isCommitted = true
+  await advance(environment)
+  expect(sent).toEqual(['ab in epoch 0'])
+})
+
+test('retries reporting an acknowledgement until the state machine accepts it', async () => {
+  let count = 0
+  const { environment, sent, reported } = createFixture(
+    (report) => report !== 'onAcknowledged' || ++count === 3,
+  )
+  await advance(environment)
+  expect(sent.length).toBe(1)
+  expect(reported).toEqual(['onProducerId', 'onAcknowledged', 'onAcknowledged', 'onAcknowledged'])
+  expect(environment.pendingTimers).toBe(0)
+})
+
+test('retries reporting a deleted topic until the state machine accepts it, then stops sending', async () => {
+  let count = 0
+  const deletedResults: OutboxProduceResult[] = [{ kind: 'topic-deleted' }, { kind: 'topic-deleted' }]
+  const { environment, sent, reported } = createFixture(
+    (report) => report !== 'onTopicDeleted' || ++count === 2,
+    deletedResults,
+    (report, outbox) => {
+      if (report === 'onTopicDeleted' && count === 1)
+        outbox.apply({ kind: 'topic-deleted', topicId: TARGET.topicId })
+    },
+  )
+  await advance(environment)
+  expect(reported).toEqual(['onProducerId', 'onTopicDeleted', 'onTopicDeleted'])
+  expect(sent.length).toBe(2)
+  expect(environment.pendingTimers).toBe(0)
+})
+
+test('commits a new epoch before using it for a target that lost its producer state', async () => {
+  let isCommitted = false
+  const { environment, sent } = createFixture(
+    (report) => report !== 'onProducerStateLost' || isCommitted,
+    [{ kind: 'out-of-order', lastSequence: null }],
+    (reported, outbox) => {
+      const restart = reported === 'onProducerStateLost' ? outbox.epochBumpEvent(TARGET, -1) : null
+      if (restart !== null) outbox.apply(restart)
+    },
+  )
+  await advance(environment)
+  expect(sent).toEqual(['ab in epoch 0'])
+  isCommitted = true
+  await advance(environment)
+  expect(sent).toEqual(['ab in epoch 0', 'ab in epoch 1'])
+})
+
+test('a target without producer state, such as a new replica, is not reported to have lost records', async () => {
+  const { environment, lines } = createFixture(() => true, [{ kind: 'out-of-order', lastSequence: null }])
+  await advance(environment)
+  expect(lines).toEqual([expect.stringContaining('has no producer state')])
+})

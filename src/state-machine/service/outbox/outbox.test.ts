@@ -1,0 +1,33 @@
+import { expect, test } from 'vitest'
+import type { Uuid } from '../../../base/uuid.ts'
+import type { EffectsEvent } from '../wrapper/wrapper-event.ts'
+import { Outbox } from './outbox.ts'
+
+const TARGET = { topicId: 'target-topic-id!' as Uuid, partition: 0 }
+
+function effectsEvent(firstSequence: number, value: string): EffectsEvent {
+  const records = [{ key: null, value: Buffer.from(value) }]
+  return { kind: 'effects', target: TARGET, firstSequence, timestamp: 0, records }
+}
+
+test('a running checkpoint omits the remaining records for a topic that is deleted', () => {
+  const outbox = new Outbox()
+  for (const [sequence, value] of ['a', 'b', 'c'].entries()) outbox.apply(effectsEvent(sequence, value))
+  const checkpoint = outbox.checkpoint()
+  expect(checkpoint.next().value).toMatchObject({ kind: 'target' })
+  expect(checkpoint.next().value).toEqual(effectsEvent(0, 'a'))
+  outbox.apply({ kind: 'topic-deleted', topicId: TARGET.topicId })
+  expect([...checkpoint]).toEqual([])
+  expect(outbox.byteLength).toBe(0)
+})
+
+test('wraps wire sequence numbers to 0 after 2^31 - 1 and maps them back', () => {
+  const outbox = new Outbox()
+  const last = 2 ** 31 - 1
+  outbox.apply(effectsEvent(last, 'a'))
+  outbox.apply(effectsEvent(last + 1, 'b'))
+  expect(outbox.nextBatch(TARGET, last - 1, last, 1_000)).toMatchObject({ wireSequence: last })
+  expect(outbox.nextBatch(TARGET, last, last + 1, 1_000)).toMatchObject({ wireSequence: 0 })
+  expect(outbox.sequenceOf(TARGET, 0, last)).toBe(last + 1)
+  expect(outbox.sequenceOf(TARGET, last, last + 1)).toBe(last)
+})

@@ -1,0 +1,342 @@
+import { Packr } from 'msgpackr'
+import { getOrCreate } from '../../../base/collections.ts'
+import type { MemoryPool } from '../../../base/memory-pool.ts'
+import { createProblemResponse, type ProblemKind } from '../../../endpoint/http-problem.ts'
+import type { HttpResponse } from '../../../endpoint/http-route.ts'
+import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
+import type { RequestReply } from '../../state-machine.ts'
+import { StateMap } from '../../state-map.ts'
+import type { InternalEvent, WrapperEvent } from '../wrapper/wrapper-event.ts'
+
+/**
+ * Why a command with an Idempotency-Key was rejected.
+ * - `reused`: the key was used for a different request.
+ * - `in-progress`: the first request has not finished.
+ * - `response-lost`: the first request changed the state, but the broker failed before it replied.
+ * - `superseded`: the key's slot was already used with a higher sequence number.
+ * - `too-many`: there is no memory to store the reply.
+ */
+type IdempotencyErrorCode = 'reused' | 'in-progress' | 'response-lost' | 'superseded' | 'too-many'
+
+/** The reply to a command that was rejected because of its Idempotency-Key. */
+export interface IdempotencyRejection {
+  readonly idempotencyError: IdempotencyErrorCode
+  /** For `too-many`: the limit that was reached. */
+  readonly limit?: string
+}
+
+/** An Idempotency-Key and the user that sent it. */
+interface UserIdempotencyKey extends IdempotencyKey {
+  readonly user: string
+}
+
+/**
+ * A reply stored under an Idempotency-Key. It is a Latin-1 string, because a small Buffer would retain its
+ * entire 8 KiB pool slab.
+ */
+interface StoredReply extends UserIdempotencyKey {
+  readonly atMs: number
+  readonly reply: string | null
+}
+
+/** The latest request in a slot. A request that submits several commands has several stored replies. */
+interface Slot {
+  readonly sequence: number
+  readonly replyIds: Set<string>
+}
+
+/** Matches `millrace-slot:ID:SEQUENCE`. The broker appends further lines to distinguish a request's commands. */
+const SLOT_KEY = /^millrace-slot:([\w-]+):(\d{1,15})(?:\n|$)/
+
+/** How long the reply to a request with an Idempotency-Key is stored. */
+const RETENTION_MS = 24 * 60 * 60 * 1000
+/** The minimum time between two scans for expired replies. */
+const EXPIRY_INTERVAL_MS = 60_000
+/** The number of replies that one call of `removeExpired` checks. */
+const EXPIRY_CHECKS_MAX = 1_000
+/** How long the reply in a slot is stored even if memory is short. */
+const SLOT_RETENTION_MS_MIN = 120_000
+/** These bound the time that is spent on evicting idle slots. */
+const EVICTION_INTERVAL_MS = 1_000
+const EVICTIONS_MAX = 1_000
+/** How far a user may exceed the memory limit and still reuse slots, whose replies vary in size. */
+const REPLACEMENT_SLACK_BYTES = 65_536
+/** The estimated additional memory of a reply in a slot. */
+const SLOT_BYTES = 400
+/** The estimated memory of a stored reply, excluding its strings. */
+const OVERHEAD_BYTES = 300
+
+/**
+ * The MessagePack encoder for replies stored under an Idempotency-Key. It encodes repeated references only
+ * once. Otherwise a reply with a thousand checks of one rate limit would not fit in a batch.
+ */
+const packr = new Packr({ useRecords: false, structuredClone: true })
+
+/**
+ * Stores the replies to commands that have an Idempotency-Key, so that a client's retry gets the original
+ * reply (IETF draft idempotency-key-header). A reply is part of the state machine's durable state, and is
+ * written in the same batch as the command's events.
+ *
+ * A key can name a slot, which stores only the reply with the highest sequence number (as in NFSv4.1 sessions,
+ * RFC 8881 section 2.10.6). Memory then depends on a client's concurrency instead of its request rate.
+ */
+export class IdempotencyStore<Reply> {
+  readonly #memory: MemoryPool
+  readonly #stored = new StateMap<string, StoredReply>()
+  readonly #slots = new Map<string, Slot>()
+  #lastEvictionMs = Number.NEGATIVE_INFINITY
+  #lastExpiryMs = Number.NEGATIVE_INFINITY
+  /** The rest of the scan for expired replies, if one is in progress. */
+  #expiryScan: Iterator<[string, StoredReply], void> | null = null
+  /** The commands that have an Idempotency-Key and no reply yet. */
+  readonly #pendingByKey = new Map<string, UserIdempotencyKey>()
+  readonly #pendingByRequestId = new Map<number, UserIdempotencyKey>()
+
+  constructor(memory: MemoryPool) {
+    this.#memory = memory
+  }
+
+  /** True if any command with an Idempotency-Key is waiting for its reply. */
+  get hasPending(): boolean {
+    return this.#pendingByRequestId.size > 0
+  }
+
+  /** Returns true if the reply to this request will be stored. */
+  readonly storesReply = (requestId: number): boolean => this.#pendingByRequestId.has(requestId)
+
+  /** Returns true if the key belongs to a pending command or an unexpired reply. */
+  has(userKey: UserIdempotencyKey, nowMs: number): boolean {
+    const key = idOf(userKey)
+    return this.#pendingByKey.has(key) || this.#findStored(key, nowMs) !== undefined
+  }
+
+  #findStored(key: string, nowMs: number): StoredReply | undefined {
+    const stored = this.#stored.get(key)
+    return stored === undefined || isExpired(stored, nowMs) ? undefined : stored
+  }
+
+  /**
+   * Checks a command's Idempotency-Key. Returns the stored reply or a rejection if the command must not run.
+   * Otherwise registers the request as pending and returns null.
+   */
+  begin(userKey: UserIdempotencyKey, requestId: number, nowMs: number): Reply | IdempotencyRejection | null {
+    const id = idOf(userKey)
+    const pending = this.#pendingByKey.get(id)
+    const stored = this.#findStored(id, nowMs)
+    const existing = pending ?? stored
+    if (existing !== undefined) {
+      if (existing.requestHash !== userKey.requestHash) return { idempotencyError: 'reused' }
+      if (pending !== undefined) return { idempotencyError: 'in-progress' }
+      if (stored!.reply === null) return { idempotencyError: 'response-lost' }
+      return packr.unpack(Buffer.from(stored!.reply, 'latin1')) as Reply
+    }
+    this.removeExpired(nowMs)
+    const advance = this.#sequenceAdvance(parseSlotKey(userKey))
+    if (advance < 0) return { idempotencyError: 'superseded' }
+    const isReplacement = advance > 0 && this.#memory.of(userKey.user).freeBytes > -REPLACEMENT_SLACK_BYTES
+    const limit = isReplacement ? null : this.#checkMemory(userKey.user, nowMs)
+    if (limit !== null) return { idempotencyError: 'too-many', limit }
+    this.#pendingByKey.set(id, userKey)
+    this.#pendingByRequestId.set(requestId, userKey)
+    return null
+  }
+
+  /** Returns how far a key's sequence number is ahead of its slot's, or 0 if there is no such slot. */
+  #sequenceAdvance(slotKey: SlotKey | null): number {
+    if (slotKey === null) return 0
+    return slotKey.sequence - (this.#slots.get(slotKey.slotId) ?? slotKey).sequence
+  }
+
+  /** Returns null if another reply fits, if necessary after evicting idle slots. Otherwise returns the limit. */
+  #checkMemory(user: string, nowMs: number): string | null {
+    if (!this.#memory.of(user).fits(OVERHEAD_BYTES)) this.#evictIdleSlots(nowMs)
+    return this.#memory.of(user).rejection(OVERHEAD_BYTES)
+  }
+
+  #evictIdleSlots(nowMs: number): void {
+    if (Math.abs(nowMs - this.#lastEvictionMs) < EVICTION_INTERVAL_MS) return
+    this.#lastEvictionMs = nowMs
+    let count = 0
+    for (const { replyIds } of this.#slots.values())
+      for (const id of replyIds) {
+        if (nowMs - this.#stored.get(id)!.atMs < SLOT_RETENTION_MS_MIN) continue
+        this.#remove(id)
+        if (++count === EVICTIONS_MAX) return
+      }
+  }
+
+  /**
+   * Adds the events that store responses to `events`. Returns the replies, of which the stored ones are no
+   * longer volatile.
+   */
+  storeReplies<Event>(
+    replies: readonly RequestReply<Reply>[],
+    events: WrapperEvent<Event>[],
+    atMs: number,
+  ): readonly RequestReply<Reply>[] {
+    return replies.map((entry) => {
+      const userKey = this.#removePending(entry.requestId)
+      if (userKey === undefined || entry.isInterim === true) return entry
+      const reply = Buffer.from(packr.pack(entry.reply))
+      events.push({ internal: { kind: 'reply', ...userKey, atMs, reply }, event: null })
+      return { requestId: entry.requestId, reply: entry.reply }
+    })
+  }
+
+  #removePending(requestId: number): UserIdempotencyKey | undefined {
+    const userKey = this.#pendingByRequestId.get(requestId)
+    this.#pendingByRequestId.delete(requestId)
+    if (userKey !== undefined) this.#pendingByKey.delete(idOf(userKey))
+    return userKey
+  }
+
+  /**
+   * Returns the event that marks a key as used, for a command that changed the state but deferred its reply.
+   * Returns null if the command already has a reply.
+   */
+  deferredReplyEvent(requestId: number, atMs: number): InternalEvent | null {
+    const userKey = this.#pendingByRequestId.get(requestId)
+    return userKey === undefined ? null : { kind: 'reply', ...userKey, atMs, reply: null }
+  }
+
+  apply(event: InternalEvent): void {
+    if (event.kind !== 'reply') return
+    const { user, key, requestHash, atMs } = event
+    const stored = { user, key, requestHash, atMs, reply: event.reply?.toString('latin1') ?? null }
+    const id = idOf(event)
+    const slotKey = parseSlotKey(event)
+    this.#remove(id)
+    if (slotKey !== null) {
+      const { slotId, sequence } = slotKey
+      const advance = this.#sequenceAdvance(slotKey)
+      if (advance < 0) return
+      if (advance > 0) for (const replaced of this.#slots.get(slotId)!.replyIds) this.#remove(replaced)
+      getOrCreate(this.#slots, slotId, () => ({ sequence, replyIds: new Set<string>() })).replyIds.add(id)
+    }
+    this.#stored.set(id, stored)
+    this.#memory.of(user).add(bytesOf(stored))
+  }
+
+  *checkpoint(): Generator<InternalEvent, void, undefined> {
+    for (const [, { reply, ...stored }] of this.#stored.checkpointEntries())
+      yield { kind: 'reply', ...stored, reply: reply === null ? null : Buffer.from(reply, 'latin1') }
+  }
+
+  /**
+   * Continues the scan that frees expired replies, or starts one at most once a minute. Clients see no change,
+   * because lookups already ignore expired replies.
+   */
+  removeExpired(nowMs: number): void {
+    if (this.#expiryScan === null) {
+      if (Math.abs(nowMs - this.#lastExpiryMs) < EXPIRY_INTERVAL_MS) return
+      this.#lastExpiryMs = nowMs
+      this.#expiryScan = this.#stored.checkpointEntries()
+    }
+    for (let count = 0; count < EXPIRY_CHECKS_MAX; count++) {
+      const next = this.#expiryScan.next()
+      if (next.done === true) {
+        this.#expiryScan = null
+        return
+      }
+      const [key, stored] = next.value
+      if (isExpired(stored, nowMs)) this.#remove(key)
+    }
+  }
+
+  #remove(key: string): void {
+    const stored = this.#stored.get(key)
+    if (stored === undefined) return
+    this.#stored.delete(key)
+    this.#memory.of(stored.user).add(-bytesOf(stored))
+    const slotId = parseSlotKey(stored)?.slotId
+    if (slotId === undefined) return
+    const { replyIds } = this.#slots.get(slotId)!
+    replyIds.delete(key)
+    if (replyIds.size === 0) this.#slots.delete(slotId)
+  }
+}
+
+/** The parts of an Idempotency-Key that names a slot. `slotId` includes the user. */
+interface SlotKey {
+  readonly slotId: string
+  readonly sequence: number
+}
+
+function parseSlotKey({ user, key }: UserIdempotencyKey): SlotKey | null {
+  const match = SLOT_KEY.exec(key)
+  return match && { slotId: `${match[1]} ${user}`, sequence: Number(match[2]) }
+}
+
+/**
+ * Returns true if a stored reply has expired. A timestamp far in the future also counts, because it came from
+ * a wrong clock.
+ */
+function isExpired({ atMs }: StoredReply, nowMs: number): boolean {
+  return Math.abs(nowMs - atMs) >= RETENTION_MS
+}
+
+/**
+ * Returns the map key for a user's Idempotency-Key. The length prefix prevents collisions between users,
+ * whatever characters their names contain.
+ */
+function idOf({ user, key }: UserIdempotencyKey): string {
+  return `${user.length} ${user}${key}`
+}
+
+function bytesOf({ user, key, requestHash, reply }: StoredReply): number {
+  const overheadBytes = OVERHEAD_BYTES + (SLOT_KEY.test(key) ? SLOT_BYTES : 0)
+  return overheadBytes + 2 * (user.length + key.length) + requestHash.length + (reply?.length ?? 0)
+}
+
+interface IdempotencyProblem extends ProblemKind {
+  readonly detail: string
+}
+
+const PROBLEMS: Readonly<Record<IdempotencyRejection['idempotencyError'], IdempotencyProblem>> = {
+  reused: {
+    name: 'idempotency-key-reused',
+    status: 422,
+    title: 'Idempotency-Key already used',
+    detail: 'this Idempotency-Key was used for a different request: use a new key for each request',
+  },
+  'in-progress': {
+    name: 'idempotency-key-in-progress',
+    status: 409,
+    title: 'Request with this Idempotency-Key in progress',
+    detail: 'the first request with this Idempotency-Key has not finished yet: retry shortly',
+  },
+  'response-lost': {
+    name: 'idempotency-key-response-lost',
+    status: 409,
+    title: 'Response for this Idempotency-Key lost',
+    detail:
+      'the broker failed after applying some or all of the first request with this Idempotency-Key: check the current state, then send any remaining changes with a new Idempotency-Key',
+  },
+  superseded: {
+    name: 'idempotency-key-superseded',
+    status: 409,
+    title: 'Idempotency-Key superseded',
+    detail:
+      'the slot of this Idempotency-Key was already used with a higher sequence number: send one request at a time per slot',
+  },
+  'too-many': {
+    name: 'idempotency-key-too-many',
+    status: 503,
+    title: 'Too many idempotency keys',
+    detail:
+      'stored responses expire after 24 hours; retry later, or send the request without an Idempotency-Key',
+  },
+}
+
+/** Returns the HTTP error response for a request that was rejected because of its Idempotency-Key. */
+export function idempotencyProblem({ idempotencyError, limit }: IdempotencyRejection): HttpResponse {
+  const { detail, ...kind } = PROBLEMS[idempotencyError]
+  return createProblemResponse(
+    kind,
+    limit === undefined ? detail : `cannot store the response: ${limit}: ${detail}`,
+  )
+}
+
+export function isIdempotencyRejection(reply: unknown): reply is IdempotencyRejection {
+  return typeof reply === 'object' && reply !== null && 'idempotencyError' in reply
+}

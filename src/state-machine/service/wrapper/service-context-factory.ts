@@ -1,0 +1,113 @@
+import { type Uuid, uuidToString } from '../../../base/uuid.ts'
+import type { DecisionContext } from '../../state-machine.ts'
+import type { Inbox } from '../input/inbox.ts'
+import type { OutboxQuotas } from '../outbox/outbox-quotas.ts'
+import type { ServiceAccess } from '../service-access.ts'
+import type {
+  Effect,
+  EffectRecord,
+  EffectRouter,
+  PartitionId,
+  ServiceContext,
+  ValueReader,
+} from '../service-machine.ts'
+
+/** A keyed record, which every topic can route. Used to look up a topic's ID. */
+const PROBE_RECORD: EffectRecord = { key: Buffer.alloc(0), value: null }
+/**
+ * The prefix of the placeholder IDs for topics that do not exist yet. Effects for these IDs are returned to
+ * `OutboxCapability.undeliverable`.
+ */
+const PLACEHOLDER_PREFIX = 'millrace-'
+
+interface ServiceContextFactoryOptions {
+  readonly routeOf: EffectRouter
+  readonly access: ServiceAccess
+  readonly inbox: Inbox
+  readonly values: ValueReader
+  readonly quotas: OutboxQuotas
+  readonly storesReply: ServiceContext['storesReply']
+}
+
+/**
+ * Creates the `ServiceContext` for a service's decisions, and ensures that a decision writes only to topics
+ * that `context.routeOf` authorized.
+ */
+export class ServiceContextFactory {
+  readonly #options: ServiceContextFactoryOptions
+  /** The topics that were authorized for the current command. */
+  readonly #authorizedTopics = new Set<Uuid>()
+
+  constructor(options: ServiceContextFactoryOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Clears the authorized topics. Call it before each command, so that a state machine cannot reuse an
+   * earlier route.
+   */
+  reset(): void {
+    if (this.#authorizedTopics.size > 0) this.#authorizedTopics.clear()
+  }
+
+  /**
+   * Checks that every effect writes to an authorized topic.
+   * @throws Error if a target did not come from `context.routeOf`
+   */
+  verify(effects: readonly Effect[]): void {
+    for (const { target } of effects)
+      if (!this.#authorizedTopics.has(target.topicId) && !target.topicId.startsWith(PLACEHOLDER_PREFIX))
+        throw new Error(
+          `a built-in service tried to write to topic ${uuidToString(target.topicId)} without authorization: get the target from context.routeOf`,
+        )
+  }
+
+  create(
+    { wallMs, expiryMs = () => wallMs, monotonicMs, uniqueId, random }: DecisionContext,
+    principal: string | null = null,
+  ): ServiceContext {
+    const { access, inbox, storesReply, routeOf, quotas, values } = this.#options
+    return {
+      wallMs,
+      expiryMs,
+      monotonicMs,
+      uniqueId,
+      random,
+      principal,
+      storesReply,
+      readValue: values.readValue,
+      tryReadValues: values.tryReadValues,
+      denialOf: access.denialOf,
+      sourceOwner: this.#sourceOwner,
+      isBlocked: (target, user) =>
+        quotas.isUserFull(user) ||
+        (principal !== null && quotas.isBacklogged(target, user)) ||
+        quotas.isBlocked(target, monotonicMs),
+      isOutboxFull: this.#isOutboxFull,
+      positionOf: this.#positionOf,
+      routeOf: (topic, record, actor, origin) => {
+        if (!access.mayWrite(actor, topic)) return 'denied'
+        const route = routeOf(topic, record, random, origin)
+        if (typeof route === 'object') this.#authorizedTopics.add(route.topicId)
+        return route
+      },
+      positionsOf: (topic) => {
+        const route = routeOf(topic, PROBE_RECORD, random)
+        if (typeof route === 'string') return null
+        return { topicId: route.topicId, offsets: inbox.offsetsOf(route.topicId) }
+      },
+    }
+  }
+
+  /** Returns the name of the user that owns a source topic, or null if the topic has no owner. */
+  userOf({ topicId }: PartitionId): string | null {
+    return this.#sourceOwner(topicId)?.name ?? null
+  }
+
+  readonly #isOutboxFull = (user: string | undefined) => this.#options.quotas.isUserFull(user)
+
+  readonly #sourceOwner = (topicId: Uuid) => this.#options.access.sourceOwner(topicId)
+
+  readonly #positionOf = (source: PartitionId): number | null =>
+    this.#options.inbox.positionOf(source)?.offset ?? null
+}

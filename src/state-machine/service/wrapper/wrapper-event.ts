@@ -1,0 +1,247 @@
+import { Packr } from 'msgpackr'
+import { type Uuid, uuidFromBytes } from '../../../base/uuid.ts'
+import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
+import type { Fence } from '../../../model/broker/fencing-token.ts'
+import type { DecodedRecord, RecordHeader } from '../../../protocol/records.ts'
+import type { EventCodec } from '../../state-machine.ts'
+import type { EffectRecord, PartitionId } from '../service-machine.ts'
+import type { ValueBlock } from '../values/value-block.ts'
+
+/**
+ * Adds records for one target partition to the outbox. Their sequences are permanent, start at 0 for each
+ * target and never reset. `firstSequence` therefore identifies the entry, and a checkpoint can repeat the
+ * event.
+ */
+export interface EffectsEvent {
+  readonly kind: 'effects'
+  readonly target: PartitionId
+  readonly firstSequence: number
+  /** The timestamp of the records, in ms since the Unix epoch. */
+  readonly timestamp: number
+  readonly records: readonly EffectRecord[]
+  /** The user that is charged for the records' memory. */
+  readonly user?: string
+}
+
+/**
+ * Sets the outbox's delivery state for a target partition: the producer epoch, the sequence at which that
+ * epoch starts, the next sequence to assign, and the last delivered sequence.
+ */
+export interface OutboxTargetEvent {
+  readonly kind: 'target'
+  readonly target: PartitionId
+  readonly epoch: number
+  readonly epochStart: number
+  readonly nextSequence: number
+  readonly deliveredSequence: number
+}
+
+/**
+ * Stores a reply under an Idempotency-Key, for retries. `reply` is MessagePack, or null if the reply was
+ * deferred.
+ */
+interface ReplyEvent extends IdempotencyKey {
+  readonly kind: 'reply'
+  /** The user that sent the Idempotency-Key. Each user has its own keys. */
+  readonly user: string
+  /** When the reply was stored, in ms since the Unix epoch. */
+  readonly atMs: number
+  readonly reply: Buffer | null
+}
+
+/**
+ * Records the fencing token of an accepted command. `evictedLock` is a lock whose entry is removed to free
+ * memory.
+ */
+export interface FencingTokenEvent extends Fence {
+  readonly kind: 'token'
+  /** The user that is charged for the stored fencing token's memory. */
+  readonly user: string
+  readonly evictedLock: string | null
+}
+
+/**
+ * The bookkeeping events that `ServiceWrapper` writes to a service's log, in addition to the service's own
+ * events.
+ */
+export type InternalEvent =
+  | EffectsEvent
+  | ReplyEvent
+  | ValueBlock
+  | FencingTokenEvent
+  /**
+   * An event recording that the target partition has committed all outbox records up to and including
+   * `sequence`.
+   */
+  | { readonly kind: 'delivered'; readonly target: PartitionId; readonly sequence: number }
+  | OutboxTargetEvent
+  /** Removes all outbox and inbox state for a deleted topic. */
+  | { readonly kind: 'topic-deleted'; readonly topicId: Uuid }
+  /** Assigns the permanent producer ID with which the outbox writes to every target. */
+  | { readonly kind: 'producer'; readonly producerId: number }
+  /**
+   * Ends a checkpoint: the records from `startOffset` to this event contain the complete state. See
+   * `LogStartValidator`.
+   */
+  | { readonly kind: 'checkpoint'; readonly startOffset: number }
+  /** Sets the offset up to which a source partition must be consumed. See `SourceLimit`. */
+  | { readonly kind: 'limit'; readonly source: PartitionId; readonly untilOffset: number | null }
+  /**
+   * The source was consumed up to `offset` (exclusive). `missed` counts the offsets that were deleted before
+   * they were consumed.
+   */
+  | {
+      readonly kind: 'position'
+      readonly source: PartitionId
+      readonly offset: number
+      readonly missed: number
+    }
+
+/**
+ * An entry in a built-in service's log: either one of the service's events or an internal bookkeeping event.
+ */
+export type WrapperEvent<Event> =
+  | { readonly internal: null; readonly event: Event }
+  | { readonly internal: InternalEvent; readonly event: null }
+
+/**
+ * Marks a record as an `InternalEvent`. The record's value is a MessagePack array of a type number followed
+ * by the fields.
+ */
+const INTERNAL_HEADERS: readonly RecordHeader[] = [{ key: 'wrapper', value: null }]
+
+const VALUE_BLOCK_TYPE = 21
+
+const packr = new Packr({ useRecords: false })
+
+/** Extends a service's event codec so that it also encodes and decodes internal bookkeeping events. */
+export function wrapperCodec<Event>(codec: EventCodec<Event>): EventCodec<WrapperEvent<Event>> {
+  return {
+    encode({ internal, event }) {
+      if (internal === null) return codec.encode(event)
+      return { key: null, value: packr.pack(encodeFields(internal)), headers: INTERNAL_HEADERS }
+    },
+    decode(key, value, headers) {
+      if (headers === undefined || headers[0]?.key !== INTERNAL_HEADERS[0]!.key) {
+        const event = codec.decode(key, value, headers)
+        return event === null ? null : { internal: null, event }
+      }
+      if (value === null)
+        throw new RangeError(
+          'a record in the internal topic of a built-in service (such as locks or webhooks) has no value',
+        )
+      const internal = decodeFields(packr.unpack(value) as unknown[])
+      return internal === null ? null : { internal, event: null }
+    },
+  }
+}
+
+/** Decodes a record of a service's log if it holds stored values. Returns null for any other record. */
+export function decodeValueBlock({ value, headers }: DecodedRecord): ValueBlock | null {
+  // The type number follows the one-byte header of the MessagePack array.
+  if (headers[0]?.key !== INTERNAL_HEADERS[0]!.key || value?.[1] !== VALUE_BLOCK_TYPE) return null
+  return decodeFields(packr.unpack(value) as unknown[]) as ValueBlock
+}
+
+function encodeFields(event: InternalEvent): unknown[] {
+  switch (event.kind) {
+    case 'effects': {
+      const records = event.records.map(({ key, value, headers }) =>
+        headers === undefined
+          ? [key, value]
+          : [key, value, headers.map((header) => [header.key, header.value])],
+      )
+      const { target, firstSequence, timestamp, user = null } = event
+      return [0, ...encodePartitionId(target), firstSequence, timestamp, records, user]
+    }
+    case 'delivered':
+      return [1, ...encodePartitionId(event.target), event.sequence]
+    case 'target': {
+      const { target, epoch, epochStart, nextSequence, deliveredSequence } = event
+      return [2, ...encodePartitionId(target), epoch, epochStart, nextSequence, deliveredSequence]
+    }
+    case 'topic-deleted':
+      return [3, Buffer.from(event.topicId, 'latin1')]
+    case 'producer':
+      return [4, event.producerId]
+    case 'position':
+      return [5, ...encodePartitionId(event.source), event.offset, event.missed]
+    case 'reply':
+      return [6, event.key, event.requestHash, event.atMs, event.reply, event.user]
+    case 'token':
+      return [7, event.lock, event.token, event.evictedLock, event.user]
+    case 'values':
+      return [VALUE_BLOCK_TYPE, event.keys, event.ends, event.bytes]
+    case 'checkpoint':
+      return [20, event.startOffset]
+    case 'limit':
+      return [8, ...encodePartitionId(event.source), event.untilOffset]
+  }
+}
+
+/** Returns the two MessagePack fields that identify a partition in a stored event. */
+export function encodePartitionId({ topicId, partition }: PartitionId): [Buffer, number] {
+  return [Buffer.from(topicId, 'latin1'), partition]
+}
+
+/** Decodes an internal event, or returns null for an unknown type from a newer version. */
+function decodeFields(fields: unknown[]): InternalEvent | null {
+  const numberAt = (index: number) => fields[index] as number
+  const id = () => ({ topicId: uuidFromBytes(fields[1] as Buffer, 0), partition: numberAt(2) })
+  switch (fields[0]) {
+    case 0: {
+      const records = (fields[5] as EncodedRecord[]).map(decodeRecord)
+      const charged = typeof fields[6] === 'string' ? { user: fields[6] } : {}
+      const [firstSequence, timestamp] = [numberAt(3), numberAt(4)]
+      return { kind: 'effects', target: id(), firstSequence, timestamp, records, ...charged }
+    }
+    case 1:
+      return { kind: 'delivered', target: id(), sequence: numberAt(3) }
+    case 2: {
+      const [epoch, epochStart, nextSequence, deliveredSequence] = fields.slice(3) as EncodedTarget
+      return { kind: 'target', target: id(), epoch, epochStart, nextSequence, deliveredSequence }
+    }
+    case 3:
+      return { kind: 'topic-deleted', topicId: uuidFromBytes(fields[1] as Buffer, 0) }
+    case 4:
+      return { kind: 'producer', producerId: numberAt(1) }
+    case 5:
+      return { kind: 'position', source: id(), offset: numberAt(3), missed: numberAt(4) }
+    case 6: {
+      const [, key, requestHash] = fields as [number, string, string]
+      const reply = copyOf(fields[4] as Buffer | null)
+      return { kind: 'reply', user: fields[5] as string, key, requestHash, atMs: numberAt(3), reply }
+    }
+    case 7: {
+      const [, lock, token, evictedLock] = fields as [number, string, number, string | null]
+      return { kind: 'token', user: fields[4] as string, lock, token, evictedLock }
+    }
+    case 8:
+      return { kind: 'limit', source: id(), untilOffset: fields[3] as number | null }
+    case VALUE_BLOCK_TYPE: {
+      const [, keys, ends, bytes] = fields as [number, number[], number[], Buffer]
+      return { kind: 'values', keys, ends, bytes }
+    }
+    case 20:
+      return { kind: 'checkpoint', startOffset: numberAt(1) }
+    default:
+      return null
+  }
+}
+
+type EncodedTarget = [number, number, number, number]
+type EncodedRecord = [Buffer | null, Buffer | null, [string, Buffer | null][]?]
+
+/**
+ * Decodes an outbox record. The bytes are copied, because the batch buffer is valid only during the replay
+ * callback.
+ */
+function decodeRecord([key, value, headers]: EncodedRecord): EffectRecord {
+  const record = { key: copyOf(key), value: copyOf(value) }
+  if (headers === undefined) return record
+  return { ...record, headers: headers.map(([name, text]) => ({ key: name, value: copyOf(text) })) }
+}
+
+function copyOf(bytes: Buffer | null): Buffer | null {
+  return bytes === null ? null : Buffer.from(bytes)
+}
