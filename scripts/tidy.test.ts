@@ -384,6 +384,15 @@ describe('code structure', () => {
 })
 
 describe('prose', () => {
+  it('reports an ADR that is missing from the index', () => {
+    const files = {
+      'docs/internals/adr/README.md': '- [1. Listed](0001-listed.md)\n',
+      'docs/internals/adr/0001-listed.md': '# 1. Listed\n',
+      'docs/internals/adr/0002-unlisted.md': '# 2. Unlisted\n',
+    }
+    expect(lint(files)).toEqual(['docs/internals/adr/0002-unlisted.md 1 adr-index'])
+  })
+
   it('reports broken links to files and headings', () => {
     const files = {
       'README.md':

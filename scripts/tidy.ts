@@ -5,7 +5,13 @@ import { pathToFileURL } from 'node:url'
 import { checkNames } from './tidy/constant-naming.ts'
 import { checkFileName, checkStructure } from './tidy/function-length-and-docstrings.ts'
 import { checkImports, type DeclaredPackages } from './tidy/imports.ts'
-import { checkLinks, checkMachinePaths, checkSubjects, type TextFile } from './tidy/markdown-checks.ts'
+import {
+  checkAdrIndex,
+  checkLinks,
+  checkMachinePaths,
+  checkSubjects,
+  type TextFile,
+} from './tidy/markdown-checks.ts'
 import { checkPurity } from './tidy/purity.ts'
 import { checkCalls } from './tidy/restricted-calls.ts'
 import { checkRules } from './tidy/rule-id-references.ts'
@@ -43,6 +49,7 @@ export function tidy(files: readonly TextFile[], packages: DeclaredPackages): Fi
     ...checkPurity(sources),
     ...checkRules(files, sources),
     ...checkTables(files, sources),
+    ...checkAdrIndex(files),
   ]
   for (const source of sources) {
     findings.push(

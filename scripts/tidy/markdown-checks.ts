@@ -53,6 +53,18 @@ function anchors(text: string): Set<string> {
   return found
 }
 
+const ADR_FOLDER = 'docs/internals/adr/'
+const ADR_INDEX = `${ADR_FOLDER}README.md`
+
+/** Reports each architecture decision record that the index does not link to. */
+export function checkAdrIndex(files: readonly TextFile[]): Finding[] {
+  const index = files.find(({ path }) => path === ADR_INDEX)?.text ?? ''
+  return files
+    .filter(({ path }) => path !== ADR_INDEX && matches(path, [`${ADR_FOLDER}*.md`]))
+    .filter(({ path }) => !index.includes(`](${path.slice(ADR_FOLDER.length)})`))
+    .map(({ path }) => ({ path, line: 1, rule: 'adr-index', message: `list this ADR in ${ADR_INDEX}` }))
+}
+
 const MACHINE_PATH = /(?<![\w.~$}])\/(?:home|root|work|Users)\/[\w.-]+|\b[A-Z]:\\\\?[A-Za-z]|\.\.\/shared\b/g
 
 /** Reports paths that are specific to one developer's machine. */
