@@ -1,15 +1,9 @@
-/** The public API of the package: an embedded broker, an embedded cluster, and rate limiters. */
+/** The public API of the package: an embedded broker, an embedded cluster, and an in-process rate limiter. */
 export { type Logger, pinoLogger, silentLogger } from './base/logger.ts'
 export { OptionsError } from './base/options.ts'
 export type { LimitDefinition } from './base/rate/limit-definition.ts'
 export type { LimitResult } from './base/rate/meter.ts'
 export { parseProperties } from './broker/options/properties.ts'
-export {
-  type ConnectedLimiter,
-  type ConnectedLimiterOptions,
-  type ConnectedLimitResult,
-  connectLimiter,
-} from './embedded/connected-limiter.ts'
 export {
   EmbeddedBroker as Broker,
   type EmbeddedBrokerOptions as BrokerOptions,

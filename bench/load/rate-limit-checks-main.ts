@@ -1,6 +1,7 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { connectLimiter, createLimiter } from '../../src/index.ts'
+import { Millrace } from '../../sdk/javascript/src/node-client.ts'
+import { createLimiter } from '../../src/index.ts'
 import { percentile } from '../../test/support/checkers/statistics.ts'
 import { httpLength, measureClosedLoop, openConnection } from './closed-loop.ts'
 
@@ -162,12 +163,12 @@ async function measure(): Promise<ChecksOutcome> {
       })
     }
     case 'asked': {
-      const limiter = connectLimiter({ url: task.url, name: 'all' })
+      const millrace = new Millrace(task.url)
       const outcome = await measureChecks(task.concurrency, 1, async (client, iteration) => {
-        const { error } = await limiter.check(keyOf(client, iteration))
+        const { error } = await millrace.limits.check('all', keyOf(client, iteration), { headers: false })
         if (error !== undefined) throw new Error(error)
       })
-      limiter.close()
+      await millrace.close()
       return outcome
     }
     case 'reference-remote': {

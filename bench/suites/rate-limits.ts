@@ -174,7 +174,7 @@ function remoteSection(samples: Samples, notes: readonly string[]): Section {
       },
     ],
     notes: [
-      '`connectLimiter`, and `RateLimiterRedis` with ioredis, with automatic pipelining or without, whichever is faster here; the same program ' +
+      '`limits.check` without headers, and `RateLimiterRedis` with ioredis, with automatic pipelining or without, whichever is faster here; the same program ' +
         'drives both. Server and client share the cores. Both servers persist usage once per second.',
       ...notes,
     ],

@@ -51,7 +51,7 @@ export const DECLARATIONS = [
 export const DECLARATION_READERS = ['src/broker/', 'src/gateway/', 'src/security/']
 
 /** The only code under src/ that may import a file of a service from outside that service's folder. */
-export const SERVICE_IMPORTERS = [SERVICE_LIST, 'src/cli/', 'src/embedded/']
+export const SERVICE_IMPORTERS = [SERVICE_LIST, 'src/cli/']
 
 /** Returns the folder of the built-in service that contains `path`, or null. */
 export function serviceFolderOf(path: string): string | null {
@@ -63,6 +63,9 @@ export const CONSOLE = 'src/console/'
 
 /** The source of the JavaScript SDK, which imports nothing from src/. */
 const SDK = 'sdk/javascript/src/'
+
+/** The source folders of the two npm packages. */
+export const PRODUCT = ['src/', SDK]
 
 /**
  * The top-level folders of src/, lowest first. A folder imports only from earlier rows. The one exception is
@@ -214,7 +217,10 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'src/broker/service-host/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/share/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/startup/', mayImport: ['src/'] },
-  { folder: 'src/embedded/', mayImport: ['src/', SDK] },
+  {
+    folder: 'src/embedded/',
+    mayImport: ['src/base/', 'src/storage/files/', 'src/kafka-client/', 'src/broker/'],
+  },
   { folder: 'src/cli/', mayImport: ['src/', SDK] },
   { folder: 'src/gateway/admission/', mayImport: [...CONTRACTS] },
   {

@@ -105,7 +105,7 @@ export function createLimiter(
  * Returns the cost of a rate limit check unchanged if it is valid.
  * @throws RangeError if `cost` is not an integer from 0 to `AMOUNT_MAX`
  */
-export function validateCost(cost: number): number {
+function validateCost(cost: number): number {
   if (Number.isSafeInteger(cost) && cost >= 0 && cost <= AMOUNT_MAX) return cost
   throw new RangeError(
     `the cost of a rate limit check must be an integer from 0 to ${AMOUNT_MAX}; got ${cost}`,

@@ -1,4 +1,4 @@
-/** The entry point of `millrace/client` in browsers. On Node.js, node-client.ts adds to it. */
+/** The entry point of `millrace-client` in browsers. On Node.js, node-client.ts adds to it. */
 import createFetchClient, { type ClientOptions } from 'openapi-fetch'
 import { authorizationHeader, type HttpCredentials } from './credentials.ts'
 import type { Paths, Problem } from './generated/paths.ts'
@@ -7,8 +7,6 @@ import { HttpProblemError } from './http-problem-error.ts'
 
 export type * from './generated/paths.ts'
 export type { HttpClient } from './http-client.ts'
-export type { ClientTime } from './time.ts'
-export { type LockHandle, type LockOptions, withLock } from './with-lock.ts'
 export { HttpProblemError }
 
 /**

@@ -1,5 +1,7 @@
+import type { Problem } from './generated/paths.ts'
+
 interface MillraceErrorOptions {
-  readonly problem?: Pick<MillraceError, 'status' | 'type' | 'detail'> | undefined
+  readonly problem?: Partial<Problem> | undefined
   readonly cause?: unknown
 }
 
@@ -12,9 +14,12 @@ export class MillraceError extends Error {
   readonly type: string | undefined
   /** The broker's explanation, or else the message. */
   readonly detail: string
+  /** The broker's RFC 9457 problem details, with extra fields such as the `holders` of a lock. */
+  readonly problem: Partial<Problem> | undefined
 
   constructor(message: string, options: MillraceErrorOptions = {}) {
     super(message, options)
+    this.problem = options.problem
     this.status = options.problem?.status
     this.type = options.problem && String(options.problem.type).replace('urn:millrace:problem:', '')
     this.detail = options.problem?.detail ?? message

@@ -8,6 +8,7 @@ import { counterService } from '../../../src/extensions/counters/service.ts'
 import { lockService } from '../../../src/extensions/locks/service.ts'
 import { rateLimiterService } from '../../../src/extensions/rate-limiter/service.ts'
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
+import { FaultProxy } from '../../../test/sdk/fault-proxy.ts'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { uniqueName } from '../../../test/support/data/unique-names.ts'
 import { packageRoot } from '../../../test/support/runtime/package-root.ts'
@@ -40,6 +41,17 @@ function connect(runtime = NODE_RUNTIME) {
   return { ...millrace, close: () => millrace.close(), requests, name: uniqueName('sdk') }
 }
 
+const HOUR_MS = 3_600_000
+
+/** Creates a client that has a manual clock and does not retry a call. */
+async function connectViaProxy() {
+  const proxy = await FaultProxy.open(broker.httpUrl)
+  onTestFinished(() => proxy.close())
+  const time = new ManualEnvironment()
+  const millrace = new Millrace({ url: proxy.url, requestTimeoutMs: HOUR_MS, retryTimeoutMs: 0 }, time)
+  return { ...millrace, proxy, time, name: uniqueName('sdk') }
+}
+
 const range = (length: number) => Array.from({ length }, (_, index) => index)
 const outcomesOf = (calls: Promise<unknown>[]) =>
   Promise.all(calls.map((call) => call.then(() => 'ok').catch((error: Error) => error.name)))
@@ -59,6 +71,16 @@ describe('batching', () => {
     const checks = [limits.check(name), limits.check('a b'), limits.check('unknown'), limits.check(name)]
     expect(await outcomesOf(checks)).toEqual(['ok', 'InvalidRequestError', 'NotFoundError', 'ok'])
     expect(await limits.check(name)).toMatchObject({ remaining: 2 })
+  })
+
+  it('keeps domains apart, and omits the RateLimit headers on request', async () => {
+    const { limits, name } = connect()
+    const domain = 'shop'
+    await limits.set(name, { limit: 5, window: '1h' }, { domain })
+    const penalties = [limits.penalty(name, 'ann', { domain }), limits.penalty(name, 'ann')]
+    expect(await outcomesOf(penalties)).toEqual(['ok', 'NotFoundError'])
+    expect(await limits.check(name, 'ann', { domain })).toMatchObject({ remaining: 3, headers: {} })
+    expect(await limits.check(name, 'ann', { domain, headers: false })).not.toHaveProperty('headers')
   })
 
   it('enqueues and runs many jobs in order, in few requests', async () => {
@@ -124,6 +146,25 @@ describe('the transport', () => {
 })
 
 describe('locks', () => {
+  it('signals the loss after three quarters of the lease if no broker is reachable', async () => {
+    const { locks, proxy, time, name } = await connectViaProxy()
+    const { signal } = await locks.acquire(name, { ttlMs: 60_000 })
+    proxy.fault = 'disconnect'
+    const sinceMs = time.monotonicMs()
+    await until(() => signal.aborted, { environment: time, stepMs: 1_000 })
+    expect(time.monotonicMs() - sinceMs).toBe(45_000)
+    expect((await connect().locks.get(name)).holders).toHaveLength(1)
+  })
+
+  it('waits through an outage, but fails if no broker was ever reachable', async () => {
+    const { locks, proxy, time, name } = await connectViaProxy()
+    proxy.failOnce(/^PUT/, 'disconnect')
+    await expect(locks.acquire(name)).rejects.toThrow('no broker is available')
+    proxy.failOnce(/^PUT/, { status: 503 })
+    proxy.failOnce(/^PUT/, 'disconnect')
+    expect(await advanceUntilSettled(time, locks.acquire(name, { ttlMs: HOUR_MS }))).toMatchObject({ name })
+  })
+
   it('reports a loss while the event loop was blocked', async () => {
     let nowMs = 0
     const { locks, name } = connect({ ...NODE_RUNTIME, monotonicMs: () => nowMs })

@@ -1,12 +1,11 @@
-/** The entry point of `millrace/client` on Node.js. See docs/guides/sdk-javascript.md. */
+/** The entry point of `millrace-client` on Node.js. See docs/guides/sdk-javascript.md. */
 export * from './client.ts'
 export * from './errors.ts'
-export type { AcquiredLock } from './held-lock.ts'
 export { expressRateLimit, fastifyRateLimit, honoRateLimit } from './middleware/frameworks.ts'
 export type { RateLimitOptions } from './middleware/request-limiter.ts'
 export { Millrace } from './millrace.ts'
 export type { EnqueueOptions } from './services/jobs.ts'
 export type { LimitCheckResult } from './services/limits.ts'
-export type { AcquireOptions } from './services/locks.ts'
+export type { AcquiredLock, AcquireOptions } from './services/lock-claim.ts'
 export type { JobHandler, Worker, WorkerOptions } from './services/worker.ts'
 export type { MillraceOptions } from './transport/options.ts'

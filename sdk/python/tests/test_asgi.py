@@ -35,7 +35,7 @@ async def test_a_concurrency_slot_is_freed_if_the_endpoint_fails(
     broker.always["checkLimits"] = {"results": [{"allowed": True, "lease": "api@1"}]}
     with pytest.raises(ZeroDivisionError):
         await serve(client).get("/0")
-    assert broker.received["checkLimits"][1].body["lease"] == "api@1"
+    assert broker.received["checkLimits"][1].body[0]["lease"] == "api@1"
 
 
 async def test_an_outage_is_logged_once_and_delays_few_requests(

@@ -130,7 +130,8 @@ async def test_call_matches_its_operation(
     samples: dict[Any, object] = {int: 1, float: 1.5, float | None: 1.5, Sequence[NewJob]: [NewJob(None)]}
     for parameter in inspect.signature(method).parameters.values():
         if parameter.kind is not parameter.VAR_KEYWORD:
-            arguments[parameter.name] = samples.get(parameter.annotation, "failed")
+            text = "10m" if parameter.name == "duration" else "failed"
+            arguments[parameter.name] = samples.get(parameter.annotation, text)
 
     async def call() -> object:
         result = method(**arguments)
@@ -141,11 +142,13 @@ async def test_call_matches_its_operation(
     [[received]] = broker.received.values()
     operation = validate(received.request)
     accepts_key = any(parameter["name"] == "Idempotency-Key" for parameter in operation["parameters"])
-    assert ("Idempotency-Key" in received.request.headers) == (accepts_key and name != "check")
+    is_check = operation["operationId"] == "checkLimits"
+    assert ("Idempotency-Key" in received.request.headers) == (accepts_key and not is_check)
     schema = operation["responses"]["200"]["content"]["application/json"]["schema"]
-    broker.always[operation["operationId"]] = sample(
-        SCHEMAS["BatchCheckResponse"] if name == "check" else schema
-    )
+    response = sample(SCHEMAS["BatchCheckResponse"] if is_check else schema)
+    if is_check and name != "check":
+        del response["results"][0]["error"]
+    broker.always[operation["operationId"]] = response
     assert await call() or get_type_hints(method)["return"] is NoneType
 
 

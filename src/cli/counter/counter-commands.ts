@@ -89,7 +89,7 @@ async function counterWatch(context: HttpContext, namespace: string, name: strin
   const { io, output, http, interruptSignal } = context
   const params = { path: counterPath(namespace, name) }
   const events = http.watch<Counter>(interruptSignal(), (client) =>
-    client.GET('/v1/counters/{namespace}/{name}/watch', { params, parseAs: 'stream' }),
+    client.GET('/v1/counters/{namespace}/{name}/watch', { params }),
   )
   let lastValue = ''
   for await (const counter of events) {

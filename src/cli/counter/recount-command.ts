@@ -19,7 +19,7 @@ async function counterRecount(
   checkCounterName(namespace, name)
   const params = { path: { namespace }, query: { name, prefix } }
   const events = http.events<RecountEvent | RecountTotalsEvent>((client) =>
-    client.GET('/v1/counter-namespaces/{namespace}/recount', { params, parseAs: 'stream' }),
+    client.GET('/v1/counter-namespaces/{namespace}/recount', { params }),
   )
   let counts: RecountTotalsEvent | null = null
   for await (const event of events) {

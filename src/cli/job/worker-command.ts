@@ -25,7 +25,6 @@ interface WorkerOptions {
 /** The work that a worker command waits for. Only `schedule worker` can start before its queue exists. */
 type Work = 'jobs' | 'scheduled runs'
 
-const CONNECT_TIMEOUT_MS = 20_000
 const MISSING_QUEUE_RETRY_MS = 1_000
 /** The fraction of the lease duration between SIGTERM and SIGKILL, after the lease is lost. */
 const GRACE_FRACTION = 1 / 8
@@ -44,7 +43,6 @@ async function runWorker(
   } = context
   // The worker retries forever, so detect a wrong address first.
   await http
-    .withSignal(AbortSignal.timeout(CONNECT_TIMEOUT_MS))
     .POST('/v1/queues/{queue}/reports', { params: { path: { queue } }, body: { reports: [] } })
     .catch((error) => {
       if (!hasHttpStatus(error, 503) && (work === 'jobs' || !hasHttpStatus(error, 404))) throw error

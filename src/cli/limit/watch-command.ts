@@ -15,7 +15,7 @@ async function limitWatch(context: HttpContext, { domain }: DomainOptions): Prom
   const { io, output, http, interruptSignal } = context
   const events = http.watch<{ limits: Pick<LimitWithCounts, 'name' | 'counts'>[] }>(
     interruptSignal(),
-    (client) => client.GET('/v1/limits/watch', { params: { query: { domain } }, parseAs: 'stream' }),
+    (client) => client.GET('/v1/limits/watch', { params: { query: { domain } } }),
   )
   let previous: ReadonlyMap<string, LimitCounts> | null = null
   for await (const { limits } of events) {

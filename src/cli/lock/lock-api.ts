@@ -1,10 +1,11 @@
 import { Option } from 'commander'
-import { type HttpClient, HttpProblemError, type LockOptions } from '../../../sdk/javascript/src/client.ts'
+import { LockTimeoutError } from '../../../sdk/javascript/src/errors.ts'
 import type { Lock, LockHolder } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { AcquireOptions } from '../../../sdk/javascript/src/services/lock-claim.ts'
+import { Transport } from '../../../sdk/javascript/src/transport/transport.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { BrokerHttpError } from '../common/http/broker-http-error.ts'
 import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
 
@@ -43,28 +44,31 @@ export function withAcquireOptions(command: CliCommand): CliCommand {
 }
 
 /**
- * Runs `work` with the HTTP SDK client and the options for acquiring and renewing the lock `name`. SIGINT or
+ * Runs `work` with the SDK's transport and the options for acquiring and renewing the lock `name`. SIGINT or
  * SIGTERM aborts the wait for the lock.
  * @throws CliError if the broker rejects a request or the wait is interrupted
  */
 export async function withLockClient<Result>(
   { io, http, interruptSignal }: HttpContext,
   name: string,
-  { owner, data, ttl, delay, limit, wait }: LockAcquireOptions,
-  work: (client: HttpClient, lockOptions: LockOptions & { readonly signal: AbortSignal }) => Promise<Result>,
+  { owner = '', data, ttl, delay, limit, wait }: LockAcquireOptions,
+  work: (
+    transport: Transport,
+    lockOptions: AcquireOptions & { readonly signal: AbortSignal },
+  ) => Promise<Result>,
 ): Promise<Result> {
+  // The SDK retries for 15 s, so detect a wrong address first.
+  await http.selectBroker()
   const signal = interruptSignal()
-  const fields = { owner, data, ttl_ms: ttl, delay_ms: delay, limit, wait_ms: wait }
-  const definedFields = Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined))
   try {
-    return await work(http.sdk, { ...definedFields, signal, time: io.environment })
+    const transport = new Transport(http.sdkOptions, io.environment)
+    return await work(transport, { owner, data, ttlMs: ttl, delayMs: delay, limit, waitMs: wait, signal })
   } catch (error) {
     if (error === signal.reason) throw new CliError(`interrupted while waiting for lock ${name}`)
-    if (!(error instanceof HttpProblemError)) throw error
-    const { status, problem } = error
-    if (Array.isArray(problem['holders']))
-      throw new CliError(formatLockHeldError(name, problem['holders'], wait))
-    throw new BrokerHttpError(status, problem)
+    const holders = error instanceof LockTimeoutError && error.problem?.['holders']
+    throw Array.isArray(holders)
+      ? new CliError(formatLockHeldError(name, holders, wait))
+      : http.explain(error)
   }
 }
 

@@ -1,5 +1,5 @@
 import type { Lock } from '../../../sdk/javascript/src/generated/paths.ts'
-import { acquireLock } from '../../../sdk/javascript/src/with-lock.ts'
+import { LockClaim } from '../../../sdk/javascript/src/services/lock-claim.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
@@ -13,8 +13,8 @@ import { defineLockRunCommand } from './run-command.ts'
 /** Implements `lock acquire`: acquires a distributed lock and prints its fencing token. */
 async function lockAcquire(context: HttpContext, name: string, options: LockAcquireOptions): Promise<void> {
   const { output } = context
-  const { leaseStartMs: _, ...lease } = await withLockClient(context, name, options, (client, lockOptions) =>
-    acquireLock(client, name, lockOptions),
+  const { leaseStartMs: _, ...lease } = await withLockClient(context, name, options, (transport, claim) =>
+    new LockClaim(transport, name, claim).wait(),
   )
   await output.data(lease, String(lease.token))
 }
@@ -65,7 +65,7 @@ function formatHolders(output: Output, locks: readonly Lock[]): string {
 /** Implements `lock watch`: prints a lock's holders each time they change. */
 async function lockWatch({ io, output, http, interruptSignal }: HttpContext, name: string): Promise<void> {
   const events = http.watch<Lock>(interruptSignal(), (client) =>
-    client.GET('/v1/locks/{name}/watch', { params: { path: { name } }, parseAs: 'stream' }),
+    client.GET('/v1/locks/{name}/watch', { params: { path: { name } } }),
   )
   let lastTokens: string | null = null
   for await (const lock of events) {

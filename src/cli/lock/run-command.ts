@@ -1,4 +1,6 @@
-import { withLock } from '../../../sdk/javascript/src/client.ts'
+import { LockLostError } from '../../../sdk/javascript/src/errors.ts'
+import type { AcquiredLock } from '../../../sdk/javascript/src/services/lock-claim.ts'
+import { Locks } from '../../../sdk/javascript/src/services/locks.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -16,28 +18,25 @@ const GRACE_FRACTION = 1 / 8
 function lockRun(
   context: HttpContext,
   name: string,
-  args: readonly string[],
+  command: readonly string[],
   options: LockAcquireOptions,
 ): Promise<number> {
-  const { io } = context
-  return withLockClient(context, name, options, (client, lockOptions) =>
-    withLock(client, name, lockOptions, async ({ token, lost }) => {
+  const graceMs = options.ttl * GRACE_FRACTION
+  return withLockClient(context, name, options, (transport, lockOptions) => {
+    const { signal: stopped } = lockOptions
+    let wasTerminated = false
+    const run = async ({ token, signal: lost }: Omit<AcquiredLock, 'release'>): Promise<number> => {
       const variables = { MILLRACE_LOCK_TOKEN: String(token) }
-      const graceMs = options.ttl * GRACE_FRACTION
-      const code = await runChildProcess(io, {
-        command: args,
-        variables,
-        stopped: lockOptions.signal,
-        lost,
-        graceMs,
-      })
-      if (lost.aborted)
-        throw new CliError(
-          `lost lock ${name}, so ${args[0]} was terminated; another client may now hold the lock`,
-        )
+      const code = await runChildProcess(context.io, { command, variables, stopped, lost, graceMs })
+      wasTerminated = lost.aborted
       return code
-    }),
-  )
+    }
+    return new Locks(transport).withLock(name, run, lockOptions).catch((error) => {
+      if (!(error instanceof LockLostError)) throw error
+      const effect = wasTerminated ? `, so ${command[0]} was terminated` : ` before ${command[0]} exited`
+      throw new CliError(`lost lock ${name}${effect}; another client may now hold the lock`)
+    })
+  })
 }
 
 /** Defines the options, help and action of `lock run` on a subcommand that the caller created. */

@@ -1,12 +1,11 @@
 import { createWriteStream } from 'node:fs'
 import { rm } from 'node:fs/promises'
-import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { InvalidArgumentError } from 'commander'
-import { HttpProblemError } from '../../../sdk/javascript/src/client.ts'
 import { CliError, EXIT_OK, messageOf } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { BrokerHttpClient, type HttpOptions } from '../common/http/broker-http-client.ts'
+import { BrokerHttpError } from '../common/http/broker-http-error.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
 
@@ -44,14 +43,15 @@ export async function captureProfile(
   const output = options.output ?? `millrace.${extension}`
   io.setStatus(hasDuration ? `profiling for ${seconds} s` : 'taking a heap snapshot')
   try {
-    const { response } = await (name === 'heap-snapshot'
-      ? broker.sdk.GET('/debug/profile/heap-snapshot', { parseAs: 'stream' })
-      : broker.sdk.GET(`/debug/profile/${name}`, { params: { query: { seconds } }, parseAs: 'stream' }))
-    await saveProfile(response, output)
+    const chunks = broker.stream((client) =>
+      name === 'heap-snapshot'
+        ? client.GET('/debug/profile/heap-snapshot')
+        : client.GET(`/debug/profile/${name}`, { params: { query: { seconds } } }),
+    )
+    await saveProfile(chunks, output)
   } catch (error) {
-    if (!(error instanceof HttpProblemError)) throw error
-    const isJson = error.response.headers.get('content-type')?.includes('json')
-    const reason = isJson ? error.message : `HTTP status ${error.status}`
+    if (!(error instanceof BrokerHttpError)) throw error
+    const reason = `${error.problem.title}: ${error.message}`
     throw new CliError(`the broker at ${broker.address} rejected the profile request: ${reason}`)
   } finally {
     io.setStatus('')
@@ -61,9 +61,13 @@ export async function captureProfile(
 }
 
 /** Streams a profile to a file. Deletes the file on failure, because a partial profile is unusable. */
-async function saveProfile(response: Response, output: string): Promise<void> {
+async function saveProfile(chunks: AsyncGenerator<Buffer>, output: string): Promise<void> {
+  // A rejected request must leave an existing file unchanged.
+  const { value: firstChunk = '' } = await chunks.next()
   try {
-    await pipeline(Readable.from(response.body!), createWriteStream(output))
+    const file = createWriteStream(output)
+    file.write(firstChunk)
+    await pipeline(chunks, file)
   } catch (error) {
     await rm(output, { force: true })
     throw new CliError(`cannot write ${output}: ${messageOf(error)}`)

@@ -90,6 +90,7 @@ final class Driver {
   private Object dispatch() throws Exception {
     String namespace = text("namespace");
     String queue = text("queue");
+    String key = text("key");
     return switch (text("op")) {
       case "connect" -> run(this::connect);
       case "close" -> run(client::close);
@@ -101,7 +102,11 @@ final class Driver {
       case "limits.list" -> client.limits().list();
       case "limits.delete" -> run(() -> client.limits().delete(name));
       case "limits.check" -> check();
-      case "limits.release" -> run(() -> client.limits().release(name, text("key"), text("lease")));
+      case "limits.release" -> run(() -> client.limits().release(name, key, text("lease")));
+      case "limits.refund" -> run(() -> client.limits().refund(name, key, number("cost")));
+      case "limits.penalty" -> run(() -> client.limits().penalty(name, key, number("cost")));
+      case "limits.block" -> run(() -> client.limits().block(name, key, duration("for_ms").get()));
+      case "limits.reset" -> run(() -> client.limits().reset(name, key));
       case "counters.increment" ->
           "" + counters().increment(namespace, name, Long.parseLong(text("by")));
       case "counters.get" -> "" + client.counters().get(namespace, name);

@@ -103,6 +103,10 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
   'limits.delete': ({ limits }, { name }) => limits.delete(name),
   'limits.check': ({ limits }, { name, key, cost }) => limits.check(name, key, { cost }),
   'limits.release': ({ limits }, { name, key, lease }) => limits.release(name, key, lease),
+  'limits.refund': ({ limits }, { name, key, cost }) => limits.refund(name, key, { cost }),
+  'limits.penalty': ({ limits }, { name, key, cost }) => limits.penalty(name, key, { cost }),
+  'limits.block': ({ limits }, { name, key, for_ms }) => limits.block(name, key, `${for_ms}ms`),
+  'limits.reset': ({ limits }, { name, key }) => limits.reset(name, key),
 
   'counters.increment': ({ counters }, { namespace, name, by, fence }) =>
     fenced(counters, fence).increment(namespace, name, BigInt(by)),

@@ -144,6 +144,8 @@ def sdk_arguments(op: str, fields: Json) -> Json:
     match op:
         case "limits.set" if "window_ms" in arguments:
             arguments["window"] = f"{arguments.pop('window_ms')}ms"
+        case "limits.block":
+            arguments["duration"] = f"{arguments.pop('for_ms')}ms"
         case "counters.increment":
             arguments["by"] = int(arguments["by"])
         case "queues.set":

@@ -22,6 +22,27 @@ export const SERVICE_SCENARIOS: Scenarios = {
     expect(await check('bob')).toMatchObject({ allowed: true })
   },
 
+  async 'penalizes, refunds, blocks and resets a key'({ client, name }) {
+    await client.call('limits.set', { name, limit: 9, window_ms: HOUR_MS })
+    const checkAfter = async (action: string, fields = {}) => {
+      await client.call(`limits.${action}`, { name, key: 'ann "Ö"', ...fields })
+      return client.call('limits.check', { name, key: 'ann "Ö"' })
+    }
+    expect(await checkAfter('penalty', { cost: 5 })).toMatchObject({ remaining: 3 })
+    expect(await checkAfter('refund', { cost: 3 })).toMatchObject({ remaining: 5 })
+    expect((await checkAfter('block', { for_ms: HOUR_MS }))['retry_after_ms']).toBeGreaterThan(HOUR_MS / 2)
+    expect(await checkAfter('reset')).toMatchObject({ allowed: true, remaining: 8 })
+    expect(await checkAfter('penalty', { cost: 10 })).toMatchObject({ allowed: false })
+    await expectError(checkAfter('refund', { cost: -1 }), 'InvalidRequest')
+  },
+
+  async 'fails an action on a key if the rate limiter did not apply it'({ connectViaProxy, name }) {
+    const { client, proxy } = await connectViaProxy()
+    await expectError(client.call('limits.reset', { name, key: 'ann' }), 'NotFound')
+    proxy.fault = { status: 200, body: '{"results":[{"allowed":true,"error":"the limiter is loading"}]}' }
+    await expectError(client.call('limits.reset', { name, key: 'ann' }), 'Unavailable')
+  },
+
   async 'releases the slot of a concurrency limit'({ client, name }) {
     await client.call('limits.set', { name, limit: 1, algorithm: 'concurrency', lease: '1h' })
     const check = () => client.call('limits.check', { name, key: 'ann' })

@@ -1,6 +1,5 @@
 import type { IncrementResult } from '../generated/paths.ts'
-import type { Fence } from '../transport/endpoint.ts'
-import type { ListFilter, Transport } from '../transport/transport.ts'
+import type { Fence, ListFilter, Transport } from '../transport/transport.ts'
 
 /** Reads and changes durable counters. Values are `bigint`, because a counter has 64 bits. */
 export class Counters {

@@ -4,9 +4,8 @@ import type { RequestInput } from '../http-client.ts'
 import { backoffMs, sleep } from '../time.ts'
 import { Batcher } from '../transport/batcher.ts'
 import { toJsonWith } from '../transport/encoding.ts'
-import type { Fence } from '../transport/endpoint.ts'
 import { rejectUnknownOptions } from '../transport/options.ts'
-import type { ListFilter, Transport } from '../transport/transport.ts'
+import type { Fence, ListFilter, Transport } from '../transport/transport.ts'
 import { type JobHandler, Worker, type WorkerOptions } from './worker.ts'
 
 /** The options of one job. */

@@ -21,40 +21,30 @@ interface DomainOption {
   readonly domain?: string | undefined
 }
 
-interface CheckOptions extends DomainOption {
-  /** The number of units to consume. A cost of 0 only reads the quota. Default: 1. */
+interface CostOptions extends DomainOption {
+  /** The number of units. A check with a cost of 0 only reads the quota. Default: 1. */
   readonly cost?: number | undefined
 }
 
-export const DEFAULT_DOMAIN = 'default'
-export const CHECK_TIMEOUT_MS = 1_000
+interface CheckOptions extends CostOptions {
+  /** Whether the result has the RateLimit headers. Checks are faster without them. Default: true. */
+  readonly headers?: boolean | undefined
+}
+
+const POLICY = { resend: 'as-is', isUrgent: true, attemptTimeoutMs: 1_000, retryTimeoutMs: 1_000 } as const
 
 /**
  * Returns a batcher of rate limit checks, keyed by domain. Checks have no Idempotency-Key, which would cost a
  * disk write. A check whose connection breaks is sent again; one that times out is not.
  */
-export function checkBatcher(
-  transport: Transport,
-  timeoutMs: number,
-  headers?: 'ratelimit',
-): Batcher<BatchCheckResult> {
-  const policy = {
-    resend: 'as-is',
-    isUrgent: true,
-    attemptTimeoutMs: timeoutMs,
-    retryTimeoutMs: timeoutMs,
-  } as const
+function checkBatcher(transport: Transport, headers?: 'ratelimit'): Batcher<BatchCheckResult> {
   return new Batcher({
     runtime: transport.runtime,
     inFlightMax: 2,
     queuedMax: 100_000,
     async send(domain, body) {
-      const response = await transport.call(
-        'post',
-        '/v1/limit-checks',
-        { query: { domain, headers }, body },
-        policy,
-      )
+      const query = { domain, headers }
+      const response = await transport.call('post', '/v1/limit-checks', { query, body }, POLICY)
       return (response as BatchCheckResponse).results
     },
   })
@@ -64,10 +54,12 @@ export function checkBatcher(
 export class Limits {
   readonly #transport: Transport
   readonly #checks: Batcher<BatchCheckResult>
+  readonly #checksWithoutHeaders: Batcher<BatchCheckResult>
 
   constructor(transport: Transport) {
     this.#transport = transport
-    this.#checks = checkBatcher(transport, CHECK_TIMEOUT_MS, 'ratelimit')
+    this.#checks = checkBatcher(transport, 'ratelimit')
+    this.#checksWithoutHeaders = checkBatcher(transport)
   }
 
   /** Creates or replaces a rate limit, such as `{ limit: 100, window: '1m' }`. */
@@ -99,20 +91,50 @@ export class Limits {
    * @throws UnavailableError if no broker responds within 1 s
    */
   async check(name: string, key = '', options: CheckOptions = {}): Promise<LimitCheckResult> {
-    rejectUnknownOptions(options, ['cost', 'domain'])
-    return await this.#send({ name, key, cost: options.cost }, options.domain)
+    rejectUnknownOptions(options, ['cost', 'domain', 'headers'])
+    const { cost, domain = 'default', headers = true } = options
+    const json = toJson('the rate limit check', { name, key, cost })
+    return rejectUnknownLimit(
+      await (headers ? this.#checks : this.#checksWithoutHeaders).add(domain, { json }),
+    )
   }
 
   /** Frees a slot of a `concurrency` limit. `lease` comes from the check that took the slot. */
-  async release(name: string, key: string, lease: string, { domain }: DomainOption = {}): Promise<void> {
-    const { error } = await this.#send({ name, key, action: 'release', lease }, domain)
-    if (error !== undefined) throw new UnavailableError(error)
+  release(name: string, key: string, lease: string, options: DomainOption = {}): Promise<void> {
+    return this.#act({ action: 'release', name, key, lease }, options)
   }
 
-  async #send(check: RequestInput<Check>, domain = DEFAULT_DOMAIN): Promise<LimitCheckResult> {
-    const result = await this.#checks.add(domain, { json: toJson('the rate limit check', check) })
-    if (result.allowed !== undefined) return result as LimitCheckResult
-    const detail = result.error!
-    throw new NotFoundError(detail, { problem: { type: 'not-found', status: 404, detail } })
+  /** Returns `cost` units to the quota of a key. */
+  refund(name: string, key: string, options: CostOptions = {}): Promise<void> {
+    return this.#act({ action: 'refund', name, key }, options)
   }
+
+  /** Consumes `cost` units, even if that exceeds the quota of the key. */
+  penalty(name: string, key: string, options: CostOptions = {}): Promise<void> {
+    return this.#act({ action: 'penalty', name, key }, options)
+  }
+
+  /** Rejects every check of a key for a duration such as `10m`. */
+  block(name: string, key: string, duration: string, options: DomainOption = {}): Promise<void> {
+    return this.#act({ action: 'block', name, key, for: duration }, options)
+  }
+
+  /** Clears the usage of a key, and any block. */
+  reset(name: string, key: string, options: DomainOption = {}): Promise<void> {
+    return this.#act({ action: 'reset', name, key }, options)
+  }
+
+  async #act(action: Check, options: CostOptions): Promise<void> {
+    rejectUnknownOptions(options, ['cost', 'domain'])
+    const { cost, domain = 'default' } = options
+    const json = toJson('the rate limit action', { ...action, cost })
+    const { error } = rejectUnknownLimit(await this.#checks.add(domain, { json }))
+    if (error !== undefined) throw new UnavailableError(error)
+  }
+}
+
+function rejectUnknownLimit(result: BatchCheckResult): LimitCheckResult {
+  if (result.allowed !== undefined) return result as LimitCheckResult
+  const detail = result.error!
+  throw new NotFoundError(detail, { problem: { type: 'not-found', status: 404, detail } })
 }

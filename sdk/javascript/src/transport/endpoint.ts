@@ -6,10 +6,10 @@ import { AuthenticationError, MillraceError } from '../errors.ts'
 import { type ClientTime, onAbort } from '../time.ts'
 import type { MillraceOptions } from './options.ts'
 
-/** The name and fencing token of a lock that guards a change. */
-export interface Fence {
-  readonly name: string
-  readonly token: number
+/** The part of a Writable that a streamed response needs. The published types must not need @types/node. */
+interface BodySink {
+  write(chunk: Uint8Array): boolean
+  on(event: 'drain', listener: () => void): unknown
 }
 
 /** An encoded request, which is the same for all attempts. */
@@ -17,16 +17,22 @@ export interface WireRequest {
   readonly method: string
   readonly target: string
   readonly body: string | null
-  readonly idempotencyKey?: string | undefined
-  readonly fence?: Fence | undefined
+  readonly headers: Readonly<Record<string, string>>
+  /** Receives the body of a 2xx response as it arrives. The response's `text` is then empty. */
+  readonly sink?: BodySink | undefined
   /** Each of these signals cancels the request. */
   readonly signals: readonly (AbortSignal | undefined)[]
 }
 
+/** A complete response with any status. */
+export interface WireResponse {
+  readonly status: number
+  readonly headers: Readonly<Record<string, string | string[] | undefined>>
+  readonly text: string
+}
+
 /** The response to one attempt, or the reason why there was none. */
-export type Outcome =
-  | { readonly status: number; readonly text: string; readonly retryAfterMs: number }
-  | { readonly error: Error; readonly wasSent: boolean }
+type Outcome = WireResponse | { readonly error: Error; readonly wasSent: boolean }
 
 /** Matches the Node.js and OpenSSL error codes of TLS failures that a retry cannot fix. */
 const TLS_ERROR_CODE = /CERT|_CA$|^UNABLE_TO_|^INVALID_PURPOSE|^ERR_SSL_.*(HANDSHAKE|VERSION|PACKET_LENGTH)/
@@ -69,14 +75,12 @@ export class Endpoint {
   async send(request: WireRequest, timeoutMs: number): Promise<Outcome> {
     const headers = await this.#headersOf(request)
     const client = this.#idle.pop() ?? (await this.#createClient())
-    const timer = this.#time.setTimer(
-      timeoutMs,
-      () => void client.destroy(new AttemptTimeout('the request to the broker timed out')),
-    )
+    const timeOut = () => void client.destroy(new AttemptTimeout('the request to the broker timed out'))
+    const timer = Number.isFinite(timeoutMs) ? this.#time.setTimer(timeoutMs, timeOut) : null
     const unsubscribe = onAbort(request.signals, () => void client.destroy())
-    const { method, target, body } = request
-    const outcome = await dispatch(client, { method, path: this.#pathPrefix + target, headers, body })
-    timer.cancel()
+    const { method, target, body, sink } = request
+    const outcome = await dispatch(client, { method, path: this.#pathPrefix + target, headers, body }, sink)
+    timer?.cancel()
     unsubscribe()
     if ('status' in outcome && !client.destroyed) this.#idle.push(client)
     else void client.destroy()
@@ -94,20 +98,17 @@ export class Endpoint {
   }
 
   async #createClient(): Promise<Client> {
-    // Loaded on first use, because the embedded broker's entry point imports this file (ADR 55).
+    // Loaded on first use, because many CLI commands import this file and send no request (ADR 55).
     const { default: UndiciClient } = await import('undici/lib/dispatcher/client.js')
     return new UndiciClient(this.origin, this.#clientOptions)
   }
 
-  async #headersOf({ body, idempotencyKey, fence }: WireRequest): Promise<string[]> {
-    const headers = body === null ? [] : ['content-type', 'application/json']
-    if (idempotencyKey !== undefined) headers.push('idempotency-key', idempotencyKey)
-    if (fence !== undefined) headers.push('fence-lock', fence.name, 'fence-token', String(fence.token))
+  async #headersOf({ headers }: WireRequest): Promise<WireRequest['headers']> {
     if (this.#credentials === null) return headers
     const authorization = (await authorizationHeader(this.#credentials)).trimEnd()
     if (/[^ -~]/.test(authorization))
       throw new AuthenticationError('the token must contain only printable ASCII characters')
-    return [...headers, 'authorization', authorization]
+    return { ...headers, authorization }
   }
 }
 
@@ -115,22 +116,30 @@ export class Endpoint {
 export class AttemptTimeout extends Error {}
 
 /** Sends a request through undici's dispatcher API, which creates no streams and follows no redirects. */
-function dispatch(client: Client, options: Parameters<Client['dispatch']>[0]): Promise<Outcome> {
+function dispatch(
+  client: Client,
+  options: Parameters<Client['dispatch']>[0],
+  sink?: BodySink,
+): Promise<Outcome> {
   return new Promise((resolve) => {
     const chunks: Buffer[] = []
     let wasSent = false
     let status = 0
-    let retryAfterMs = 0
+    let headers = {}
     client.dispatch(options, {
       onRequestStart() {
         wasSent = true
       },
-      onResponseStart(_, statusCode, headers) {
+      onResponseStart(controller, statusCode, responseHeaders) {
         status = statusCode
-        retryAfterMs = Number(headers['retry-after']) * 1000 || 0
+        headers = responseHeaders
+        sink?.on('drain', () => controller.resume())
       },
-      onResponseData: (_, chunk) => void chunks.push(chunk),
-      onResponseEnd: () => resolve({ status, retryAfterMs, text: Buffer.concat(chunks).toString() }),
+      onResponseData(controller, chunk) {
+        if (sink === undefined || status >= 300) chunks.push(chunk)
+        else if (!sink.write(chunk)) controller.pause()
+      },
+      onResponseEnd: () => resolve({ status, headers, text: Buffer.concat(chunks).toString() }),
       // A host name with several addresses fails with an AggregateError that has no message.
       onResponseError: (_, error) =>
         resolve({ error: error instanceof AggregateError ? error.errors[0] : error, wasSent }),

@@ -4,7 +4,7 @@ import type { Paths, Problem } from '../generated/paths.ts'
 import type { Method, PathWith, RequestInput } from '../http-client.ts'
 import { backoffMs, sleep } from '../time.ts'
 import { BODY_BYTES_MAX, errorOf, formatTarget, parseObject, toJson, withinSize } from './encoding.ts'
-import { Endpoint, type Fence, type Outcome, type WireRequest } from './endpoint.ts'
+import { Endpoint, type WireRequest, type WireResponse } from './endpoint.ts'
 import { type ClientRuntime, uniqueId } from './node-runtime.ts'
 import { type MillraceOptions, parseUrls, validInteger } from './options.ts'
 
@@ -25,6 +25,12 @@ export type ListFilter<Path extends PathWith<'get'>> = Paths[Path]['get'] extend
 }
   ? RequestInput<Omit<Query, 'cursor' | 'limit'>>
   : never
+
+/** The name and fencing token of a lock that guards a change. */
+export interface Fence {
+  readonly name: string
+  readonly token: number
+}
 
 /** How one call is sent and retried. */
 interface CallPolicy {
@@ -48,6 +54,9 @@ interface CallPolicy {
   readonly signal?: AbortSignal | undefined
 }
 
+/** The options of `Transport.exchange`. */
+export type ExchangeOptions = Pick<CallPolicy, 'attemptTimeoutMs' | 'waitMs'> & { readonly resend?: 'as-is' }
+
 /** A failed attempt that another attempt may fix. */
 interface Failure {
   readonly cause: Error
@@ -55,6 +64,9 @@ interface Failure {
   readonly wasSent: boolean
   readonly retryAfterMs: number
 }
+
+/** Classifies a response as a success, a failure to retry, or a final error. */
+type Interpreter<Body> = (response: WireResponse, origin: string) => { body: Body } | Failure | MillraceError
 
 /** The longest wait in one long poll, which bounds the time to detect a frozen broker. */
 export const LONG_POLL_MS_MAX = 10_000
@@ -70,7 +82,7 @@ export class Transport {
   /** One function for each running worker and election, which stops it before the client closes. */
   readonly stoppers = new Set<() => Promise<void>>()
   readonly #endpoints: readonly Endpoint[]
-  readonly #parse: typeof parseObject
+  readonly #interpret: Interpreter<object>
   readonly #requestTimeoutMs: number
   readonly #retryTimeoutMs: number
   readonly #closed = new AbortController()
@@ -83,7 +95,7 @@ export class Transport {
 
   /** `parse` converts the text of a response to an object, or to null if it is not a JSON object. */
   constructor(options: MillraceOptions, runtime: ClientRuntime, parse = parseObject) {
-    this.#parse = parse
+    this.#interpret = (response, origin) => interpretJson(response, origin, parse(response.text))
     this.runtime = runtime
     this.#endpoints = parseUrls(options.url).map((url) => new Endpoint(url, options, runtime))
     this.#requestTimeoutMs = validInteger('requestTimeoutMs', options.requestTimeoutMs ?? 5_000, 1)
@@ -94,6 +106,11 @@ export class Transport {
   /** Aborts when the transport is closed. */
   get closed(): AbortSignal {
     return this.#closed.signal
+  }
+
+  /** The position, in the `url` option, of the broker that receives the next request. */
+  get brokerIndex(): number {
+    return this.#currentIndex
   }
 
   /** Calls an operation of the OpenAPI document and returns its response body. */
@@ -110,20 +127,33 @@ export class Transport {
     policy: CallPolicy = {},
   ): Promise<unknown> {
     const { path, query, body } = input
-    const { resend = method === 'get' ? 'as-is' : 'with-key', isUrgent, signal } = policy
+    const { resend = method === 'get' ? 'as-is' : 'with-key', isUrgent, fence, signal } = policy
     const json = body === undefined || typeof body === 'string' ? body : toJson('the request', body)
+    const headers: Record<string, string> = {
+      ...(json !== undefined && { 'content-type': 'application/json' }),
+      ...(fence && { 'fence-lock': fence.name, 'fence-token': String(fence.token) }),
+    }
     const request = {
       method: method.toUpperCase(),
       target: formatTarget(template, path, query),
       body: json === undefined ? null : withinSize('the request', json, BODY_BYTES_MAX),
-      fence: policy.fence,
+      headers,
       signals: [signal, this.closed],
     }
-    const send = (startMs: number) =>
-      resend === 'with-key'
-        ? this.#withKey((idempotencyKey) => this.#send({ ...request, idempotencyKey }, policy, startMs))
-        : this.#send(request, policy, startMs)
+    const send = (startMs: number) => {
+      const sendAttempts = () => this.#send(request, policy, startMs, this.#interpret)
+      return resend === 'with-key' ? this.#withKey(headers, sendAttempts) : sendAttempts()
+    }
     return isUrgent ? send(this.runtime.monotonicMs()) : this.#whenAdmitted(send)
+  }
+
+  /**
+   * Sends an encoded request as an urgent call, and returns the first response with any status. Unlike `call`,
+   * it adds no Idempotency-Key, so by default it fails over only if the request was not sent.
+   */
+  exchange(request: WireRequest, options: ExchangeOptions = {}): Promise<WireResponse> {
+    const policy: CallPolicy = { resend: 'never', isUrgent: true, ...options }
+    return this.#send(request, policy, this.runtime.monotonicMs(), (body) => ({ body }))
   }
 
   /** Yields the items in `field` of every page of a list operation. */
@@ -142,9 +172,9 @@ export class Transport {
     } while (typeof cursor === 'string')
   }
 
-  /** Closes the connections. Pending and later calls reject with `message`. */
-  close(message = 'the client was closed'): void {
-    this.#closed.abort(new MillraceError(message))
+  /** Closes the connections. Pending and later calls reject. */
+  close(): void {
+    this.#closed.abort(new MillraceError('the client was closed'))
     for (const endpoint of this.#endpoints) endpoint.close()
   }
 
@@ -164,20 +194,27 @@ export class Transport {
     }
   }
 
-  #withKey(send: (idempotencyKey: string) => Promise<object>): Promise<object> {
+  /** Adds an Idempotency-Key to `headers`, and reserves its slot until `send` ends. */
+  #withKey(headers: Record<string, string>, send: () => Promise<object>): Promise<object> {
     const slot = this.#slots.pop() ?? { id: uniqueId(), sequence: 0 }
-    return send(`millrace-slot:${slot.id}:${++slot.sequence}`).finally(() => this.#slots.push(slot))
+    headers['idempotency-key'] = `millrace-slot:${slot.id}:${++slot.sequence}`
+    return send().finally(() => this.#slots.push(slot))
   }
 
   /** Tries the brokers in turn, starting with the last one that worked, and backs off after each round. */
-  async #send(request: WireRequest, policy: CallPolicy, startMs: number): Promise<object> {
+  async #send<Body>(
+    request: WireRequest,
+    policy: CallPolicy,
+    startMs: number,
+    interpret: Interpreter<Body>,
+  ): Promise<Body> {
     const { resend, isUrgent, waitMs = 0, retryTimeoutMs = this.#retryTimeoutMs } = policy
     const { length: brokerCount } = this.#endpoints
     const deadlineMs = startMs + retryTimeoutMs + waitMs
     let timeoutMs =
       Math.min(policy.attemptTimeoutMs ?? Number.POSITIVE_INFINITY, this.#requestTimeoutMs) + waitMs
     for (let attempt = 1, index = this.#currentIndex; ; attempt++, index = (index + 1) % brokerCount) {
-      const result = await this.#attempt(index, request, timeoutMs)
+      const result = await this.#attempt(index, request, timeoutMs, interpret)
       if ('body' in result) return result.body
       const mustBackOff = !isUrgent && attempt % brokerCount === 0
       const delayMs = mustBackOff ? result.retryAfterMs + backoffMs(attempt / brokerCount - 1) : 0
@@ -190,15 +227,19 @@ export class Transport {
   }
 
   /** Sends a request to one broker. Throws the errors that a retry cannot fix. */
-  async #attempt(
+  async #attempt<Body>(
     index: number,
     request: WireRequest,
     timeoutMs: number,
-  ): Promise<{ body: object } | Failure> {
+    interpret: Interpreter<Body>,
+  ): Promise<{ body: Body } | Failure> {
     const endpoint = this.#endpoints[index]!
     const outcome = await endpoint.send(request, timeoutMs)
     if ('error' in outcome) for (const signal of request.signals) signal?.throwIfAborted()
-    const result = interpret(outcome, endpoint.origin, this.#parse)
+    const result =
+      'error' in outcome
+        ? { cause: outcome.error, wasSent: outcome.wasSent, retryAfterMs: 0 }
+        : interpret(outcome, endpoint.origin)
     if (result instanceof MillraceError || 'body' in result) {
       this.#lastResponseMs = this.runtime.monotonicMs()
       if (result instanceof MillraceError) throw result
@@ -222,19 +263,16 @@ export function isPermanent(error: unknown): boolean {
   return error instanceof MillraceError && (error.status ?? 0) < 500
 }
 
-/** Classifies the outcome of an attempt as a success, a failure to retry, or a final error. */
-function interpret(
-  outcome: Outcome,
+function interpretJson(
+  { status, headers }: WireResponse,
   origin: string,
-  parse: typeof parseObject,
-): { body: object } | Failure | MillraceError {
-  if ('error' in outcome) return { cause: outcome.error, wasSent: outcome.wasSent, retryAfterMs: 0 }
-  const { status, text, retryAfterMs } = outcome
-  const body = parse(text)
+  body: object | null,
+): ReturnType<Interpreter<object>> {
   if (status < 300 && body !== null) return { body }
   const detail = `${origin} returned HTTP status ${status} without a Millrace response`
   const problem = { type: 'about:blank', title: '', detail, ...body, status }
   const cause = errorOf(problem)
   const canRetry = RETRYABLE_STATUSES.includes(status) || /:idempotency-key-in-progress$/.test(problem.type)
+  const retryAfterMs = Number(headers['retry-after']) * 1000 || 0
   return canRetry ? { cause, problem, wasSent: true, retryAfterMs } : cause
 }

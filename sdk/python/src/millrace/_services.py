@@ -13,7 +13,7 @@ from ._lease import HeldLock
 from ._request import Policy, backoff, path
 from ._transport import Transport
 from ._worker import AsyncHandler, AsyncWorker
-from .errors import InvalidRequestError, MillraceError, NotFoundError
+from .errors import InvalidRequestError, MillraceError, NotFoundError, UnavailableError
 from .models import (
     Counter,
     EnqueuedJob,
@@ -85,22 +85,45 @@ class AsyncLimits(Service):
 
         Raises `NotFoundError` for an unknown limit, and `UnavailableError` after 1 s without a response.
         """
-        body = present(name=name, key=key, cost=cost, priority=priority)
-        target = path("/v1/limit-checks", domain=domain, headers="ratelimit")
-        # Only the response to a batch distinguishes `on_error: deny` from an unavailable broker.
-        match await self._call("POST", target, [body], _CHECK_POLICY):
-            case {"results": [{"allowed": _} as result]}:
-                return decode(LimitCheck, {"headers": {}, **result})
-            case {"results": [{"error": detail}]}:
-                raise NotFoundError(detail, 404, "not-found")
-        raise MillraceError("the response has no result: check that the URL is that of a broker")
+        result = await self._submit(domain, present(name=name, key=key, cost=cost, priority=priority))
+        return decode(LimitCheck, {"headers": {}, **result})
 
     async def release(
         self, name: str, key: str | None = None, *, lease: str, domain: str | None = None
     ) -> None:
         """Frees a slot of a concurrency limit. `lease` comes from the check that took the slot."""
-        body = present(name=name, key=key, action="release", lease=lease)
-        await self._call("POST", path("/v1/limit-checks", domain=domain), body)
+        await self._act(domain, action="release", name=name, key=key, lease=lease)
+
+    async def refund(self, name: str, key: str, *, cost: int = 1, domain: str | None = None) -> None:
+        """Returns `cost` units to the quota of a key."""
+        await self._act(domain, action="refund", name=name, key=key, cost=cost)
+
+    async def penalty(self, name: str, key: str, *, cost: int = 1, domain: str | None = None) -> None:
+        """Consumes `cost` units, even if that exceeds the quota of the key."""
+        await self._act(domain, action="penalty", name=name, key=key, cost=cost)
+
+    async def block(self, name: str, key: str, duration: str, *, domain: str | None = None) -> None:
+        """Rejects every check of a key for a duration such as "10m"."""
+        await self._act(domain, action="block", name=name, key=key, **{"for": duration})
+
+    async def reset(self, name: str, key: str, *, domain: str | None = None) -> None:
+        """Clears the usage of a key, and any block."""
+        await self._act(domain, action="reset", name=name, key=key)
+
+    async def _act(self, domain: str | None, **fields: object) -> None:
+        result = await self._submit(domain, present(**fields))
+        if "error" in result:
+            raise UnavailableError(result["error"])
+
+    async def _submit(self, domain: str | None, check: JsonObject) -> JsonObject:
+        target = path("/v1/limit-checks", domain=domain, headers="ratelimit")
+        # Only the response to a batch distinguishes `on_error: deny` from an unavailable broker.
+        match await self._call("POST", target, [check], _CHECK_POLICY):
+            case {"results": [{"allowed": _} as result]}:
+                return dict(result)
+            case {"results": [{"error": detail}]}:
+                raise NotFoundError(detail, 404, "not-found")
+        raise MillraceError("the response has no result: check that the URL is that of a broker")
 
 
 class AsyncCounters(FenceableService):

@@ -142,6 +142,10 @@ class Limits(_Blocking[AsyncLimits]):
     delete = _blocking(AsyncLimits.delete)
     check = _blocking(AsyncLimits.check)
     release = _blocking(AsyncLimits.release)
+    refund = _blocking(AsyncLimits.refund)
+    penalty = _blocking(AsyncLimits.penalty)
+    block = _blocking(AsyncLimits.block)
+    reset = _blocking(AsyncLimits.reset)
 
 
 class Counters(_Fenceable[AsyncCounters]):

@@ -1,6 +1,8 @@
+import { randomBytes } from 'node:crypto'
 import { createServer, type RequestListener, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { afterEach, expect, it } from 'vitest'
+import { buffer } from 'node:stream/consumers'
+import { afterEach, expect, it, vi } from 'vitest'
 import { FakeIo } from '../../../../test/support/fakes/fake-cli-io.ts'
 import { advanceUntilSettled, until } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
@@ -68,12 +70,34 @@ it('skips a broker whose liveness check hangs', async () => {
 })
 
 it('switches to another broker after a request times out', async () => {
-  const hanging = await serve(() => {})
+  const environment = new ManualEnvironment()
+  const hanging = await serve(() => environment.advance(30_000))
   const healthy = await serve((_request, response) => response.end('{}'))
-  const http = new BrokerHttpClient(new FakeIo(), { http: parseHttpBrokers(`${hanging},${healthy}`) })
-  const late = http.withSignal(AbortSignal.timeout(0)).GET('/v1/locks')
+  const http = new BrokerHttpClient(new FakeIo(environment), {
+    http: parseHttpBrokers(`${hanging},${healthy}`),
+  })
+  const late = http.GET('/v1/locks')
   await expect(late).rejects.toThrow(`the HTTP request to the broker at ${hanging} timed out`)
   expect((await http.GET('/v1/locks')).response.ok).toBe(true)
+})
+
+it.each<[string, RequestListener]>([
+  ['the server closed the connection', ({ socket }) => socket.end()],
+  ['HTTP status 503', (_request, response) => response.writeHead(503).end('{}')],
+])('does not repeat a change that a broker has received: %s', async (message, fail) => {
+  const listener = vi.fn(fail)
+  const brokers = parseHttpBrokers(`${await serve(listener)},${await serve(listener)}`)
+  const http = new BrokerHttpClient(new FakeIo(), { http: brokers })
+  await expect(http.POST('/v1/cluster-key/rotate')).rejects.toThrow(message)
+  expect(listener).toHaveBeenCalledOnce()
+})
+
+it('streams a body that exceeds its buffers', async () => {
+  const body = randomBytes(4_000_000)
+  const address = await serve((_request, response) => response.end(body))
+  const http = new BrokerHttpClient(new FakeIo(), { http: parseHttpBrokers(address) })
+  const chunks = http.stream((client) => client.GET('/debug/profile/heap-snapshot'))
+  expect(body.equals(await buffer(chunks))).toBe(true)
 })
 
 it('resumes an interrupted event stream on any broker until it gets a 404', async () => {
@@ -91,9 +115,7 @@ it('resumes an interrupted event stream on any broker until it gets a 404', asyn
   const http = new BrokerHttpClient(new FakeIo(environment), { http: parseHttpBrokers(`${first},${second}`) })
   const events: unknown[] = []
   const watch = async (): Promise<void> => {
-    const stream = http.watch(new AbortController().signal, (client) =>
-      client.GET('/v1/limits/watch', { parseAs: 'stream' }),
-    )
+    const stream = http.watch(new AbortController().signal, (client) => client.GET('/v1/limits/watch'))
     for await (const event of stream) events.push(event)
   }
   await expect(advanceUntilSettled(environment, watch())).rejects.toThrow('it is gone')

@@ -1,17 +1,30 @@
+import { PassThrough } from 'node:stream'
 import { InvalidArgumentError } from 'commander'
 import { createClient, type HttpClient } from '../../../../sdk/javascript/src/client.ts'
+import { MillraceError, UnavailableError } from '../../../../sdk/javascript/src/errors.ts'
+import { parseObject } from '../../../../sdk/javascript/src/transport/encoding.ts'
+import {
+  AttemptTimeout,
+  type WireRequest,
+  type WireResponse,
+} from '../../../../sdk/javascript/src/transport/endpoint.ts'
 import type { MillraceOptions } from '../../../../sdk/javascript/src/transport/options.ts'
+import { type ExchangeOptions, Transport } from '../../../../sdk/javascript/src/transport/transport.ts'
 import { sleep } from '../../../base/timing.ts'
 import { SecurityError } from '../../../kafka-client/client-error.ts'
 import { formatAddress, parseBootstrap } from '../../../kafka-client/connection/address.ts'
 import { toConnectionError } from '../../../kafka-client/connection/socket.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_UNREACHABLE, usageError } from '../cli-error.ts'
-import { BOOTSTRAP_ENV, loadCommandConfig, securityHint } from '../connection/command-config.ts'
+import {
+  BOOTSTRAP_ENV,
+  type CommandConfig,
+  loadCommandConfig,
+  securityHint,
+} from '../connection/command-config.ts'
 import type { Io } from '../io/io.ts'
 import { splitLines } from '../io/split-lines.ts'
 import { type BrokerHttpAddress, HTTP_DEFAULT, parseHttpBrokers } from '../option-parsers.ts'
 import { BrokerHttpError } from './broker-http-error.ts'
-import { HttpTransport } from './http-transport.ts'
 
 /**
  * The command-line options that the HTTP client applies. With `lock` and `token`, the broker rejects a change
@@ -23,8 +36,8 @@ export interface HttpOptions {
   readonly token?: number
 }
 
-/** Opens a stream of server-sent events with `client`. The request must set `parseAs: 'stream'`. */
-type StreamRequest = (client: HttpClient) => Promise<{ readonly response: Response }>
+/** Sends the request for a streamed response with `client`. */
+type StreamRequest = (client: HttpClient) => Promise<unknown>
 
 /** Timeout for a JSON request to a broker. */
 const REQUEST_TIMEOUT_MS = 30_000
@@ -34,16 +47,7 @@ const LIVENESS_TIMEOUT_MS = 2_000
 const SSE_RECONNECT_DELAY_MS = 500
 /** How long the client keeps trying to reconnect a broken server-sent event stream. */
 const SSE_OUTAGE_MS_MAX = 30_000
-/**
- * Error codes of failed connection attempts. The request was not sent, so it is safe to try another broker.
- */
-const CONNECT_ERROR_CODES: ReadonlySet<unknown> = new Set([
-  'ECONNREFUSED',
-  'EHOSTUNREACH',
-  'ENETUNREACH',
-  'ENOTFOUND',
-])
-/** The error code that `fetch` reports when the server closes the connection. */
+/** The error code that undici reports when the server closes the connection. */
 const SOCKET_CLOSED_CODE = 'UND_ERR_SOCKET'
 
 /**
@@ -54,29 +58,17 @@ const SOCKET_CLOSED_CODE = 'UND_ERR_SOCKET'
  * response, and with a CliError if no broker returns JSON.
  */
 export class BrokerHttpClient implements HttpClient {
-  readonly #json = this.#createClient((request) =>
-    this.#sendJson(request, AbortSignal.timeout(REQUEST_TIMEOUT_MS)),
-  )
+  readonly #json = this.#createClient()
   readonly GET: HttpClient['GET'] = this.#json.GET
   readonly PUT: HttpClient['PUT'] = this.#json.PUT
   readonly POST: HttpClient['POST'] = this.#json.POST
   readonly DELETE: HttpClient['DELETE'] = this.#json.DELETE
-  /**
-   * A broker HTTP client that behaves like the SDK's default: it has no timeout, and rejects with
-   * `HttpProblemError`.
-   */
-  readonly sdk = this.#createClient((request) =>
-    this.#send(request, request.signal).catch((error: unknown) => {
-      request.signal.throwIfAborted()
-      throw error
-    }),
-  )
+  readonly #config: CommandConfig
   readonly #io: Io
-  readonly #transport: HttpTransport
   readonly #brokers: readonly BrokerHttpAddress[]
   /** Lock name and fencing token, sent with every request other than GET. */
   readonly #fencingHeaders: Readonly<Record<string, string>>
-  #brokerIndex = 0
+  #transport: Transport | undefined
   /** Whether the selected broker has responded, so that it needs no liveness probe. */
   #hasResponded = false
 
@@ -88,119 +80,64 @@ export class BrokerHttpClient implements HttpClient {
       ...(token === undefined ? {} : { 'fence-token': String(token) }),
     }
     const config = loadCommandConfig(io)
-    this.#transport = new HttpTransport(config)
     const kafka = io.variables[BOOTSTRAP_ENV] ?? config.bootstrap
     const brokers =
       http ??
       parseConfiguredBrokers(io.variables['MILLRACE_HTTP'] ?? config.http ?? defaultHttpAddresses(kafka))
     // `:PORT` without a host means localhost.
     this.#brokers = brokers.map((broker) => (broker.host === '' ? { ...broker, host: '127.0.0.1' } : broker))
+    this.#config = config
   }
 
   /** The `host:port` of the currently selected broker. */
   get address(): string {
-    return formatAddress(this.#brokers[this.#brokerIndex]!)
+    return formatAddress(this.#broker)
   }
 
-  /** The options with which the SDK connects to the same brokers, with the same credentials. */
+  /** The options with which the SDK uses the same credentials and brokers, starting with the selected one. */
   get sdkOptions(): MillraceOptions {
-    const { scheme, sdkOptions } = this.#transport
-    return {
-      ...sdkOptions,
-      url: this.#brokers.map((broker) => `${broker.scheme ?? scheme}://${formatAddress(broker)}`),
-    }
+    const scheme = this.#config.security.ssl === undefined ? 'http' : 'https'
+    const brokers = [...new Set([this.#broker, ...this.#brokers])]
+    const url = brokers.map((broker) => `${broker.scheme ?? scheme}://${formatAddress(broker)}`)
+    return { url, ...securityOptions(this.#config) }
   }
 
-  /** Returns a client whose requests are cancelled by `signal` instead of the default timeout. */
-  withSignal(signal: AbortSignal): HttpClient {
-    return this.#createClient((request) => this.#sendJson(request, signal))
-  }
-
-  #createClient(fetch: (request: Request) => Promise<Response>): HttpClient {
-    // `#send` replaces the placeholder host with the selected broker.
-    return createClient('http://broker', { fetch })
-  }
-
-  #fetch(path: string, request: RequestInit): Promise<Response> {
-    const { scheme = this.#transport.scheme } = this.#brokers[this.#brokerIndex]!
-    return this.#transport.fetch(`${scheme}://${this.address}${path}`, request)
+  get #broker(): BrokerHttpAddress {
+    return this.#brokers[this.#transport?.brokerIndex ?? 0]!
   }
 
   /**
-   * Sends an HTTP request, and fails over to the next broker if no connection can be opened.
-   * @throws CliError if no broker is reachable or the request times out
+   * Selects the first broker that responds to a liveness probe. A hung broker still accepts connections, and a
+   * request that it has received cannot be sent to another broker.
+   * @throws CliError if no broker responds
    */
-  async #send(request: Request, signal: AbortSignal | null): Promise<Response> {
-    const { pathname, search } = new URL(request.url)
-    const { method } = request
-    const headers = {
-      ...Object.fromEntries(request.headers),
-      ...(method === 'GET' ? {} : this.#fencingHeaders),
-    }
-    const body = request.body === null ? null : await request.text()
-    for (let attempt = 1; ; attempt++) {
-      if (!this.#hasResponded) await this.#selectLiveBroker()
-      const { address } = this
-      const broker = this.#brokers[this.#brokerIndex]!
-      try {
-        const response = await this.#fetch(pathname + search, { method, headers, body, signal })
-        this.#hasResponded = true
-        return response
-      } catch (error) {
-        this.#selectNextBroker()
-        if (error instanceof Error && error.name === 'TimeoutError')
-          throw new CliError(`the HTTP request to the broker at ${address} timed out`, EXIT_UNREACHABLE)
-        const cause = error instanceof Error && error.cause instanceof Error ? error.cause : null
-        const isUnreachable = cause !== null && CONNECT_ERROR_CODES.has(Reflect.get(cause, 'code'))
-        if (isUnreachable && attempt < this.#brokers.length) continue
-        const connectionError = cause === null ? null : toConnectionError(broker, cause, { sent: false })
-        if (connectionError instanceof SecurityError)
-          throw new CliError(
-            `${connectionError.message} (${securityHint(this.#io, 'the ssl.* settings')})`,
-            EXIT_UNREACHABLE,
-          )
-        if (error instanceof CliError) throw error
-        const hint =
-          cause !== null && Reflect.get(cause, 'code') === SOCKET_CLOSED_CODE
-            ? `the server closed the connection; if it requires TLS, use https://${address} or --command-config FILE`
-            : "start a broker with 'millrace start', or set its HTTP address with --http HOST:PORT, MILLRACE_HTTP or http.url in the --command-config file"
-        throw new CliError(
-          `cannot reach the broker's HTTP API at ${this.#brokers.map(formatAddress).join(' or ')} (${hint})`,
-          EXIT_UNREACHABLE,
-        )
-      }
-    }
+  async selectBroker(): Promise<void> {
+    const probe = { method: 'GET', target: '/health/live', headers: {}, body: null, signals: [] }
+    const attemptTimeoutMs = this.#brokers.length > 1 ? LIVENESS_TIMEOUT_MS : REQUEST_TIMEOUT_MS
+    await this.#exchange(probe, { resend: 'as-is', attemptTimeoutMs })
   }
 
-  #selectNextBroker(): void {
-    this.#brokerIndex = (this.#brokerIndex + 1) % this.#brokers.length
-    this.#hasResponded = false
-  }
-
-  /**
-   * Selects the first broker that passes a liveness probe, if several are configured. A hung broker still
-   * accepts connections, and could execute a request long after it was retried on another broker.
-   */
-  async #selectLiveBroker(): Promise<void> {
-    const { length } = this.#brokers
-    for (let attempt = 0; length > 1 && attempt < length; attempt++) {
-      if (await this.#isLive()) return
-      this.#selectNextBroker()
-    }
-  }
-
-  async #isLive(): Promise<boolean> {
-    const timeout = new AbortController()
-    const timer = this.#io.environment.setTimer(LIVENESS_TIMEOUT_MS, () => timeout.abort())
-    try {
-      const response = await this.#fetch('/health/live', { signal: timeout.signal })
-      await response.body?.cancel()
-      return true
-    } catch {
-      return false
-    } finally {
-      timer.cancel()
-    }
+  /** Returns the CLI's form of an error from the SDK or from TLS. Returns other errors unchanged. */
+  explain(error: unknown, broker = this.#broker): unknown {
+    const cause = error instanceof MillraceError ? error.cause : error
+    const unreachable = (message: string) => new CliError(message, EXIT_UNREACHABLE)
+    const code = cause instanceof Error && Reflect.get(cause, 'code')
+    const failure = typeof code === 'string' && toConnectionError(broker, cause as Error, { sent: false })
+    if (failure instanceof SecurityError)
+      return unreachable(`${failure.message} (${securityHint(this.#io, 'the ssl.* settings')})`)
+    if (!(error instanceof MillraceError)) return error
+    if (error.status !== undefined) return this.#responseError(error.status, error.problem!)
+    if (!(error instanceof UnavailableError))
+      return cause ? unreachable(error.message) : usageError(error.message)
+    const address = formatAddress(broker)
+    if (cause instanceof AttemptTimeout)
+      return unreachable(`the HTTP request to the broker at ${address} timed out`)
+    const hint =
+      code === SOCKET_CLOSED_CODE
+        ? `the server closed the connection; if it requires TLS, use https://${address} or --command-config FILE`
+        : "start a broker with 'millrace start', or set its HTTP address with --http HOST:PORT, MILLRACE_HTTP or http.url in the --command-config file"
+    const addresses = this.#brokers.map(formatAddress).join(' or ')
+    return unreachable(`cannot reach the broker's HTTP API at ${addresses} (${hint})`)
   }
 
   /**
@@ -233,43 +170,90 @@ export class BrokerHttpClient implements HttpClient {
    * Yields the JSON data of server-sent events until the stream ends or the connection breaks. The caller
    * names the `Event` type, because OpenAPI 3.1 describes an event stream only as a string.
    */
-  async *events<Event>(request: StreamRequest, signal: AbortSignal | null = null): AsyncGenerator<Event> {
-    const client = this.#createClient(async (sent) => {
-      const response = await this.#send(sent, signal)
-      return response.ok ? response : this.#checkJson(response)
-    })
-    for await (const line of splitLines(readBodyChunks((await request(client)).response))) {
-      const [, data] = /^data: (.*)$/.exec(line.toString()) ?? []
-      if (data !== undefined) yield JSON.parse(data)
+  async *events<Event>(request: StreamRequest, signal?: AbortSignal): AsyncGenerator<Event> {
+    let hasStarted = false
+    try {
+      for await (const line of splitLines(this.stream(request, signal))) {
+        hasStarted = true
+        const [, data] = /^data: (.*)$/.exec(line.toString()) ?? []
+        if (data !== undefined) yield JSON.parse(data)
+      }
+    } catch (error) {
+      if (!(hasStarted && error instanceof CliError)) throw error
     }
   }
 
-  async #sendJson(request: Request, signal: AbortSignal): Promise<Response> {
-    return this.#checkJson(await this.#send(request, signal))
+  /** Yields the body of a response as it arrives, without a timeout. */
+  async *stream(request: StreamRequest, signal?: AbortSignal): AsyncGenerator<Buffer> {
+    const sink = new PassThrough()
+    const abandoned = new AbortController()
+    const ended = request(this.#createClient(sink, [signal, abandoned.signal]))
+    void Promise.allSettled([ended]).then(() => sink.end())
+    try {
+      yield* sink
+      await ended
+    } finally {
+      abandoned.abort()
+    }
   }
 
-  /** Reads a response in full and returns a copy. Throws unless the status is 2xx and the body is JSON. */
-  async #checkJson(response: Response): Promise<Response> {
-    const copy = response.clone()
-    const body: unknown = await response.json().catch(() => null)
-    if (typeof body !== 'object' || body === null)
+  #createClient(sink?: PassThrough, signals: WireRequest['signals'] = []): HttpClient {
+    const fetch = async (request: Request): Promise<Response> => {
+      const { pathname, search } = new URL(request.url)
+      const { method } = request
+      const headers = {
+        ...Object.fromEntries(request.headers),
+        ...(method !== 'GET' && this.#fencingHeaders),
+      }
+      const body = request.body === null ? null : await request.text()
+      return this.#send({ method, target: pathname + search, headers, body, sink, signals })
+    }
+    // The transport ignores this placeholder host.
+    return createClient('http://broker', { fetch })
+  }
+
+  /** Throws unless the status is 2xx, and the body is JSON or was streamed. */
+  async #send(request: WireRequest): Promise<Response> {
+    // A broker that is too slow for the probe may still serve the request.
+    if (!this.#hasResponded && this.#brokers.length > 1) await this.selectBroker().catch(() => {})
+    const waitMs = request.sink ? Number.POSITIVE_INFINITY : 0
+    const { status, headers, text } = await this.#exchange(request, { waitMs })
+    if (request.sink && status < 300) return new Response(null, { status: 204 })
+    const body = parseObject(text)
+    if (body === null)
       throw new CliError(
         `the HTTP server at ${this.address} did not return JSON: check that it is a Millrace broker`,
       )
-    const { ok, status } = response
-    if (!ok) throw new BrokerHttpError(status, { ...body }, this.#transport.hasCredentials)
-    return copy
+    if (status >= 300) throw this.#responseError(status, body)
+    return new Response(text, { status, headers: headers as Record<string, string> })
+  }
+
+  async #exchange(request: WireRequest, options: ExchangeOptions): Promise<WireResponse> {
+    const broker = this.#broker
+    try {
+      const timeouts = { requestTimeoutMs: REQUEST_TIMEOUT_MS, retryTimeoutMs: REQUEST_TIMEOUT_MS }
+      this.#transport ??= new Transport({ ...this.sdkOptions, ...timeouts }, this.#io.environment)
+      const response = await this.#transport.exchange(request, options)
+      this.#hasResponded = true
+      return response
+    } catch (error) {
+      this.#hasResponded = false
+      throw this.explain(error, broker)
+    }
+  }
+
+  #responseError(status: number, problem: object): BrokerHttpError {
+    const { token, username } = this.sdkOptions
+    return new BrokerHttpError(status, problem, (token ?? username) !== undefined)
   }
 }
 
-/** Yields the chunks of a response body. A broken connection ends the iteration without an error. */
-async function* readBodyChunks({ body }: Response): AsyncGenerator<Buffer> {
-  const reader = body!.getReader()
-  for (;;) {
-    const { value } = await reader.read().catch(() => ({ value: undefined }))
-    if (value === undefined) return
-    yield Buffer.from(value)
-  }
+/** Returns the TLS settings and credentials of the `--command-config` file as options for the SDK. */
+function securityOptions({ security: { ssl, sasl }, apiKey }: CommandConfig): MillraceOptions {
+  const tls = typeof ssl === 'object' ? (ssl as MillraceOptions['tls']) : undefined
+  if (apiKey !== undefined || sasl === undefined) return { tls, token: apiKey }
+  if (sasl.mechanism !== 'oauthbearer') return { tls, username: sasl.username, password: sasl.password }
+  return { tls, token: async () => (await sasl.oauthBearerProvider()).value }
 }
 
 /**

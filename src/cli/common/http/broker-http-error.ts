@@ -10,7 +10,7 @@ export class BrokerHttpError extends CliError {
   readonly status: number
   readonly problem: Partial<Problem>
 
-  constructor(status: number, problem: Partial<Problem>, sentCredentials = false) {
+  constructor(status: number, problem: Partial<Problem>, sentCredentials: boolean) {
     const fix = sentCredentials
       ? 'the broker rejected the credentials in the --command-config file'
       : 'pass credentials with --command-config FILE'

@@ -41,7 +41,7 @@ public final class LimitDefinition extends Fields<LimitDefinition> {
   }
 
   /** Formats a duration in the largest unit that divides it, such as {@code 90s}. */
-  private static String format(Duration duration) {
+  static String format(Duration duration) {
     String[] units = {"ms", "s", "m", "h", "d"};
     int[] factors = {1_000, 60, 60, 24};
     long amount = duration.toMillis();

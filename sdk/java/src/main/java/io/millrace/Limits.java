@@ -57,19 +57,51 @@ public final class Limits {
    * @throws UnavailableException if no broker responded within 1 s
    */
   public LimitResult check(String name, String key, int cost) {
-    // Only the response to a batch distinguishes on_error: deny from an unavailable broker.
-    var batch = List.of(Map.of("name", name, "key", key, "cost", cost));
-    JsonNode result = submit(batch).as(JsonNode.class).at("/results/0");
-    if (!result.has("allowed")) {
-      String detail = result.path("error").asText("the response has no result for limit " + name);
-      throw new Problem(404, "not-found", detail).toException();
-    }
+    JsonNode result = resultOf(Map.of("name", name, "key", key, "cost", cost));
     return Codec.API.convertValue(result, LimitResult.class);
   }
 
   /** Frees the slot of a concurrency limit that {@link LimitResult#lease} identifies. */
   public void release(String name, String key, String lease) {
-    submit(Map.of("name", name, "key", key, "action", "release", "lease", lease));
+    act(Map.of("action", "release", "name", name, "key", key, "lease", lease));
+  }
+
+  /** Returns {@code cost} units to the quota of a key. */
+  public void refund(String name, String key, int cost) {
+    act(Map.of("action", "refund", "name", name, "key", key, "cost", cost));
+  }
+
+  /** Uses {@code cost} units, even if that exceeds the quota of the key. */
+  public void penalty(String name, String key, int cost) {
+    act(Map.of("action", "penalty", "name", name, "key", key, "cost", cost));
+  }
+
+  /** Rejects every check of a key for a duration. */
+  public void block(String name, String key, Duration duration) {
+    String text = LimitDefinition.format(duration);
+    act(Map.of("action", "block", "name", name, "key", key, "for", text));
+  }
+
+  /** Clears the usage of a key, and any block. */
+  public void reset(String name, String key) {
+    act(Map.of("action", "reset", "name", name, "key", key));
+  }
+
+  private void act(Map<String, ?> action) {
+    JsonNode result = resultOf(action);
+    if (result.has("error")) {
+      throw new UnavailableException(Problem.local(result.get("error").asText()));
+    }
+  }
+
+  private JsonNode resultOf(Map<String, ?> check) {
+    // Only the response to a batch distinguishes on_error: deny from an unavailable broker.
+    JsonNode result = submit(List.of(check)).as(JsonNode.class).at("/results/0");
+    if (!result.has("allowed")) {
+      String missing = "the response has no result for limit " + check.get("name");
+      throw new Problem(404, "not-found", result.path("error").asText(missing)).toException();
+    }
+    return result;
   }
 
   /** An idempotency key would cost a disk write, so a check that fails over can count twice. */

@@ -103,6 +103,9 @@ final class OpenApi {
         .path("properties")
         .forEachEntry(
             (name, field) -> fields.put(name, name.equals("next") ? null : sample(field)));
+    if (fields.containsKey("allowed")) {
+      fields.remove("error"); // It would mean that the rate limiter is unavailable.
+    }
     return fields;
   }
 

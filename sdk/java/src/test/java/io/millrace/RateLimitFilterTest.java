@@ -90,9 +90,11 @@ class RateLimitFilterTest {
     broker.next().respond(200, "{'results':[{'allowed':true,'lease':'slot'}]}");
     AsyncContext running = started.take();
     var denied = get();
-    assertFalse(broker.next().respond(200, "{'results':[{'allowed':false}]}").json().has("lease"));
+    var check = broker.next().respond(200, "{'results':[{'allowed':false}]}");
+    assertFalse(check.json().get(0).has("lease"));
     assertEquals(429, denied.get().statusCode());
     inBackground(Executors.callable(running::complete));
-    assertEquals("slot", broker.next().respond(200, "{}").json().path("lease").asText());
+    var release = broker.next().respond(200, "{'results':[{'allowed':true}]}");
+    assertEquals("slot", release.json().at("/0/lease").asText());
   }
 }
