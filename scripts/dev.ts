@@ -27,7 +27,7 @@ let changeCount = 0
 let onChange = (): void => {}
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => void shutDown())
-for (const folder of ['src', 'bin']) {
+for (const folder of ['src', 'sdk/javascript/src', 'bin']) {
   watch(join(packageRoot, folder), { recursive: true }, (_event, name) => {
     if (name === null || !name.endsWith('.ts') || name.endsWith('.test.ts')) return
     changeCount++

@@ -6,7 +6,7 @@ import { type RunOptions, run } from '../test/support/runtime/child-process.ts'
 import { packageRoot } from '../test/support/runtime/package-root.ts'
 
 /**
- * Smoke-tests the npm tarball on each supported Node version. Installs it in an empty project, then checks
+ * Smoke-tests the npm tarballs on each supported Node version. Installs them in an empty project, then checks
  * engine compatibility, produce and consume, the embedded broker, the HTTP client and the SDK. Needs a
  * registry and takes minutes.
  *
@@ -43,7 +43,7 @@ console.log(data.remaining)
 
 const SDK_SCRIPT = `
 import { Broker } from 'millrace'
-import { Millrace } from 'millrace/client'
+import { Millrace } from 'millrace-client'
 const broker = await Broker.start({ settings: { 'http.listener': '127.0.0.1:0' } })
 const millrace = new Millrace(broker.httpUrl)
 await millrace.queues.set('squares')
@@ -72,10 +72,12 @@ const versions = process.argv.length > 2 ? process.argv.slice(2) : VERSIONS
 const workDirectory = await mkdtemp(join(tmpdir(), 'millrace-pack-'))
 let failures = 0
 try {
-  const tarball = await pack(workDirectory)
+  const tarballs = await pack(workDirectory)
   for (const version of versions) {
     try {
-      console.log(`node ${version}: ${await check(version, tarball, join(workDirectory, `node-${version}`))}`)
+      console.log(
+        `node ${version}: ${await check(version, tarballs, join(workDirectory, `node-${version}`))}`,
+      )
     } catch (error) {
       failures++
       console.log(`node ${version}: FAILED: ${error instanceof Error ? error.message : String(error)}`)
@@ -86,20 +88,19 @@ try {
 }
 process.exit(failures === 0 ? 0 : 1)
 
-async function pack(target: string): Promise<string> {
-  const args = ['pack', '--json', '--ignore-scripts', '--pack-destination', target]
+async function pack(target: string): Promise<string[]> {
+  const args = ['pack', '.', './sdk/javascript', '--json', '--ignore-scripts', '--pack-destination', target]
   const { stdout } = await run('npm', args, { directory: packageRoot })
-  const [{ filename }] = JSON.parse(stdout) as [{ filename: string }]
-  return join(target, filename)
+  return (JSON.parse(stdout) as { filename: string }[]).map(({ filename }) => join(target, filename))
 }
 
-async function check(version: string, tarball: string, directory: string): Promise<string> {
+async function check(version: string, tarballs: string[], directory: string): Promise<string> {
   const environment = await nodeEnvironment(version, join(directory, 'node'))
   const app = join(directory, 'app')
   await mkdir(app, { recursive: true })
   await writeFile(join(app, 'package.json'), '{ "name": "app", "private": true, "type": "module" }\n')
   const options: RunOptions = { directory: app, environment, timeoutMs: INSTALL_MS }
-  const { stderr: warnings } = await run('npm', ['install', '--no-audit', '--no-fund', tarball], options)
+  const { stderr: warnings } = await run('npm', ['install', '--no-audit', '--no-fund', ...tarballs], options)
   if (warnings.includes('EBADENGINE'))
     throw new Error(`a dependency does not support this Node version:\n${warnings}`)
   const { stdout: nodeVersion } = await run('node', ['--version'], options)
@@ -113,7 +114,7 @@ async function check(version: string, tarball: string, directory: string): Promi
   await run('node', ['sdk.js'], options)
   await writeFile(join(app, 'lua.js'), LUA_SCRIPT)
   await run('node', ['lua.js'], options)
-  await run('node', ['--no-addons', '--input-type=module', '--eval', "import 'millrace/client'"], options)
+  await run('node', ['--no-addons', '--input-type=module', '--eval', "import 'millrace-client'"], options)
   return `${nodeVersion.trim()} ${served}; embedded broker up in ${startMs.trim()} ms`
 }
 

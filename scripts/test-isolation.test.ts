@@ -7,7 +7,7 @@ const IMPORTS_TEST_FILE = /^await import\('[^']+\.test\.ts'\)$/m
 
 it('isolates test files that import other test files, because a shared module cache would skip those tests', () => {
   const config = readFileSync(join(packageRoot, 'vitest.config.ts'), 'utf8')
-  const importers = ['src', 'test', 'bin']
+  const importers = ['src', 'sdk/javascript/src', 'test', 'bin']
     .flatMap((folder) =>
       readdirSync(join(packageRoot, folder), { recursive: true }).map((name) => `${folder}/${name}`),
     )

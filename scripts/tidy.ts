@@ -22,6 +22,7 @@ import { checkExports } from './tidy/unused-exports.ts'
 const SKIPPED_FOLDERS = new Set([
   'node_modules',
   'dist',
+  'sdk/javascript/dist',
   'sdk/java/target',
   'examples/java/target',
   '.git',
@@ -128,7 +129,7 @@ function readPackages(root: string): DeclaredPackages {
     dependencies: new Set(Object.keys(manifest.dependencies ?? {})),
     devDependencies: new Set(Object.keys(manifest.devDependencies ?? {})),
     entries: Object.values(manifest.exports ?? {}).map(({ types }) =>
-      types.replace('./dist/', '').replace('.d.ts', '.ts'),
+      types.replace('./dist/types/', '').replace('.d.ts', '.ts'),
     ),
   }
 }

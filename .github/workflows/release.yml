@@ -28,15 +28,19 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: "26"
-      - name: Check that the tag matches package.json
-        run: test "$GITHUB_REF_NAME" = "v$(jq -r .version package.json)"
+      - name: Check that the tag matches both packages
+        run: test "$GITHUB_REF_NAME" = "v$(jq -r .version package.json sdk/javascript/package.json | uniq)"
       - name: Check that the changelog has a dated entry
         run: grep -Ex "## ${GITHUB_REF_NAME#v} \([0-9]{4}-[0-9]{2}-[0-9]{2}\)" CHANGELOG.md
       - name: Set the repository URL, which npm provenance requires
-        run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
+        run: |
+          url="git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
+          npm pkg set repository.type=git "repository.url=$url"
+          cd sdk/javascript
+          npm pkg set repository.type=git "repository.url=$url" repository.directory=sdk/javascript
       - run: npm ci --no-audit --no-fund
       - run: npm run pack-check
-      - run: npm pack --ignore-scripts
+      - run: npm pack . ./sdk/javascript --ignore-scripts
       - uses: actions/upload-artifact@v5
         with:
           name: package
@@ -78,6 +82,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     environment: release
+    strategy:
+      fail-fast: false
+      matrix:
+        package: [millrace, millrace-client]
     permissions:
       id-token: write
     steps:
@@ -89,6 +97,7 @@ jobs:
           name: package
       - name: Publish
         env:
+          PACKAGE: ${{ matrix.package }}
           # Needed only until trusted publishing is set up.
           NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
         run: |
@@ -96,7 +105,8 @@ jobs:
             registry=$(npm config get registry)
             npm config set "${registry#https:}:_authToken" "$NPM_TOKEN"
           fi
-          npm publish ./*.tgz --ignore-scripts --provenance --access public --tag "$CHANNEL"
+          npm publish "./$PACKAGE-${GITHUB_REF_NAME#v}.tgz" \
+            --ignore-scripts --provenance --access public --tag "$CHANNEL"
 
   publish-image:
     needs: publish-package

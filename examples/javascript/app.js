@@ -1,6 +1,6 @@
 // A rate-limited endpoint that enqueues a job, and a worker that runs the job.
 import express from 'express'
-import { expressRateLimit, Millrace } from 'millrace/client'
+import { expressRateLimit, Millrace } from 'millrace-client'
 
 const millrace = new Millrace()
 await millrace.limits.set('signups', { limit: 5, window: '1m' })

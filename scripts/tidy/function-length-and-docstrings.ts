@@ -3,11 +3,12 @@ import {
   FUNCTION_LINES_MAX,
   isTest,
   matches,
+  PRODUCT,
   TEST_FUNCTION_LINES_MAX,
 } from './layering-config.ts'
 import { type Finding, lineOf, type SourceFile } from './source-file.ts'
 
-/** Checks function lengths, and that exports in src/ have doc comments. */
+/** Checks function lengths, and that exports in src/ and the SDK have doc comments. */
 export function checkStructure(file: SourceFile): Finding[] {
   if (matches(file.path, DATA_FILES)) return []
   const findings: Finding[] = []
@@ -17,13 +18,13 @@ export function checkStructure(file: SourceFile): Finding[] {
     const message = `${name} has ${lineCount} lines; the limit is ${functionLinesMax}`
     findings.push({ path: file.path, line, rule: 'function-size', message })
   }
-  if (file.path.startsWith('src/') && !isTest(file.path)) findings.push(...missingDocs(file))
+  if (matches(file.path, PRODUCT) && !isTest(file.path)) findings.push(...missingDocs(file))
   return findings
 }
 
 /** Checks that file and folder names are kebab-case. */
 export function checkFileName(path: string): Finding[] {
-  if (!matches(path, ['src/', 'bin/', 'bench/', 'scripts/', 'test/', 'docs/'])) return []
+  if (!matches(path, [...PRODUCT, 'bin/', 'bench/', 'scripts/', 'test/', 'docs/'])) return []
   const parts = path.split('/')
   const file = parts.pop()!
   const bad =

@@ -12,6 +12,7 @@ import {
   type Layer,
   matches,
   OUTSIDE,
+  PRODUCT,
   SERVICE_IMPORTERS,
   serviceFolderOf,
   TEST_SUPPORT,
@@ -58,7 +59,7 @@ function findTestOnlyFiles(files: readonly SourceFile[]): Finding[] {
   return files.flatMap(({ path }) => {
     const users = importers.get(path) ?? []
     const isHelper = users.length > 0 && users.every((user) => isTest(user) || user.startsWith('test/'))
-    if (!isHelper || !path.startsWith('src/') || isTest(path)) return []
+    if (!isHelper || !matches(path, PRODUCT) || isTest(path)) return []
     if (matches(path, ENTRIES) || matches(path, FOR_SERVICES)) return []
     return [
       { path, line: 1, rule: 'only-tested', message: `only tests import it: it belongs in ${TEST_SUPPORT}` },
@@ -95,7 +96,7 @@ function checkProjectImport(from: string, to: string, inTest: boolean): Violatio
   if (to.startsWith('src/cli/') && !matches(from, OUTSIDE))
     return { rule: 'layering', message: `library code may not import ${to}` }
   if (inTest) {
-    const outward = from.startsWith('src/') && matches(to, ['bench/', 'bin/', 'scripts/'])
+    const outward = matches(from, PRODUCT) && matches(to, ['bench/', 'bin/', 'scripts/'])
     return outward ? { rule: 'layering', message: `a test of src may not import ${to}` } : null
   }
   const service = serviceFolderOf(to)

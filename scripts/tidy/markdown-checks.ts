@@ -30,7 +30,7 @@ export function checkLinks(
       report(match.index, `${path} has no heading for #${anchor}`)
     }
   }
-  for (const match of prose.matchAll(/`((?:src|bin|bench|scripts|test|docs)\/[\w./-]*[\w/])`/g)) {
+  for (const match of prose.matchAll(/`((?:src|sdk|bin|bench|scripts|test|docs)\/[\w./-]*[\w/])`/g)) {
     if (!exists(match[1]!, paths)) report(match.index, `${match[1]} does not exist`)
   }
   return findings

@@ -9,7 +9,7 @@ import { testDirectory } from '../../support/runtime/test-directory.ts'
 const directory = testDirectory(join(packageRoot, 'dist'))
 
 const PUBLISHED_PATHS = [
-  /^dist\/bundle\/[\w-]+\.js$/,
+  /^dist\/bundle\/[\w-]+\.c?js$/,
   /^dist\/bundle\/swagger-ui\/(?:swagger-ui[\w.-]+|LICENSE|NOTICE)$/,
   /^dist\/bundle\/console\/(?:index\.html|LICENSES\.txt|\w+-\w+\.(?:js|css|svg))$/,
   /^docs\/images\/console-\w+\.png$/,
@@ -32,12 +32,12 @@ test('the npm package contains only runtime files, public types and docs', async
       'dist/bundle/index.js',
       'dist/bundle/console/index.html',
       'dist/bundle/swagger-ui/swagger-ui-bundle.js',
-      'dist/types/index.d.ts',
+      'dist/types/src/index.d.ts',
       'README.md',
     ]),
   )
-  // The SDK in sdk/http cannot import broker code, so only the other declarations can expose internals.
-  expect(paths.filter((path) => /^dist\/types\/(?!sdk\/http\/)/.test(path)).length).toBeLessThan(26)
+  // The SDK cannot import broker code, so only the other declarations can expose internals.
+  expect(paths.filter((path) => /^dist\/types\/(?!sdk\/)/.test(path)).length).toBeLessThan(26)
 })
 
 const PROGRAM = `

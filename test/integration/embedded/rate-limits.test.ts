@@ -1,10 +1,5 @@
-import { readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { Broker, Cluster } from '../../../src/index.ts'
-import { run } from '../../support/runtime/child-process.ts'
-import { packageRoot } from '../../support/runtime/package-root.ts'
-import { testDirectory } from '../../support/runtime/test-directory.ts'
+import { Cluster } from '../../../src/index.ts'
 
 /** Starts three brokers and returns helpers to send HTTP requests and create limits. */
 async function startCluster() {
@@ -72,19 +67,3 @@ it.each(['leased', 'eventual'])(
     await cluster.close()
   },
 )
-
-it('the program in docs/guides/rate-limiting.md checks a limit and exits', async () => {
-  const text = readFileSync(join(packageRoot, 'docs/guides/rate-limiting.md'), 'utf8')
-  const [, name, code] = /^```js file=(\S+)\n(.*?)^```/ms.exec(text)!
-  const broker = await Broker.start({ settings: { 'http.listener': '127.0.0.1:0' } })
-  const url = broker.httpUrl!
-  const headers = { 'content-type': 'application/json' }
-  const body = JSON.stringify({ limit: 1, window: '1h' })
-  expect((await fetch(`${url}/v1/limits/login`, { method: 'PUT', headers, body })).status).toBe(201)
-  // Inside the package, so that imports of `millrace` resolve to this build.
-  const file = join(testDirectory(join(packageRoot, 'dist')), name!)
-  writeFileSync(file, code!.replace('http://127.0.0.1:9644', url))
-  expect((await run(process.execPath, [file])).stdout).toBe('allowed\n')
-  expect((await run(process.execPath, [file])).stdout).toMatch(/^rejected, retry in \d+ s\n$/)
-  await broker.close()
-})
