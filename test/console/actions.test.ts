@@ -200,7 +200,11 @@ test('the CLI accepts the rarely used options of the forms', async () => {
       end: '2099-01-01T00:00:00Z',
       limit: 3,
       misfire: { policy: 'window', window_ms: 60_000, max: 2 },
-      target: { topic: 'failed', key: '-b', value: '--json', lease_ms: 5_000 },
+      target: { topic: 'failed', key: '-b', value: '--json' },
+    },
+    'schedules/leased': {
+      pattern: '@manually',
+      target: { worker: 'reports' },
       overlap: 'buffer_one',
       priority: 0,
       retry: { attempts: 2, delay_ms: 1_000 },

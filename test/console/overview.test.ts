@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
+import type { LeasedJobs } from '../../sdk/javascript/src/generated/paths.ts'
 import { BUILT_IN_SERVICES } from '../../src/broker/service-host/hosted-services.ts'
 import { commitOffsets } from '../../src/kafka-client/consume/committed-offsets.ts'
 import { passwordOf } from '../support/brokers/multi-auth-broker.ts'
@@ -38,12 +39,9 @@ test('shows traffic, lag, and why webhooks and schedules fail', async () => {
   })
   await api.call('PUT', '/v1/schedules/report', { pattern: '@manually', target: { worker: 'reports' } })
   await api.call('POST', '/v1/schedules/report/trigger')
-  const { run } = (
-    await api.call<{ run: { run_id: string; token: number } }>('POST', '/v1/workers/reports/take', {})
-  ).body
-  await api.call('POST', `/v1/runs/${encodeURIComponent(run.run_id)}/fail`, {
-    token: run.token,
-    error: MARKUP,
+  const { id, token } = (await api.call<LeasedJobs>('POST', '/v1/queues/reports/take', {})).body.jobs[0]!
+  await api.call('POST', '/v1/queues/reports/reports', {
+    reports: [{ id, token, action: 'fail', error: MARKUP }],
   })
   const ui = await open(api.httpUrl)
   await ui.see('No members', ui.row(MARKUP))

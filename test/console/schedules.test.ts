@@ -97,13 +97,12 @@ test('explains a failed run, links its dependents, and deletes them in order', a
   await ui.see('Worker queue etl')
   await ui.act('Run now')
   await ui.see('A run is waiting for a worker')
-  const { data } = await api.POST('/v1/workers/{worker}/take', {
-    params: { path: { worker: 'etl' } },
-    body: { owner: MARKUP },
-  })
-  await api.POST('/v1/runs/{run_id}/fail', {
-    params: { path: { run_id: data.run!.run_id } },
-    body: { token: data.run!.token, error: `database timeout ${MARKUP}` },
+  const params = { path: { queue: 'etl' } }
+  const { data } = await api.POST('/v1/queues/{queue}/take', { params, body: { owner: MARKUP } })
+  const { id, token } = data.jobs[0]!
+  await api.POST('/v1/queues/{queue}/reports', {
+    params,
+    body: { reports: [{ id, token, action: 'fail', error: `database timeout ${MARKUP}` }] },
   })
   await ui.see('The last run failed')
   await ui.row(MARKUP).getByText('Failed').click()

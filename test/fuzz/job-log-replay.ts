@@ -122,7 +122,7 @@ class RandomLeader {
       { kind: 'poll', queue, reports, take },
       { kind: 'poll', queue, reports },
       { kind: random.pick(['cancel-job', 'retry-job'] as const), queue, id },
-      { kind: 'expire', worker: queue, id, token },
+      { kind: 'expire', queue, id, token },
     ])
   }
 }

@@ -83,7 +83,5 @@ export function addJobCommands(program: CliCommand): void {
     .description('return failed or cancelled jobs to their queue')
     .httpAction(changeJobs('retry'))
     .examples('millrace job retry emails 262144-87zln')
-  defineWorkerCommand(command('worker <queue>'), 'jobs').examples(
-    "millrace job worker emails --run './send-email' --concurrency 4",
-  )
+  defineWorkerCommand(command('worker <queue>'))
 }

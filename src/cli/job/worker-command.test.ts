@@ -20,7 +20,7 @@ afterAll(() => broker.stop())
 function startWorker(worker: string, command: string, url = broker.httpUrl) {
   const environment = new ManualEnvironment()
   const io = new FakeIo(environment)
-  const args = ['schedule', 'worker', worker, '--run', command, '--count', '1', '--http', url]
+  const args = ['job', 'worker', worker, '--run', command, '--count', '1', '--http', url]
   return { io, environment, exitCode: runCli(args, io) }
 }
 
@@ -67,11 +67,12 @@ async function startFakeBroker(responses: Record<string, (object | 'nothing' | n
   return { url, requests, close: () => server.close().closeAllConnections() }
 }
 
-describe('millrace schedule worker', () => {
+describe('millrace job worker', () => {
   it.each([
     ['terminate_other', 'lost'],
     ['cancel_other', 'cancelled'],
   ])('stops the program under the overlap policy %s', async (overlap, state) => {
+    await callApi('PUT', `queues/${overlap}`, {})
     const { io, environment, exitCode } = startWorker(overlap, 'sleep 1000 & wait')
     await triggerRun(overlap, environment, { overlap })
     await callApi('POST', `schedules/${overlap}/trigger`)
@@ -80,6 +81,7 @@ describe('millrace schedule worker', () => {
   })
 
   it('forwards an interrupt to the program and releases the run for a retry', async () => {
+    await callApi('PUT', 'queues/busy', {})
     const { io, environment, exitCode } = startWorker(
       'busy',
       'trap "exit 5" TERM; while :; do sleep 0.01; done',
@@ -119,7 +121,7 @@ describe('millrace schedule worker', () => {
     const { io, environment, exitCode } = startWorker('a', 'exit 0', url)
     expect(await advanceUntilSettled(environment, exitCode)).toBe(0)
     expect(io.notes).toEqual([
-      'worker a is waiting for scheduled runs',
+      'worker a is waiting for jobs',
       expect.stringMatching(/; retrying$/),
       'a@b completed',
     ])

@@ -6,7 +6,6 @@ import { Worker } from '../../../sdk/javascript/src/services/worker.ts'
 import { PAYLOAD_BYTES_MAX, parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
 import { Transport } from '../../../sdk/javascript/src/transport/transport.ts'
 import { extractRawJson } from '../../base/raw-json.ts'
-import { sleep } from '../../base/timing.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, messageOf } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -22,19 +21,10 @@ interface WorkerOptions {
   readonly saveOutput?: boolean
 }
 
-/** The work that a worker command waits for. Only `schedule worker` can start before its queue exists. */
-type Work = 'jobs' | 'scheduled runs'
-
-const MISSING_QUEUE_RETRY_MS = 1_000
 /** The fraction of the lease duration between SIGTERM and SIGKILL, after the lease is lost. */
 const GRACE_FRACTION = 1 / 8
 
-async function runWorker(
-  context: HttpContext,
-  queue: string,
-  options: WorkerOptions,
-  work: Work,
-): Promise<void> {
+async function runWorker(context: HttpContext, queue: string, options: WorkerOptions): Promise<void> {
   const {
     io: { environment },
     output,
@@ -45,21 +35,16 @@ async function runWorker(
   await http
     .POST('/v1/queues/{queue}/reports', { params: { path: { queue } }, body: { reports: [] } })
     .catch((error) => {
-      if (!hasHttpStatus(error, 503) && (work === 'jobs' || !hasHttpStatus(error, 404))) throw error
+      if (!hasHttpStatus(error, 503)) throw error
     })
   const transport = new Transport(http.sdkOptions, environment, parseLeases)
-  const interrupted = interruptSignal()
-  const worker = new ShellWorker(context, options, interrupted)
-  output.info(`worker ${queue} is waiting for ${work}`)
+  const worker = new ShellWorker(context, options, interruptSignal())
+  output.info(`worker ${queue} is waiting for jobs`)
   try {
-    while (!worker.isFinished)
-      await worker.run(transport, queue).catch((error: unknown) => {
-        const isMissing = error instanceof QueueNotFoundError
-        if (isMissing && work !== 'jobs') return sleep(environment, MISSING_QUEUE_RETRY_MS, interrupted)
-        throw error instanceof MillraceError
-          ? new CliError(error.message, isMissing ? EXIT_NOT_FOUND : EXIT_FAILED)
-          : error
-      })
+    await worker.run(transport, queue)
+  } catch (error) {
+    if (!(error instanceof MillraceError)) throw error
+    throw new CliError(error.message, error instanceof QueueNotFoundError ? EXIT_NOT_FOUND : EXIT_FAILED)
   } finally {
     transport.close()
   }
@@ -96,12 +81,9 @@ class ShellWorker {
     setMaxListeners(0, interrupted)
   }
 
-  get isFinished(): boolean {
-    return this.#interrupted.aborted || this.#startedCount >= this.#options.count
-  }
-
-  /** Works until `isFinished`, and waits for all child processes. Rejects if the SDK's worker fails. */
+  /** Works until an interrupt or `--count`, and waits for all commands. Rejects if the SDK's worker fails. */
   async run(transport: Transport, queue: string): Promise<void> {
+    if (this.#interrupted.aborted) return
     const { io, output } = this.#context
     const stopTaking = () => void worker.stop({ timeoutMs: Number.POSITIVE_INFINITY })
     const handle = (job: LeasedJob, lost: AbortSignal) => {
@@ -165,19 +147,16 @@ function variablesOf({ id, attempt, token, ...run }: LeasedJob): Record<string, 
     MILLRACE_JOB_ATTEMPT: String(attempt),
     MILLRACE_JOB_TOKEN: String(token),
     ...(run.schedule_id !== undefined && {
-      MILLRACE_RUN_ID: id,
-      MILLRACE_RUN_ATTEMPT: String(attempt),
-      MILLRACE_RUN_TOKEN: String(token),
       MILLRACE_SCHEDULE_ID: run.schedule_id,
       MILLRACE_SCHEDULED_FOR: run.scheduled_for!,
     }),
   }
 }
 
-/** Defines the options, help and action of `job worker` or `schedule worker`. */
-export function defineWorkerCommand(command: CliCommand, work: Work): CliCommand {
-  return command
-    .description(`start a worker that executes ${work} with a shell command`)
+/** Defines the options, help and action of `job worker`. */
+export function defineWorkerCommand(command: CliCommand): void {
+  command
+    .description('start a worker that executes jobs and schedule runs with a shell command')
     .requiredOption('--run <command>', 'shell command to execute for each job or schedule run')
     .option('--concurrency <count>', 'maximum number of commands that run at the same time', parseCount, 1)
     .option('--save-output', "store the command's stdout as the job's result (up to 256 KiB)")
@@ -194,14 +173,13 @@ export function defineWorkerCommand(command: CliCommand, work: Work): CliCommand
         .argParser(parseCount)
         .default(Number.POSITIVE_INFINITY, 'no limit'),
     )
-    .httpAction((context: HttpContext, queue: string, options: WorkerOptions) =>
-      runWorker(context, queue, options, work),
-    )
+    .httpAction(runWorker)
     .details(
       'The worker receives the jobs of the queue, and the runs of schedules that name the queue in --worker. Start it on several hosts to share the work. Exit code 0 completes the work, and any other code fails the attempt. If you interrupt the worker, its commands receive SIGTERM, and unfinished work returns to the queue.',
       "The shell command reads the job's JSON payload or the schedule's --value from stdin. A string payload arrives without quotes.",
-      'Its environment has MILLRACE_JOB_ID, MILLRACE_JOB_ATTEMPT and MILLRACE_JOB_TOKEN. A schedule run also sets MILLRACE_RUN_ID, MILLRACE_SCHEDULE_ID, MILLRACE_SCHEDULED_FOR, MILLRACE_RUN_ATTEMPT and MILLRACE_RUN_TOKEN.',
+      'Its environment has MILLRACE_JOB_ID, MILLRACE_JOB_ATTEMPT and MILLRACE_JOB_TOKEN. A schedule run also sets MILLRACE_SCHEDULE_ID and MILLRACE_SCHEDULED_FOR.',
     )
+    .examples("millrace job worker emails --run './send-email' --concurrency 4")
 }
 
 function parseLeaseMs(text: string): number {

@@ -236,9 +236,9 @@ describe('schedule management', () => {
 
   it('runs a schedule after its dependencies', async () => {
     await brokerCli('set first @manually --topic jobs')
-    await brokerCli('set leased @manually --topic jobs --lease 1m --attempts 2')
+    await brokerCli('set leased @manually --worker jobs --attempts 2')
     expect(jsonOf(await brokerCli('get leased --json'))).toMatchObject([
-      { target: { topic: 'jobs', lease_ms: 60_000 }, retry: { attempts: 2 } },
+      { target: { worker: 'jobs' }, retry: { attempts: 2 } },
     ])
     expect((await brokerCli('set second --topic jobs --after first:completion --any')).notes).toEqual([
       'saved schedule second, next run: after its dependencies',
@@ -278,16 +278,14 @@ describe('schedule management', () => {
     const out = join(directory, 'out')
     await brokerCli('set job @manually --worker jobs --value tea --attempts 1 --overlap buffer_all')
     for (let count = 0; count < 2; count++) await brokerCli('trigger job')
-    const line = `'(cat; echo " $MILLRACE_SCHEDULE_ID $MILLRACE_RUN_TOKEN") >> ${out}'`
-    const done = await brokerCli(`worker jobs --run ${line} --count 1`)
+    const line = `'(cat; echo " $MILLRACE_SCHEDULE_ID $MILLRACE_JOB_TOKEN") >> ${out}'`
+    const work = (command: string) =>
+      runCli(broker.port, `job worker jobs --run ${command} --count 1 --http ${broker.httpUrl}`)
+    const done = await work(line)
     const completed = expect.stringMatching(/^job@20\S+ completed$/)
-    expect([done.exitCode, ...done.notes]).toEqual([
-      0,
-      'worker jobs is waiting for scheduled runs',
-      completed,
-    ])
+    expect([done.exitCode, ...done.notes]).toEqual([0, 'worker jobs is waiting for jobs', completed])
     expect(await readFile(out, 'utf8')).toMatch(/^tea job \d+\n$/)
-    expect((await brokerCli("worker jobs --run 'exit 3' --count 1")).notes[1]).toMatch(/ failed$/)
+    expect((await work("'exit 3'")).notes[1]).toMatch(/ failed$/)
     expect(jsonOf(await brokerCli('runs job --json'))).toMatchObject([
       { state: 'failed', error: 'exit code 3' },
       { state: 'completed', error: null },

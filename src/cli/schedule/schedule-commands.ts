@@ -6,7 +6,6 @@ import type { CliCommand } from '../common/command-runner.ts'
 import type { BrokerHttpClient } from '../common/http/broker-http-client.ts'
 import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
-import { defineWorkerCommand } from '../job/worker-command.ts'
 import { addScheduleExplainCommand } from './explain-dst-command.ts'
 import { addScheduleListCommands } from './list-commands.ts'
 import { addSchedulePreviewCommand } from './preview-command.ts'
@@ -132,9 +131,6 @@ export function addScheduleCommands(program: CliCommand): void {
   defineScheduleBackfillCommand(fencedCommand('backfill <name>'))
   addScheduleChangeCommands(fencedCommand)
   defineScheduleImportCommand(fencedCommand('import <file>'))
-  defineWorkerCommand(command('worker <name>'), 'scheduled runs').examples(
-    "millrace schedule worker reports --run './make-report'",
-  )
   addSchedulePreviewCommand(group)
   addScheduleExplainCommand(group)
 }

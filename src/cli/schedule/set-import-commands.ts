@@ -36,7 +36,6 @@ interface SetOptions extends Omit<ScheduleTimingOptions, 'name'> {
   readonly topic?: string
   readonly webhook?: string
   readonly worker?: string
-  readonly lease?: number
   readonly key?: string
   readonly value?: string
   readonly header?: Readonly<Record<string, string>>
@@ -101,7 +100,7 @@ function buildDefinition(id: string, pattern: string, options: SetOptions): Requ
     end: toIsoTime(end, '--end'),
     limit,
     misfire,
-    target: { topic, webhook, worker, lease_ms: options.lease, key, value, headers: options.header },
+    target: { topic, webhook, worker, key, value, headers: options.header },
     overlap: options.overlap,
     priority: options.priority,
     retry: unlessEmpty({ attempts: options.attempts, delay_ms: options.retryDelay }),
@@ -183,15 +182,7 @@ function withTargetOptions(command: CliCommand): CliCommand {
   return command
     .option('--topic <name>', 'write a record to this topic each time the schedule runs')
     .option('--webhook <name>', 'send a record to this webhook each time the schedule runs')
-    .option(
-      '--worker <name>',
-      'queue each schedule run for the worker processes that use this name (see `schedule worker`)',
-    )
-    .option(
-      '--lease <duration>',
-      'with --topic: retry a schedule run unless the consumer of its record reports completion or renews the lease within this time',
-      parseDurationMs,
-    )
+    .option('--worker <name>', 'lease each schedule run to a worker of this job queue (see `job worker`)')
     .option('--key <text>', 'key of the record that each schedule run writes')
     .option('--value <text>', 'value of the record that each schedule run writes, or the input for a worker')
     .option(
@@ -255,7 +246,7 @@ export function defineScheduleSetCommand(command: CliCommand): void {
     .httpAction(scheduleSet)
     .details(
       "The schedule's pattern is a cron expression, or a shorthand such as @daily, @every 90m, @at <time> or @manually. Quote it so that the shell does not expand *. With --after, omit the pattern.",
-      "Specify exactly one of --topic, --webhook and --worker as the schedule's target. The options --overlap, --priority, --attempts, --retry-delay and --deadline require --worker or --lease.",
+      "Specify exactly one of --topic, --webhook and --worker as the schedule's target. The options --overlap, --priority, --attempts, --retry-delay and --deadline require --worker.",
     )
     .examples(
       "millrace schedule set report '30 2 * * MON-FRI' --zone Europe/Berlin --topic jobs --value report",

@@ -84,12 +84,8 @@ const TARGET = exactObject('ScheduleTarget', {
       maxLength: 200,
     }),
     worker: string(
-      'The name of a group of worker processes. Each run of the schedule is leased to one of the workers that poll under this name.',
+      'The name of a job queue, which need not exist. Each run of the schedule is leased to one of the workers that take jobs from it.',
       { minLength: 1, maxLength: 200 },
-    ),
-    lease_ms: integer(
-      'For a schedule that writes to a `topic`: requires the consumer of each record to complete or renew the run within this many milliseconds. Otherwise the run is retried and the record is written again.',
-      { minimum: 1_000, maximum: YEAR_MS },
     ),
     key: { type: ['string', 'null'], maxLength: TEXT_LENGTH_MAX },
     value: { type: ['string', 'null'], maxLength: TEXT_LENGTH_MAX },
@@ -106,7 +102,7 @@ const TARGET = exactObject('ScheduleTarget', {
 
 const RETRY = exactObject('Retry', {
   description:
-    'The retry policy for failed jobs and schedule runs. A schedule needs a target with `worker` or `lease_ms`, because only those runs report an outcome.',
+    'The retry policy for failed jobs and schedule runs. A schedule needs a target with `worker`, because only those runs report an outcome.',
   properties: {
     attempts: integer(
       'The maximum number of attempts per job or schedule run, including the first. Default: 3.',
@@ -200,14 +196,6 @@ export interface NamedSchedule {
 const DEFINITION_BYTES_MAX = 100_000
 
 /**
- * Returns whether runs with this target are leased to a client that reports the outcome. Other runs complete
- * when their record is written.
- */
-export function requiresLease({ worker, lease_ms: leaseMs }: ScheduleTarget): boolean {
-  return worker !== undefined || leaseMs !== undefined
-}
-
-/**
  * Validates a schedule definition. Converts its run limit to an end time, so that the state machine never has
  * to count the runs.
  */
@@ -277,22 +265,19 @@ function parse(
   return parseSchedule(pattern, settings, zones)
 }
 
-/** The schedule fields that are valid only if runs are leased to a worker or consumer. */
-const LEASE_ONLY_FIELDS = ['overlap', 'priority', 'retry', 'deadline_ms'] as const
+/** The schedule fields that are valid only if runs are leased to a worker. */
+const WORKER_ONLY_FIELDS = ['overlap', 'priority', 'retry', 'deadline_ms'] as const
 
 function validateTarget(definition: ScheduleDefinition): string | null {
-  const { topic, webhook, worker, key, lease_ms: lease } = definition.target
+  const { topic, webhook, worker, key } = definition.target
   if ([topic, webhook, worker].filter((item) => item !== undefined).length !== 1)
     return "a schedule's target must have exactly one of topic, webhook and worker"
-  if (webhook !== undefined && lease !== undefined)
-    return 'in a schedule, target.lease_ms requires a topic target; a webhook uses its own retry policy'
-  if (worker !== undefined && (key !== undefined || lease !== undefined))
-    return `in a schedule, target.${key === undefined ? 'lease_ms' : 'key'} cannot be used with a worker target`
-  if (requiresLease(definition.target)) return null
-  const field = LEASE_ONLY_FIELDS.find((item) => definition[item] !== undefined)
+  if (worker !== undefined)
+    return key === undefined ? null : 'in a schedule, target.key cannot be used with a worker target'
+  const field = WORKER_ONLY_FIELDS.find((item) => definition[item] !== undefined)
   return field === undefined
     ? null
-    : `the schedule field ${field} requires a target with worker or lease_ms, which makes a client report each run's outcome; other runs complete as soon as their record is written`
+    : `the schedule field ${field} requires a worker target, because only a worker reports each run's outcome; other runs complete as soon as their record is written`
 }
 
 function validateDependsOn(id: string, dependencies: ScheduleDependencies | undefined): string | null {

@@ -17,7 +17,7 @@ export const schedulerManifest = {
   openApiTags: [
     {
       name: 'Schedules',
-      description: 'Manage cron schedules and their runs, and process runs with workers.',
+      description: 'Manage cron schedules and their runs.',
       order: 3,
     },
     {

@@ -1,7 +1,7 @@
 import { autoCreatedTopicPermissions, type Owner } from '../../model/security/owner.ts'
 import type { Permission } from '../../model/security/permissions.ts'
 import type { DenialOf } from '../../state-machine/service/service-access.ts'
-import type { ScheduleDefinition, ScheduleTarget } from './definition.ts'
+import type { ScheduleDefinition } from './definition.ts'
 import type { QueueSettings } from './queue-settings.ts'
 import { type DependencyGraph, dependenciesOf } from './state/dag/dependencies.ts'
 
@@ -60,13 +60,4 @@ export function blockingDependent(
   const canDelete = (name: string): boolean =>
     denialOf(client, { name }, () => [{ operation: 'delete', type: 'schedule', name }]) === null
   return dependents.find(id, canDelete(id) ? canDelete : () => true)
-}
-
-/**
- * Returns the permission to execute a schedule's runs: `read` on the target topic or worker queue. Returns
- * null for a webhook target.
- */
-export function executeRunPermission({ topic, worker }: ScheduleTarget): Permission | null {
-  if (topic !== undefined) return { operation: 'read', type: 'topic', name: topic }
-  return worker === undefined ? null : { operation: 'read', type: 'queue', name: worker }
 }

@@ -1,5 +1,10 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import type { CronPreview, SchedulePage, WebhookPage } from '../../../sdk/javascript/src/client.ts'
+import type {
+  CronPreview,
+  LeasedJobs,
+  SchedulePage,
+  WebhookPage,
+} from '../../../sdk/javascript/src/client.ts'
 import { WebhookFixture } from '../../support/fixtures/webhook-fixture.ts'
 
 let fixture: WebhookFixture
@@ -30,17 +35,10 @@ test('finds failing and linked schedules among more than one scan covers', async
   await fixture.request('PUT', '/v1/schedules/z', { ...definition, depends_on: { all: [{ id: 'a' }] } })
   const list = async (query: string) =>
     (await fixture.request<SchedulePage>('GET', `/v1/schedules?${query}`)).body
-  async function run(outcome: string, fields = {}): Promise<void> {
+  async function run(action: string, fields = {}): Promise<void> {
     await fixture.request('POST', '/v1/schedules/z/trigger')
-    const { body } = await fixture.request<{ run: { run_id: string; token: number } }>(
-      'POST',
-      '/v1/workers/etl/take',
-      {},
-    )
-    await fixture.request('POST', `/v1/runs/${body.run.run_id}/${outcome}`, {
-      token: body.run.token,
-      ...fields,
-    })
+    const { id, token } = (await fixture.request<LeasedJobs>('POST', '/v1/queues/etl/take', {})).body.jobs[0]!
+    await fixture.request('POST', '/v1/queues/etl/reports', { reports: [{ id, token, action, ...fields }] })
   }
   expect(await list('only=linked')).toMatchObject({ schedules: [{ id: 'a' }, { id: 'z' }], next: null })
   expect(await list('only=linked&limit=1')).toMatchObject({ schedules: [{ id: 'a' }], next: 'a' })

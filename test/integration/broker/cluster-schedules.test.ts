@@ -13,7 +13,7 @@ function httpClientFor(cluster: MemoryCluster) {
     }).then(async (response) => ({ status: response.status, ...((await response.json()) as object) }))
     return (await cluster.done(pending)) as {
       readonly status: number
-      readonly run?: { token: number; attempt: number } | null
+      readonly jobs?: { token: number; attempt: number }[]
     }
   }
 }
@@ -35,13 +35,13 @@ it('a schedule fires exactly once per occurrence across a failover, and workers 
   const [first, second] = cluster.members.filter((member) => member !== lost) as [Member, Member]
   await request(first, 'POST', 'schedules/job/trigger')
   await request(first, 'POST', 'schedules/job/trigger')
-  const leased = (await request(second, 'POST', 'workers/w/take', { lease_ms: 600_000 })).run!
+  const leased = (await request(second, 'POST', 'queues/w/take', { lease_ms: 600_000 })).jobs![0]!
   await cluster.pass(3_000)
   cluster.members.splice(cluster.members.indexOf(lost), 1)
   await cluster.done(lost.broker.stop())
-  let next = await request(first, 'POST', 'workers/w/take', {})
-  while (next.run === undefined) next = await request(first, 'POST', 'workers/w/take', {})
-  expect(next.run!.token).toBeGreaterThan(leased.token)
+  let next = await request(first, 'POST', 'queues/w/take', {})
+  while (next.jobs === undefined) next = await request(first, 'POST', 'queues/w/take', {})
+  expect(next.jobs![0]!.token).toBeGreaterThan(leased.token)
   await cluster.pass(5_000)
   // Only the topic's leader returns records.
   const found = await cluster.done(
@@ -66,13 +66,13 @@ it('a run is not leased to a waiting worker whose broker has stopped', async () 
   const [lost, survivor] = members.filter((member) => member !== leader) as [Member, Member]
   const init = { method: 'POST', headers: { 'content-type': 'application/json' } }
   const body = JSON.stringify({ wait_ms: 10_000, lease_ms: 600_000 })
-  const abandoned = fetch(`${lost.broker.httpUrl}/v1/workers/w/take`, { ...init, body }).catch(() => null)
+  const abandoned = fetch(`${lost.broker.httpUrl}/v1/queues/w/take`, { ...init, body }).catch(() => null)
   await cluster.pass(1_000)
   members.splice(members.indexOf(lost), 1)
   const stopped = lost.broker.stop()
   await cluster.pass(1_000)
   await request(leader, 'POST', 'schedules/job/trigger')
-  expect((await request(survivor, 'POST', 'workers/w/take', { wait_ms: 10_000 })).run?.attempt).toBe(1)
+  expect((await request(survivor, 'POST', 'queues/w/take', { wait_ms: 10_000 })).jobs?.[0]?.attempt).toBe(1)
   await cluster.done(Promise.all([stopped, abandoned]))
   await cluster.stop()
 })

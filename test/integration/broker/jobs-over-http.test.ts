@@ -187,7 +187,11 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
     ])
   })
 
-  it('returns a job to the queue if the worker lost its permission while it waited', async () => {
+  it.each([
+    ['job', () => call('POST /secret/jobs', { payload: 1 })],
+    ['schedule run', () => api.call('POST', '/v1/schedules/secret/trigger')],
+  ])('returns a %s to the queue if the worker lost its permission while it waited', async (_kind, add) => {
+    await api.call('PUT', '/v1/schedules/secret', { pattern: '@manually', target: { worker: 'secret' } })
     await call('PUT /secret', {})
     const rules = [{ principal: 'User:alice', operation: 'read', type: 'queue', name: 'secret' }]
     await api.call('POST', '/v1/access/rules', { rules })
@@ -195,7 +199,7 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
     const waiting = api.call('POST', '/v1/queues/secret/take', { wait_ms: 10_000 }, 'alice')
     expect((await api.call('POST', '/v1/queues/secret/take', { wait_ms: 1 }, 'alice')).status).toBe(200)
     await api.call('DELETE', '/v1/access/rules?principal=User:alice')
-    await call('POST /secret/jobs', { payload: 1 })
+    await add()
     expect((await waiting).status).toBe(403)
     expect((await call('POST /secret/take', { wait_ms: 10_000 })).jobs).toMatchObject([{ attempt: 1 }])
   })

@@ -1,5 +1,4 @@
 import type { SchedulerCommand, SchedulerReply } from '../../../src/extensions/scheduler/state/commands.ts'
-import type { WorkerRun } from '../../../src/extensions/scheduler/state/runs/run-store.ts'
 import type { StoredSchedule } from '../../../src/extensions/scheduler/state/schedules/schedule-store.ts'
 import { isRejected } from '../../../src/state-machine/pending-requests.ts'
 import type { ClusterClient } from './cluster-client.ts'
@@ -84,28 +83,19 @@ export class ScheduleClients {
   }
 
   /** Leases a run, then completes or abandons it. */
-  async #work(client: ClusterClient, id: string): Promise<void> {
-    const { process } = client
-    const request = { id, worker: 'w', owner: id, leaseMs: LEASE_MS }
-    const leased = await submitOnce(this.#simulation, {
-      kind: 'work',
-      work: { kind: 'take', request, waitMs: 2_000 },
-    })
-    if (leased?.kind !== 'leased') return process.sleep(this.#simulation.profile.pauseMs * process.random())
-    const { run } = leased
-    const { token } = run.work
+  async #work({ process }: ClusterClient, owner: string): Promise<void> {
+    const take = { id: owner, owner, leaseMs: LEASE_MS, countMax: 1, waitMs: 2_000 }
+    const leased = await submitOnce(this.#simulation, { kind: 'poll', queue: 'w', reports: [], take })
+    if (leased?.kind !== 'polled' || leased.jobs.length === 0)
+      return process.sleep(this.#simulation.profile.pauseMs * process.random())
+    const { id, token } = leased.jobs[0]!
     if (this.#tokens.has(token)) throw new Violation(`schedules: token ${token} was issued twice`)
     this.#tokens.add(token)
     await process.sleep(process.random() * LEASE_MS * 1.2)
     if (process.random() > COMPLETE_PROBABILITY) return
-    const reply = await submitOnce(this.#simulation, {
-      kind: 'work',
-      work: { kind: 'complete', runId: run.id, token },
-    })
-    if (reply?.kind === 'run') this.#recordCompletion(reply.run)
-  }
-
-  #recordCompletion({ id }: WorkerRun): void {
+    const reports = [{ id, token, action: 'complete' } as const]
+    const reply = await submitOnce(this.#simulation, { kind: 'poll', queue: 'w', reports })
+    if (reply?.kind !== 'polled' || reply.statuses[0] !== 'ok') return
     if (this.#completed.has(id)) throw new Violation(`schedules: ${id} completed twice`)
     this.#completed.add(id)
     this.#simulation.countEvent('a worker completes a run')

@@ -2335,10 +2335,8 @@ export type ScheduleTarget = {
   "topic"?: string
   /** The name of the webhook that each run of the schedule sends a record to. */
   "webhook"?: string
-  /** The name of a group of worker processes. Each run of the schedule is leased to one of the workers that poll under this name. */
+  /** The name of a job queue, which need not exist. Each run of the schedule is leased to one of the workers that take jobs from it. */
   "worker"?: string
-  /** For a schedule that writes to a `topic`: requires the consumer of each record to complete or renew the run within this many milliseconds. Otherwise the run is retried and the record is written again. */
-  "lease_ms"?: number
   "key"?: string | null
   "value"?: string | null
   /** Headers for the record that each schedule run writes, in addition to those that the scheduler adds, such as `run-id`. */
@@ -2347,7 +2345,7 @@ export type ScheduleTarget = {
   }
 }
 
-/** The retry policy for failed jobs and schedule runs. A schedule needs a target with `worker` or `lease_ms`, because only those runs report an outcome. */
+/** The retry policy for failed jobs and schedule runs. A schedule needs a target with `worker`, because only those runs report an outcome. */
 export type Retry = {
   /** The maximum number of attempts per job or schedule run, including the first. Default: 3. */
   "attempts"?: number
@@ -2599,51 +2597,6 @@ export type RunPage = {
   "runs": (Run)[]
   /** Pass this value as `cursor` to get the next page. Null on the last page. */
   "next": string | null
-}
-
-/** A worker's request to lease the next available schedule run. */
-export type TakeRunRequest = {
-  /** A name for this worker process, such as its host name. Shown with the work that it holds. */
-  "owner"?: string
-  /** The lease duration in milliseconds. The attempt fails unless the worker renews the lease or reports the outcome within this time. */
-  "lease_ms"?: number
-  /** How long to wait if no work is available, in milliseconds. */
-  "wait_ms"?: number
-}
-
-/** The schedule run that is now leased to the worker, or null if no run is available. */
-export type LeasedRun = {
-  "run_id": string
-  "schedule_id": string
-  /** The time for which the schedule run was planned. */
-  "scheduled_for": string
-  /** The number of this attempt at the schedule run, starting at 1. */
-  "attempt": number
-  /** The fencing token of a worker's lease on a schedule run. Each new lease has a larger token. */
-  "token": number
-  /** The input for the schedule run: `target.value` of the schedule. */
-  "value": string | null
-  "headers": {
-    [name: string]: string
-  }
-} | null
-
-/** The schedule run leased to the worker, or `"run": null` if no run became available within `wait_ms`. */
-export type TakeRunResponse = {
-  "run": LeasedRun
-}
-
-/** The fencing token that the worker received with its lease on the schedule run. */
-export type RunToken = {
-  /** The fencing token of a worker's lease on a schedule run. Each new lease has a larger token. */
-  "token": number
-}
-
-/** The fencing token of the worker's lease on the schedule run, and a description of the failure. */
-export type RunFailure = {
-  /** The fencing token of a worker's lease on a schedule run. Each new lease has a larger token. */
-  "token": number
-  "error"?: string
 }
 
 /** The number of jobs in each state. Finished jobs count only while the queue retains them. */
@@ -6075,110 +6028,6 @@ export interface Paths {
     }
     put?: never
     post?: never
-    delete?: never
-  }
-  "/v1/workers/{worker}/take": {
-    get?: never
-    put?: never
-    /** Lease the next available schedule run */
-    post: {
-      parameters: { query?: never; header?: {
-        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
-        "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
-        "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
-        "Fence-Token"?: number
-      }; path: {
-        /** The name of the worker queue whose runs to take, as set in `target.worker` of a schedule. */
-        "worker": string
-      }; cookie?: never }
-      requestBody: { content: { "application/json": TakeRunRequest } }
-      responses: {
-        200: { headers: { [name: string]: unknown }; content: { "application/json": TakeRunResponse } }
-        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-      }
-    }
-    delete?: never
-  }
-  "/v1/runs/{run_id}/renew": {
-    get?: never
-    put?: never
-    /** Renew the lease on a schedule run */
-    post: {
-      parameters: { query?: never; header?: {
-        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
-        "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
-        "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
-        "Fence-Token"?: number
-      }; path: {
-        /** The ID of the schedule run, such as `backup@2026-12-24T00:00:00.000Z`. */
-        "run_id": string
-      }; cookie?: never }
-      requestBody: { content: { "application/json": RunToken } }
-      responses: {
-        200: { headers: { [name: string]: unknown }; content: { "application/json": Run } }
-        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-      }
-    }
-    delete?: never
-  }
-  "/v1/runs/{run_id}/complete": {
-    get?: never
-    put?: never
-    /** Complete a schedule run */
-    post: {
-      parameters: { query?: never; header?: {
-        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
-        "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
-        "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
-        "Fence-Token"?: number
-      }; path: {
-        /** The ID of the schedule run, such as `backup@2026-12-24T00:00:00.000Z`. */
-        "run_id": string
-      }; cookie?: never }
-      requestBody: { content: { "application/json": RunToken } }
-      responses: {
-        200: { headers: { [name: string]: unknown }; content: { "application/json": Run } }
-        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-      }
-    }
-    delete?: never
-  }
-  "/v1/runs/{run_id}/fail": {
-    get?: never
-    put?: never
-    /** Report a failed attempt of a schedule run */
-    post: {
-      parameters: { query?: never; header?: {
-        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
-        "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
-        "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
-        "Fence-Token"?: number
-      }; path: {
-        /** The ID of the schedule run, such as `backup@2026-12-24T00:00:00.000Z`. */
-        "run_id": string
-      }; cookie?: never }
-      requestBody: { content: { "application/json": RunFailure } }
-      responses: {
-        200: { headers: { [name: string]: unknown }; content: { "application/json": Run } }
-        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-      }
-    }
     delete?: never
   }
   "/v1/queues": {

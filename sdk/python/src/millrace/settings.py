@@ -67,7 +67,6 @@ class ScheduleTarget(TypedDict, total=False):
     topic: str
     webhook: str
     worker: str
-    lease_ms: int
     key: str | None
     value: str | None
     headers: Mapping[str, str]

@@ -19,8 +19,7 @@ const kindIs =
   (...values: string[]) =>
   ({ kind }: Texts) =>
     values.includes(kind!)
-const isLeased = (texts: Texts) =>
-  kindIs('worker')(texts) || (kindIs('topic')(texts) && texts['target.lease_ms'] !== '')
+const isLeased = kindIs('worker')
 
 const DEPENDENCIES = {
   required: true,
@@ -147,17 +146,7 @@ export const FIELD_GROUPS: Readonly<Record<string, FieldRows>> = {
         placeholder: '100',
       },
     ],
-    [
-      { path: 'dead_letter', label: 'Dead-letter topic', flag: 'dead-letter' },
-      {
-        path: 'target.lease_ms',
-        label: 'Lease',
-        flag: 'lease',
-        codec: DURATION,
-        hint: 'If set, a consumer must complete each run in this time.',
-        when: kindIs('topic'),
-      },
-    ],
+    [{ path: 'dead_letter', label: 'Dead-letter topic', flag: 'dead-letter' }],
     [
       {
         path: 'overlap',

@@ -134,7 +134,7 @@ function Diagnosis({ schedule, runs }: HistoryProps) {
       {worker && runs.some(({ state }) => state === 'available') && (
         <Notice tone="warning" title="A run is waiting for a worker">
           <p>No worker of the queue {worker} is free. To start one, run:</p>
-          <Code label="worker command" text={cliCommand('schedule worker', [worker], { run: './job.sh' })} />
+          <Code label="worker command" text={cliCommand('job worker', [worker], { run: './job.sh' })} />
         </Notice>
       )}
       {backfill && (

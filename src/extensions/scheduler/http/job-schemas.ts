@@ -121,24 +121,6 @@ export const JOB_PAGE_SCHEMA = object('JobPage', {
   },
 })
 
-/** The fields with which a worker requests a lease on jobs or schedule runs. */
-export const LEASE_FIELDS = {
-  owner: string('A name for this worker process, such as its host name. Shown with the work that it holds.', {
-    maxLength: 200,
-    default: '',
-  }),
-  lease_ms: integer(
-    'The lease duration in milliseconds. The attempt fails unless the worker renews the lease or reports the outcome within this time.',
-    { minimum: 1_000, maximum: DAY_MS, default: 30_000 },
-  ),
-} as const
-
-export const WAIT_MS = integer('How long to wait if no work is available, in milliseconds.', {
-  minimum: 0,
-  maximum: WAIT_MS_MAX,
-  default: 0,
-})
-
 export const NEXT_JOBS_SCHEMA = exactObject('NextJobsRequest', {
   description: "A worker's request to lease more jobs after its reports. It does not wait for jobs.",
   properties: {
@@ -146,7 +128,17 @@ export const NEXT_JOBS_SCHEMA = exactObject('NextJobsRequest', {
       'A unique ID for this request, such as a UUID. A retry with the same ID returns the same leases, renewed, so a lost response costs no attempt.',
       { minLength: 1, maxLength: 64 },
     ),
-    ...LEASE_FIELDS,
+    owner: string(
+      'A name for this worker process, such as its host name. Shown with the work that it holds.',
+      {
+        maxLength: 200,
+        default: '',
+      },
+    ),
+    lease_ms: integer(
+      'The lease duration in milliseconds. The attempt fails unless the worker renews the lease or reports the outcome within this time.',
+      { minimum: 1_000, maximum: DAY_MS, default: 30_000 },
+    ),
     max_jobs: integer('The maximum number of jobs to lease. You receive fewer if their payloads are large.', {
       minimum: 1,
       maximum: BATCH_JOBS_MAX,
@@ -158,7 +150,14 @@ export const NEXT_JOBS_SCHEMA = exactObject('NextJobsRequest', {
 
 export const TAKE_JOBS_SCHEMA = exactObject('TakeJobsRequest', {
   description: "A worker's request to lease the next available jobs.",
-  properties: { ...NEXT_JOBS_SCHEMA.properties, wait_ms: WAIT_MS },
+  properties: {
+    ...NEXT_JOBS_SCHEMA.properties,
+    wait_ms: integer('How long to wait if no work is available, in milliseconds.', {
+      minimum: 0,
+      maximum: WAIT_MS_MAX,
+      default: 0,
+    }),
+  },
   required: [],
 })
 

@@ -19,11 +19,10 @@ export async function requestLease<Reply>(
 ): Promise<Reply> {
   const environment = scheduler.environment ?? failWith(schedulerUnavailableProblem({ rejected: 'loading' }))
   const id = environment.randomBytes(ID_BYTES).toString('base64url')
-  const work = { kind: 'withdraw', worker: queue, leaseRequestId: id } as const
   // With the same principal, a forwarded command cannot overtake the one that it withdraws.
-  const withdraw = () => void scheduler.submit({ kind: 'work', work }, { principal: request.principal })
-  // A client with an Idempotency-Key retries to get the response, so its request is not withdrawn.
-  const aborted = waitMs > 0 && request.idempotency === undefined ? request.aborted : null
+  const withdraw = () =>
+    void scheduler.submit({ kind: 'withdraw', queue, takeId: id }, { principal: request.principal })
+  const aborted = waitMs > 0 ? request.aborted : null
   aborted?.addEventListener('abort', withdraw)
   try {
     const reply = await take(id)

@@ -14,7 +14,6 @@ export const schedulerProblem = defineProblems({
   'invalid-target': { status: 409, title: 'Cannot write to the target or dead-letter topic' },
   'owner-denied': { status: 409, title: 'The schedule is paused because its owner lacks a permission' },
   'already-running': { status: 409, title: 'A run or backfill of the schedule is already in progress' },
-  'run-lost': { status: 409, title: 'The lease on the schedule run was lost' },
   'too-many-workers': { status: 503, title: 'Too many workers are waiting' },
   'dependency-conflict': { status: 409, title: 'Schedule dependency conflict' },
   'too-many-schedules': { status: 409, title: 'Too many schedules' },

@@ -16,18 +16,18 @@ const STATE = {
   backfill: null,
 }
 const SCHEDULE = { id: 'report', ...DEFINITION, state: STATE }
-const RUN_KEY = { run_id: `report@${LAST}`, schedule_id: 'report', scheduled_for: LAST }
 const RUN = {
-  ...RUN_KEY,
+  run_id: `report@${LAST}`,
+  schedule_id: 'report',
+  scheduled_for: LAST,
   fired_at: '2026-12-24T01:30:00.002Z',
-  state: 'running',
-  ended_at: null,
+  state: 'completed',
+  ended_at: '2026-12-24T01:30:12.480Z',
   attempt: 1,
   owner: 'host-1',
   error: null,
   stopping: false,
 }
-const COMPLETED_RUN = { ...RUN, state: 'completed', ended_at: '2026-12-24T01:30:12.480Z' }
 
 /** Summaries, descriptions and examples of the schedule operations in the OpenAPI document. */
 export const SCHEDULER_ROUTE_DOCS = {
@@ -124,41 +124,6 @@ export const SCHEDULER_ROUTE_DOCS = {
     summary: 'List recent schedule runs',
     description:
       'Returns the last 10 runs and all unfinished runs of each schedule on which you have the `describe` permission. For older runs, read the `__runs` topic.',
-    example: { response: { runs: [COMPLETED_RUN], next: null } },
-  },
-  takeRun: {
-    summary: 'Lease the next available schedule run',
-    description:
-      'Leases one schedule run (a job that is due) to the calling worker process, waiting up to `wait_ms` for one to become available. Use the returned fencing token to renew, complete or fail the run before the lease expires.',
-    example: {
-      parameters: { worker: 'reports' },
-      request: { owner: 'host-1', lease_ms: 30_000, wait_ms: 1_000 },
-      response: { run: { ...RUN_KEY, attempt: 1, token: 1, value: 'daily', headers: {} } },
-    },
-  },
-  renewRun: {
-    summary: 'Renew the lease on a schedule run',
-    description:
-      "Extends a worker's lease on a schedule run by its original duration. Stop working if the response has `stopping: true` or status 409. Requires `read` on the schedule's worker queue or target topic, or `write` on the schedule.",
-    responses: { 200: 'The lease on the schedule run was renewed.' },
-    example: { parameters: { run_id: RUN.run_id }, request: { token: 1 }, response: RUN },
-  },
-  completeRun: {
-    summary: 'Complete a schedule run',
-    description:
-      "Marks a leased schedule run as successful. Fails with 409 if the lease was lost. Requires `read` on the schedule's worker queue or target topic, or `write` on the schedule.",
-    responses: { 200: 'The schedule run was completed.' },
-    example: { parameters: { run_id: RUN.run_id }, request: { token: 1 }, response: COMPLETED_RUN },
-  },
-  failRun: {
-    summary: 'Report a failed attempt of a schedule run',
-    description:
-      "Records a worker's failed attempt at a schedule run and schedules a retry. If no attempts remain, the run fails permanently. Requires `read` on the schedule's worker queue or target topic, or `write` on the schedule.",
-    responses: { 200: 'The failure was recorded. `state` shows whether the schedule run will be retried.' },
-    example: {
-      parameters: { run_id: RUN.run_id },
-      request: { token: 1, error: 'database timeout' },
-      response: { ...RUN, state: 'retrying', error: 'database timeout' },
-    },
+    example: { response: { runs: [RUN], next: null } },
   },
 } as const

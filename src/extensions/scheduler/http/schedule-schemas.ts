@@ -26,7 +26,7 @@ const TIME = string('An RFC 3339 timestamp, such as `2026-12-24T18:00:00Z`.')
 
 export const SCHEDULE_ID_PARAMETER = { id: ID } as const
 
-export const RUN_SCHEMA = exactObject('Run', {
+const RUN_SCHEMA = exactObject('Run', {
   description: 'A run of a schedule.',
   properties: {
     run_id: { type: 'string' },

@@ -49,9 +49,8 @@ export class SchedulerFacade {
   }
 
   async submit(command: SchedulerCommand, request: CommandOrigin | null): Promise<SchedulerReply | Rejected> {
-    // Changing a missing schedule must not create the service's topic. Workers, however, may wait for the
-    // first schedule.
-    if (command.kind !== 'put' && command.kind !== 'work' && (await this.#port.isUnused()))
+    // Changing a missing schedule must not create the service's topic.
+    if (command.kind !== 'put' && command.kind !== 'withdraw' && (await this.#port.isUnused()))
       return { kind: 'unknown' }
     return this.#port.submit(MACHINE_KEY, command, request)
   }

@@ -1,10 +1,10 @@
 import type { PageRequest } from '../../../base/page-collector.ts'
 import type { VersionCondition } from '../../../endpoint/version-condition.ts'
 import type { Owner } from '../../../model/security/owner.ts'
-import type { NamedSchedule, ScheduleTarget } from '../definition.ts'
+import type { NamedSchedule } from '../definition.ts'
 import type { JobCommand, JobQuery, JobReply, ReportStatus } from './jobs/job-commands.ts'
 import type { QueueEvent } from './jobs/queue-store.ts'
-import type { Run, RunEvent, RunState, WorkerRun } from './runs/run-store.ts'
+import type { Run, RunEvent, RunState } from './runs/run-store.ts'
 import type { ScheduleEvent, StoredSchedule } from './schedules/schedule-store.ts'
 
 /**
@@ -19,11 +19,7 @@ export interface RunHistoryEvent {
 export type SchedulerEvent = ScheduleEvent | RunEvent | RunHistoryEvent | QueueEvent
 
 /** A command to the scheduler's state machine, from a client or a timer. */
-export type SchedulerCommand =
-  | ScheduleCommand
-  | JobCommand
-  | DispatchCommand
-  | { readonly kind: 'work'; readonly work: WorkCommand }
+export type SchedulerCommand = ScheduleCommand | JobCommand | DispatchCommand
 
 export type ScheduleCommand =
   /** Checks whether the wall clock was set back. */
@@ -86,7 +82,6 @@ export interface ScheduledRun {
 }
 
 export type SchedulerReply =
-  | WorkReply
   | JobReply
   /** The reply to `put`: how many schedules were created, and the state of every schedule in the command. */
   | { readonly kind: 'put'; readonly newCount: number; readonly states: readonly ScheduleState[] }
@@ -133,34 +128,14 @@ export type SchedulerReply =
    */
   | { readonly kind: 'runs'; readonly runs: readonly ScheduledRun[]; readonly next: string | null }
 
-/** A worker's request to lease a schedule run. */
-interface RunLeaseRequest {
-  /** A unique ID, by which the request can be withdrawn. */
-  readonly id: string
-  readonly worker: string
-  readonly owner: string
-  /** How long the lease lasts unless the worker renews it. */
-  readonly leaseMs: number
-}
-
-/** A scheduler command that acquires, renews or ends a worker's lease on a run. */
-export type WorkCommand =
-  | { readonly kind: 'take'; readonly request: RunLeaseRequest; readonly waitMs: number }
-  /** Withdraws a lease request. If the request was already granted, its work becomes available again. */
-  | { readonly kind: 'withdraw'; readonly worker: string; readonly leaseRequestId: string }
-  | { readonly kind: 'renew' | 'complete'; readonly runId: string; readonly token: number }
-  | { readonly kind: 'fail'; readonly runId: string; readonly token: number; readonly error: string }
-  /** Fails an attempt because its record could not be written. */
-  | { readonly kind: 'abort'; readonly runId: string; readonly token: number; readonly error: string }
-
 /** A command from one of the timers of a worker queue. */
 export type DispatchCommand =
   /** Fails the attempt at a job or run because its lease expired. */
-  | { readonly kind: 'expire'; readonly worker: string; readonly id: string; readonly token: number }
+  | { readonly kind: 'expire'; readonly queue: string; readonly id: string; readonly token: number }
   /** Ends a worker's long poll after its wait time. */
-  | { readonly kind: 'wait-timeout'; readonly worker: string; readonly request: string }
+  | { readonly kind: 'wait-timeout'; readonly queue: string; readonly request: string }
   /** Leases any available work to the waiting workers. */
-  | { readonly kind: 'offer'; readonly worker: string }
+  | { readonly kind: 'offer'; readonly queue: string }
   /** Continues a `poll` after the reports that already have `statuses`. */
   | {
       readonly kind: 'continue-poll'
@@ -172,15 +147,3 @@ export type DispatchCommand =
   /** See `QueueMaintenance`. */
   | { readonly kind: 'sweep'; readonly queue: string }
   | { readonly kind: 'recover'; readonly queue: string; readonly after: number }
-
-export type WorkReply =
-  /** The reply to a worker's request for a schedule run (`take`), if a run was leased to it. */
-  | { readonly kind: 'leased'; readonly run: WorkerRun; readonly target: ScheduleTarget }
-  /** The reply to `take` if no run is available, and to `withdraw`. */
-  | { readonly kind: 'no-run' }
-  /** The reply to `take` if too many workers are already waiting. */
-  | { readonly kind: 'too-many-workers' }
-  /** The reply to a successful `renew`, `complete` or `fail`. */
-  | { readonly kind: 'run'; readonly run: WorkerRun }
-  /** The reply to `renew`, `complete` or `fail` if the worker no longer holds the lease. */
-  | { readonly kind: 'lease-lost' }

@@ -21,7 +21,7 @@ import type { ServiceSample } from '../../../state-machine/service/status/servic
 import { ClockJumpDetector } from '../../../state-machine/timers/clock-jump-detector.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import { dueTime, nextRun } from '../cron/next-run.ts'
-import { isSameTiming, type NamedSchedule, type OverlapPolicy, requiresLease } from '../definition.ts'
+import { isSameTiming, type NamedSchedule, type OverlapPolicy } from '../definition.ts'
 import { JOBS_METRIC, SCHEDULER_METRICS } from '../metrics.ts'
 import { blockingDependent } from '../permissions.ts'
 import type {
@@ -148,8 +148,7 @@ export class SchedulerMachine
   decide(command: SchedulerCommand, requestId: number, context: ServiceContext): SchedulerDecision {
     this.#observeClock(context)
     switch (command.kind) {
-      case 'work':
-        return this.#inSteps(this.#dispatcher.decide(command.work, requestId, context), context)
+      case 'withdraw':
       case 'poll':
       case 'continue-poll':
       case 'wait-timeout':
@@ -421,9 +420,7 @@ export class SchedulerMachine
     const denial = scheduleDenialReason(stored, context.denialOf)
     if (denial !== null) return denial
     const { target } = stored.definition
-    if (requiresLease(target)) {
-      const targetError = target.topic === undefined ? null : checkTargetTopics(stored, context)
-      if (targetError !== null) return targetError
+    if (target.worker !== undefined) {
       if (isDeadLetterOutboxFull(stored, context)) return OUTBOX_FULL_REASON
       const decision = this.#leases.startRun(stored, run, context, overlap)
       return decision === null ? null : this.#withNotifications(decision)

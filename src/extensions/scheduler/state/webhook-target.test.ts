@@ -49,7 +49,6 @@ it('a new webhook does not receive calls that predate it', async () => {
 
 it.each([
   [{ webhook: 'called', topic: 'orders' }, 'target must have exactly one of topic, webhook and worker'],
-  [{ webhook: 'called', lease_ms: 5_000 }, 'target.lease_ms requires a topic target'],
   [{ topic: '__webhook_calls' }, 'topic __webhook_calls is internal'],
 ])('rejects an invalid target: %j', async (target, detail) => {
   const { status, body } = await fixture.request<Problem>('PUT', '/v1/schedules/wrong', schedule(target))

@@ -56,7 +56,7 @@ const KEY_LIST = { lists: { text: '\n$\r', permission: 'read key $' } }
 const MOVE_NEEDS = 'read key $, write key $, write key second'
 const PUBLIC = { isPublic: true }
 const TOKEN = { body: { token: '%token' } }
-const OF_RUN = { ...TOKEN, alternative: 'write schedule $' }
+const runReport = (action: string) => ({ body: { reports: [{ id: '%run', token: '%token', action }] } })
 const FENCE = { 'fence-lock': '$', 'fence-token': '%token' }
 const CHECKS = [{ operation: 'read', type: 'topic' }]
 const RULE = { principal: 'User:bystander', operation: 'write', type: 'lock', name: 'unused' }
@@ -425,10 +425,10 @@ export const EXPECTATIONS: readonly Expectation[] = [
       'write schedule $',
       { body: { start: '2010-06-01T00:00:00Z', end: '2011-06-01T00:00:00Z' } },
     ],
-    ['POST /v1/workers/$/take', 'read queue $', { body: {} }],
-    ['POST /v1/runs/%run/renew', 'read queue $', OF_RUN],
-    ['POST /v1/runs/%run/complete', 'read queue $', OF_RUN],
-    ['POST /v1/runs/%run/fail', 'read queue $', OF_RUN],
+    ['POST /v1/queues/$/take', 'read queue $', { body: {} }],
+    ['POST /v1/queues/$/reports', 'read queue $', runReport('renew')],
+    ['POST /v1/queues/$/reports', 'read queue $', runReport('complete')],
+    ['POST /v1/queues/$/reports', 'read queue $', runReport('fail')],
   ),
   ...on(
     'queue',

@@ -1,3 +1,4 @@
+import type { LeasedJobs } from '../../../../sdk/javascript/src/generated/paths.ts'
 import type { EndpointFixture } from './endpoint-fixture.ts'
 
 /** The names under which every kind of resource exists. */
@@ -117,25 +118,22 @@ export const FIXTURES = {
       })
       // One run is leased, and one waits for a worker.
       for (let count = 0; count < 2; count++) await fixture.admin(`POST ${path}/trigger`)
-      const { run } = await fixture.admin<{ run: { run_id: string; token: number } }>(
-        `POST /v1/workers/${name}/take`,
-        { lease_ms: HOUR_MS },
-      )
-      return { run: encodeURIComponent(run.run_id), token: run.token }
+      const { jobs } = await fixture.admin<LeasedJobs>(`POST /v1/queues/${name}/take`, { lease_ms: HOUR_MS })
+      return { run: jobs[0]!.id, token: jobs[0]!.token }
     },
   },
   queue: {
     views: ['/v1/queues/$.jobs', '/v1/queues/$.jobs/jobs'],
     async restore(fixture, name) {
-      type Jobs = { jobs: { id: string; token: number }[] }
       const path = `/v1/queues/${name}.jobs`
       await fixture.adminText(`DELETE ${path}`)
       await fixture.admin(`PUT ${path}`, { retention_jobs: 10 })
       // One job is cancelled, one is leased, and one waits for a worker.
       const jobs = Array(3).fill({ payload: PRIVATE })
-      const cancelled = (await fixture.admin<Jobs>(`POST ${path}/job-batches`, { jobs })).jobs[0]!.id
+      const cancelled = (await fixture.admin<LeasedJobs>(`POST ${path}/job-batches`, { jobs })).jobs[0]!.id
       await fixture.admin(`POST ${path}/jobs/${cancelled}/cancel`)
-      const { id, token } = (await fixture.admin<Jobs>(`POST ${path}/take`, { lease_ms: HOUR_MS })).jobs[0]!
+      const { id, token } = (await fixture.admin<LeasedJobs>(`POST ${path}/take`, { lease_ms: HOUR_MS }))
+        .jobs[0]!
       return { job: id, token, cancelled }
     },
   },

@@ -24,14 +24,7 @@ function depends(id: string, dependencies: ScheduleDependencies): string {
 
 /** Takes the next run for `worker` and completes or fails it. */
 function finishRun(worker: string, isSuccess = true): void {
-  const request = { id: worker, worker, owner: '', leaseMs: MINUTE }
-  const reply = fixture.execute({ kind: 'work', work: { kind: 'take', request, waitMs: 0 } })
-  if (reply.kind !== 'leased') throw new Error(`no run is available for ${worker}`)
-  const lease = { runId: reply.run.id, token: reply.run.work.token }
-  fixture.execute({
-    kind: 'work',
-    work: isSuccess ? { kind: 'complete', ...lease } : { kind: 'fail', ...lease, error: '' },
-  })
+  fixture.report(worker, isSuccess ? 'complete' : 'fail', fixture.take(worker)!)
   fixture.pass(0)
 }
 

@@ -62,6 +62,8 @@ export type JobCommand = { readonly queue: string } & (
   | { readonly kind: 'cancel-job' | 'retry-job'; readonly id: string }
   /** Applies a worker's reports in order, and then leases more work to it. */
   | { readonly kind: 'poll'; readonly reports: readonly JobReport[]; readonly take?: TakeRequest | undefined }
+  /** Withdraws the `take` of a `poll`. If it was already granted, its work becomes available again. */
+  | { readonly kind: 'withdraw'; readonly takeId: string }
 )
 
 export type JobQuery =

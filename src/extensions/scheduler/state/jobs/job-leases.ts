@@ -55,17 +55,17 @@ export class JobLeases implements WorkSource {
     this.#index = index
   }
 
-  hasQueue(worker: string): boolean {
-    return this.#queues.get(worker) !== undefined
+  hasQueue(name: string): boolean {
+    return this.#queues.get(name) !== undefined
   }
 
-  hasWork(worker: string): boolean {
-    const queue = this.#queues.get(worker)
+  hasWork(name: string): boolean {
+    const queue = this.#queues.get(name)
     return queue !== undefined && queue.jobs.count('waiting') > 0 && queue.leases.size < RUNNING_JOBS_MAX
   }
 
-  *lease(worker: string, lease: Lease, allowance: Allowance, context: ServiceContext): Steps<LeasedJob[]> {
-    const queue = this.#queues.get(worker)!
+  *lease(name: string, lease: Lease, allowance: Allowance, context: ServiceContext): Steps<LeasedJob[]> {
+    const queue = this.#queues.get(name)!
     let countMax = Math.min(
       allowance.count,
       queue.jobs.count('waiting'),
@@ -81,18 +81,18 @@ export class JobLeases implements WorkSource {
     const leased = jobs.map((job) => leasedJob(job, lease, context))
     yield {
       events: jobEvents(queue, jobs, lease),
-      timers: leased.map(({ id }) => leaseTimer(worker, id, lease)),
+      timers: leased.map(({ id }) => leaseTimer(name, id, lease)),
     }
     return leased
   }
 
-  describe(worker: string, id: string, context: ServiceContext): LeasedJob {
-    const queue = this.#queues.get(worker)!
+  describe(name: string, id: string, context: ServiceContext): LeasedJob {
+    const queue = this.#queues.get(name)!
     return leasedJob(queue.jobs.find(id)!, queue.leases.get(id)!, context)
   }
 
-  *report(worker: string, reports: readonly JobReport[], context: ServiceContext): Steps<ReportStatus[]> {
-    const queue = this.#queues.get(worker)
+  *report(name: string, reports: readonly JobReport[], context: ServiceContext): Steps<ReportStatus[]> {
+    const queue = this.#queues.get(name)
     if (queue === undefined) return reports.map(() => 'lease-lost')
     const changes = new Changes()
     const statuses = reports.map((report) => this.#report(queue, report, changes, context.wallMs))
@@ -143,8 +143,8 @@ export class JobLeases implements WorkSource {
     return bytes <= SMALL_RESULT_BYTES || this.#queues.diskOf(stored).canGrow(bytes)
   }
 
-  expire(worker: string, id: string, token: number, { wallMs }: ServiceContext): SchedulerDecision {
-    const queue = this.#queues.get(worker)
+  expire(name: string, id: string, token: number, { wallMs }: ServiceContext): SchedulerDecision {
+    const queue = this.#queues.get(name)
     if (queue?.leases.get(id)?.token !== token) return NO_CHANGE
     this.counts.expiredJobs++
     const changes = new Changes()

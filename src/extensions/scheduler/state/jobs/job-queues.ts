@@ -52,7 +52,7 @@ export class JobQueues {
   }
 
   decide(
-    command: Exclude<JobCommand, { kind: 'poll' }>,
+    command: Exclude<JobCommand, { kind: 'poll' | 'withdraw' }>,
     requestId: number,
     context: ServiceContext,
   ): SchedulerDecision {

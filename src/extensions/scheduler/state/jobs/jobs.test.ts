@@ -61,8 +61,7 @@ function report(
 const enqueue = (...jobs: Partial<NewJob>[]) =>
   replyOf('enqueued', fixture.execute(enqueueCommand(...jobs))).ids
 const take = (request?: Partial<TakeRequest>) => replyOf('polled', fixture.execute(takeCommand(request))).jobs
-const withdraw = (leaseRequestId: string) =>
-  fixture.execute({ kind: 'work', work: { kind: 'withdraw', worker: queue, leaseRequestId } })
+const withdraw = (takeId: string) => fixture.execute({ kind: 'withdraw', queue, takeId })
 const counts = () => replyOf('queue', fixture.query({ kind: 'show-queue', queue })).state.counts
 const show = (id = '') => fixture.query({ kind: 'show-job', queue, id })
 const change = (kind: 'cancel-job' | 'retry-job', id = '') => fixture.execute({ kind, queue, id })
@@ -164,9 +163,7 @@ describe('a queue', () => {
     expect(take().map(({ payload }) => payload.text)).toEqual(['"v"', '1', '3', '0', '2'])
   })
 
-  it('leases a job to an idle worker in the decision that enqueues it, skipping workers for runs only', () => {
-    const request = { id: 'runs', worker: queue, owner: '', leaseMs: 1_000 }
-    fixture.submit({ kind: 'work', work: { kind: 'take', request, waitMs: 1_000 } })
+  it('leases a job to an idle worker in the decision that enqueues it', () => {
     fixture.submit(takeCommand({ waitMs: 1_000 }))
     const steps = stepsOf(fixture.machine, enqueueCommand({}), fakeServiceContext(NOON))
     expect(steps.flatMap(({ replies = [] }) => replies.map(({ reply }) => reply.kind))).toEqual([

@@ -48,12 +48,12 @@ export function repeatedReportStatus(
  * Returns the timer that fails the attempt at a job or schedule run when its lease expires. Expiries are
  * time-sliced, because all leases of a crashed worker expire together.
  */
-export function leaseTimer(worker: string, id: string, { leaseMs, token }: Lease): SchedulerTimer {
+export function leaseTimer(queue: string, id: string, { leaseMs, token }: Lease): SchedulerTimer {
   return {
     key: `lease ${id}`,
     delayMs: leaseMs,
-    queue: `leases ${worker}`,
-    command: { kind: 'expire', worker, id, token },
+    queue: `leases ${queue}`,
+    command: { kind: 'expire', queue, id, token },
   }
 }
 

@@ -6,7 +6,7 @@ export interface Lease {
   /** The name that the worker gave itself. */
   readonly owner: string
   readonly leaseMs: number
-  /** Identifies the request that took the lease, including its retries. Absent for a run in a topic. */
+  /** Identifies the request that took the lease, including its retries. */
   readonly request?: string | undefined
 }
 

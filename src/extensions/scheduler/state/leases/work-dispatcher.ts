@@ -5,11 +5,10 @@ import {
   timerOnly,
 } from '../../../../state-machine/service/service-machine.ts'
 import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
-import type { DispatchCommand, SchedulerReply, WorkCommand } from '../commands.ts'
+import type { DispatchCommand } from '../commands.ts'
 import type { JobCommand, JobReport, LeasedJob, ReportStatus } from '../jobs/job-commands.ts'
 import { jobRejection, queueNotFound } from '../jobs/job-queues.ts'
 import type { QueueMaintenance } from '../jobs/queue-maintenance.ts'
-import type { RunLeases } from '../runs/run-leases.ts'
 import { isRunId } from '../runs/run-store.ts'
 import type { SchedulerDecision, Steps } from '../state-transition-result.ts'
 import type { LeaseIndex } from './lease-index.ts'
@@ -24,10 +23,10 @@ const STEP_COST_MAX = 500
 const RUN_COST = 50
 const WAITER_COST = 10
 
-type Poll = Extract<JobCommand, { kind: 'poll' }>
+type WorkerCommand = Extract<JobCommand, { kind: 'poll' | 'withdraw' }>
 
 interface WorkDispatcherParts {
-  readonly runs: RunLeases
+  readonly runs: WorkSource
   readonly jobs: WorkSource
   readonly maintenance: QueueMaintenance
   readonly waiting: WaitingWorkers
@@ -36,7 +35,7 @@ interface WorkDispatcherParts {
 
 /** Connects workers with jobs and schedule runs. Runs are leased first, so a backlog cannot delay a schedule. */
 export class WorkDispatcher {
-  readonly #runs: RunLeases
+  readonly #runs: WorkSource
   readonly #jobs: WorkSource
   readonly #maintenance: QueueMaintenance
   readonly #waiting: WaitingWorkers
@@ -50,50 +49,41 @@ export class WorkDispatcher {
     this.#index = index
   }
 
-  *decide(command: WorkCommand | DispatchCommand | Poll, requestId: number, context: ServiceContext): Steps {
+  *decide(command: DispatchCommand | WorkerCommand, requestId: number, context: ServiceContext): Steps {
     switch (command.kind) {
       case 'poll':
         return yield* this.#poll({ poll: command, requestId, user: context.principal, statuses: [] }, context)
       case 'continue-poll':
         return yield* this.#poll(command, context)
-      case 'take': {
-        const { worker, id } = command.request
-        const take = { ...command.request, countMax: 1, waitMs: command.waitMs }
-        yield* this.offer(worker, context)
-        return yield* this.#take({ worker, take, requestId, request: id, statuses: null }, context)
-      }
       case 'withdraw':
-        yield* this.#withdraw(command.worker, command.leaseRequestId, context)
-        return yield replyWith(requestId, { kind: 'no-run' })
+        yield* this.#withdraw(command.queue, command.takeId, context)
+        return yield replyWith(requestId, { kind: 'polled', statuses: [], jobs: [] })
       case 'wait-timeout':
-        return yield* this.#endWait(this.#waiting.get(command.worker, command.request))
+        return yield* this.#endWait(this.#waiting.get(command.queue, command.request))
       case 'expire':
-        yield this.#sourceOf(command.id).expire(command.worker, command.id, command.token, context)
-        return yield* this.offer(command.worker, context)
+        yield this.#sourceOf(command.id).expire(command.queue, command.id, command.token, context)
+        return yield* this.offer(command.queue, context)
       case 'offer':
-        return yield* this.offer(command.worker, context)
+        return yield* this.offer(command.queue, context)
       case 'sweep':
         this.#maintenance.onSweepTimer(command.queue)
         return yield* this.offer(command.queue, context)
       case 'recover':
         yield this.#maintenance.recover(command.queue, command.after, context)
         return yield* this.offer(command.queue, context)
-      default:
-        yield this.#runs.decide(command, requestId, context)
     }
   }
 
   /** Leases available work to a queue's waiting workers, in arrival order. Call it after each change. */
-  *offer(worker: string, context: ServiceContext): Steps {
-    yield* this.#maintenance.sweep(worker, context)
+  *offer(queue: string, context: ServiceContext): Steps {
+    yield* this.#maintenance.sweep(queue, context)
     let cost = 0
-    for (const waiter of this.#waiting.of(worker)) {
-      if (cost >= STEP_COST_MAX) return yield { events: [], timers: this.#waiting.offerTimers(worker) }
+    for (const waiter of this.#waiting.of(queue)) {
+      if (cost >= STEP_COST_MAX) return yield { events: [], timers: this.#waiting.offerTimers(queue) }
       const leased = yield* this.#lease(waiter, context)
-      if (leased.length > 0) {
-        yield this.#reply(waiter, leased)
-        cost += WAITER_COST + sumBy(leased, costOf)
-      } else if (waiter.statuses !== null || !this.#jobs.hasWork(worker)) return
+      if (leased.length === 0) return
+      yield this.#reply(waiter, leased)
+      cost += WAITER_COST + sumBy(leased, costOf)
     }
   }
 
@@ -102,14 +92,14 @@ export class WorkDispatcher {
     context: ServiceContext,
   ): Steps {
     const { poll, requestId, user } = progress
-    const { queue: worker, reports, take } = poll
+    const { queue, reports, take } = poll
     let cost = 0
     const slice = reports.slice(progress.statuses.length).filter((report) => {
       cost += costOf(report)
       return cost <= STEP_COST_MAX
     })
-    const statuses = [...progress.statuses, ...(yield* this.#report(worker, slice, context))]
-    yield* this.offer(worker, context)
+    const statuses = [...progress.statuses, ...(yield* this.#report(queue, slice, context))]
+    yield* this.offer(queue, context)
     if (statuses.length < reports.length) {
       const command = { ...progress, kind: 'continue-poll', statuses } as const
       return yield timerOnly({
@@ -120,65 +110,62 @@ export class WorkDispatcher {
       })
     }
     // A run keeps its lease if its schedule gets another target, so a report can succeed without a queue.
-    const exists = this.#jobs.hasQueue(worker) || this.#runs.hasQueue(worker)
+    const exists = this.#jobs.hasQueue(queue) || this.#runs.hasQueue(queue)
     if (!exists && statuses.every((status) => status === 'lease-lost'))
-      return yield replyWith(requestId, queueNotFound(worker))
+      return yield replyWith(requestId, queueNotFound(queue))
     if (take === undefined) return yield replyWith(requestId, { kind: 'polled', statuses, jobs: [] })
-    const request = take.retryId === undefined ? take.id : JSON.stringify([worker, user, take.retryId])
-    yield* this.#take({ worker, take, requestId, request, statuses }, context)
+    const request = take.retryId === undefined ? take.id : JSON.stringify([queue, user, take.retryId])
+    yield* this.#take({ queue, take, requestId, request, statuses }, context)
   }
 
   *#take(waiter: Waiter, context: ServiceContext): Steps {
-    const { worker, take, request, requestId } = waiter
+    const { queue, take, request, requestId } = waiter
     // A retry replaces the attempt that its client has abandoned.
-    yield* this.#endWait(this.#waiting.get(worker, request))
+    yield* this.#endWait(this.#waiting.get(queue, request))
     const repeated = take.retryId === undefined ? [] : yield* this.#repeat(waiter, context)
     const leased = repeated.length > 0 ? repeated : yield* this.#lease(waiter, context)
     if (leased.length > 0 || take.waitMs === 0) return yield this.#reply(waiter, leased)
-    const command = { kind: 'wait-timeout', worker, request } as const
+    const command = { kind: 'wait-timeout', queue, request } as const
     if (this.#waiting.add(waiter))
       return yield timerOnly({ key: `wait ${request}`, delayMs: take.waitMs, command })
-    const detail = `too many workers are waiting for jobs in queue ${worker}: try again later`
-    yield replyWith(
-      requestId,
-      waiter.statuses === null ? { kind: 'too-many-workers' } : jobRejection('too-many-workers', detail),
-    )
+    const detail = `too many workers are waiting for jobs in queue ${queue}: try again later`
+    yield replyWith(requestId, jobRejection('too-many-workers', detail))
   }
 
-  *#lease({ worker, take, request, statuses }: Waiter, context: ServiceContext): Steps<LeasedJob[]> {
+  *#lease({ queue, take, request }: Waiter, context: ServiceContext): Steps<LeasedJob[]> {
     const lease = { token: this.#index.lastToken + 1, owner: take.owner, leaseMs: take.leaseMs, request }
     const allowance = new Allowance(take.countMax)
     const leased: LeasedJob[] = []
-    for (const source of statuses === null ? [this.#runs] : [this.#runs, this.#jobs])
-      if (source.hasWork(worker)) leased.push(...(yield* source.lease(worker, lease, allowance, context)))
+    for (const source of [this.#runs, this.#jobs])
+      if (source.hasWork(queue)) leased.push(...(yield* source.lease(queue, lease, allowance, context)))
     if (leased.length > 0) this.#index.allowWithdrawal(request, take.id)
     return leased
   }
 
   /** Renews and returns the leases that an earlier attempt at the same request took. */
-  *#repeat({ worker, request }: Waiter, context: ServiceContext): Steps<LeasedJob[]> {
+  *#repeat({ queue, request }: Waiter, context: ServiceContext): Steps<LeasedJob[]> {
     const leased = this.#index
       .idsOf(request)
-      .flatMap((id) => this.#sourceOf(id).describe(worker, id, context) ?? [])
+      .flatMap((id) => this.#sourceOf(id).describe(queue, id, context) ?? [])
     const renewals = leased.map(({ id, token }): JobReport => ({ id, token, action: 'renew' }))
-    yield* this.#report(worker, renewals, context)
+    yield* this.#report(queue, renewals, context)
     return leased
   }
 
-  *#withdraw(worker: string, takeId: string, context: ServiceContext): Steps {
-    yield* this.#endWait([...this.#waiting.of(worker)].find(({ take }) => take.id === takeId))
+  *#withdraw(queue: string, takeId: string, context: ServiceContext): Steps {
+    yield* this.#endWait([...this.#waiting.of(queue)].find(({ take }) => take.id === takeId))
     const releases = this.#index
       .withdrawableBy(takeId)
       .map(([id, token]): JobReport => ({ id, token, action: 'release' }))
-    yield* this.#report(worker, releases, context)
-    yield* this.offer(worker, context)
+    yield* this.#report(queue, releases, context)
+    yield* this.offer(queue, context)
   }
 
-  *#report(worker: string, reports: readonly JobReport[], context: ServiceContext): Steps<ReportStatus[]> {
+  *#report(queue: string, reports: readonly JobReport[], context: ServiceContext): Steps<ReportStatus[]> {
     const statuses: ReportStatus[] = []
     for (const [source, indexes] of groupBy(reports.keys(), (index) => this.#sourceOf(reports[index]!.id))) {
       const own = indexes.map((index) => reports[index]!)
-      for (const [at, status] of (yield* source.report(worker, own, context)).entries())
+      for (const [at, status] of (yield* source.report(queue, own, context)).entries())
         statuses[indexes[at]!] = status
     }
     return statuses
@@ -191,11 +178,9 @@ export class WorkDispatcher {
   #reply(waiter: Waiter, jobs: readonly LeasedJob[]): SchedulerDecision {
     const { statuses, requestId, request } = waiter
     this.#waiting.remove(waiter)
-    const reply: SchedulerReply =
-      statuses === null ? this.#runs.takeReply(jobs[0]?.id) : { kind: 'polled', statuses, jobs }
     return {
       events: [],
-      replies: [{ requestId, reply }],
+      replies: [{ requestId, reply: { kind: 'polled', statuses, jobs } }],
       timers: [{ key: `wait ${request}`, delayMs: null }],
     }
   }

@@ -25,18 +25,18 @@ export class Allowance {
 }
 
 /**
- * One kind of work that workers lease: jobs or schedule runs. `worker` is the name of a worker queue. The
- * client is authorized only for that queue, so no method may touch the work of another.
+ * One kind of work that workers lease: jobs or schedule runs. The client is authorized only for `queue`,
+ * so no method may touch the work of another.
  */
 export interface WorkSource {
-  hasQueue(worker: string): boolean
-  hasWork(worker: string): boolean
+  hasQueue(queue: string): boolean
+  hasWork(queue: string): boolean
   /** Leases the next available work. Requires `hasWork`. */
-  lease(worker: string, lease: Lease, allowance: Allowance, context: ServiceContext): Steps<LeasedJob[]>
+  lease(queue: string, lease: Lease, allowance: Allowance, context: ServiceContext): Steps<LeasedJob[]>
   /** Returns leased work for its worker again, or undefined if the worker may no longer see it. */
-  describe(worker: string, id: string, context: ServiceContext): LeasedJob | undefined
+  describe(queue: string, id: string, context: ServiceContext): LeasedJob | undefined
   /** Applies reports in order, and returns one status for each. */
-  report(worker: string, reports: readonly JobReport[], context: ServiceContext): Steps<ReportStatus[]>
+  report(queue: string, reports: readonly JobReport[], context: ServiceContext): Steps<ReportStatus[]>
   /** Fails the current attempt, if `token` still holds the lease. */
-  expire(worker: string, id: string, token: number, context: ServiceContext): SchedulerDecision
+  expire(queue: string, id: string, token: number, context: ServiceContext): SchedulerDecision
 }

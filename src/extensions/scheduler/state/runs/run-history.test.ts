@@ -12,13 +12,6 @@ describe('run history', () => {
     return fixture.history.splice(0).map(({ run_id: id, state }) => `${id.split('@')[0]} ${state}`)
   }
 
-  function takeRun(fixture: SchedulerFixture) {
-    const request = { id: 'ann', worker: 'w', owner: 'ann', leaseMs: 30_000 }
-    const reply = fixture.execute({ kind: 'work', work: { kind: 'take', request, waitMs: 0 } })
-    if (reply.kind !== 'leased') throw new Error('no run is available')
-    return { runId: reply.run.id, token: reply.run.work.token }
-  }
-
   it('publishes one entry for a run that writes a record', () => {
     const fixture = new SchedulerFixture(NOON)
     fixture.put('a', {})
@@ -42,12 +35,12 @@ describe('run history', () => {
     const fixture = new SchedulerFixture(NOON)
     fixture.put('a', { pattern: '@manually', target: { worker: 'w' }, retry: { attempts: 2 } })
     fixture.execute({ kind: 'trigger', id: 'a' })
-    const first = takeRun(fixture)
-    fixture.execute({ kind: 'work', work: { kind: 'renew', ...first } })
-    fixture.execute({ kind: 'work', work: { kind: 'fail', ...first, error: 'no paper' } })
+    const first = fixture.take('w')!
+    fixture.report('w', 'renew', first)
+    fixture.report('w', 'fail', first, 'no paper')
     expect(publishedStates(fixture)).toEqual(['a available', 'a running', 'a retrying'])
     fixture.pass(MINUTE)
-    fixture.execute({ kind: 'work', work: { kind: 'complete', ...takeRun(fixture) } })
+    fixture.report('w', 'complete', fixture.take('w')!)
     expect(publishedStates(fixture)).toEqual(['a available', 'a running', 'a completed'])
   })
 
@@ -65,12 +58,12 @@ describe('run history', () => {
     fixture.hasTopic = false
     fixture.execute({ kind: 'trigger', id: 'a' })
     fixture.hasTopic = true
-    const run = takeRun(fixture)
+    const run = fixture.take('w')!
     const [first, second] = fixture.effects
     expect(second!.target).toEqual(first!.target)
     fixture.restart()
     for (const event of fixture.machine.topicDeleted(first!.target.topicId)) fixture.machine.apply(event)
-    fixture.execute({ kind: 'work', work: { kind: 'complete', ...run } })
+    fixture.report('w', 'complete', run)
     expect(fixture.effects[2]!.target).not.toEqual(first!.target)
   })
 })
@@ -96,19 +89,6 @@ describe('a run whose target topic is deleted before its record is written', () 
     fixture.execute({ kind: 'delete', id: 'a' })
     fixture.bounceEffects()
     expect(fixture.history.map(({ state }) => state)).toEqual(['completed', 'failed', 'completed'])
-  })
-
-  it('is retried if its target has a lease', () => {
-    const fixture = new SchedulerFixture(NOON)
-    fixture.put('a', { pattern: '@manually', target: { topic: 'jobs', lease_ms: 10 * MINUTE } })
-    fixture.execute({ kind: 'trigger', id: 'a' })
-    fixture.hasTopic = false
-    fixture.bounceEffects()
-    fixture.pass(1)
-    expect(fixture.history.at(-1)).toMatchObject({ state: 'retrying', attempt: 1 })
-    fixture.hasTopic = true
-    fixture.pass(MINUTE)
-    expect(fixture.history.at(-1)).toMatchObject({ state: 'running', attempt: 2 })
   })
 })
 
@@ -160,10 +140,11 @@ describe('run history on a broker', () => {
     const definition = { target: { worker: 'w' }, retry: { attempts: 1 }, dead_letter: 'dead' }
     await request('PUT', 'schedules/report', { pattern: '@manually', ...definition })
     await request('POST', 'schedules/report/trigger')
-    const { run } = (await request('POST', 'workers/w/take')) as { run: { run_id: string; token: number } }
+    const { jobs } = (await request('POST', 'queues/w/take')) as { jobs: { id: string; token: number }[] }
     const deletion = { topics: [], topicNames: ['dead'], timeoutMs: 60_000 }
     await fixture.done(fixture.client.call('DeleteTopics', 5, deletion))
-    await request('POST', `runs/${run.run_id}/fail`, { token: run.token, error: 'no paper' })
+    const reports = jobs.map(({ id, token }) => ({ id, token, action: 'fail', error: 'no paper' }))
+    await request('POST', 'queues/w/reports', { reports })
     await fixture.pass(10_000)
     expect(await fixture.done(recordsOf(fixture.client, 'dead'))).toHaveLength(1)
   })

@@ -1,9 +1,10 @@
-import { beforeEach, describe, expect, it } from 'vitest'
+import { assert, beforeEach, describe, expect, it } from 'vitest'
 import { expectCheckpointEquivalence } from '../../../../../test/support/checkers/checkpoint-equivalence.ts'
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
 import { SchedulerFixture, stepsOf } from '../../../../../test/support/fixtures/scheduler-fixture.ts'
 import type { OverlapPolicy, ScheduleDefinition } from '../../definition.ts'
-import type { SchedulerEvent, SchedulerReply, WorkCommand } from '../commands.ts'
+import type { SchedulerEvent } from '../commands.ts'
+import type { LeasedJob } from '../jobs/job-commands.ts'
 import { SchedulerMachine } from '../scheduler-machine.ts'
 import type { Run } from './run-store.ts'
 
@@ -21,18 +22,18 @@ function put(id: string, definition: Partial<ScheduleDefinition> = {}): void {
 
 /** Requests a run and returns the request ID. */
 function take(owner: string, waitMs = 0, leaseMs = 30_000): number {
-  const request = { id: owner, worker: 'w', owner, leaseMs }
-  return fixture.submit({ kind: 'work', work: { kind: 'take', request, waitMs } })
+  const request = { id: owner, owner, leaseMs, countMax: 1, waitMs }
+  return fixture.submit({ kind: 'poll', queue: 'w', reports: [], take: request })
 }
 
-function leaseOf(requestId: number): { readonly runId: string; readonly token: number } | null {
+/** Returns the run that a request has leased, or null if its reply has none. */
+function leaseOf(requestId: number): LeasedJob | null {
   const reply = fixture.replies[requestId]
-  return reply?.kind === 'leased' ? { runId: reply.run.id, token: reply.run.work.token } : null
+  assert(reply?.kind === 'polled')
+  return reply.jobs[0] ?? null
 }
 
-function send(work: WorkCommand): SchedulerReply['kind'] {
-  return fixture.execute({ kind: 'work', work }).kind
-}
+const withdraw = (takeId: string) => fixture.execute({ kind: 'withdraw', queue: 'w', takeId })
 
 /** Returns a schedule's runs, oldest first, as `"<minutes after noon> <state>"`. */
 function runsOf(id: string): readonly string[] {
@@ -46,7 +47,7 @@ describe('a worker run', () => {
   it('keeps its retry delay and deadline when the clock is set back', () => {
     put('a', { pattern: '@manually', retry: { delay_ms: MINUTE }, deadline_ms: 5 * MINUTE })
     fixture.execute({ kind: 'trigger', id: 'a' })
-    send({ kind: 'fail', ...leaseOf(take('ann'))!, error: '' })
+    fixture.report('w', 'fail', leaseOf(take('ann'))!)
     fixture.wallMs -= 180 * MINUTE
     fixture.pass(MINUTE + 11_000)
     expect(leaseOf(take('ann'))).not.toBeNull()
@@ -59,11 +60,11 @@ describe('a worker run', () => {
     expect(leaseOf(take('ann'))).toBeNull()
     fixture.pass(MINUTE)
     const run = leaseOf(take('ann'))!
-    expect(run).toEqual({ runId: 'a@2026-12-24T12:01:00.000Z', token: 1 })
+    expect(run).toMatchObject({ id: 'a@2026-12-24T12:01:00.000Z', token: 1 })
     expect(leaseOf(take('bob'))).toBeNull()
-    expect(send({ kind: 'renew', ...run })).toBe('run')
-    expect(send({ kind: 'complete', ...run })).toBe('run')
-    expect(send({ kind: 'complete', ...run })).toBe('lease-lost')
+    expect(fixture.report('w', 'renew', run)).toBe('ok')
+    expect(fixture.report('w', 'complete', run)).toBe('ok')
+    expect(fixture.report('w', 'renew', run)).toBe('lease-lost')
     fixture.pass(MINUTE)
     expect(leaseOf(take('bob'))).toMatchObject({ token: 2 })
     expect(runsOf('a')).toEqual(['1 completed', '2 running'])
@@ -74,11 +75,7 @@ describe('a worker run', () => {
     put('b')
     const requestIds = [take('ann', 2 * MINUTE), take('bob', 2 * MINUTE), take('cid', 1_000)]
     fixture.pass(MINUTE)
-    expect(requestIds.map((requestId) => fixture.replies[requestId]?.kind)).toEqual([
-      'leased',
-      'leased',
-      'no-run',
-    ])
+    expect(requestIds.map(leaseOf)).toMatchObject([{ token: 1 }, { token: 2 }, null])
   })
 
   it('is leased to a waiting worker if another worker polls before the offer timer fires', () => {
@@ -88,14 +85,14 @@ describe('a worker run', () => {
     const { events } = fixture.machine.decide({ kind: 'trigger', id: 'a' }, -1, context)
     for (const event of events) fixture.machine.apply(event)
     const polling = take('bob')
-    expect([waiting, polling].map((id) => fixture.replies[id]?.kind)).toEqual(['leased', 'no-run'])
+    expect([waiting, polling].map(leaseOf)).toMatchObject([{ token: 1 }, null])
   })
 
   it('is leased first if it has a higher priority', () => {
     put('a')
     put('b', { priority: 5 })
     fixture.pass(MINUTE)
-    expect(leaseOf(take('ann'))!.runId).toMatch(/^b@/)
+    expect(leaseOf(take('ann'))!.id).toMatch(/^b@/)
   })
 
   it('is retried with a new token if its lease expires', () => {
@@ -103,16 +100,16 @@ describe('a worker run', () => {
     fixture.pass(60 * MINUTE)
     const first = leaseOf(take('ann'))!
     fixture.pass(20_000)
-    expect(send({ kind: 'renew', ...first })).toBe('run')
+    expect(fixture.report('w', 'renew', first)).toBe('ok')
     fixture.pass(20_000)
     expect(runsOf('a')).toEqual(['60 running'])
     fixture.pass(10_000)
     expect(runsOf('a')).toEqual(['60 retrying'])
-    expect(send({ kind: 'complete', ...first })).toBe('lease-lost')
+    expect(fixture.report('w', 'complete', first)).toBe('lease-lost')
     fixture.pass(5_000)
     const second = leaseOf(take('bob'))!
-    expect(second).toEqual({ runId: first.runId, token: first.token + 1 })
-    expect(send({ kind: 'fail', ...second, error: 'no paper' })).toBe('run')
+    expect(second).toMatchObject({ id: first.id, token: first.token + 1 })
+    expect(fixture.report('w', 'fail', second, 'no paper')).toBe('ok')
     expect(runsOf('a')).toEqual(['60 failed'])
   })
 
@@ -121,13 +118,13 @@ describe('a worker run', () => {
     put('a', { pattern: '@hourly', retry, dead_letter: 'dead' })
     fixture.pass(60 * MINUTE)
     for (const pauseMs of [1_000, 2_000, 3_000]) {
-      expect(send({ kind: 'fail', ...leaseOf(take('ann'))!, error: '' })).toBe('run')
+      expect(fixture.report('w', 'fail', leaseOf(take('ann'))!)).toBe('ok')
       fixture.pass(pauseMs - 1)
       expect(leaseOf(take('ann'))).toBeNull()
       fixture.pass(1)
     }
     expect(fixture.fired).toEqual([])
-    send({ kind: 'fail', ...leaseOf(take('ann'))!, error: 'no paper' })
+    fixture.report('w', 'fail', leaseOf(take('ann'))!, 'no paper')
     expect(fixture.fired).toMatchObject([{ id: 'a', runId: 'a@2026-12-24T13:00:00.000Z' }])
   })
 
@@ -137,7 +134,7 @@ describe('a worker run', () => {
     const run = leaseOf(take('ann', 0, MINUTE))!
     fixture.pass(50_000)
     expect(runsOf('a')).toEqual(['60 failed'])
-    expect(send({ kind: 'renew', ...run })).toBe('lease-lost')
+    expect(fixture.report('w', 'renew', run)).toBe('lease-lost')
   })
 
   it('gets a full lease duration after a failover', () => {
@@ -155,43 +152,22 @@ describe('a worker run', () => {
   it('is requeued if its worker disconnects before receiving it', () => {
     put('a')
     const withdrawn = take('ann', 2 * MINUTE)
-    expect(send({ kind: 'withdraw', worker: 'w', leaseRequestId: 'ann' })).toBe('no-run')
-    expect(fixture.replies[withdrawn]).toEqual({ kind: 'no-run' })
+    withdraw('ann')
+    expect(leaseOf(withdrawn)).toBeNull()
     fixture.pass(MINUTE)
     const requestId = take('bob')
-    send({ kind: 'withdraw', worker: 'w', leaseRequestId: 'bob' })
-    expect(send({ kind: 'complete', ...leaseOf(requestId)! })).toBe('lease-lost')
-    expect(fixture.replies[take('cid')]).toMatchObject({ kind: 'leased', run: { work: { attempt: 1 } } })
-  })
-
-  it('is written to a topic target, and written again if its lease expires', () => {
-    const target = { topic: 'runs', lease_ms: 10_000 }
-    put('a', { pattern: '@hourly', target, overlap: 'buffer_all', retry: { delay_ms: 1_000 } })
-    fixture.pass(60 * MINUTE)
-    const [first] = fixture.fired
-    expect(first).toMatchObject({ id: 'a', token: 1 })
-    expect(send({ kind: 'renew', runId: first!.runId, token: 1 })).toBe('run')
-    fixture.pass(11_000)
-    expect(fixture.fired).toMatchObject([first, { runId: first!.runId, token: 2 }])
-    expect(send({ kind: 'complete', runId: first!.runId, token: 1 })).toBe('lease-lost')
-    fixture.execute({ kind: 'trigger', id: 'a' })
-    expect(fixture.fired).toHaveLength(2)
-    expect(send({ kind: 'complete', runId: first!.runId, token: 2 })).toBe('run')
-    expect(fixture.fired).toHaveLength(3)
-    fixture.hasTopic = false
-    fixture.pass(11_500)
-    expect(runsOf('a')[1]).toContain('retrying')
-    fixture.hasTopic = true
-    fixture.pass(1_000)
-    expect(fixture.fired.at(-1)).toMatchObject({ token: 4 })
+    withdraw('bob')
+    expect(fixture.report('w', 'complete', leaseOf(requestId)!)).toBe('lease-lost')
+    expect(leaseOf(take('cid'))).toMatchObject({ attempt: 1 })
   })
 
   it('is deleted with its schedule', () => {
+    fixture.execute({ kind: 'put-queue', queue: 'w', settings: {} })
     put('a')
     fixture.pass(MINUTE)
     const run = leaseOf(take('ann'))!
     fixture.execute({ kind: 'delete', id: 'a' })
-    expect(send({ kind: 'complete', ...run })).toBe('lease-lost')
+    expect(fixture.report('w', 'complete', run)).toBe('lease-lost')
     fixture.pass(MINUTE)
   })
 })
@@ -219,10 +195,10 @@ describe('an overlapping run', () => {
     const run = leaseOf(take('ann', 0, 10 * MINUTE))!
     fixture.pass(2 * MINUTE)
     expect(runsOf('a')).toEqual(during)
-    const reply = fixture.execute({ kind: 'work', work: { kind: 'renew', ...run } })
-    if (overlap === 'terminate_other') expect(reply.kind).toBe('lease-lost')
-    else expect(reply).toMatchObject({ run: { work: { isCancelled: overlap === 'cancel_other' } } })
-    send({ kind: 'complete', ...run })
+    const status = fixture.report('w', 'renew', run)
+    if (overlap === 'terminate_other') expect(status).toBe('lease-lost')
+    else expect(status).toBe(overlap === 'cancel_other' ? 'stopping' : 'ok')
+    fixture.report('w', 'complete', run)
     expect(runsOf('a')).toEqual(after)
   })
 
@@ -243,19 +219,19 @@ it('restores the same runs from a checkpoint taken at any point', () => {
   put('a', { overlap: 'buffer_all', retry: { delay_ms: 1_000 } })
   put('b', { priority: 3, deadline_ms: 10 * MINUTE })
   fixture.pass(MINUTE)
-  send({ kind: 'complete', ...leaseOf(take('ann'))! })
+  fixture.report('w', 'complete', leaseOf(take('ann'))!)
   const run = leaseOf(take('ann'))!
   fixture.pass(MINUTE)
-  send({ kind: 'fail', ...run, error: 'no paper' })
+  fixture.report('w', 'fail', run, 'no paper')
   leaseOf(take('bob'))
   fixture.execute({ kind: 'delete', id: 'b' })
   put('b')
   fixture.pass(MINUTE)
   const context = { ...fakeServiceContext(fixture.wallMs), uniqueId: () => '' }
-  const request = { id: 'x', worker: 'w', owner: 'x', leaseMs: 1_000 }
+  const request = { id: 'x', owner: 'x', leaseMs: 1_000, countMax: 1, waitMs: 0 }
   const observe = (machine: SchedulerMachine) => [
     machine.query({ kind: 'runs', schedule: null, state: null, after: '', limit: 100 }, context),
-    stepsOf(machine, { kind: 'work', work: { kind: 'take', request, waitMs: 0 } }, context),
+    stepsOf(machine, { kind: 'poll', queue: 'w', reports: [], take: request }, context),
   ]
   const createMachine = () => new SchedulerMachine({ add: () => {} })
   expectCheckpointEquivalence<SchedulerEvent, SchedulerMachine>(createMachine, fixture.events, observe)
@@ -263,30 +239,32 @@ it('restores the same runs from a checkpoint taken at any point', () => {
 
 describe('a run that is queued when the target changes', () => {
   const manual = { pattern: '@manually' }
-  const takeAs = (worker: string) =>
-    fixture.execute({
-      kind: 'work',
-      work: { kind: 'take', request: { id: worker, worker, owner: worker, leaseMs: MINUTE }, waitMs: 0 },
-    })
   beforeEach(() => {
-    put('a', manual)
+    fixture.execute({ kind: 'put-queue', queue: 'w', settings: {} })
+    put('a', { ...manual, overlap: 'buffer_all' })
     fixture.execute({ kind: 'trigger', id: 'a' })
   })
 
   it.each(['never leased', 'requeued'])('goes only to the new worker group if it was %s', (history) => {
-    if (history === 'requeued') takeAs('w')
+    if (history === 'requeued') fixture.take('w')
     put('a', { ...manual, target: { worker: 'payroll', value: 'private' } })
-    if (history === 'requeued') send({ kind: 'withdraw', worker: 'w', leaseRequestId: 'w' })
-    expect(takeAs('w').kind).toBe('no-run')
+    if (history === 'requeued') withdraw('w')
+    expect(fixture.take('w')).toBeUndefined()
     fixture.pass(1_000)
-    expect(takeAs('w').kind).toBe('no-run')
-    expect(takeAs('payroll')).toMatchObject({ run: { work: { attempt: 1 } }, target: { value: 'private' } })
+    expect(fixture.take('w')).toBeUndefined()
+    expect(fixture.take('payroll')).toMatchObject({ attempt: 1, payload: { text: '"private"' } })
   })
 
-  it('is written to the new topic', () => {
-    put('a', { ...manual, target: { topic: 'jobs', lease_ms: MINUTE, value: 'private' } })
-    expect(takeAs('w').kind).toBe('no-run')
+  it.each([{ topic: 'jobs' }, { webhook: 'shop' }])('is written once to %j, if its owner may', (target) => {
+    for (let count = 0; count < 2; count++) fixture.execute({ kind: 'trigger', id: 'a' })
+    put('a', { ...manual, target })
+    expect(fixture.take('w')).toBeUndefined()
+    fixture.context = { denialOf: () => 'denied' }
+    fixture.pass(5_000)
+    expect(fixture.fired).toEqual([])
+    fixture.context = {}
     fixture.pass(1_000)
-    expect(runsOf('a')).toEqual(['0 running'])
+    expect(runsOf('a')).toEqual(['0 completed', '0 completed', '0 completed'])
+    expect(fixture.fired).toHaveLength(3)
   })
 })

@@ -1,10 +1,5 @@
-import {
-  NO_CHANGE,
-  replyWith,
-  type ServiceContext,
-} from '../../../../state-machine/service/service-machine.ts'
+import { NO_CHANGE, type ServiceContext } from '../../../../state-machine/service/service-machine.ts'
 import type { ScheduleTarget } from '../../definition.ts'
-import type { WorkCommand, WorkReply } from '../commands.ts'
 import type { JobReport, LeasedJob, ReportStatus } from '../jobs/job-commands.ts'
 import {
   BLOCKED_RETRY_MS,
@@ -38,14 +33,12 @@ import {
   type WorkerRun,
 } from './run-store.ts'
 
-/** The lease duration for an unfinished run whose schedule now has a topic target without `lease_ms`. */
-const DEFAULT_LEASE_MS = 30_000
 /** The maximum number of runs that one request leases. It bounds the size of their history records. */
 const TAKE_RUNS_MAX = 20
 const EXPIRED_ERROR =
   'the lease expired because the worker did not renew it while processing the schedule run'
 
-/** Leases schedule runs to workers and consumers, and applies the overlap policy, retries and deadlines. */
+/** Leases schedule runs to workers, and applies the overlap policy, retries and deadlines. */
 export class RunLeases implements WorkSource {
   readonly #schedules: ScheduleStore
   readonly #runs: RunStore
@@ -79,7 +72,7 @@ export class RunLeases implements WorkSource {
   ): SchedulerDecision | null {
     const work = {
       ...INITIAL_WORK_STATE,
-      worker: definition.target.worker ?? '',
+      worker: definition.target.worker!,
       priority: definition.priority ?? 0,
     }
     const newRun: WorkerRun = { ...run, state: 'available', work }
@@ -124,12 +117,6 @@ export class RunLeases implements WorkSource {
     }
   }
 
-  /** Returns the reply to a `take` command that has leased the run `id`, or no run. */
-  takeReply(id: string | undefined): WorkReply {
-    if (id === undefined) return { kind: 'no-run' }
-    return { kind: 'leased', run: this.#runs.getWorkerRun(id)!, target: this.#targetOf(id) }
-  }
-
   *report(worker: string, reports: readonly JobReport[], context: ServiceContext): Steps<ReportStatus[]> {
     const statuses: ReportStatus[] = []
     for (const report of reports) {
@@ -143,20 +130,6 @@ export class RunLeases implements WorkSource {
       }
     }
     return statuses
-  }
-
-  /** Handles a command that names a run without its worker queue. */
-  decide(
-    command: Extract<WorkCommand, { token: number }>,
-    requestId: number,
-    context: ServiceContext,
-  ): SchedulerDecision {
-    const run = this.#findLeasedRun(command.runId, command.token)
-    if (command.kind === 'abort')
-      return run === undefined ? NO_CHANGE : this.#failAttempt(run, command.error, context)
-    if (run === undefined) return replyWith(requestId, { kind: 'lease-lost' })
-    const report = { ...command, id: run.id, action: command.kind }
-    return withRunReply(this.#applyReport(run, report, context), run, requestId)
   }
 
   expire(_worker: string, id: string, token: number, context: ServiceContext): SchedulerDecision {
@@ -208,7 +181,10 @@ export class RunLeases implements WorkSource {
       return NO_CHANGE
     }
     const { deadlineMs } = run.work
-    if (deadlineMs === null || deadlineMs > context.wallMs) return this.#dispatch(run, context)
+    if (deadlineMs === null || deadlineMs > context.wallMs)
+      return this.#targetOf(runId).worker === undefined
+        ? this.#writeRecord(run, context)
+        : this.#dispatch(run, context)
     const state = run.work.isCancelled ? 'cancelled' : 'failed'
     return this.#finishRun(run, state, 'the schedule run exceeded its deadline', context)
   }
@@ -237,7 +213,7 @@ export class RunLeases implements WorkSource {
   }
 
   #truncateIfOutOfMemory({ id }: WorkerRun, error: string): string {
-    const fits = this.#schedules.canGrow(this.#schedules.get(scheduleIdOfRun(id))!, 2 * error.length)
+    const fits = this.#schedules.canGrow(this.#scheduleOf(id), 2 * error.length)
     return fits ? error : truncateError(error, SHORT_ERROR_LENGTH)
   }
 
@@ -246,8 +222,12 @@ export class RunLeases implements WorkSource {
     return run?.state === 'running' && run.work.token === token ? run : undefined
   }
 
+  #scheduleOf(runId: string): StoredSchedule {
+    return this.#schedules.get(scheduleIdOfRun(runId))!
+  }
+
   #targetOf(runId: string): ScheduleTarget {
-    return this.#schedules.get(scheduleIdOfRun(runId))!.definition.target
+    return this.#scheduleOf(runId).definition.target
   }
 
   /**
@@ -262,12 +242,11 @@ export class RunLeases implements WorkSource {
   ): SchedulerDecision {
     const { attempt, deadlineMs, isCancelled } = run.work
     if (isCancelled) return this.#finishRun(run, 'cancelled', error, context)
-    const { retry } = this.#schedules.get(scheduleIdOfRun(run.id))!.definition
+    const { retry } = this.#scheduleOf(run.id).definition
     const retryMs = context.wallMs + retryDelayMs(attempt, retry)
     if (!isRetryable || !hasAttemptsLeft(attempt, retry) || (deadlineMs !== null && retryMs >= deadlineMs))
       return this.#finishRun(run, 'failed', error, context)
-    const retrying = withState(run, 'retrying', { retryMs, error })
-    return { events: [runUpdatedEvent(retrying)], timers: [cancelLeaseTimer(run.id)] }
+    return { ...postpone(run, retryMs, error), timers: [cancelLeaseTimer(run.id)] }
   }
 
   /** Ends a run permanently and starts the next buffered run of its schedule. */
@@ -277,64 +256,49 @@ export class RunLeases implements WorkSource {
     error: string | null,
     context: ServiceContext,
   ): SchedulerDecision {
-    const schedule = scheduleIdOfRun(run.id)
-    const stored = this.#schedules.get(schedule)!
-    const next = nextBufferedRun(this.#runs.runsOf(schedule).filter(({ id }) => id !== run.id))
-    const { events, timers = [], effects = [] } = next ? this.#activate(next, context) : NO_CHANGE
+    const stored = this.#scheduleOf(run.id)
+    const next = nextBufferedRun(this.#runs.runsOf(stored.id).filter(({ id }) => id !== run.id))
+    const { events, timers = [] } = next ? this.#activate(next, context) : NO_CHANGE
     const finished = withState(run, state, { retryMs: null, endedMs: context.wallMs, error })
     const deadLetter = state === 'failed' ? runDeadLetterEffect(stored, finished, context) : null
     return {
       events: [runUpdatedEvent(finished), ...events],
       timers: [cancelLeaseTimer(run.id), ...timers],
-      effects: deadLetter === null ? effects : [...effects, deadLetter],
+      effects: deadLetter === null ? [] : [deadLetter],
     }
   }
 
   /** Starts a run that no earlier run blocks. Its deadline counts from now. */
   #activate(run: WorkerRun, context: ServiceContext): SchedulerDecision {
-    const { deadline_ms: deadlineMs } = this.#schedules.get(scheduleIdOfRun(run.id))!.definition
+    const { deadline_ms: deadlineMs } = this.#scheduleOf(run.id).definition
     const work = { ...run.work, deadlineMs: deadlineMs === undefined ? null : context.wallMs + deadlineMs }
     return this.#dispatch({ ...run, work }, context)
   }
 
-  /**
-   * Makes a run available to polling workers, or writes it to the target topic with a lease for the consumer.
-   */
+  /** Makes a run available to the workers of its schedule's queue. */
   #dispatch(run: WorkerRun, context: ServiceContext): SchedulerDecision {
-    const schedule = scheduleIdOfRun(run.id)
-    const stored = this.#schedules.get(schedule)!
-    const { target } = stored.definition
-    const { topic, worker = '', lease_ms: leaseMs = DEFAULT_LEASE_MS } = target
-    const work = { ...run.work, worker, retryMs: null, request: undefined }
+    const stored = this.#scheduleOf(run.id)
+    const { worker } = stored.definition.target
+    // The run's timer writes the record, because one decision cannot finish several buffered runs.
+    if (worker === undefined) return postpone(run, context.wallMs, run.work.error)
     const denial = scheduleDenialReason(stored, context.denialOf)
-    if (topic === undefined && denial === null)
-      return {
-        events: [runUpdatedEvent(withState(run, 'available', work))],
-        timers: this.#waiting.offerTimers(worker),
-      }
-    const [attempt, token] = [work.attempt + 1, this.#index.lastToken + 1]
-    const leaseHeaders = { 'run-attempt': String(attempt), 'run-token': String(token) }
-    const record = runRecord(target, schedule, run, leaseHeaders)
-    const effect = denial ?? runEffect(stored, record, context)
-    if (typeof effect === 'string') {
-      const retrying = { ...work, retryMs: context.wallMs + BLOCKED_RETRY_MS, error: effect }
-      return { events: [runUpdatedEvent({ ...run, state: 'retrying', work: retrying })] }
-    }
-    const leased: WorkerRun = { ...run, state: 'running', work: { ...work, attempt, token, leaseMs } }
-    return { events: [runUpdatedEvent(leased)], timers: [runLeaseTimer(leased)], effects: [effect] }
+    if (denial !== null) return postpone(run, context.wallMs + BLOCKED_RETRY_MS, denial)
+    const available = withState(run, 'available', { worker, retryMs: null, request: undefined })
+    return { events: [runUpdatedEvent(available)], timers: this.#waiting.offerTimers(worker) }
+  }
+
+  /** Completes a queued run whose schedule now targets a topic or webhook. */
+  #writeRecord(run: WorkerRun, context: ServiceContext): SchedulerDecision {
+    const stored = this.#scheduleOf(run.id)
+    const record = runRecord(stored.definition.target, stored.id, run)
+    const effect = scheduleDenialReason(stored, context.denialOf) ?? runEffect(stored, record, context)
+    if (typeof effect === 'string') return postpone(run, context.wallMs + BLOCKED_RETRY_MS, effect)
+    return { ...this.#finishRun(run, 'completed', null, context), effects: [effect] }
   }
 }
 
-/**
- * Returns the state machine's `decision` with an added reply to the worker, which contains the schedule run
- * as `decision` updates it.
- */
-function withRunReply(decision: SchedulerDecision, { id }: WorkerRun, requestId: number): SchedulerDecision {
-  const event = decision.events.find(
-    (candidate) => candidate.kind === 'run-updated' && candidate.run.id === id,
-  )
-  const { run } = event as Extract<RunEvent, { kind: 'run-updated' }>
-  return { ...decision, replies: [{ requestId, reply: { kind: 'run', run: run as WorkerRun } }] }
+function postpone(run: WorkerRun, retryMs: number, error: string | null): SchedulerDecision {
+  return { events: [runUpdatedEvent(withState(run, 'retrying', { retryMs, error }))] }
 }
 
 function runUpdatedEvent(run: WorkerRun): RunEvent {

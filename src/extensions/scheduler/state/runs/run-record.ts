@@ -101,21 +101,14 @@ export function isWebhookCall({ headers = [] }: EffectRecord): boolean {
   return headers.at(-1)?.key === WEBHOOK_ENDPOINT_HEADER
 }
 
-/**
- * Extracts the run and its fencing token from the headers of a scheduler record. `token` is null if the run
- * has no lease.
- */
-export function parseRunRecord({ headers = [] }: EffectRecord): {
-  readonly run: FiredRun
-  readonly token: number | null
-} {
+/** Extracts the run from the headers of a scheduler record. */
+export function parseRunRecord({ headers = [] }: EffectRecord): FiredRun {
   // Skip the custom headers, which come first and may use the same names.
   const runHeaders = headers.slice(headers.findLastIndex(({ key }) => key === SCHEDULE_ID))
   const values = Object.fromEntries(runHeaders.map(({ key, value }) => [key, String(value)]))
-  const run = {
+  return {
     id: values['run-id']!,
     scheduledMs: Date.parse(values['scheduled-for']!),
     firedMs: Date.parse(values['fired-at']!),
   }
-  return { run, token: values['run-token'] === undefined ? null : Number(values['run-token']) }
 }

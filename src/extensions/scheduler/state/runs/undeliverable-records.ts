@@ -5,7 +5,6 @@ import {
   type EffectRecord,
   NO_CHANGE,
   type ServiceContext,
-  timerOnly,
 } from '../../../../state-machine/service/service-machine.ts'
 import { RUNS_TOPIC } from '../../runs-topic.ts'
 import { queueOfDeadLetter } from '../jobs/job-dead-letters.ts'
@@ -27,8 +26,7 @@ interface SchedulerStores {
 
 /**
  * Handles a scheduler record whose topic was deleted before the record was written. Reroutes the record if a
- * topic with that name exists now. Otherwise it creates an internal or dead-letter topic, or fails the run's
- * attempt.
+ * topic with that name exists now. Otherwise it creates an internal or dead-letter topic, or fails the run.
  */
 export function handleUndeliverableRecord(
   { records }: Effect,
@@ -43,7 +41,7 @@ export function handleUndeliverableRecord(
     const { settings, owner } = stores.queues.get(queue)?.stored ?? {}
     return rerouteDeadLetter(settings?.dead_letter, record, owner, context)
   }
-  const { run, token } = parseRunRecord(record)
+  const run = parseRunRecord(record)
   const schedule = scheduleIdOfRun(run.id)
   const stored = stores.schedules.get(schedule)
   const { target, dead_letter: deadLetterTopic } = stored?.definition ?? { target: {} }
@@ -54,13 +52,6 @@ export function handleUndeliverableRecord(
       : topicEffect(target.topic, record, stored?.owner, context)
   if (typeof effect === 'object') return { events: [], effects: [effect] }
   const error = `failed to write the schedule run's record: ${effect}`
-  if (token !== null) {
-    const { state, work: currentWork } = stores.runs.getWorkerRun(run.id) ?? {}
-    if (state !== 'running' || currentWork?.token !== token) return NO_CHANGE
-    // Fail this attempt. The schedule's retry policy decides whether another follows.
-    const work = { kind: 'abort', runId: run.id, token, error } as const
-    return timerOnly({ key: `lease ${run.id}`, delayMs: 0, command: { kind: 'work', work } })
-  }
   const work = { ...INITIAL_WORK_STATE, attempt: 1, endedMs: context.wallMs, error }
   // Dependent schedules already treat this run as finished, and are not notified again.
   const failed: WorkerRun = { ...stores.runs.get(run.id), ...run, state: 'failed', work }

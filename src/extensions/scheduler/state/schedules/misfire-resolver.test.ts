@@ -59,9 +59,12 @@ it('applies an explicit misfire policy to a time that has long passed', () => {
 })
 
 it('a run counts as failed once, after its last attempt', () => {
-  fixture.put('a', { pattern: at(NOON), target: { topic: 'jobs', lease_ms: MINUTE }, retry: { attempts: 2 } })
+  fixture.put('a', { pattern: at(NOON), target: { worker: 'w' }, retry: { attempts: 2 } })
+  fixture.pass(0)
+  fixture.take('w')
   fixture.pass(1.5 * MINUTE)
   expect(metric('failed')).toBe(0)
+  fixture.take('w')
   fixture.pass(10 * MINUTE)
   expect(metric('failed')).toBe(1)
 })

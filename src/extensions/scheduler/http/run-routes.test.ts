@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import type { LeasedJob } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
 import { openApiFetch } from '../../../../test/support/clients/openapi-fetch.ts'
 import { scheduler } from '../service.ts'
@@ -22,42 +23,37 @@ async function request(method: string, path: string, body?: unknown, extra: Requ
   return { status: response.status, body: (await response.json()) as Record<string, unknown> }
 }
 
-const take = (worker: string, body: object = {}, extra: RequestInit = {}) =>
-  request('POST', `/workers/${worker}/take`, body, extra)
+const take = async (queue: string, body: object = {}, extra: RequestInit = {}) =>
+  (await request('POST', `/queues/${queue}/take`, body, extra)).body['jobs'] as LeasedJob[]
 
-const report = (run: Record<string, unknown>, action: string, extra: object = {}) =>
-  request('POST', `/runs/${encodeURIComponent(run['run_id'] as string)}/${action}`, {
-    token: run['token'],
-    ...extra,
-  })
+const report = async ({ id, token }: LeasedJob, action: string, extra: object = {}) =>
+  (await request('POST', '/queues/reports/reports', { reports: [{ id, token, action, ...extra }] })).body[
+    'results'
+  ]
+
+const runs = async (state: string) => (await request('GET', `/runs?state=${state}`)).body['runs']
 
 it('a worker takes a run, renews its lease and reports the outcome', async () => {
-  expect(await take('reports')).toEqual({ status: 200, body: { run: null } })
   const target = { worker: 'reports', value: 'all', headers: { a: 'b' } }
   await request('PUT', '/schedules/report', { pattern: '@manually', target, retry: { attempts: 1 } })
+  expect(await take('reports')).toEqual([])
   const waiting = take('reports', { owner: 'ann', wait_ms: 10_000 })
   const { body: triggered } = await request('POST', '/schedules/report/trigger')
-  const run = (await waiting).body['run'] as Record<string, unknown>
+  const run = (await waiting)[0]!
   expect(run).toMatchObject({
-    ...triggered,
+    id: triggered['run_id'],
     schedule_id: 'report',
     attempt: 1,
-    value: 'all',
+    payload: 'all',
     headers: { a: 'b' },
   })
   expect(await request('POST', '/schedules/report/trigger')).toMatchObject({ status: 409 })
-  expect(await report(run, 'renew')).toMatchObject({
-    body: { state: 'running', owner: 'ann', stopping: false },
-  })
-  expect((await request('GET', '/runs?state=running')).body['runs']).toMatchObject([triggered])
-  expect((await request('GET', '/runs?state=failed')).body['runs']).toEqual([])
-  expect(await report(run, 'fail', { error: 'no paper' })).toMatchObject({
-    body: { state: 'failed', error: 'no paper' },
-  })
-  expect(await report(run, 'complete')).toMatchObject({
-    status: 409,
-    body: { type: 'urn:millrace:problem:run-lost' },
-  })
+  expect(await report(run, 'renew')).toEqual([{ status: 'ok' }])
+  expect(await runs('running')).toMatchObject([{ ...triggered, owner: 'ann', stopping: false }])
+  expect(await runs('failed')).toEqual([])
+  await report(run, 'fail', { error: 'no paper' })
+  expect(await runs('failed')).toMatchObject([{ error: 'no paper' }])
+  expect(await report(run, 'complete')).toEqual([{ status: 'lease-lost' }])
 })
 
 it('a run goes to the next worker if a waiting worker disconnects', async () => {
@@ -67,14 +63,14 @@ it('a run goes to the next worker if a waiting worker disconnects', async () => 
   controller.abort()
   await expect(first).rejects.toThrow()
   await request('POST', '/schedules/left/trigger')
-  expect((await take('left', { wait_ms: 10_000 })).body['run']).toMatchObject({ schedule_id: 'left' })
+  expect((await take('left', { wait_ms: 10_000 }))[0]).toMatchObject({ schedule_id: 'left' })
 })
 
 it.each([
   [{ target: {} }, 'target must have exactly one of topic, webhook and worker'],
   [{ target: { topic: 'a', worker: 'b' } }, 'target must have exactly one of topic, webhook and worker'],
   [{ target: { worker: 'b', key: 'c' } }, 'target.key cannot be used with a worker target'],
-  [{ target: { topic: 'a' }, overlap: 'skip' }, 'overlap requires a target with worker or lease_ms'],
+  [{ target: { topic: 'a' }, overlap: 'skip' }, 'overlap requires a worker target'],
 ])('rejects an invalid definition: %j', async (definition, detail) => {
   expect(await request('PUT', '/schedules/wrong', { pattern: '@daily', ...definition })).toMatchObject({
     status: 400,
