@@ -1,30 +1,6 @@
 import type { Caller, Principal } from '../model/security/access-control.ts'
 import type { Permission, PermissionCheck } from '../model/security/permissions.ts'
-
-/**
- * A single-line Redis protocol (RESP) reply: a status such as `+OK`, an error such as `-ERR no such key`, or
- * an integer beyond 2^53.
- */
-export interface RespLine {
-  readonly sign: '+' | '-' | ':'
-  /** The text after the sign. In an error, the first word is the uppercase error code. */
-  readonly line: string
-  /** True if `line` has one character per byte. Default: it is encoded as UTF-8. */
-  readonly isLatin1?: boolean
-}
-
-/**
- * The reply of a Redis command handler. A Map is encoded as a map in RESP3, and as alternating keys and
- * values in RESP2.
- */
-export type RespValue =
-  | string
-  | number
-  | null
-  | Buffer
-  | RespLine
-  | readonly RespValue[]
-  | ReadonlyMap<string, RespValue>
+import { type ErrorReply, type Reply, respError } from './resp-reply.ts'
 
 /**
  * A received Redis command. Read the arguments before the handler returns, because their buffer is then
@@ -80,20 +56,13 @@ export interface RespCommand {
    * Executes the command. Called in the order in which a client sent its commands, even while earlier replies
    * are pending. Returns undefined only after calling `peer.replyLater`.
    */
-  handle(call: RespCall, peer: RespPeer): RespValue | Promise<RespValue> | undefined
-}
-
-/** Creates a Redis error reply. The first word of `line` is the error code. */
-export function respError(line: string): RespLine {
-  return { sign: '-', line }
+  handle(call: RespCall, peer: RespPeer): Reply | Promise<Reply> | undefined
 }
 
 /** Returns Redis's error for a wrong number of arguments. */
-export function wrongArity(name: string): RespLine {
+export function wrongArity(name: string): ErrorReply {
   return respError(`ERR wrong number of arguments for '${name.toLowerCase()}' command`)
 }
-
-export const RESP_OK: RespLine = { sign: '+', line: 'OK' }
 
 /** A Redis connection, as a command handler sees it. Encoded data is RESP in a latin1 string. */
 export interface RespPeer {
@@ -102,7 +71,7 @@ export interface RespPeer {
     /** True if `authorize` allows everything and audits nothing. */
     readonly isUnrestricted: boolean
     /** Returns a NOPERM error if the user is missing a permission. */
-    authorize(permissions: () => Iterable<Permission>): RespLine | null
+    authorize(permissions: () => Iterable<Permission>): ErrorReply | null
     /** Checks a permission without an audit record. Always false after the credentials are revoked. */
     readonly isVisible: PermissionCheck
   }
@@ -117,7 +86,7 @@ export interface RespPeer {
   /** Sends data ahead of the replies of incomplete commands. Disconnects a client that reads too slowly. */
   push(encoded: string): void
   /** Charges request memory until `release` or the end of the connection. Returns an error if it is full. */
-  reserve(bytes: number): RespLine | null
+  reserve(bytes: number): ErrorReply | null
   release(bytes: number): void
   /** Logs the reason and closes the connection without sending pending replies. */
   disconnect(reason: string): void
@@ -128,9 +97,9 @@ export interface RespSession {
   /** True if the client waits for pushes, which disables the idle timeout. */
   readonly isListening: boolean
   /** Called before the handler of any command. A result other than undefined replaces the handler. */
-  intercept(name: string, call: RespCall): RespValue | undefined
+  intercept(name: string, call: RespCall): Reply | undefined
   /** Called if the listener rejects a command before its handler runs. Returns the error to send. */
-  onRejected(name: string, error: RespLine): RespLine
+  onRejected(name: string, error: ErrorReply): ErrorReply
   /** While paused, the connection has too many unsent bytes, and the session should not produce replies. */
   setPaused(isPaused: boolean): void
   /** Restores the initial state, for the RESET command. */

@@ -1,12 +1,6 @@
 import { VERSION } from '../../base/version.ts'
-import {
-  RESP_OK,
-  type RespCall,
-  type RespLine,
-  type RespValue,
-  respError,
-  wrongArity,
-} from '../../endpoint/resp-command.ts'
+import { type RespCall, wrongArity } from '../../endpoint/resp-command.ts'
+import { mapReply, OK, type Reply, respError } from '../../endpoint/resp-reply.ts'
 import { type RespClient, type RespServerCommand, truncateForError } from './resp-command-table.ts'
 
 /** The Redis version reported to clients, which check it before they use newer features. */
@@ -19,7 +13,7 @@ const SETTINGS = {
   databases: '1',
   'maxmemory-policy': 'noeviction',
 }
-const PONG: RespLine = { sign: '+', line: 'PONG' }
+const PONG: Reply = { status: 'PONG' }
 /** Client names appear in space-separated output, so they may contain only printable ASCII without spaces. */
 const CLIENT_NAME_PATTERN = /^[!-~]{0,100}$/
 const INVALID_NAME = respError(
@@ -39,7 +33,7 @@ export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
     requires: 'nothing',
     handle(call) {
       if (call.count > 1) return wrongArity('ping')
-      return call.count === 0 ? PONG : call.bytes(0)
+      return call.count === 0 ? PONG : call.latin1(0)
     },
   },
   {
@@ -48,7 +42,7 @@ export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
     usage: 'message',
     summary: 'Returns the given message',
     requires: 'nothing',
-    handle: (call) => call.bytes(0),
+    handle: (call) => call.latin1(0),
   },
   {
     name: 'HELLO',
@@ -67,7 +61,7 @@ export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
     isAllowedBeforeAuth: true,
     async handle(call, { login }) {
       const [name, secret] = call.count === 1 ? [null, call.text(0)] : [call.text(0), call.text(1)]
-      return (await login.logIn(name, secret)) ?? RESP_OK
+      return (await login.logIn(name, secret)) ?? OK
     },
   },
   {
@@ -77,7 +71,7 @@ export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
     summary: 'Selects a database; only database 0 exists',
     requires: 'nothing',
     handle(call) {
-      if (call.text(0) === '0') return RESP_OK
+      if (call.text(0) === '0') return OK
       const isInteger = String(call.integer(0)) === call.text(0)
       return respError(
         isInteger ? 'ERR DB index is out of range' : 'ERR value is not an integer or out of range',
@@ -96,7 +90,10 @@ export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
           `ERR unknown subcommand '${truncateForError(call.text(0))}' for CONFIG; supported: GET`,
         )
       const names = Array.from({ length: call.count - 1 }, (_, index) => call.text(index + 1).toLowerCase())
-      return new Map(Object.entries(SETTINGS).filter(([name]) => names.includes(name) || names.includes('*')))
+      const settings = Object.entries(SETTINGS).filter(
+        ([name]) => names.includes(name) || names.includes('*'),
+      )
+      return { map: settings.flat() }
     },
   },
   {
@@ -117,7 +114,7 @@ export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
     isAllowedBeforeAuth: true,
     handle(_call, client) {
       client.quit()
-      return RESP_OK
+      return OK
     },
   },
   {
@@ -132,7 +129,7 @@ export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
       await client.session?.reset()
       client.protocol = 2
       client.name = ''
-      return client.login.logOut() ?? { sign: '+', line: 'RESET' }
+      return client.login.logOut() ?? { status: 'RESET' }
     },
   },
 ]
@@ -140,7 +137,7 @@ export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
 /**
  * Handles `HELLO [2|3 [AUTH username password] [SETNAME name]]`. Either all options take effect or none does.
  */
-function hello(call: RespCall, client: RespClient): RespValue | Promise<RespValue> {
+function hello(call: RespCall, client: RespClient): Reply | Promise<Reply> {
   const protocol = call.count === 0 ? client.protocol : call.integer(0)
   if (protocol !== 2 && protocol !== 3) return respError('NOPROTO unsupported protocol version: use 2 or 3')
   let name: string | null = null
@@ -157,7 +154,7 @@ function hello(call: RespCall, client: RespClient): RespValue | Promise<RespValu
       if (!CLIENT_NAME_PATTERN.test(name)) return INVALID_NAME
     }
   }
-  const complete = (): RespValue => {
+  const complete = (): Reply => {
     client.protocol = protocol
     if (name !== null) client.name = name
     return helloReply(client)
@@ -166,26 +163,26 @@ function hello(call: RespCall, client: RespClient): RespValue | Promise<RespValu
   return client.login.logIn(...credentials).then((error) => error ?? complete())
 }
 
-function helloReply({ protocol, id }: RespClient): RespValue {
-  return new Map<string, RespValue>([
-    ['server', 'millrace'],
-    ['version', REDIS_VERSION],
-    ['proto', protocol],
-    ['id', id],
-    ['mode', 'standalone'],
-    ['role', 'master'],
-    ['modules', []],
-  ])
+function helloReply({ protocol, id }: RespClient): Reply {
+  return mapReply({
+    server: 'millrace',
+    version: REDIS_VERSION,
+    proto: protocol,
+    id,
+    mode: 'standalone',
+    role: 'master',
+    modules: [],
+  })
 }
 
-function clientCommand(call: RespCall, client: RespClient): RespValue {
+function clientCommand(call: RespCall, client: RespClient): Reply {
   const subcommand = call.text(0).toUpperCase()
   switch (`${subcommand} ${call.count - 1}`) {
     case 'SETNAME 1': {
       const name = call.text(1)
       if (!CLIENT_NAME_PATTERN.test(name)) return INVALID_NAME
       client.name = name
-      return RESP_OK
+      return OK
     }
     case 'GETNAME 0':
       return client.name === '' ? null : client.name
@@ -204,7 +201,7 @@ function clientCommand(call: RespCall, client: RespClient): RespValue {
   }
 }
 
-function setInfo(client: RespClient, attribute: string, value: string): RespLine {
+function setInfo(client: RespClient, attribute: string, value: string): Reply {
   if (!CLIENT_NAME_PATTERN.test(value)) return INVALID_NAME
   if (attribute === 'LIB-NAME') client.library = value
   else if (attribute === 'LIB-VER') client.libraryVersion = value
@@ -212,7 +209,7 @@ function setInfo(client: RespClient, attribute: string, value: string): RespLine
     return respError(
       `ERR unrecognized option '${truncateForError(attribute)}' for CLIENT SETINFO; use LIB-NAME or LIB-VER`,
     )
-  return RESP_OK
+  return OK
 }
 
 /**

@@ -1,5 +1,6 @@
 import { VERSION } from '../../base/version.ts'
-import { type RespCall, type RespValue, respError } from '../../endpoint/resp-command.ts'
+import type { RespCall } from '../../endpoint/resp-command.ts'
+import { mapReply, type Reply, respError, toByteString } from '../../endpoint/resp-reply.ts'
 import { type RespCommandTable, type RespServerCommand, truncateForError } from './resp-command-table.ts'
 
 /**
@@ -16,7 +17,7 @@ export function introspectionCommand(getCommands: () => RespCommandTable): RespS
   }
 }
 
-function handleSubcommand(call: RespCall, commands: RespCommandTable): RespValue {
+function handleSubcommand(call: RespCall, commands: RespCommandTable): Reply {
   if (call.count === 0) return commands.names.map((name) => commandInfo(commands, name))
   const subcommand = call.text(0).toUpperCase()
   const names: string[] = []
@@ -33,7 +34,7 @@ function handleSubcommand(call: RespCall, commands: RespCommandTable): RespValue
         names.length === 0
           ? commands.names
           : [...new Set(names)].filter((name) => commands.get(name) !== undefined)
-      return new Map(supported.map((name) => [name, commandDocs(commands.get(name)!.command)]))
+      return { map: supported.flatMap((name) => [name, commandDocs(commands.get(name)!.command)]) }
     }
     default:
       return respError(
@@ -46,7 +47,7 @@ function handleSubcommand(call: RespCall, commands: RespCommandTable): RespValue
  * Returns one COMMAND INFO entry: name, arity, flags, first key position, last key position and key step. The
  * arity includes the name, and a negative arity is a minimum.
  */
-function commandInfo(commands: RespCommandTable, name: string): RespValue {
+function commandInfo(commands: RespCommandTable, name: string): Reply {
   const found = commands.get(name)
   if (found === undefined) return null
   const { command, min, max } = found
@@ -60,21 +61,17 @@ function commandInfo(commands: RespCommandTable, name: string): RespValue {
   ]
 }
 
-function commandDocs({ usage, summary }: RespServerCommand): RespValue {
+function commandDocs({ usage, summary }: RespServerCommand): Reply {
   const words = (usage.match(/\[(?:[^[\]]|\[[^\]]*\])*\]|\S+/g) ?? []).filter((word) => word !== '...')
-  const argumentDocs = words.map((word): RespValue => {
+  const argumentDocs = words.map((word): Reply => {
     const isOptional = word.startsWith('[')
     const name = isOptional ? word.slice(1, -1) : word
-    const fields: [string, RespValue][] = [
-      ['name', name],
-      ['type', 'string'],
-    ]
-    return new Map(isOptional ? [...fields, ['flags', [{ sign: '+', line: 'optional' }]]] : fields)
+    return mapReply({ name, type: 'string', ...(isOptional && { flags: [{ status: 'optional' }] }) })
   })
-  return new Map<string, RespValue>([
-    ['summary', summary],
-    ['since', VERSION],
-    ['group', 'generic'],
-    ['arguments', argumentDocs],
-  ])
+  return mapReply({
+    summary: toByteString(summary),
+    since: VERSION,
+    group: 'generic',
+    arguments: argumentDocs,
+  })
 }

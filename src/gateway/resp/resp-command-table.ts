@@ -1,14 +1,6 @@
-import {
-  type RespCall,
-  type RespCommand,
-  type RespLine,
-  type RespPeer,
-  type RespValue,
-  respError,
-  wrongArity,
-} from '../../endpoint/resp-command.ts'
+import { type RespCall, type RespCommand, type RespPeer, wrongArity } from '../../endpoint/resp-command.ts'
+import { type ErrorReply, type Reply, respError } from '../../endpoint/resp-reply.ts'
 import type { CommandReader } from './command-reader.ts'
-import type { RespVersion } from './encode-reply.ts'
 import type { RespLogin } from './resp-login.ts'
 
 /** The per-connection state that Redis commands such as HELLO and CLIENT read and change. */
@@ -17,7 +9,7 @@ export interface RespClient extends RespPeer {
   /** The client's address as `host:port`. */
   readonly address: string
   readonly login: RespLogin
-  protocol: RespVersion
+  protocol: 2 | 3
   /** The name set by CLIENT SETNAME or HELLO, or an empty string. */
   name: string
   /** The client library name, as reported by CLIENT SETINFO. */
@@ -31,7 +23,7 @@ export interface RespClient extends RespPeer {
 export interface RespServerCommand extends Omit<RespCommand, 'handle'> {
   /** Whether a client may run the command before it has authenticated. */
   readonly isAllowedBeforeAuth?: boolean
-  handle(call: RespCall, client: RespClient): RespValue | Promise<RespValue> | undefined
+  handle(call: RespCall, client: RespClient): Reply | Promise<Reply> | undefined
 }
 
 /** A command with its minimum and maximum number of arguments. */
@@ -62,7 +54,7 @@ export class RespCommandTable {
   }
 
   /** Returns the parsed command, or an error reply if it is unknown or has the wrong number of arguments. */
-  find(call: CommandReader): RespServerCommand | RespLine {
+  find(call: CommandReader): RespServerCommand | ErrorReply {
     const { name, count } = call
     const found = this.#commands.get(name)
     if (found === undefined) return unknownCommand(call)
@@ -76,13 +68,12 @@ export class RespCommandTable {
 }
 
 /** Uses Redis's wording, which clients match to detect features. Redis quotes a word up to its first NUL. */
-function unknownCommand(call: CommandReader): RespLine {
+function unknownCommand(call: CommandReader): ErrorReply {
   const quote = (word: string) => `'${word.split('\0', 1)[0]}'`
   let args = ''
   for (let index = 0; index < call.count && args.length < QUOTED_ARGS_BYTES_MAX; index++)
     args += `${quote(call.latin1(index).slice(0, QUOTED_ARGS_BYTES_MAX - args.length))} `
-  const line = `ERR unknown command ${quote(call.rawName)}, with args beginning with: ${args}`
-  return { sign: '-', line, isLatin1: true }
+  return { error: `ERR unknown command ${quote(call.rawName)}, with args beginning with: ${args}` }
 }
 
 /** Truncates client input for quoting in an error message. */

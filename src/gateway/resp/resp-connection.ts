@@ -5,7 +5,8 @@ import type { LogThrottle } from '../../base/log-throttle.ts'
 import { errorFields } from '../../base/logger.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { type DirectReader, enableDirectRead } from '../../base/socket-direct-read.ts'
-import { type RespLine, type RespSession, type RespValue, respError } from '../../endpoint/resp-command.ts'
+import type { RespSession } from '../../endpoint/resp-command.ts'
+import { type ErrorReply, encodeReply, type Reply, respError } from '../../endpoint/resp-reply.ts'
 import type { Principal } from '../../model/security/access-control.ts'
 import type { ListenerAuth } from '../../model/security/permissions.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
@@ -17,7 +18,6 @@ import {
   READ_TOO_LARGE,
   type SkipState,
 } from './command-reader.ts'
-import { encodeRespReply, type RespVersion } from './encode-reply.ts'
 import { type PendingReplies, ReplyQueue } from './reply-queue.ts'
 import type { RespClient, RespCommandTable, RespServerCommand } from './resp-command-table.ts'
 import { RespInputBuffer } from './resp-input-buffer.ts'
@@ -90,7 +90,7 @@ export class RespConnection implements RespClient, DirectReader {
   readonly address: string
   readonly login: RespLogin
   session: RespSession | null = null
-  protocol: RespVersion = 2
+  protocol: 2 | 3 = 2
   name = ''
   library = ''
   libraryVersion = ''
@@ -190,7 +190,7 @@ export class RespConnection implements RespClient, DirectReader {
     else this.#scheduleFlush()
   }
 
-  reserve(bytes: number): RespLine | null {
+  reserve(bytes: number): ErrorReply | null {
     return this.#slot.reserve(bytes) ? null : respError(`${OUT_OF_MEMORY}; try again`)
   }
 
@@ -335,7 +335,7 @@ export class RespConnection implements RespClient, DirectReader {
   #handle(): boolean {
     const { commands, reader } = this.#context
     const command = commands.find(reader)
-    if ('sign' in command) {
+    if ('error' in command) {
       this.#queueReply(this.#reject(reader.name, command))
       return true
     }
@@ -347,7 +347,7 @@ export class RespConnection implements RespClient, DirectReader {
     return true
   }
 
-  #execute(command: RespServerCommand): RespValue | Promise<RespValue> | undefined {
+  #execute(command: RespServerCommand): Reply | Promise<Reply> | undefined {
     const { reader } = this.#context
     const { count } = this.#replies
     reader.principal = this.login.principal
@@ -364,7 +364,7 @@ export class RespConnection implements RespClient, DirectReader {
   }
 
   /** Returns the error if authentication, load shedding or an ACL prevents the command. */
-  #admit({ isAllowedBeforeAuth, isNeverShed, requires }: RespServerCommand): RespLine | null {
+  #admit({ isAllowedBeforeAuth, isNeverShed, requires }: RespServerCommand): ErrorReply | null {
     const authError = isAllowedBeforeAuth === true ? null : this.login.authError
     if (authError !== null) return authError
     if (!this.#slot.account.waiting.fits(1) && isNeverShed !== true) {
@@ -374,26 +374,26 @@ export class RespConnection implements RespClient, DirectReader {
     return requires === 'nothing' ? null : this.#authorize(requires)
   }
 
-  #authorize(requires: Exclude<RespServerCommand['requires'], string>): RespLine | null {
+  #authorize(requires: Exclude<RespServerCommand['requires'], string>): ErrorReply | null {
     return this.login.authorize(() => requires(this.#context.reader))
   }
 
-  #reject(name: string, error: RespLine): RespLine {
+  #reject(name: string, error: ErrorReply): ErrorReply {
     return this.session?.onRejected(name, error) ?? error
   }
 
   /** Queues a reply behind the replies of all earlier commands. */
-  #queueReply(value: RespValue): void {
-    const reply = encodeRespReply(value, this.protocol)
+  #queueReply(value: Reply): void {
+    const reply = encodeReply(value, this.protocol === 3)
     this.#slot.account.queue.spend(Math.floor(reply.length / UNIT_BYTES))
     this.#replies.add(reply)
   }
 
   /** No other command can change the protocol before the reply, because HELLO and RESET are exclusive. */
-  #awaitReply(reply: Promise<RespValue>): void {
+  #awaitReply(reply: Promise<Reply>): void {
     const respond = this.#startCommand(false, 0)
-    const complete = (value: RespValue) =>
-      this.#runGuarded(() => respond(encodeRespReply(value, this.protocol)))
+    const complete = (value: Reply) =>
+      this.#runGuarded(() => respond(encodeReply(value, this.protocol === 3)))
     reply.then(complete, (error: unknown) => complete(this.#internalErrorReply(error)))
   }
 
@@ -437,7 +437,7 @@ export class RespConnection implements RespClient, DirectReader {
    * Logs a command's exception and returns the error reply. An `AssertionError` indicates a bug, and is
    * rethrown to crash the process.
    */
-  #internalErrorReply(error: unknown): RespLine {
+  #internalErrorReply(error: unknown): ErrorReply {
     if (error instanceof AssertionError) throw error
     this.#context.log.log('error', 'Redis command failed with an internal error', errorFields(error))
     return INTERNAL_ERROR

@@ -4,7 +4,8 @@ import { deferred, settled, until } from '../../../test/support/runtime/wait.ts'
 import { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
-import type { RespCommand, RespValue } from '../../endpoint/resp-command.ts'
+import type { RespCommand } from '../../endpoint/resp-command.ts'
+import type { Reply } from '../../endpoint/resp-reply.ts'
 import { NO_LISTENER_AUTH } from '../../model/security/permissions.ts'
 import { RespListener } from './resp-listener.ts'
 
@@ -50,7 +51,7 @@ interface ListenerLimits {
 /** Starts a listener with a SLOW command, whose calls stay pending until the test responds to them. */
 async function startListener(limits: ListenerLimits = {}) {
   const environment = new ManualEnvironment()
-  const pending: { readonly word: string; readonly respond: (value: RespValue) => void }[] = []
+  const pending: { readonly word: string; readonly respond: (value: Reply) => void }[] = []
   const slow: RespCommand = {
     name: 'SLOW',
     usage: 'word',
@@ -59,7 +60,7 @@ async function startListener(limits: ListenerLimits = {}) {
     handle(call) {
       const word = call.text(0)
       if (word === 'throws') throw new TypeError('not foreseen')
-      const { promise, resolve } = deferred<RespValue>()
+      const { promise, resolve } = deferred<Reply>()
       pending.push({ word, respond: resolve })
       return promise
     },

@@ -161,5 +161,5 @@ it('leaves the connection unauthenticated after RESET if the certificate user ha
   endpoint.logIn(endpoint.accept('host', () => {})!, 'bob')
   const error = login.logOut()
   expect(login.isAuthenticated).toBe(false)
-  expect(error?.line).toContain('max number of clients reached')
+  expect(error?.error).toContain('max number of clients reached')
 })

@@ -1,4 +1,4 @@
-import { type RespLine, respError } from '../../endpoint/resp-command.ts'
+import { type ErrorReply, respError } from '../../endpoint/resp-reply.ts'
 import { ANONYMOUS, type Caller, type Principal } from '../../model/security/access-control.ts'
 import {
   ALLOW_ALL_CHECK,
@@ -62,7 +62,7 @@ export class RespLogin implements Caller {
   }
 
   /** The NOAUTH error if the client must authenticate first, or null if it may run commands. */
-  get authError(): RespLine | null {
+  get authError(): ErrorReply | null {
     if (this.#security.authenticator === null) return null
     return this.isAuthenticated && this.#principal.isRevoked?.() !== true ? null : NOT_LOGGED_IN
   }
@@ -70,7 +70,7 @@ export class RespLogin implements Caller {
   /**
    * Returns a NOPERM error if the user is missing a required permission, or null if the command is allowed.
    */
-  authorize(requiredPermissions: () => Iterable<Permission>): RespLine | null {
+  authorize(requiredPermissions: () => Iterable<Permission>): ErrorReply | null {
     if (this.isUnrestricted) return null
     const missing = findMissingPermission(this.#isAllowed, requiredPermissions())
     return missing === null ? null : respError(`NOPERM ${permissionDeniedMessage(this, missing)}`)
@@ -88,7 +88,7 @@ export class RespLogin implements Caller {
    * Authenticates with a user name and password or, if `name` is null, with a JWT or API key. Resolves to an
    * error reply, or to null on success.
    */
-  async logIn(name: string | null, secret: string): Promise<RespLine | null> {
+  async logIn(name: string | null, secret: string): Promise<ErrorReply | null> {
     const { authenticator } = this.#security
     if (authenticator === null) return AUTH_DISABLED
     this.isInProgress = true
@@ -111,12 +111,12 @@ export class RespLogin implements Caller {
    * an error and leaves this one unauthenticated. An unauthenticated connection stays charged to its last
    * user until it authenticates or times out.
    */
-  logOut(): RespLine | null {
+  logOut(): ErrorReply | null {
     this.#setPrincipal(ANONYMOUS)
     return this.#initialPrincipal === ANONYMOUS ? null : this.#switchUser(this.#initialPrincipal)
   }
 
-  #switchUser(principal: Principal): RespLine | null {
+  #switchUser(principal: Principal): ErrorReply | null {
     const limit = this.#slot.endpoint.logIn(this.#slot, principal.name)
     if (limit !== null) return respError(`ERR max number of clients reached (${limit})`)
     this.#setPrincipal(principal)

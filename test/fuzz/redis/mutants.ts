@@ -15,6 +15,6 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'RESP3 scores are bulk strings',
-    edits: [edit('src/extensions/keyspace/encode-reply.js', 'isResp3 ? `,', 'false ? `,')],
+    edits: [edit('src/endpoint/resp-reply.js', 'isResp3 ? `,', 'false ? `,')],
   },
 ]

@@ -1,5 +1,6 @@
 import { type Int64, parseInt64 } from '../../../base/int64.ts'
-import { type RespCall, type RespCommand, type RespLine, respError } from '../../../endpoint/resp-command.ts'
+import type { RespCall, RespCommand } from '../../../endpoint/resp-command.ts'
+import { type ErrorReply, respError } from '../../../endpoint/resp-reply.ts'
 import { SketchMerger } from '../worker/sketch-merger.ts'
 import { keyPermissions } from './counter-key-parser.ts'
 import { expirationCommands } from './expiration-commands.ts'
@@ -27,7 +28,7 @@ export function counterCommands(port: CounterPort): readonly RespCommand[] {
     name: string,
     usage: string,
     summary: string,
-    getAmount: (call: RespCall) => Int64 | RespLine,
+    getAmount: (call: RespCall) => Int64 | ErrorReply,
   ): RespCommand => ({
     name,
     usage,
@@ -78,12 +79,12 @@ export function counterCommands(port: CounterPort): readonly RespCommand[] {
   ]
 }
 
-function parseAmount(call: RespCall): Int64 | RespLine {
+function parseAmount(call: RespCall): Int64 | ErrorReply {
   const text = call.text(1)
   return (INTEGER_PATTERN.test(text) ? parseInt64(text) : null) ?? NOT_AN_INTEGER_ERROR
 }
 
-function negate(amount: Int64 | RespLine): Int64 | RespLine {
+function negate(amount: Int64 | ErrorReply): Int64 | ErrorReply {
   if (typeof amount === 'number') return 0 - amount
   if (typeof amount === 'object') return amount
   return parseInt64(amount.startsWith('-') ? amount.slice(1) : `-${amount}`) ?? DECREMENT_OVERFLOW_ERROR

@@ -1,4 +1,5 @@
-import { type RespCall, type RespLine, respError } from '../../../endpoint/resp-command.ts'
+import type { RespCall } from '../../../endpoint/resp-command.ts'
+import { type ErrorReply, respError } from '../../../endpoint/resp-reply.ts'
 import type { Operation } from '../../../model/security/access-control.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
 import { counterMachineKey, validateCounterName } from '../counter-name.ts'
@@ -24,7 +25,7 @@ export class CounterKeyParser {
   #cache = new Map<string, ParsedCounterKey>()
 
   /** Parses the argument at `index` as a counter key. Returns a Redis error if the key is invalid. */
-  parse(call: RespCall, index: number): ParsedCounterKey | RespLine {
+  parse(call: RespCall, index: number): ParsedCounterKey | ErrorReply {
     const key = call.text(index)
     const cached = this.#cache.get(key)
     if (cached !== undefined) return cached

@@ -1,4 +1,5 @@
-import { type RespCommand, respError } from '../../../endpoint/resp-command.ts'
+import type { RespCommand } from '../../../endpoint/resp-command.ts'
+import { respError } from '../../../endpoint/resp-reply.ts'
 import { keyPermissions } from './counter-key-parser.ts'
 import { NOT_AN_INTEGER_ERROR, type RespCounters } from './resp-counters.ts'
 
@@ -46,7 +47,7 @@ export function expirationCommands(counters: RespCounters): readonly RespCommand
           (remainingMs) =>
             remainingMs === TTL_NO_EXPIRATION ? TTL_NO_EXPIRATION : Math.round(Number(remainingMs) / 1_000),
         )
-        return 'sign' in replies ? replies : (replies[0] ?? TTL_NOT_FOUND)
+        return 'error' in replies ? replies : (replies[0] ?? TTL_NOT_FOUND)
       },
     },
   ]

@@ -1,6 +1,7 @@
 import { elementHash } from '../../../base/sketch/element-hash.ts'
 import type { HyperLogLog } from '../../../base/sketch/hyperloglog.ts'
-import { RESP_OK, type RespCall, type RespCommand, type RespLine } from '../../../endpoint/resp-command.ts'
+import type { RespCall, RespCommand } from '../../../endpoint/resp-command.ts'
+import { type ErrorReply, OK } from '../../../endpoint/resp-reply.ts'
 import type { CounterChange } from '../state/counter-change-batch.ts'
 import type { SketchMerger } from '../worker/sketch-merger.ts'
 import { keyPermissions } from './counter-key-parser.ts'
@@ -26,7 +27,7 @@ export function hyperLogLogCommands(counters: RespCounters, merger: SketchMerger
       requires: keyPermissions('read'),
       async handle(call) {
         const union = await readUnion(counters, merger, call)
-        return 'sign' in union ? union : Math.round(union.estimate())
+        return 'error' in union ? union : Math.round(union.estimate())
       },
     },
     {
@@ -37,11 +38,11 @@ export function hyperLogLogCommands(counters: RespCounters, merger: SketchMerger
       requires: (call) => [...WRITE_FIRST_KEY(call), ...keyPermissions('read', 1)(call)],
       async handle(call) {
         const union = await readUnion(counters, merger, call)
-        if ('sign' in union) return union
+        if ('error' in union) return union
         const reply = await counters.change(call, (name) => [
           { kind: 'union', name, encoded: union.encode() },
         ])
-        return typeof reply === 'number' ? RESP_OK : reply
+        return typeof reply === 'number' ? OK : reply
       },
     },
   ]
@@ -61,12 +62,12 @@ async function readUnion(
   counters: RespCounters,
   merger: SketchMerger,
   call: RespCall,
-): Promise<HyperLogLog | RespLine> {
+): Promise<HyperLogLog | ErrorReply> {
   const sketches = await counters.submitForEachKey(
     call,
     (name) => ({ kind: 'get', name, sketch: 'uniques' }),
     (_, encoded) => encoded!,
   )
-  if ('sign' in sketches) return sketches
-  return await merger.union(sketches.filter((encoded) => encoded !== null) as Buffer[])
+  if ('error' in sketches) return sketches
+  return await merger.union(sketches.filter((encoded) => Buffer.isBuffer(encoded)))
 }

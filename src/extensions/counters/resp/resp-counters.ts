@@ -1,5 +1,6 @@
 import type { Int64 } from '../../../base/int64.ts'
-import { type RespCall, type RespLine, type RespValue, respError } from '../../../endpoint/resp-command.ts'
+import type { RespCall } from '../../../endpoint/resp-command.ts'
+import { type ErrorReply, isErrorReply, type Reply, respError } from '../../../endpoint/resp-reply.ts'
 import type { Principal } from '../../../model/security/access-control.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import { respRejections } from '../../../state-machine/service/requests/rejection-messages.ts'
@@ -15,7 +16,7 @@ const OVERFLOW_ERROR = respError('ERR increment or decrement would overflow')
 const REJECTIONS = respRejections('counters', 'the counter service is overloaded', 'counted')
 
 /** Converts a counter's value, and its serialized sketch if requested, to a Redis reply. */
-type ReplyFormatter = (value: Int64, encoded?: Buffer) => RespValue
+type ReplyFormatter<Result> = (value: Int64, encoded?: Buffer) => Result
 
 /**
  * Runs counter operations for Redis commands: parses the keys, submits the operations and formats the RESP
@@ -34,33 +35,33 @@ export class RespCounters {
   /** Submits one operation on the counter that the first argument names. */
   submit(call: RespCall, createChange: (name: string) => CounterChange, formatReply = integerReply) {
     const counter = this.#keys.parse(call, 0)
-    if ('sign' in counter) return counter
+    if ('error' in counter) return counter
     return this.#submit(counter, call.principal, createChange(counter.name), formatReply)
   }
 
   /** Reads or deletes the named counters, and returns how many existed (Redis EXISTS and DEL). */
-  async count(call: RespCall, kind: 'get' | 'delete'): Promise<RespValue> {
+  async count(call: RespCall, kind: 'get' | 'delete'): Promise<Reply> {
     const values = await this.submitForEachKey(
       call,
       (name) => ({ kind, name }),
       () => 1,
     )
-    return 'sign' in values ? values : values.filter((value) => value !== null).length
+    return 'error' in values ? values : values.filter((value) => value !== null).length
   }
 
   /**
    * Submits one counter operation per key argument. Returns all replies, or the first error. Submits nothing
    * if any key is invalid.
    */
-  async submitForEachKey(
+  async submitForEachKey<Result>(
     call: RespCall,
     createChange: (name: string) => CounterChange,
-    formatReply: ReplyFormatter,
-  ): Promise<readonly RespValue[] | RespLine> {
+    formatReply: ReplyFormatter<Result>,
+  ): Promise<readonly (Result | ErrorReply | null)[] | ErrorReply> {
     const counters: ParsedCounterKey[] = []
     for (let index = 0; index < call.count; index++) {
       const counter = this.#keys.parse(call, index)
-      if ('sign' in counter) return counter
+      if ('error' in counter) return counter
       counters.push(counter)
     }
     const replies = await Promise.all(
@@ -68,30 +69,30 @@ export class RespCounters {
         this.#submit(counter, call.principal, createChange(counter.name), formatReply),
       ),
     )
-    return replies.find(isError) ?? replies
+    return replies.find(isErrorReply) ?? replies
   }
 
   /**
    * Submits operations in order on the counter that the first argument names. Returns 1 if any of them
    * changed the counter, 0 if none did, or the first error. `createChanges` may return an error instead.
    */
-  async change(call: RespCall, createChanges: (name: string) => CounterChange[] | RespLine) {
+  async change(call: RespCall, createChanges: (name: string) => CounterChange[] | ErrorReply) {
     const counter = this.#keys.parse(call, 0)
-    if ('sign' in counter) return counter
+    if ('error' in counter) return counter
     const changes = createChanges(counter.name)
-    if ('sign' in changes) return changes
+    if ('error' in changes) return changes
     const replies = await Promise.all(
       changes.map((change) => this.#submit(counter, call.principal, change, integerReply)),
     )
-    return replies.find(isError) ?? (replies.includes(1) ? 1 : 0)
+    return replies.find(isErrorReply) ?? (replies.includes(1) ? 1 : 0)
   }
 
-  #submit(
+  #submit<Result>(
     { namespace, machineKey }: ParsedCounterKey,
     principal: Principal,
     change: CounterChange,
-    formatReply: ReplyFormatter,
-  ): Promise<RespValue> {
+    formatReply: ReplyFormatter<Result>,
+  ): Promise<Result | ErrorReply | null> {
     return new Promise((resolve, reject) => {
       const respond = (result: CounterChangeResult | Rejected): void => {
         if ('value' in result) resolve(formatReply(result.value, result.encoded))
@@ -106,15 +107,11 @@ export class RespCounters {
   }
 }
 
-function errorReply(result: CounterChangeError): RespLine | null {
+function errorReply(result: CounterChangeError): ErrorReply | null {
   if (result.error === 'limit-exceeded') return respError(`OOM ${result.detail}`)
   return result.error === 'overflow' ? OVERFLOW_ERROR : null
 }
 
-function integerReply(value: Int64): RespValue {
-  return typeof value === 'number' ? value : { sign: ':', line: value }
-}
-
-function isError(value: RespValue): value is RespLine {
-  return typeof value === 'object' && value !== null && 'sign' in value && value.sign === '-'
+function integerReply(value: Int64): Reply {
+  return typeof value === 'number' ? value : BigInt(value)
 }

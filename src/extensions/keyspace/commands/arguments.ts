@@ -1,4 +1,4 @@
-import type { ByteString } from '../reply.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { CommandError } from './command.ts'
 import { type Integer, parseInteger } from './numbers.ts'
 

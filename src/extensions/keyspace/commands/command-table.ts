@@ -1,4 +1,4 @@
-import type { ByteString } from '../reply.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { keyword } from './arguments.ts'
 import type { Command } from './command.ts'
 import { EXPIRY_COMMANDS } from './expiry.ts'

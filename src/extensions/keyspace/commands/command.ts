@@ -1,4 +1,4 @@
-import type { ByteString, ErrorReply, Reply } from '../reply.ts'
+import type { ByteString, ErrorReply, Reply } from '../../../endpoint/resp-reply.ts'
 import type { KeyStore } from '../store/key-store.ts'
 
 /** The environment of a command. One context covers one request: a command, a transaction or a script. */

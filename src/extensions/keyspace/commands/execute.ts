@@ -1,4 +1,4 @@
-import { type ErrorReply, OK, type Reply } from '../reply.ts'
+import { type ErrorReply, OK, type Reply } from '../../../endpoint/resp-reply.ts'
 import { arityError } from './arguments.ts'
 import { type Arguments, accessError, type Command, type CommandContext, CommandError } from './command.ts'
 import { findCommand } from './command-table.ts'

@@ -1,4 +1,4 @@
-import type { ByteString, Reply } from '../reply.ts'
+import type { ByteString, Reply } from '../../../endpoint/resp-reply.ts'
 import { NO_DEADLINE } from '../store/key-store.ts'
 import { keyword, toInteger } from './arguments.ts'
 import {

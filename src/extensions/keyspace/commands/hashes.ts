@@ -1,4 +1,4 @@
-import { type ByteString, OK, type Reply } from '../reply.ts'
+import { type ByteString, OK, type Reply } from '../../../endpoint/resp-reply.ts'
 import type { Hash } from '../store/values.ts'
 import { arityError, countIf, NOT_A_FLOAT, OVERFLOW, toInteger } from './arguments.ts'
 import {

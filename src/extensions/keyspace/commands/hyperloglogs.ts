@@ -1,6 +1,6 @@
 import { elementHash } from '../../../base/sketch/element-hash.ts'
 import { HyperLogLog } from '../../../base/sketch/hyperloglog.ts'
-import { type ByteString, OK, type Reply } from '../reply.ts'
+import { type ByteString, OK, type Reply } from '../../../endpoint/resp-reply.ts'
 import {
   type Arguments,
   type Command,

@@ -1,4 +1,4 @@
-import { type ByteString, OK, type Reply } from '../reply.ts'
+import { type ByteString, OK, type Reply } from '../../../endpoint/resp-reply.ts'
 import { countIf, keyword, NO_SUCH_KEY, SYNTAX_ERROR } from './arguments.ts'
 import {
   type Arguments,

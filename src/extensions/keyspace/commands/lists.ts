@@ -1,4 +1,4 @@
-import { type ByteString, NULL_ARRAY, OK, type Reply } from '../reply.ts'
+import { type ByteString, NULL_ARRAY, OK, type Reply } from '../../../endpoint/resp-reply.ts'
 import { arityError, indexRange, keyword, NO_SUCH_KEY, SYNTAX_ERROR, toCount, toNumber } from './arguments.ts'
 import {
   type Arguments,

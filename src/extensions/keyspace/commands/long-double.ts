@@ -1,4 +1,4 @@
-import type { ByteString } from '../reply.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { type CommandContext, CommandError } from './command.ts'
 import { isInfinityLiteral, parseFloatLiteral, withDecimalPoint } from './numbers.ts'
 

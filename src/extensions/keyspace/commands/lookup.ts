@@ -1,4 +1,4 @@
-import type { ByteString } from '../reply.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import type { Hash, List, SortedSet, Value } from '../store/values.ts'
 import { type CommandContext, CommandError } from './command.ts'
 

@@ -1,4 +1,4 @@
-import type { ByteString } from '../reply.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 
 /** A signed 64-bit integer. It is a bigint only outside the safe range of a number. */
 export type Integer = number | bigint

@@ -1,4 +1,4 @@
-import type { ByteString, Reply } from '../reply.ts'
+import type { ByteString, Reply } from '../../../endpoint/resp-reply.ts'
 import { keyword, SYNTAX_ERROR, toNumber } from './arguments.ts'
 import { type Arguments, type CommandContext, CommandError } from './command.ts'
 import { matchesGlob } from './glob.ts'

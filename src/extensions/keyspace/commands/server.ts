@@ -1,4 +1,4 @@
-import { OK, type Reply } from '../reply.ts'
+import { OK, type Reply } from '../../../endpoint/resp-reply.ts'
 import { arityError, toNumber } from './arguments.ts'
 import {
   type Arguments,

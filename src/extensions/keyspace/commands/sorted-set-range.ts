@@ -1,5 +1,5 @@
 import { partitionPoint } from '../../../base/collections.ts'
-import type { ByteString } from '../reply.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import type { SortedSet } from '../store/values.ts'
 import { indexRange, keyword, SYNTAX_ERROR, toNumber } from './arguments.ts'
 import { type Arguments, CommandError } from './command.ts'

@@ -1,4 +1,4 @@
-import type { ByteString, Reply } from '../reply.ts'
+import type { ByteString, Reply } from '../../../endpoint/resp-reply.ts'
 import type { SortedSet } from '../store/values.ts'
 import { countIf, keyword, NOT_A_FLOAT, SYNTAX_ERROR, toCount } from './arguments.ts'
 import {

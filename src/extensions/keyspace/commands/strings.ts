@@ -1,4 +1,4 @@
-import { type ByteString, OK, type Reply } from '../reply.ts'
+import { type ByteString, OK, type Reply } from '../../../endpoint/resp-reply.ts'
 import { NO_DEADLINE } from '../store/key-store.ts'
 import { arityError, keyword, NOT_A_FLOAT, OVERFLOW, SYNTAX_ERROR, toInteger } from './arguments.ts'
 import {

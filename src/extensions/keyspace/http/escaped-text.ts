@@ -1,4 +1,4 @@
-import { type ByteString, textOf } from '../reply.ts'
+import { type ByteString, textOf } from '../../../endpoint/resp-reply.ts'
 
 const ESCAPE = /\\x([0-9a-fA-F]{2})/g
 const ESCAPED_IN_TEXT = /\\(?=x[0-9a-fA-F]{2})|[^\t\n -~\x80-\xff]/g

@@ -1,7 +1,7 @@
 import { bindRoutes, defineRoute, type QueryOf } from '../../../endpoint/define-route.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
-import { type ByteString, textOf } from '../reply.ts'
+import { type ByteString, textOf } from '../../../endpoint/resp-reply.ts'
 import type { KeyspacePort } from '../state/keyspace-command.ts'
 import { escapeBytes, unescapeBytes } from './escaped-text.ts'
 import { KeyBrowser, keyspaceProblem } from './key-browser.ts'

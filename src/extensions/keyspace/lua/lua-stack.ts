@@ -1,4 +1,4 @@
-import type { ByteString } from '../reply.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { type LuaApi, SCRATCH, SCRATCH_BYTES, type WasmInstance } from './wasm-instance.ts'
 
 /** The pseudo-index of the table of globals. */

@@ -1,5 +1,6 @@
+import type { ByteString, Reply } from '../../../endpoint/resp-reply.ts'
 import { formatDouble } from '../commands/numbers.ts'
-import { type ByteString, LimitError, type Reply } from '../reply.ts'
+import { LimitError } from '../limit-error.ts'
 import { cString, type LuaStack } from './lua-stack.ts'
 
 const DEPTH_MAX = 100

@@ -1,7 +1,7 @@
+import { type ByteString, OK, type Reply } from '../../../endpoint/resp-reply.ts'
 import { keyword } from '../commands/arguments.ts'
 import type { Command, CommandContext } from '../commands/command.ts'
 import { parseInteger } from '../commands/numbers.ts'
-import { type ByteString, OK, type Reply } from '../reply.ts'
 import type { Scripting } from './scripting.ts'
 
 const SHA_LENGTH = 40

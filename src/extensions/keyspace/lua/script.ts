@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { CommandError } from '../commands/command.ts'
-import type { ByteString } from '../reply.ts'
 
 const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']
 

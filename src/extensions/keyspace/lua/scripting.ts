@@ -1,7 +1,7 @@
 import type { Environment } from '../../../base/environment.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { CommandError } from '../commands/command.ts'
 import { FairCache } from '../fair-cache.ts'
-import type { ByteString } from '../reply.ts'
 import type { LuaVm } from './lua-vm.ts'
 import { parseShebang, type Script, sha1Hex } from './script.ts'
 import type { Meter } from './wasm-instance.ts'

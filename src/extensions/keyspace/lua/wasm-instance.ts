@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { assert } from '../../../base/assert.ts'
 import type { TimeSlice } from '../../../base/time-slice.ts'
-import { LimitError } from '../reply.ts'
+import { LimitError } from '../limit-error.ts'
 import { addMetering, FRAME_BYTES, LOWEST_STACK_POINTER } from './metering.ts'
 
 type WasmFunction = (...args: number[]) => number

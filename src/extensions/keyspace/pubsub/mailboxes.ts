@@ -1,8 +1,8 @@
 import { addTo, sumBy } from '../../../base/collections.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { NO_CHANGE, replyWith, type ServiceDecision } from '../../../state-machine/service/service-machine.ts'
 import type { RequestReply } from '../../../state-machine/state-machine.ts'
 import { matchesGlob } from '../commands/glob.ts'
-import type { ByteString } from '../reply.ts'
 import {
   type Delivery,
   POLL_WAIT_MS,

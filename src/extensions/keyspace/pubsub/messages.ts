@@ -1,4 +1,4 @@
-import type { ByteString } from '../reply.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 
 /** The target of a subscription: `c` followed by a channel, or `p` followed by a pattern. */
 export type Selector = ByteString

@@ -1,7 +1,13 @@
 import { sumBy } from '../../../base/collections.ts'
-import { type RespLine, type RespPeer, respError } from '../../../endpoint/resp-command.ts'
-import { encodeReply } from '../encode-reply.ts'
-import { type ByteString, type Reply, textOf } from '../reply.ts'
+import type { RespPeer } from '../../../endpoint/resp-command.ts'
+import {
+  type ByteString,
+  type ErrorReply,
+  encodeReply,
+  type Reply,
+  respError,
+  textOf,
+} from '../../../endpoint/resp-reply.ts'
 import type { HubPool } from './hub-pool.ts'
 import type { Delivery, Selector, SelectorKind } from './messages.ts'
 import type { Receiver, SubscriptionHub } from './subscription-hub.ts'
@@ -29,7 +35,7 @@ export class Subscriber implements Receiver {
   }
 
   /** Subscribes to all names and replies later, or subscribes to none and returns an error. */
-  subscribe(kind: SelectorKind, names: readonly ByteString[]): RespLine | undefined {
+  subscribe(kind: SelectorKind, names: readonly ByteString[]): ErrorReply | undefined {
     if (names.some(({ length }) => length > NAME_BYTES_MAX))
       return respError(`ERR channel or pattern too long: the maximum is ${NAME_BYTES_MAX} bytes`)
     const added = [...new Set(names)].map((name) => kind + name).filter((each) => !this.#selectors.has(each))

@@ -1,10 +1,5 @@
-import {
-  type RespCall,
-  type RespCommand,
-  type RespPeer,
-  type RespValue,
-  respError,
-} from '../../../endpoint/resp-command.ts'
+import type { RespCall, RespCommand, RespPeer } from '../../../endpoint/resp-command.ts'
+import { type Reply, respError } from '../../../endpoint/resp-reply.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import type { Command } from '../commands/command.ts'
@@ -112,13 +107,13 @@ function* channelPermissions(call: RespCall, start: number): Iterable<Permission
     yield { operation: 'read', type: 'channel', name: call.text(index) }
 }
 
-async function countSubscribers(port: KeyspacePort, call: RespCall): Promise<RespValue> {
+async function countSubscribers(port: KeyspacePort, call: RespCall): Promise<Reply> {
   if (call.text(0).toUpperCase() !== 'NUMSUB')
     return respError(`ERR unknown subcommand '${call.text(0).slice(0, 60)}' for PUBSUB; supported: NUMSUB`)
   const channels = wordsOf(call).slice(1)
   const origin = { principal: call.principal }
   const replyOf = (counts: readonly number[]) =>
-    channels.flatMap((channel, index) => [Buffer.from(channel, 'latin1'), counts[index] ?? 0])
+    channels.flatMap((channel, index) => [channel, counts[index] ?? 0])
   if (await port.isUnused()) return replyOf([])
   const result = await port.submit(MACHINE_KEY, { kind: 'pubsub-count', channels }, origin)
   if (!isRejected(result) && result.kind === 'pubsub-count') return replyOf(result.counts)

@@ -1,12 +1,5 @@
-import {
-  RESP_OK,
-  type RespCall,
-  type RespLine,
-  type RespPeer,
-  type RespSession,
-  type RespValue,
-  respError,
-} from '../../../endpoint/resp-command.ts'
+import type { RespCall, RespPeer, RespSession } from '../../../endpoint/resp-command.ts'
+import { type ErrorReply, OK, type Reply, respError } from '../../../endpoint/resp-reply.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import type { Command } from '../commands/command.ts'
 import { checkAccess } from '../commands/execute.ts'
@@ -22,7 +15,7 @@ const TOO_LARGE = respError(
 )
 /** The session has no work limit, so it leaves the ACL checks of further arguments to the leader. */
 const CHECKED_ARGUMENTS_MAX = 128
-const QUEUED: RespLine = { sign: '+', line: 'QUEUED' }
+const QUEUED: Reply = { status: 'QUEUED' }
 const NEVER_QUEUED = new Set(['MULTI', 'EXEC', 'DISCARD', 'WATCH', 'RESET', 'QUIT'])
 const SUBSCRIBER_COMMANDS = new Set([
   'SUBSCRIBE',
@@ -63,7 +56,7 @@ export class KeyspaceSession implements RespSession {
     return this.subscriber.count > 0
   }
 
-  run(command: Command<never>, call: RespCall): RespLine | undefined {
+  run(command: Command<never>, call: RespCall): ErrorReply | undefined {
     const args = argsOf(command.name, call)
     const denial = this.#checkAccess(command, args)
     if (denial !== null) return denial
@@ -71,13 +64,13 @@ export class KeyspaceSession implements RespSession {
     return undefined
   }
 
-  multi(): RespLine {
+  multi(): Reply {
     if (this.#transaction !== null) return respError('ERR MULTI calls can not be nested')
     this.#transaction = { commands: [], bytes: 0, hasFailed: false }
-    return RESP_OK
+    return OK
   }
 
-  exec(): RespLine | undefined {
+  exec(): ErrorReply | undefined {
     const transaction = this.#transaction
     if (transaction === null) return respError('ERR EXEC without MULTI')
     if (!transaction.hasFailed)
@@ -88,41 +81,41 @@ export class KeyspaceSession implements RespSession {
       : undefined
   }
 
-  discard(): RespLine {
+  discard(): Reply {
     if (this.#transaction === null) return respError('ERR DISCARD without MULTI')
     this.#endTransaction()
-    return RESP_OK
+    return OK
   }
 
-  watch(call: RespCall): RespLine | undefined {
+  watch(call: RespCall): ErrorReply | undefined {
     if (this.#transaction !== null) return respError('ERR WATCH inside MULTI is not allowed')
     this.#identified().watch(wordsOf(call), this.#peer.replyLater())
     return undefined
   }
 
-  unwatch(): RespLine {
+  unwatch(): Reply {
     this.#connection.unwatch()
-    return RESP_OK
+    return OK
   }
 
-  intercept(name: string, call: RespCall): RespValue | undefined {
+  intercept(name: string, call: RespCall): Reply | undefined {
     if (this.#transaction !== null && !NEVER_QUEUED.has(name)) {
       const error = this.#enqueue(this.#transaction, name, call)
       return error === null ? QUEUED : this.onRejected(name, error)
     }
     // RESP2 cannot distinguish a message from a reply.
     if (!this.isListening || this.#peer.protocol === 3) return undefined
-    if (name === 'PING' && call.count <= 1) return ['pong', call.count === 0 ? '' : call.bytes(0)]
+    if (name === 'PING' && call.count <= 1) return ['pong', call.count === 0 ? '' : call.latin1(0)]
     if (SUBSCRIBER_COMMANDS.has(name)) return undefined
     const line = `ERR Can't execute '${name.toLowerCase()}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`
     return this.onRejected(name, respError(line))
   }
 
-  onRejected(name: string, error: RespLine): RespLine {
+  onRejected(name: string, error: ErrorReply): ErrorReply {
     if (this.#transaction !== null) this.#transaction.hasFailed = true
     if (name !== 'EXEC') return error
     this.#endTransaction()
-    return respError(`EXECABORT Transaction discarded because of: ${error.line.replace(/^ERR /, '')}`)
+    return { error: `EXECABORT Transaction discarded because of: ${error.error.replace(/^ERR /, '')}` }
   }
 
   setPaused(isPaused: boolean): void {
@@ -139,7 +132,7 @@ export class KeyspaceSession implements RespSession {
     if (this.isListening) this.subscriber.clear()
   }
 
-  #enqueue(transaction: Transaction, name: string, call: RespCall): RespLine | null {
+  #enqueue(transaction: Transaction, name: string, call: RespCall): ErrorReply | null {
     const command = this.#commands.get(name)
     if (command === undefined)
       return respError(`ERR '${name}' cannot run inside a transaction: send it outside MULTI`)
@@ -156,18 +149,18 @@ export class KeyspaceSession implements RespSession {
   }
 
   /** The leader checks the ACLs too. This check writes the audit log, and fails MULTI early as in Redis. */
-  #checkAccess(command: Command<never>, args: Args): RespLine | null {
+  #checkAccess(command: Command<never>, args: Args): ErrorReply | null {
     return this.#peer.login.isUnrestricted ? null : this.#authorize(command, args)
   }
 
-  #authorize(command: Command<never>, args: Args): RespLine | null {
-    let error: RespLine | null = null
+  #authorize(command: Command<never>, args: Args): ErrorReply | null {
+    let error: ErrorReply | null = null
     checkAccess(command, args.slice(0, CHECKED_ARGUMENTS_MAX), {
       denial: (operation, type, name) => {
         error = this.#peer.login.authorize(() => [
           { operation, type, name: type === 'cluster' ? CLUSTER_RESOURCE_NAME : aclNameOf(name) },
         ])
-        return error?.line
+        return error?.error
       },
     })
     return error

@@ -1,7 +1,7 @@
 import { groupBy, sumBy } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import type { Owner } from '../../../model/security/owner.ts'
-import type { ByteString } from '../reply.ts'
 import type { Pipeline, Request } from '../state/keyspace-command.ts'
 
 export const BATCH_REQUESTS_MAX = 1_024

@@ -1,6 +1,6 @@
 import { sumBy } from '../../../base/collections.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import type { Principal } from '../../../model/security/access-control.ts'
-import type { ByteString } from '../reply.ts'
 import { callerOf } from '../state/caller.ts'
 import type { Args, Request, WatchToken } from '../state/keyspace-command.ts'
 import { type Identity, Lane, type RequestScheduler, type Respond } from './request-scheduler.ts'

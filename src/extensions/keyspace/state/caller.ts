@@ -1,9 +1,9 @@
+import { type ByteString, textOf } from '../../../endpoint/resp-reply.ts'
 import type { Principal, ScopeRule } from '../../../model/security/access-control.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { Permission, PermissionCheck } from '../../../model/security/permissions.ts'
 import { STALE_ACLS_REASON } from '../../../state-machine/service/service-access.ts'
 import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
-import { type ByteString, textOf } from '../reply.ts'
 import { KEY_BYTES_MAX } from '../store/limits.ts'
 
 const RESOURCE_TYPES: readonly string[] = ['key', 'channel', 'cluster']

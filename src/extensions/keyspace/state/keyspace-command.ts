@@ -1,8 +1,8 @@
+import type { ByteString, Reply } from '../../../endpoint/resp-reply.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
 import type { PubSubCommand, PubSubReply } from '../pubsub/messages.ts'
-import type { ByteString, Reply } from '../reply.ts'
 
 /** A Redis command's name, followed by its arguments. */
 export type Args = ByteString[]

@@ -1,3 +1,4 @@
+import { type ByteString, NULL_ARRAY, OK, type Reply } from '../../../endpoint/resp-reply.ts'
 import {
   CLUSTER_RESOURCE_NAME,
   type Operation,
@@ -9,10 +10,10 @@ import type { ServiceContext } from '../../../state-machine/service/service-mach
 import type { Command } from '../commands/command.ts'
 import { findCommand } from '../commands/command-table.ts'
 import { checkAccess, execute, hasValidArity } from '../commands/execute.ts'
+import { LimitError } from '../limit-error.ts'
 import { findScriptCommand, type ScriptContext } from '../lua/script-commands.ts'
 import type { Scripting } from '../lua/scripting.ts'
 import type { Mailboxes, Publication } from '../pubsub/mailboxes.ts'
-import { type ByteString, LimitError, NULL_ARRAY, OK, type Reply } from '../reply.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import { checkLimit, KEY_BYTES_MAX } from '../store/limits.ts'
 import { accessCheck, aclState } from './caller.ts'

@@ -1,6 +1,7 @@
 import { getOrCreate, sumBy } from '../../../base/collections.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { FairCache } from '../fair-cache.ts'
-import { type ByteString, LimitError } from '../reply.ts'
+import { LimitError } from '../limit-error.ts'
 import type { WatchToken } from './keyspace-command.ts'
 
 const TOTAL_BYTES_MAX = 8 * 1024 * 1024

@@ -1,4 +1,4 @@
-import type { ByteString } from '../reply.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 
 /** Below this length, a loop is faster than a call into Node.js. */
 const NATIVE_WRITE_LENGTH_MIN = 24

@@ -1,4 +1,4 @@
-import type { ByteString } from '../reply.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 
 /** A character that no byte string contains. */
 const INDEX_PREFIX = '\u0100'

@@ -1,7 +1,7 @@
 import { addTo } from '../../../base/collections.ts'
 import type { MemoryPool } from '../../../base/memory-pool.ts'
 import { type HashSecret, keyHash } from '../../../base/rate/key-hash.ts'
-import type { ByteString } from '../reply.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { HashIndex } from './hash-index.ts'
 import {
   type Address,

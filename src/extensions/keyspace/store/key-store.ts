@@ -1,7 +1,8 @@
 import { assert } from '../../../base/assert.ts'
 import { MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { HashSecret } from '../../../base/rate/key-hash.ts'
-import { type ByteString, LimitError } from '../reply.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
+import { LimitError } from '../limit-error.ts'
 import { unsharedCopy } from './byte-strings.ts'
 import { EntryTable } from './entry-table.ts'
 import {

@@ -1,4 +1,4 @@
-import { LimitError } from '../reply.ts'
+import { LimitError } from '../limit-error.ts'
 
 export const KEY_BYTES_MAX = 4 * 1024
 /** The size of a string, or of all elements of a collection together. */

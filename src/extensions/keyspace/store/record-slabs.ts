@@ -1,4 +1,4 @@
-import type { ByteString } from '../reply.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { unsharedCopy, writeByteString } from './byte-strings.ts'
 import type { Value } from './values.ts'
 

@@ -1,7 +1,7 @@
 import type { MemoryPool } from '../../../base/memory-pool.ts'
 import type { HashSecret } from '../../../base/rate/key-hash.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { Reader } from '../../../protocol/reader.ts'
-import type { ByteString } from '../reply.ts'
 import { writeByteString } from './byte-strings.ts'
 import { EntryTable } from './entry-table.ts'
 import { type Entry, NO_DEADLINE } from './record-slabs.ts'

@@ -1,4 +1,4 @@
-import type { ByteString } from '../reply.ts'
+import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { ElementMap } from './element-map.ts'
 
 /** Only the store may call the methods that change a collection, because it must log each change. */

@@ -1,4 +1,5 @@
-import { type RespCall, type RespCommand, type RespLine, respError } from '../../../endpoint/resp-command.ts'
+import type { RespCall, RespCommand } from '../../../endpoint/resp-command.ts'
+import { type ErrorReply, respError } from '../../../endpoint/resp-reply.ts'
 import { LOCK_NAME } from '../../../model/broker/fencing-token.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import { respRejections } from '../../../state-machine/service/requests/rejection-messages.ts'
@@ -28,7 +29,7 @@ const REJECTIONS = respRejections('locks', 'the lock service is overloaded with 
  */
 export function lockCommands(locks: LockRouter): readonly RespCommand[] {
   /** Renews or releases a lock. Returns 1, or 0 if the fencing token does not hold the lock. */
-  const renewOrRelease = async (call: RespCall, kind: 'renew' | 'release'): Promise<RespLine | number> => {
+  const renewOrRelease = async (call: RespCall, kind: 'renew' | 'release'): Promise<ErrorReply | number> => {
     const [name, token] = [call.text(0), call.integer(1)]
     if (!LOCK_NAME.test(name)) return INVALID_NAME_ERROR
     if (token === null || token < 1) return INVALID_TOKEN_ERROR
@@ -69,7 +70,7 @@ export function lockCommands(locks: LockRouter): readonly RespCommand[] {
   ]
 }
 
-function acquireReply(reply: LockReply | Rejected): RespLine | number | null {
+function acquireReply(reply: LockReply | Rejected): ErrorReply | number | null {
   if (isRejected(reply)) return REJECTIONS[reply.rejected]
   if (reply.kind === 'held') return reply.grant.token
   return reply.kind === 'too-many' ? respError(`OOM ${reply.detail}`) : null

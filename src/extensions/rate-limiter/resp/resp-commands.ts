@@ -1,13 +1,8 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import { AMOUNT_MAX } from '../../../base/rate/limit-definition.ts'
 import type { LimitResult } from '../../../base/rate/meter.ts'
-import {
-  type RespCall,
-  type RespCommand,
-  type RespLine,
-  type RespValue,
-  respError,
-} from '../../../endpoint/resp-command.ts'
+import type { RespCall, RespCommand } from '../../../endpoint/resp-command.ts'
+import { type ErrorReply, type Reply, respError } from '../../../endpoint/resp-reply.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
@@ -27,9 +22,9 @@ const INVALID_COST_ERROR = respError(`ERR the rate limit cost must be an integer
  */
 export function limitCheckCommand(limits: LimitChecker): RespCommand {
   /** The open batches of this event loop iteration, by domain. */
-  const batches = new Map<string, RequestBatcher<LimitCheck, RespValue>>()
+  const batches = new Map<string, RequestBatcher<LimitCheck, Reply>>()
   const createBatch = (domain: string) =>
-    new RequestBatcher<LimitCheck, RespValue>(async (checks) => {
+    new RequestBatcher<LimitCheck, Reply>(async (checks) => {
       batches.delete(domain)
       const reply = await limits.check(domain, checks, null)
       if (isRejected(reply)) return (index) => noLimitReply(limits.allowsOnError(domain, checks[index]!))
@@ -67,14 +62,14 @@ function splitLimitName(call: RespCall): readonly string[] {
   return parts.length === 1 ? ['default', ...parts] : parts
 }
 
-function toReply(result: CheckResult): RespValue {
+function toReply(result: CheckResult): Reply {
   if ('error' in result)
     return result.allowed === undefined ? respError(`ERR ${result.error}`) : noLimitReply(result.allowed)
   return result.rule === null ? noLimitReply(result.allowed) : limitReply(result.rule.limit, result)
 }
 
 /** Builds the reply for a check that was not evaluated against any limit. */
-function noLimitReply(allowed: boolean): RespValue {
+function noLimitReply(allowed: boolean): Reply {
   return limitReply(0, { allowed, remaining: 0, retryAfterMs: Number.POSITIVE_INFINITY, resetMs: 0 })
 }
 
@@ -87,7 +82,7 @@ const INVALID_NUMBERS_ERROR = respError(
 
 /** Returns redis-cell's CL.THROTTLE command, a rate limit check whose arguments define the limit. */
 export function throttleCommand(port: ServicePort<LimiterCommand, LimiterReply>): RespCommand {
-  const batch = new RequestBatcher<ThrottleCheck, RespValue>(async (checks) => {
+  const batch = new RequestBatcher<ThrottleCheck, Reply>(async (checks) => {
     const reply = await port.submit(DOMAIN, { kind: 'throttle', domain: DOMAIN, checks })
     if (isRejected(reply)) return () => limiterUnavailableError(reply)
     if ('capacityError' in reply) return () => respError(`ERR ${reply.capacityError}`)
@@ -105,12 +100,12 @@ export function throttleCommand(port: ServicePort<LimiterCommand, LimiterReply>)
     requires: () => [{ operation: 'write', type: 'limit', name: DOMAIN }],
     handle(call) {
       const parsed = parseThrottleCheck(call)
-      return 'sign' in parsed ? parsed : batch.submit(parsed, call)
+      return 'error' in parsed ? parsed : batch.submit(parsed, call)
     },
   }
 }
 
-function parseThrottleCheck(call: RespCall): ThrottleCheck | RespLine {
+function parseThrottleCheck(call: RespCall): ThrottleCheck | ErrorReply {
   const key = parseKeyArgument(call, 0)
   if (key === null) return INVALID_LIMIT_KEY_ERROR
   const [maxBurst, limit, periodSeconds] = [call.integer(1), call.integer(2), call.integer(3)]
@@ -145,7 +140,7 @@ function parseKeyArgument(call: RespCall, index: number): string | null {
  * - seconds until a retry can succeed, or -1 if the check was allowed or never can be
  * - seconds until the limit resets
  */
-function limitReply(limit: number, { allowed, remaining, retryAfterMs, resetMs }: LimitResult): RespValue {
+function limitReply(limit: number, { allowed, remaining, retryAfterMs, resetMs }: LimitResult): Reply {
   const retryAfter = allowed || retryAfterMs === Number.POSITIVE_INFINITY ? -1 : ceilSeconds(retryAfterMs)
   return [allowed ? 0 : 1, limit, remaining, retryAfter, ceilSeconds(resetMs)]
 }
@@ -156,6 +151,6 @@ function ceilSeconds(ms: number): number {
 }
 
 /** Builds the TRYAGAIN error that Redis clients receive when the rate limiter is unavailable. */
-function limiterUnavailableError(rejected: Rejected): RespLine {
+function limiterUnavailableError(rejected: Rejected): ErrorReply {
   return respError(`TRYAGAIN ${limiterUnavailableMessage(rejected)}`)
 }

@@ -1,4 +1,4 @@
-import { type RespLine, respError } from '../../../endpoint/resp-command.ts'
+import { type ErrorReply, respError } from '../../../endpoint/resp-reply.ts'
 import type { Rejected } from '../../pending-requests.ts'
 
 /**
@@ -27,7 +27,7 @@ export function respRejections(
   subject: string,
   overloaded: string,
   pastParticiple: string,
-): Readonly<Record<Rejected['rejected'], RespLine>> {
+): Readonly<Record<Rejected['rejected'], ErrorReply>> {
   const messages = rejectionMessages(subject, overloaded)
   const unknownOutcome = `the command may or may not have been ${pastParticiple}`
   return {

@@ -1,4 +1,4 @@
-import type { ByteString } from '../../reply.ts'
+import type { ByteString } from '../../../../endpoint/resp-reply.ts'
 
 export type NumberKind = 'signed' | 'unsigned' | 'float'
 

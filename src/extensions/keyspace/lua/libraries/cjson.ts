@@ -1,4 +1,4 @@
-import type { ByteString } from '../../reply.ts'
+import type { ByteString } from '../../../../endpoint/resp-reply.ts'
 import type { Library, LuaStack } from '../lua-stack.ts'
 
 const DEPTH_MAX = 1000

@@ -1,7 +1,12 @@
+import {
+  type ByteString,
+  type ErrorReply,
+  isErrorReply,
+  type Reply,
+} from '../../../../endpoint/resp-reply.ts'
 import type { CommandContext } from '../../commands/command.ts'
 import { findCommand } from '../../commands/command-table.ts'
 import { checkAccess, execute, hasValidArity } from '../../commands/execute.ts'
-import { type ByteString, type ErrorReply, isErrorReply, type Reply } from '../../reply.ts'
 import { cString, type Library, type LuaStack } from '../lua-stack.ts'
 import { formatNumber, pushReply, pushTagged } from '../replies.ts'
 import { sha1Hex } from '../script.ts'

@@ -1,4 +1,5 @@
-import { type ByteString, LimitError } from '../../reply.ts'
+import type { ByteString } from '../../../../endpoint/resp-reply.ts'
+import { LimitError } from '../../limit-error.ts'
 import type { HostFunction, Library, LuaStack } from '../lua-stack.ts'
 import { HEAP_BYTES_MAX, OUT_OF_MEMORY } from '../wasm-instance.ts'
 import type { ScriptRun } from './redis.ts'

@@ -1,4 +1,4 @@
-import type { ByteString } from '../../reply.ts'
+import type { ByteString } from '../../../../endpoint/resp-reply.ts'
 import { cString, type Library, type LuaStack } from '../lua-stack.ts'
 import { decodeNumber, encodeNumber, type NumberKind } from './binary-numbers.ts'
 

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest'
-import { encodeReply } from './encode-reply.ts'
-import { NULL_ARRAY, type Reply } from './reply.ts'
+import { encodeReply, NULL_ARRAY, type Reply, respError } from './resp-reply.ts'
 
 it.each<[Reply, string, string]>([
   [null, '$-1 ', '_ '],
@@ -15,4 +14,8 @@ it.each<[Reply, string, string]>([
 it('keeps an error or status on one line', () => {
   expect(encodeReply({ error: 'ERR\r\n+OK' }, false)).toBe('-ERR  +OK\r\n')
   expect(encodeReply({ status: 'a\u010d\u010a:1' }, false)).toBe('+a  :1\r\n')
+})
+
+it('encodes the text of an error as UTF-8', () => {
+  expect(Buffer.from(encodeReply(respError('ERR č…'), false), 'latin1').toString()).toBe('-ERR č…\r\n')
 })
