@@ -1,7 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { CheckResult } from '../../src/extensions/rate-limiter/checks/evaluate-check.ts'
 import { type LimitCheck, parseLimitCheck } from '../../src/extensions/rate-limiter/checks/limit-check.ts'
-import { parseGubernatorRequest } from '../../src/extensions/rate-limiter/http/gubernator.ts'
 import { parseLimitRule } from '../../src/extensions/rate-limiter/rules/limit-rule.ts'
 import {
   type LimiterCommand,
@@ -58,7 +57,6 @@ const NUMBERS = [0, 1, 2, 5, 10, 60, 100, 300, 1_000, 1e9, 1e9 + 1, -1, 0.5, 1e3
 const RULE_FIELDS = ['algorithm', 'limit', 'window', 'burst', 'zone', 'parts', 'rounding', 'lease', 'keys']
 const MORE_RULE_FIELDS = ['match', 'shares', 'shadow', 'on_error', 'events', 'name']
 const CHECK_FIELDS = ['name', 'key', 'cost', 'action', 'for', 'lease', 'priority', 'descriptor', 'levels']
-const GUBERNATOR_FIELDS = ['name', 'unique_key', 'hits', 'behavior', 'limit']
 /** One valid limit for each algorithm, so that most generated limits are valid. */
 const ALGORITHMS = [
   { algorithm: 'token_bucket', limit: 10, window: '10s', burst: 20 },
@@ -131,7 +129,7 @@ class LimiterDriver {
       this.#decide({ kind: 'set', domain: DOMAIN, rule })
       return `${rule.algorithm ?? 'bucket'} set`
     }
-    const check = this.#random.chance(0.2) ? parseGubernatorRequest(body) : parseLimitCheck(body)
+    const check = parseLimitCheck(body)
     if (typeof check === 'string') return checkRejection(check)
     const checks: LimitCheck[] = Array.from({ length: 1 + this.#random.below(CHECKS_MAX) }, () => check)
     for (const reply of this.#decide({ kind: 'check', domain: DOMAIN, checks }))
@@ -207,11 +205,8 @@ function ruleBody(random: Random): unknown {
 
 function checkBody(random: Random): unknown {
   const known = { name: random.pick(NAMES), key: 'ann', cost: random.pick(NUMBERS.slice(0, 6)) }
-  if (random.chance(0.2)) return { ...known, unique_key: 'ann', hits: random.pick(NUMBERS) }
   const acting = random.chance(0.4) ? { ...known, ...random.pick(ACTIONS) } : known
-  return random.chance(0.8)
-    ? acting
-    : { ...known, ...randomFields(random, [...CHECK_FIELDS, ...GUBERNATOR_FIELDS]) }
+  return random.chance(0.8) ? acting : { ...known, ...randomFields(random, CHECK_FIELDS) }
 }
 
 function randomFields(random: Random, fields: readonly string[]): object {

@@ -179,65 +179,6 @@ describe('POST /v1/limit-checks', () => {
     expect((await check(Array.from({ length: 1001 }, () => ({ name: 'many' })))).status).toBe(400)
   })
 
-  it('accepts Gubernator requests', async () => {
-    await send('PUT', 'limits/requests_per_sec', { limit: 3, window: '1h', algorithm: 'fixed_window' })
-    const request = {
-      name: 'requests_per_sec',
-      uniqueKey: 'account:12345',
-      hits: '2',
-      limit: 9,
-      duration: 1000,
-    }
-    const { body } = await check({ requests: [request, { ...request, hits: 2 }, { ...request, name: 'x' }] })
-    expect(body['responses']).toMatchObject([
-      { status: 'UNDER_LIMIT', limit: '3', remaining: '1', reset_time: expect.stringMatching(/^\d{13}$/) },
-      { status: 'OVER_LIMIT', remaining: '1' },
-      { error: 'rate limit x does not exist' },
-    ])
-  })
-
-  it('accepts Gubernator behaviors by name', async () => {
-    await send('PUT', 'limits/named', { limit: 3, window: '1h' })
-    const request = { name: 'named', unique_key: 'a', hits: 1 }
-    const behaviors = ['GLOBAL', 'BATCHING', 'RESET_REMAINING', 'NO_BATCHING']
-    const requests = behaviors.map((behavior) => ({ ...request, behavior }))
-    const { responses } = (await check({ requests })).body as { responses: Record<string, string>[] }
-    expect(responses.map(({ remaining }) => remaining)).toEqual(['2', '1', '3', '2'])
-  })
-
-  it('reports an invalid Gubernator request without failing the rest of the batch', async () => {
-    await send('PUT', 'limits/apart', { limit: 3, window: '1h' })
-    const request = { name: 'apart', unique_key: 'a', hits: 1 }
-    const requests = [
-      { name: 'apart' },
-      request,
-      { ...request, behavior: 'GLOBALLY' },
-      { ...request, behavior: 32 },
-    ]
-    expect((await check({ requests })).body['responses']).toMatchObject([
-      { error: expect.stringContaining('unique_key must be') },
-      { status: 'UNDER_LIMIT', remaining: '2' },
-      { error: expect.stringContaining('behavior must be') },
-      { error: expect.stringContaining('behavior DRAIN_OVER_LIMIT is not supported') },
-    ])
-    expect((await check({ requests: [7] })).body).toEqual({
-      responses: [{ error: 'each Gubernator rate limit request must be a JSON object' }],
-    })
-  })
-
-  it('returns integers in Gubernator responses, even for infinite values', async () => {
-    await send('PUT', 'limits/small', { limit: 3, window: '1h' })
-    await send('PUT', 'limits/shadow', { limit: 3, window: '1h', shadow: true })
-    const requests = [
-      { name: 'small', unique_key: 'a', hits: 4 },
-      { name: 'shadow', unique_key: 'a', hits: 4 },
-    ]
-    const { responses } = (await check({ requests })).body as { responses: Record<string, string>[] }
-    expect(responses.map(({ status }) => status)).toEqual(['OVER_LIMIT', 'UNDER_LIMIT'])
-    for (const { limit, remaining, reset_time } of responses)
-      for (const number of [limit, remaining, reset_time]) expect(number).toMatch(/^\d+$/)
-  })
-
   it.each([
     { action: 'block', for: '1h' },
     { action: 'penalty', cost: 9 },

@@ -65,11 +65,6 @@ export function limitEndpoints(limits: LimitChecker): readonly LimitEndpoint[] {
     refund: (key, cost) => send(key, { cost, action: 'refund' }),
     reset: (key) => send(key, { action: 'reset' }),
   })
-  const gubernator = async (key: string, fields: object): Promise<Outcome> => {
-    const body = { requests: [{ name: 'api', unique_key: key, ...fields }] }
-    const { responses } = await callRoute<{ responses: { status: string; remaining: string }[] }>(route, body)
-    return { allowed: responses[0]!.status === 'UNDER_LIMIT', remaining: Number(responses[0]!.remaining) }
-  }
   return [
     http('HTTP by name', (key, fields) => callRoute<Outcome>(route, { name: 'api', key, ...fields })),
     http('HTTP by descriptor', (user, fields) =>
@@ -79,12 +74,6 @@ export function limitEndpoints(limits: LimitChecker): readonly LimitEndpoint[] {
       const body = [{ levels: [{ name: 'api', key }], ...fields }]
       return (await callRoute<{ results: Outcome[] }>(route, body)).results[0]!
     }),
-    {
-      name: 'Gubernator',
-      check: (key, hits) => gubernator(key, { hits }),
-      refund: (key, hits) => gubernator(key, { hits: String(-hits) }),
-      reset: (key) => gubernator(key, { behavior: 'RESET_REMAINING' }),
-    },
     { name: 'LIMIT.CHECK', check: (key, cost) => callCommand(command, 'api', key, cost) },
     ...envoyEndpoints(limits),
   ]

@@ -63,7 +63,7 @@ export interface LimitCheck {
 const LEVELS_MAX = 16
 const LEASE_PATTERN = /^([\w.-]+)@(\d{1,15}(?:\.\d{1,7})?)$/
 
-/** The JSON body of a rate limit check. Gubernator's format is parsed separately. */
+/** The JSON body of a rate limit check. */
 interface CheckBody {
   readonly name?: string
   readonly key?: string

@@ -39,7 +39,4 @@ it("applies each limit's on_error policy when the leader is unavailable", async 
   expect(await request(checks)).toMatchObject({
     body: { results: [{ allowed: false }, { allowed: true }, { allowed: false }] },
   })
-  expect(await request({ requests: [{ name: 'strict', unique_key: 'a' }] })).toMatchObject({
-    body: { responses: [{ status: 'OVER_LIMIT', error }] },
-  })
 })

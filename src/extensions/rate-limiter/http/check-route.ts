@@ -4,7 +4,6 @@ import { isRejected } from '../../../state-machine/pending-requests.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
 import { formatLeases, type LimitAction, type LimitCheck, parseLimitCheck } from '../checks/limit-check.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'
-import { gubernatorResponse, parseGubernatorRequest } from './gubernator.ts'
 import { limiterProblem, limiterUnavailableMessage, validDomain } from './problems.ts'
 import { type RateLimitHeaderStyle, rateLimitHeaders } from './rate-limit-headers.ts'
 import { LIMITER_ROUTE_DOCS } from './route-docs.ts'
@@ -18,18 +17,7 @@ import {
 /** Maximum checks per request. */
 const CHECKS_MAX = 1_000
 
-/** The parsed checks of an HTTP request, and the format that the response must use. */
-interface CheckRequest {
-  readonly format: 'single' | 'list' | 'gubernator'
-  readonly checks: readonly LimitCheck[]
-  /** Errors of invalid items, by index in the batch. Gubernator reports errors per item. */
-  readonly errors: ReadonlyMap<number, string>
-}
-
-/**
- * Returns the route `POST /v1/limit-checks`, which accepts one check, an array of checks, or Gubernator's
- * `{"requests":[…]}`.
- */
+/** Returns the route `POST /v1/limit-checks`, which accepts one check or an array of checks. */
 export function limitCheckRoute(limits: LimitChecker): HttpRoute {
   return bindRoutes('Limits', LIMITER_ROUTE_DOCS, limits, { checkLimits })[0]!
 }
@@ -42,61 +30,43 @@ const checkLimits = defineRoute('POST', '/v1/limit-checks', {
   isSelfValidating: true,
   async handle(request, limits: LimitChecker) {
     const domain = validDomain(request)
-    const parsed = parseCheckRequest(request.body)
-    if (typeof parsed === 'string') return limiterProblem('bad-request', parsed)
-    const { checks, format, errors } = parsed
+    const isBatch = Array.isArray(request.body)
+    const checks = parseChecks(request.body)
+    if (typeof checks === 'string') return limiterProblem('bad-request', checks)
     const reply = await limits.check(domain, checks, request)
     if (isRejected(reply)) {
       const allowed = checks.map((check) => limits.allowsOnError(domain, check))
-      return fallbackResponse(parsed, limiterUnavailableMessage(reply), allowed)
+      return fallbackResponse(isBatch, limiterUnavailableMessage(reply), allowed)
     }
     const { results, nowMs } = reply
     const { headers: style } = request.query
-    if (format === 'single')
-      return singleCheckResponse(results[0]!, checks[0]!.action.kind, style ?? 'ratelimit', nowMs)
-    if (format === 'gubernator') return gubernatorBatchResponse(results, errors, nowMs)
+    if (!isBatch) return singleCheckResponse(results[0]!, checks[0]!.action.kind, style ?? 'ratelimit', nowMs)
     return jsonResponse(200, { results: results.map((result) => batchResultBody(result, style, nowMs)) })
   },
 })
 
-function parseCheckRequest(body: unknown): CheckRequest | string {
-  const requests = typeof body === 'object' && body !== null && 'requests' in body ? body.requests : undefined
-  const format = requests !== undefined ? 'gubernator' : Array.isArray(body) ? 'list' : 'single'
-  const items = format === 'single' ? [body] : (requests ?? body)
-  if (!Array.isArray(items) || items.length === 0 || items.length > CHECKS_MAX)
+function parseChecks(body: unknown): LimitCheck[] | string {
+  const items: unknown[] = Array.isArray(body) ? body : [body]
+  if (items.length === 0 || items.length > CHECKS_MAX)
     return `the request must contain one rate limit check or an array of 1 to ${CHECKS_MAX} checks`
   const checks: LimitCheck[] = []
-  const errors = new Map<number, string>()
   for (const [index, item] of items.entries()) {
-    const check = format === 'gubernator' ? parseGubernatorRequest(item) : parseLimitCheck(item)
-    if (typeof check !== 'string') checks.push(check)
-    else if (format === 'gubernator') errors.set(index, check)
-    else return format === 'single' ? check : `rate limit check at index ${index}: ${check}`
+    const check = parseLimitCheck(item)
+    if (typeof check === 'string')
+      return Array.isArray(body) ? `rate limit check at index ${index}: ${check}` : check
+    checks.push(check)
   }
-  return { format, checks, errors }
-}
-
-/** Builds a Gubernator batch response, inserting the errors of invalid items at their original indexes. */
-function gubernatorBatchResponse(
-  results: readonly CheckResult[],
-  errors: CheckRequest['errors'],
-  nowMs: number,
-) {
-  const responses = results.map((result) => gubernatorResponse(result, nowMs))
-  for (const [index, error] of errors) responses.splice(index, 0, { error })
-  return jsonResponse(200, { responses })
+  return checks
 }
 
 /**
  * Builds the response for when the rate limiter is unavailable. `allowed` follows each limit's `on_error`
  * setting, and is false for actions other than `check`.
  */
-function fallbackResponse({ format, errors }: CheckRequest, error: string, allowed: readonly boolean[]) {
-  if (format === 'single' && !allowed[0]) return limiterProblem('not-ready', `${error}; try again`)
-  const bodies = allowed.map((isAllowed) => ({ allowed: isAllowed, error }))
-  if (format === 'single') return jsonResponse(200, bodies[0]!)
-  if (format === 'list') return jsonResponse(200, { results: bodies })
-  return gubernatorBatchResponse(bodies, errors, 0)
+function fallbackResponse(isBatch: boolean, error: string, allowed: readonly boolean[]) {
+  const results = allowed.map((isAllowed) => ({ allowed: isAllowed, error }))
+  if (isBatch) return jsonResponse(200, { results })
+  return allowed[0] ? jsonResponse(200, results[0]!) : limiterProblem('not-ready', `${error}; try again`)
 }
 
 /** Converts the result of a rate limit check to its JSON body. Infinite values become null. */

@@ -276,37 +276,14 @@ const CHECK = exactObject('Check', {
   required: [],
 })
 
-/** A proto3 int64, which clients may also send as a string. */
-const INT64 = { type: 'integer' } as const
-
-const GUBERNATOR_REQUESTS = object('GubernatorRequests', {
-  description: "A batch of rate limit checks in the format of Gubernator's GetRateLimits.",
-  properties: {
-    requests: {
-      type: 'array',
-      minItems: 1,
-      maxItems: 1000,
-      items: {
-        ...object('GubernatorRequest', {
-          properties: { name: IDENTIFIER, uniqueKey: TEXT, hits: INT64, behavior: INT64 },
-          required: ['name'],
-        }),
-        additionalProperties: true,
-      },
-    },
-  },
-})
-
 /** Request schema of `POST /v1/limit-checks`. */
 export const CHECK_REQUEST_SCHEMA = {
   title: 'Checks',
   anyOf: [
     CHECK,
     arrayOf(CHECK, 'A batch of up to 1,000 rate limit checks.', { minItems: 1, maxItems: 1000 }),
-    GUBERNATOR_REQUESTS,
   ],
-  description:
-    'One rate limit check, an array of checks, or a batch in the format of the Gubernator rate limiter.',
+  description: 'One rate limit check or an array of checks.',
 } as const
 
 const RESULT_PROPERTIES = {
@@ -363,24 +340,6 @@ export const CHECK_RESPONSE_SCHEMA = {
     object('BatchCheckResponse', {
       description: 'The results of a batch of rate limit checks, in request order.',
       properties: { results: { type: 'array', items: BATCH_RESULT } },
-    }),
-    object('GubernatorResponses', {
-      description: "The rate limit results in the format of Gubernator's GetRateLimits.",
-      properties: {
-        responses: {
-          type: 'array',
-          items: object('GubernatorResponse', {
-            properties: {
-              status: { type: 'string', enum: ['UNDER_LIMIT', 'OVER_LIMIT'] },
-              limit: STRING,
-              remaining: STRING,
-              reset_time: STRING,
-              error: STRING,
-            },
-            required: [],
-          }),
-        },
-      },
     }),
   ],
   description:
