@@ -19,9 +19,7 @@ const dist = join(dirname(fileURLToPath(import.meta.url)), '..')
 
 const manifest = JSON.parse(await readFile(join(dist, '../package.json'), 'utf8'))
 /** The packages that users do not have, so that the published declarations must not import them. */
-const DEVELOPMENT_PACKAGES = Object.keys(manifest.devDependencies).filter(
-  (name) => !(name in manifest.peerDependencies),
-)
+const DEVELOPMENT_PACKAGES = Object.keys(manifest.devDependencies)
 
 const sdk = await bundleSdk(join(dist, '..'))
 const sdkTypes = sdkDeclarations(

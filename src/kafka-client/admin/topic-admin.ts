@@ -4,7 +4,7 @@ import {
   defaultCreateTopicsRequestTopic,
   defaultDeleteTopicsRequestTopic,
 } from '../../protocol/generated/topics.ts'
-import { KafkaError, missingEntryError, throwOnError } from '../client-error.ts'
+import { isKafkaError, KafkaError, missingEntryError, throwOnError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
 import { resolveOffsetRanges } from '../consume/offset-lookup.ts'
 import { type TopicMetadata, toTopicMetadata } from '../topic-metadata.ts'
@@ -154,4 +154,13 @@ export async function findOrAutoCreateTopic(cluster: Cluster, name: string): Pro
   if (metadata.partitions.every(({ leaderId }) => leaderId < 0))
     throw new KafkaError(ERROR_CODES.LEADER_NOT_AVAILABLE, `reach topic ${name}`)
   return metadata
+}
+
+/** Creates a topic unless it exists. */
+export async function ensureTopic(cluster: Cluster, topic: TopicSpecification): Promise<void> {
+  try {
+    await createTopic(cluster, topic)
+  } catch (error) {
+    if (!isKafkaError(error, 'TOPIC_ALREADY_EXISTS')) throw error
+  }
 }

@@ -1,24 +1,30 @@
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { DelayTopicFixture, recordsOf } from '../../../test/support/fixtures/delay-topic-fixture.ts'
-import { until } from '../../../test/support/runtime/wait.ts'
-import { silentLogger } from '../../base/logger.ts'
+import { advanceUntilSettled, nextTurn, until } from '../../../test/support/runtime/wait.ts'
 import type { DecodedRecord } from '../../protocol/records.ts'
 import { addPartitions } from '../admin/partition-admin.ts'
 import { Cluster } from '../cluster.ts'
-import { BuiltInClient } from './built-in-client.ts'
-import { type ClientFactory, Consumer, type ConsumerOptions } from './consumer.ts'
+import { fetchCommittedOffsets } from '../consume/committed-offsets.ts'
+import { Producer } from '../produce/producer.ts'
+import { Consumer, type ConsumerOptions } from './consumer.ts'
 import { toRedriveRecord } from './dead-letter.ts'
 import type { Handler } from './handler.ts'
 
+const STEP_MS = 20
+
 let fixture: DelayTopicFixture
+let cluster: Cluster
 let consumers: Consumer[]
 beforeEach(async () => {
   consumers = []
   fixture = await DelayTopicFixture.start()
   await fixture.done(fixture.broker.createTopic(fixture.client, 'orders', {}, 2))
+  const bootstrap = [{ host: '127.0.0.1', port: fixture.broker.port }]
+  cluster = await fixture.done(Cluster.open({ bootstrap, environment: fixture.environment }))
 })
 afterEach(async () => {
-  await fixture.done(Promise.all(consumers.map((consumer) => consumer.close())))
+  await close(...consumers)
+  cluster.close()
   await fixture.stop()
 })
 
@@ -34,9 +40,21 @@ async function start(handler: Handler, options: Partial<ConsumerOptions> = {}): 
   return consumer
 }
 
+async function close(...members: Consumer[]): Promise<void> {
+  const closed = Promise.all(members.map((member) => member.close()))
+  await advanceUntilSettled(fixture.environment, closed, { stepMs: STEP_MS })
+}
+
+/** Returns the group's committed offset for each partition of `orders`. */
+async function committedOffsets(): Promise<number[]> {
+  const partitions = [0, 1].map((partition) => ({ topic: 'orders', partition }))
+  const committed = await fixture.done(fetchCommittedOffsets(cluster, 'billing', partitions))
+  return [0, 1].map((index) => committed.find(({ partition }) => partition === index)?.offset ?? 0)
+}
+
 /** Advances the clock until `condition` is true. */
 function eventually(condition: () => boolean): Promise<void> {
-  return until(condition, { environment: fixture.environment, stepMs: 5 })
+  return until(condition, { environment: fixture.environment, stepMs: STEP_MS })
 }
 
 /** Advances the clock until the dead-letter topic has at least `count` records, and returns them. */
@@ -44,7 +62,7 @@ async function deadLetters(count: number): Promise<DecodedRecord[]> {
   for (;;) {
     const letters = await fixture.done(recordsOf(fixture.client, 'billing.dlq'))
     if (letters.length >= count) return letters
-    await fixture.pass(10)
+    await fixture.pass(500)
   }
 }
 
@@ -125,39 +143,29 @@ it('delivers a redriven dead letter as the original record under key ordering', 
   const [letter] = await deadLetters(1)
   const read = { ...letter!, topic: 'billing.dlq', partition: 0, timestampMs: fixture.nowMs, leaderEpoch: 0 }
   const { topic, record } = toRedriveRecord(read, null)!
-  const client = await fixture.done(
-    BuiltInClient.open({ brokers: `127.0.0.1:${fixture.broker.port}` }, fixture.environment, silentLogger),
-  )
-  await fixture.done(client.produce(topic, record))
+  await advanceUntilSettled(fixture.environment, new Producer(cluster).send(topic, record))
   await eventually(() => seen.length === 3)
-  await fixture.done(client.close())
   expect(seen).toEqual([1, 2, 1].map((attempt) => `orders/1/0 at attempt ${attempt}`))
 })
 
 it('handles a record twice rather than losing it if the consumer dies while scheduling a retry', async () => {
-  const brokers = `127.0.0.1:${fixture.broker.port}`
   let isWritten = false
-  const dying: ClientFactory = async (environment, logger) => {
-    const client = await BuiltInClient.open({ brokers }, environment, logger)
-    return {
-      partitionCount: (topic) => client.partitionCount(topic),
-      ensureTopic: (topic) => client.ensureTopic(topic),
-      subscribe: (reading) => client.subscribe(reading),
-      close: () => client.close(),
-      async produce(topic, record) {
-        await client.produce(topic, record)
-        isWritten = true
-        await new Promise(() => {})
-      },
-    }
-  }
+  const send = vi.spyOn(Producer.prototype, 'send').mockImplementation(async function (
+    this: Producer,
+    ...args
+  ) {
+    send.mockRestore()
+    await this.send(...args)
+    isWritten = true
+    return new Promise(() => {})
+  })
   const fail: Handler = () => {
     throw new Error('not now')
   }
-  const first = await start(fail, { brokers: dying, retries: ['1m'] })
+  const first = await start(fail, { retries: ['1m'] })
   await fixture.write('orders', [{ value: Buffer.from('tea') }])
   await eventually(() => isWritten)
-  await fixture.done(Promise.all([first.close(), fixture.pass(11_000)]))
+  await close(first)
   const attempts: number[] = []
   await start((_record, { attempt }) => void attempts.push(attempt))
   await eventually(() => attempts.length === 2)
@@ -175,7 +183,7 @@ it('does not redeliver handled records when consumers join or leave', async () =
   for (const [index, value] of ['2', '3'].entries())
     await fixture.write('orders', [{ value: Buffer.from(value) }], index)
   await eventually(() => seen.length === 3)
-  await fixture.done(first.close())
+  await close(first)
   await fixture.write('orders', [{ value: Buffer.from('4') }], 0)
   await fixture.write('orders', [{ value: Buffer.from('5') }], 1)
   await eventually(() => seen.length >= 5)
@@ -183,15 +191,50 @@ it('does not redeliver handled records when consumers join or leave', async () =
   expect(seen.toSorted()).toEqual(['1', '2', '3', '4', '5'])
 })
 
+it('with key ordering, a pending retry does not block other partitions', async () => {
+  const seen: string[] = []
+  const handler: Handler = ({ value }) => {
+    if (seen.push(String(value)) === 1) throw new Error('not now')
+  }
+  const consumer = await start(handler, { order: 'key', retries: ['1h'] })
+  for (const [partition, value] of ['bad', 'tea'].entries()) {
+    await fixture.write('orders', [{ value: Buffer.from(value) }], partition)
+    await eventually(() => seen.includes(value))
+  }
+  await close(consumer)
+  expect(await committedOffsets()).toEqual([0, 1])
+})
+
+it('with key ordering, records of each key stay in order across retries and rebalances', async () => {
+  const keyCount = 3
+  const handled = new Set<string>()
+  const tooEarly: number[] = []
+  const handler: Handler = async ({ partition, offset }, { attempt }) => {
+    if (offset >= keyCount && !handled.has(`${partition}/${offset - keyCount}`)) tooEarly.push(offset)
+    await nextTurn()
+    if (attempt <= offset % 4) throw new Error('not now')
+    handled.add(`${partition}/${offset}`)
+  }
+  const records = Array.from({ length: 30 }, (_, offset) => ({ key: Buffer.of(offset % keyCount) }))
+  for (const partition of [0, 1]) await fixture.write('orders', records, partition)
+  const options = { order: 'key', retries: ['1s', '1s', '1s'] } as const
+  const first = await start(handler, options)
+  await eventually(() => handled.size >= 10)
+  const second = await start(handler, options)
+  await eventually(() => handled.size >= 40)
+  await close(first)
+  await eventually(() => handled.size === 60)
+  await close(second)
+  expect(tooEarly).toEqual([])
+  expect(await committedOffsets()).toEqual([30, 30])
+})
+
 it('consumes partitions that are added later', async () => {
   const seen: string[] = []
   await start(({ value }) => void seen.push(String(value)))
   await fixture.write('orders', [{ value: Buffer.from('1') }])
   await eventually(() => seen.length === 1)
-  const bootstrap = [{ host: '127.0.0.1', port: fixture.broker.port }]
-  const cluster = await fixture.done(Cluster.open({ bootstrap, environment: fixture.environment }))
   await fixture.done(addPartitions(cluster, 'orders', 3))
-  cluster.close()
   await fixture.write('orders', [{ value: Buffer.from('2') }], 2)
   await eventually(() => seen.length === 2)
   expect(seen).toEqual(['1', '2'])

@@ -1,14 +1,15 @@
 import { type Environment, keepProcessAlive, systemEnvironment } from '../../base/environment.ts'
 import { type Logger, silentLogger } from '../../base/logger.ts'
+import { ensureTopic, findTopic } from '../admin/topic-admin.ts'
 import { InvalidOperationError } from '../client-error.ts'
+import { Cluster } from '../cluster.ts'
+import { parseBootstrap } from '../connection/address.ts'
 import type { ClientSecurity } from '../connection/client-security.ts'
-import { BuiltInClient } from './built-in-client.ts'
+import { Producer } from '../produce/producer.ts'
 import { toDeadLetterRecord } from './dead-letter.ts'
+import { DeliveryLoop } from './delivery-loop.ts'
 import { DeliveryProcessor, type FailureSink } from './delivery-processor.ts'
-import type { GroupClient } from './group-client.ts'
 import type { Handler } from './handler.ts'
-import { KafkajsClient } from './kafkajs-client.ts'
-import type { Kafkajs } from './kafkajs-types.ts'
 import { type Duration, type ExponentialBackoff, parseRetryDelays } from './retry-delays.ts'
 import { toRetryRecord, truncatedErrorMessage } from './retry-record.ts'
 
@@ -17,10 +18,10 @@ export type { ConsumedRecord, RecordHeader } from '../record.ts'
 export type { Attempt, Handler } from './handler.ts'
 export type { Duration, ExponentialBackoff } from './retry-delays.ts'
 
-/** Options for `Consumer.start`. `ssl` and `sasl` apply only if `brokers` is a string. */
+/** Options for `Consumer.start`. */
 export interface ConsumerOptions extends ClientSecurity {
-  /** A comma-separated list of `HOST:PORT` addresses, or the result of `fromKafkajs(kafka)`. */
-  readonly brokers: string | ClientFactory
+  /** A comma-separated list of `HOST:PORT` addresses. */
+  readonly brokers: string
   /** The consumer group ID. */
   readonly group: string
   /** The topics to consume. A group with no committed offsets starts at the beginning. */
@@ -46,14 +47,7 @@ export interface ConsumerOptions extends ClientSecurity {
   readonly logger?: Logger
 }
 
-/** Opens a Kafka client to use instead of the built-in one. See `fromKafkajs`. */
-export type ClientFactory = (environment: Environment, logger: Logger) => Promise<GroupClient>
-
-/** Makes a consumer use your kafkajs client, with its brokers, TLS and SASL settings. */
-export function fromKafkajs(kafka: Kafkajs): ClientFactory {
-  return (environment, logger) => KafkajsClient.open(kafka, environment, logger)
-}
-
+const KAFKA_PORT = 9092
 const RETRIES_DEFAULT: readonly Duration[] = ['1s', '5s', '30s']
 /**
  * Raises the size limit of the retry, delay and dead-letter topics, because added headers can push a record
@@ -67,13 +61,11 @@ const LARGE_RECORD_CONFIGS = { 'max.message.bytes': String(16 * 1024 * 1024) }
  * topic. See docs/guides/dead-letters.md.
  */
 export class Consumer {
-  readonly #client: GroupClient
-  readonly #releaseProcess: () => void
+  readonly #stop: () => Promise<void>
   #closing: Promise<void> | null = null
 
-  private constructor(client: GroupClient, releaseProcess: () => void) {
-    this.#client = client
-    this.#releaseProcess = releaseProcess
+  private constructor(stop: () => Promise<void>) {
+    this.#stop = stop
   }
 
   /**
@@ -98,16 +90,23 @@ export class Consumer {
         `consumer concurrency must be an integer of at least 1; got ${concurrency}`,
       )
     const delays = parseRetryDelays(options.retries ?? RETRIES_DEFAULT)
+    const bootstrap = parseBootstrap(brokers, KAFKA_PORT)
+    if (bootstrap === null)
+      throw new InvalidOperationError(
+        `invalid broker address '${brokers}': use HOST:PORT, with commas between several brokers`,
+      )
     // Keep the event loop alive. Otherwise the process could exit with success during a brief broker outage.
     const releaseProcess = keepProcessAlive()
-    let client: GroupClient | null = null
+    let cluster: Cluster | undefined
+    const disconnect = (): void => {
+      cluster?.close()
+      releaseProcess()
+    }
     try {
-      client =
-        typeof brokers === 'string'
-          ? await BuiltInClient.open({ brokers, ...securityOf(options) }, environment, logger)
-          : await brokers(environment, logger)
+      cluster = await Cluster.open({ bootstrap, environment, ...securityOf(options) })
+      const producer = new Producer(cluster, { idempotent: true })
       const retryTopic = options.retryTopic ?? `${group}.retry`
-      const failureSink = await createFailureSink(client, options, retryTopic)
+      const failureSink = await createFailureSink(cluster, producer, options, retryTopic)
       const processor = new DeliveryProcessor({
         handler,
         delays,
@@ -118,15 +117,20 @@ export class Consumer {
         environment,
         logger,
       })
-      await client.subscribe({
-        group,
-        topics: [...topics, retryTopic],
-        onDelivery: (delivery) => processor.run(delivery),
-      })
-      return new Consumer(client, releaseProcess)
+      const loop = new DeliveryLoop(
+        cluster,
+        { group, topics: [...topics, retryTopic], onDelivery: (delivery) => processor.run(delivery) },
+        logger,
+      )
+      await loop.start()
+      return new Consumer(() =>
+        loop
+          .close()
+          .then(() => producer.close())
+          .finally(disconnect),
+      )
     } catch (error) {
-      await client?.close()
-      releaseProcess()
+      disconnect()
       throw error
     }
   }
@@ -136,7 +140,7 @@ export class Consumer {
    * is reachable for 30 seconds.
    */
   close(): Promise<void> {
-    this.#closing ??= this.#client.close().finally(this.#releaseProcess)
+    this.#closing ??= this.#stop()
     return this.#closing
   }
 
@@ -155,33 +159,35 @@ function securityOf({ ssl, sasl }: ClientSecurity): ClientSecurity {
  * records to them.
  */
 async function createFailureSink(
-  client: GroupClient,
+  cluster: Cluster,
+  producer: Producer,
   { group, topics, order, deadLetterTopic = `${group}.dlq` }: ConsumerOptions,
   retryTopic: string,
 ): Promise<FailureSink> {
-  const counts = await Promise.all(topics.map((topic) => client.partitionCount(topic)))
+  const partitionCount = async (topic: string) => (await findTopic(cluster, topic)).partitions.length
+  const counts = await Promise.all(topics.map(partitionCount))
   const partitions = Math.max(...counts)
   const delayTopic = `${retryTopic}.delay`
-  await client.ensureTopic({ name: retryTopic, partitions, configs: LARGE_RECORD_CONFIGS })
+  await ensureTopic(cluster, { name: retryTopic, partitions, configs: LARGE_RECORD_CONFIGS })
   if (order !== 'key')
-    await client.ensureTopic({
+    await ensureTopic(cluster, {
       name: delayTopic,
       partitions,
       configs: { ...LARGE_RECORD_CONFIGS, 'delayed.target': retryTopic },
     })
   // Retain dead letters forever, because they may not be inspected within the default retention of one week.
-  await client.ensureTopic({
+  await ensureTopic(cluster, {
     name: deadLetterTopic,
     configs: { ...LARGE_RECORD_CONFIGS, 'retention.ms': '-1' },
   })
-  const delayPartitionCount = order === 'key' ? 0 : await client.partitionCount(delayTopic)
+  const delayPartitionCount = order === 'key' ? 0 : await partitionCount(delayTopic)
   return {
     retryLater: (failed, error, delayMs) =>
-      client.produce(delayTopic, {
+      producer.send(delayTopic, {
         ...toRetryRecord(failed.record, failed, truncatedErrorMessage(error), delayMs),
         partition: failed.record.partition % delayPartitionCount,
       }),
     deadLetter: (failed, error) =>
-      client.produce(deadLetterTopic, toDeadLetterRecord({ ...failed, error, group, retryTopic })),
+      producer.send(deadLetterTopic, toDeadLetterRecord({ ...failed, error, group, retryTopic })),
   }
 }

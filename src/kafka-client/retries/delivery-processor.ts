@@ -5,16 +5,25 @@ import { errorFields, type Logger } from '../../base/logger.ts'
 import { sleep, withTimeout } from '../../base/timing.ts'
 import type { ConsumedRecord } from '../record.ts'
 import { backoff, DEFAULT_RETRY_POLICY } from '../retry.ts'
-import type { Delivery } from './group-client.ts'
 import type { Handler } from './handler.ts'
 import type { RetryDelays } from './retry-delays.ts'
 import { type RecordWithHistory, restoreOriginalRecord } from './retry-record.ts'
 
+/** A batch of records fetched from one partition, with callbacks to report processing progress. */
+export interface Delivery {
+  /** The records in offset order. Never empty. */
+  readonly records: readonly ConsumedRecord[]
+  /** Aborted on a rebalance or when the consumer closes. No further records may be started after that. */
+  readonly stopSignal: AbortSignal
+  /** Marks all records before `offset` as processed, so that the offset can be committed. */
+  markProcessed(offset: number): void
+}
+
 /** Stores records whose handler failed. Both methods resolve when the record is durable. */
 export interface FailureSink {
   /** Writes the record to the delay topic, to be redelivered after `delayMs`. */
-  retryLater(record: RecordWithHistory, error: unknown, delayMs: number): Promise<void>
-  deadLetter(record: RecordWithHistory, error: unknown): Promise<void>
+  retryLater(record: RecordWithHistory, error: unknown, delayMs: number): Promise<unknown>
+  deadLetter(record: RecordWithHistory, error: unknown): Promise<unknown>
 }
 
 /** The handler, retry settings and dependencies of a `DeliveryProcessor`. */
@@ -40,7 +49,6 @@ interface DeliveryContext {
    */
   readonly abandonSignal: AbortSignal
   readonly progress: OffsetTracker
-  readonly activity: ActivityTracker
 }
 
 /** How long running handlers may continue after a rebalance or shutdown begins. */
@@ -68,23 +76,15 @@ export class DeliveryProcessor {
     const { order, environment } = this.#options
     const stopSignal = new SharedSignal(delivery.stopSignal)
     const abandon = new AbortController()
-    const activity = new ActivityTracker(delivery)
-    const context = {
-      stopSignal,
-      abandonSignal: abandon.signal,
-      progress: new OffsetTracker(delivery),
-      activity,
-    }
+    const context = { stopSignal, abandonSignal: abandon.signal, progress: new OffsetTracker(delivery) }
     const slots: HandlerSlot[] = []
     const running: Promise<void>[] = []
     for (const queue of order === 'key' ? groupByKey(records) : records.map((record) => [record])) {
       const slot = new HandlerSlot(this.#slots)
       if (!(await slot.acquire(stopSignal))) break
       slots.push(slot)
-      activity.begin()
       running.push(this.#processQueue(queue, slot, context))
     }
-    activity.end()
     const finished = Promise.all(running)
     const stopped = new Promise<void>((resolve) => stopSignal.addEventListener('abort', resolve))
     if (!stopSignal.aborted) await Promise.race([finished, stopped])
@@ -110,7 +110,6 @@ export class DeliveryProcessor {
       context.progress.markProcessed(record)
     }
     slot.release()
-    context.activity.end()
   }
 
   /**
@@ -123,7 +122,7 @@ export class DeliveryProcessor {
     context: DeliveryContext,
   ): Promise<boolean> {
     const { delays, order, failureSink, retryTopic, environment } = this.#options
-    const { stopSignal, abandonSignal, activity } = context
+    const { stopSignal, abandonSignal } = context
     for (let tracked = restoreOriginalRecord(consumed, retryTopic); ; ) {
       if (!(await slot.acquire(stopSignal))) return false
       const failure = await this.#callHandler(tracked, abandonSignal)
@@ -141,7 +140,7 @@ export class DeliveryProcessor {
         return this.#writeWithRetries(() => failureSink.deadLetter(failed, error), context)
       if (order === 'none')
         return this.#writeWithRetries(() => this.#scheduleRetry(failed, error, delayMs), context)
-      await activity.wait(sleep(environment, delayMs, stopSignal))
+      await sleep(environment, delayMs, stopSignal)
     }
   }
 
@@ -167,7 +166,7 @@ export class DeliveryProcessor {
     try {
       await failureSink.retryLater(failed, error, delayMs)
     } catch (writeError) {
-      if (!isNonRetriable(rootCause(writeError))) throw writeError
+      if (!isNonRetriable(writeError)) throw writeError
       logger.error(
         'failed to write a record to the delay topic (where it waits for its retry); sending it to the dead-letter topic',
         errorFields(writeError),
@@ -189,10 +188,7 @@ export class DeliveryProcessor {
   }
 
   /** Retries `write` with backoff. Returns true on success, or false if the delivery is stopped first. */
-  async #writeWithRetries(
-    write: () => Promise<void>,
-    { stopSignal, activity }: DeliveryContext,
-  ): Promise<boolean> {
+  async #writeWithRetries(write: () => Promise<unknown>, { stopSignal }: DeliveryContext): Promise<boolean> {
     const { environment, logger } = this.#options
     for (let attempts = 0; ; attempts++) {
       try {
@@ -205,7 +201,7 @@ export class DeliveryProcessor {
         )
         if (stopSignal.aborted) return false
         const backoffMs = backoff(DEFAULT_RETRY_POLICY, attempts, environment.random())
-        await activity.wait(sleep(environment, backoffMs, stopSignal))
+        await sleep(environment, backoffMs, stopSignal)
       }
     }
   }
@@ -277,14 +273,6 @@ function groupByKey(records: readonly ConsumedRecord[]): ConsumedRecord[][] {
 }
 
 /**
- * Returns the innermost cause of an error. kafkajs wraps any error as non-retriable once its own retries are
- * exhausted.
- */
-function rootCause(error: unknown): unknown {
-  return error instanceof Error && error.cause instanceof Error ? rootCause(error.cause) : error
-}
-
-/**
  * Converts an object thrown by a handler to an `Error` with a string message, if needed. Primitives are
  * returned unchanged.
  */
@@ -337,43 +325,5 @@ class SharedSignal {
 
   removeEventListener(_type: 'abort', listener: () => void): void {
     this.#listeners.delete(listener)
-  }
-}
-
-/**
- * Counts the active tasks that process a batch of consumed records. Pauses the batch when all remaining tasks
- * are waiting for a retry delay, and resumes it before any task continues.
- */
-class ActivityTracker {
-  readonly #delivery: Delivery
-  /** The number of active tasks, plus one until all tasks have started. */
-  #activeCount = 1
-  #waitingCount = 0
-  #resume: (() => Promise<void>) | null = null
-  #resumed: Promise<void> | undefined
-
-  constructor(delivery: Delivery) {
-    this.#delivery = delivery
-  }
-
-  begin(): void {
-    this.#activeCount++
-  }
-
-  end(): void {
-    this.#activeCount--
-    if (this.#activeCount === 0 && this.#waitingCount > 0) this.#resume = this.#delivery.pause?.() ?? null
-  }
-
-  /** Marks the calling task as waiting until `delay` resolves, then resumes the batch if it was paused. */
-  async wait(delay: Promise<void>): Promise<void> {
-    this.#waitingCount++
-    this.end()
-    await delay
-    this.#waitingCount--
-    this.#activeCount++
-    if (this.#resume !== null) this.#resumed = this.#resume()
-    this.#resume = null
-    await this.#resumed
   }
 }
