@@ -1,7 +1,7 @@
 import { JSONPathJS } from 'jsonpath-js'
 import { describe, expect, it } from 'vitest'
 import fc from '../../test/support/data/seeded-fast-check.ts'
-import { normalizeJsonPath, parseJsonPath, valueAt } from './json-path.ts'
+import { parseJsonPath, valueAt } from './json-path.ts'
 
 /**
  * Returns the matches of an independent JSONPath library, or null if the path is invalid or can select
@@ -124,7 +124,6 @@ describe('JSONPath parser', () => {
         if (parts === null) return
         const value = valueAt(JSON_VALUE, parts)
         expect(value === undefined ? [] : [value]).toEqual(expected)
-        expect(normalizeJsonPath(JSON_VALUE, parts) === null).toBe(value === undefined)
         if (value !== undefined) matchCount++
       }),
       { numRuns: 5_000 },

@@ -61,19 +61,6 @@ export function valueAt(json: unknown, path: JsonPath): unknown {
   return value
 }
 
-/** Returns the path with negative indexes resolved against `json`, or null if the path selects nothing. */
-export function normalizeJsonPath(json: unknown, path: JsonPath): JsonPath | null {
-  const normalized: (string | number)[] = []
-  let value = json
-  for (const segment of path) {
-    const key = resolveSegment(value, segment)
-    if (key === null) return null
-    normalized.push(key)
-    value = (value as Readonly<Record<string | number, unknown>>)[key]
-  }
-  return normalized
-}
-
 function resolveSegment(value: unknown, segment: string | number): string | number | null {
   if (typeof segment === 'string') {
     const isObject = typeof value === 'object' && value !== null && !Array.isArray(value)

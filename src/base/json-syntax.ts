@@ -1,4 +1,6 @@
 import { isUtf8 } from 'node:buffer'
+import { getOrCreate } from './collections.ts'
+import type { JsonPath } from './json-path.ts'
 
 const [QUOTE, BACKSLASH, COMMA, COLON] = [0x22, 0x5c, 0x2c, 0x3a]
 const [OPENING_BRACE, OPENING_BRACKET] = [0x7b, 0x5b]
@@ -12,12 +14,70 @@ const LITERALS = new Map(['true', 'false', 'null'].map((word) => [word.charCodeA
 const INVALID = -1
 
 /**
- * Returns whether the bytes are one JSON text (RFC 8259). Unlike `JSON.parse`, it builds no values, so its
- * time is linear for any size and nesting depth.
+ * Returns whether the bytes are one JSON text (RFC 8259) that nests at most `depthMax` deep. Unlike
+ * `JSON.parse`, it builds no values, so its time is linear for any size and nesting depth.
  */
-export function isJson(bytes: Buffer): boolean {
-  const value = scanValue(bytes, 0)
-  return value !== null && skipWhitespace(bytes, value.end) === bytes.length && isUtf8(bytes)
+export function isJson(bytes: Buffer, depthMax = Number.POSITIVE_INFINITY): boolean {
+  return scanDocument(bytes, depthMax)
+}
+
+/**
+ * Returns the source text of the value at each path, which keeps numbers exact. An entry is undefined if the
+ * value is missing, or `isJson` rejects the document. As in `JSON.parse`, the last duplicate key wins. Scans
+ * the document at most twice, for any number and length of paths.
+ */
+export function extractRawJson(
+  bytes: Buffer,
+  paths: readonly JsonPath[],
+  depthMax = Number.POSITIVE_INFINITY,
+): (Buffer | undefined)[] {
+  const ends = new Array<number>(bytes.length)
+  if (!scanDocument(bytes, depthMax, ends)) return paths.map(() => undefined)
+  const segments = new Set<string | number>()
+  for (const path of paths) for (const segment of path) segments.add(segment)
+  const visited = new Map<number, Children>()
+  return paths.map((path) => {
+    let start: number | undefined = skipWhitespace(bytes, 0)
+    for (const segment of path) {
+      if (bytes[start] !== (typeof segment === 'string' ? OPENING_BRACE : OPENING_BRACKET)) return undefined
+      const { members, elements }: Children = getOrCreate(visited, start, () =>
+        childrenOf(bytes, start!, ends, segments),
+      )
+      start = typeof segment === 'string' ? members.get(segment) : elements.at(segment)
+      if (start === undefined) return undefined
+    }
+    return bytes.subarray(start, ends[start] ?? skipScalar(bytes, start))
+  })
+}
+
+/** The start positions of an array's elements, or of those members of an object that a path may select. */
+interface Children {
+  readonly members: Map<string, number>
+  readonly elements: number[]
+}
+
+function childrenOf(bytes: Buffer, start: number, ends: number[], segments: Set<string | number>): Children {
+  const children: Children = { members: new Map(), elements: [] }
+  for (let at = skipWhitespace(bytes, start + 1); at < ends[start]! - 1; ) {
+    if (bytes[start] === OPENING_BRACE) {
+      const end = skipString(bytes, at)
+      const name = unquoteJson(bytes.utf8Slice(at, end))
+      at = skipSeparator(bytes, end)
+      if (segments.has(name)) children.members.set(name, at)
+    } else children.elements.push(at)
+    at = skipSeparator(bytes, ends[at] ?? skipScalar(bytes, at))
+  }
+  return children
+}
+
+/** Skips one byte, such as a comma or colon, and the whitespace around it. */
+function skipSeparator(bytes: Buffer, from: number): number {
+  return skipWhitespace(bytes, skipWhitespace(bytes, from) + 1)
+}
+
+/** Decodes a valid JSON string. */
+export function unquoteJson(quoted: string): string {
+  return quoted.includes('\\') ? (JSON.parse(quoted) as string) : quoted.slice(1, -1)
 }
 
 /** A valid JSON value as source text. Parsing it would round 64-bit integers and turn `1.0` into `1`. */
@@ -97,17 +157,26 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
   return skipWhitespace(bytes, at) === bytes.length ? root : fail()
 }
 
-/** Returns the end and nesting depth of the JSON value that starts at `from`, or null if it is invalid. */
-function scanValue(bytes: Buffer, from: number): { readonly end: number; readonly depth: number } | null {
-  let closers = new Uint8Array(16)
+function scanDocument(bytes: Buffer, depthMax: number, ends?: number[]): boolean {
+  const value = scanValue(bytes, 0, ends)
+  if (value === null || value.depth > depthMax) return false
+  return skipWhitespace(bytes, value.end) === bytes.length && isUtf8(bytes)
+}
+
+/**
+ * Returns the end and nesting depth of the JSON value that starts at `from`, or null if it is invalid. Stores
+ * the end of each array and object in `ends`, at the position of its opening bracket.
+ */
+function scanValue(bytes: Buffer, from: number, ends?: number[]): { end: number; depth: number } | null {
+  let openers = new Int32Array(16)
   let openCount = 0
   let depth = 0
   for (let at = from; at !== INVALID; ) {
     at = skipWhitespace(bytes, at)
     const first = bytes[at]
     if (first === OPENING_BRACE || first === OPENING_BRACKET) {
-      if (openCount === closers.length) closers = doubled(closers)
-      closers[openCount++] = first + CLOSER_OFFSET
+      if (openCount === openers.length) openers = doubled(openers)
+      openers[openCount++] = at
       depth = Math.max(depth, openCount)
       at = skipWhitespace(bytes, at + 1)
       if (bytes[at] !== first + CLOSER_OFFSET) {
@@ -118,18 +187,19 @@ function scanValue(bytes: Buffer, from: number): { readonly end: number; readonl
     if (at === INVALID) return null
     for (; openCount > 0; openCount--, at++) {
       at = skipWhitespace(bytes, at)
-      if (bytes[at] !== closers[openCount - 1]) break
+      const start = openers[openCount - 1]!
+      if (bytes[at] !== bytes[start]! + CLOSER_OFFSET) break
+      if (ends !== undefined) ends[start] = at + 1
     }
     if (openCount === 0) return { end: at, depth }
     if (bytes[at++] !== COMMA) return null
-    if (closers[openCount - 1] === OPENING_BRACE + CLOSER_OFFSET)
-      at = skipName(bytes, skipWhitespace(bytes, at))
+    if (bytes[openers[openCount - 1]!] === OPENING_BRACE) at = skipName(bytes, skipWhitespace(bytes, at))
   }
   return null
 }
 
-function doubled(stack: Uint8Array) {
-  const larger = new Uint8Array(2 * stack.length)
+function doubled(stack: Int32Array) {
+  const larger = new Int32Array(2 * stack.length)
   larger.set(stack)
   return larger
 }

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type JsonPath, parseJsonPath, valueAt } from '../../src/base/json-path.ts'
-import { extractRawJson } from '../../src/base/raw-json.ts'
+import { extractRawJson } from '../../src/base/json-syntax.ts'
 import { MEMBER_NAMES, randomJson } from './json-values.ts'
 import { mutated } from './mutate-bytes.ts'
 import type { Random } from './random.ts'
@@ -34,9 +34,9 @@ export const jsonPaths: FuzzTarget = {
       const changed = parseJsonPath(mutated(random, Buffer.from(expressions[index]!)).toString())
       outcomes.add(changed === null ? 'refused' : 'understood')
     }
-    for (const [index, found] of extractRawJson(text, json, paths).entries()) {
+    for (const [index, found] of extractRawJson(Buffer.from(text), paths).entries()) {
       const expected = referenceLookup(json, paths[index]!)
-      const value: unknown = found === undefined ? undefined : JSON.parse(found)
+      const value: unknown = found === undefined ? undefined : JSON.parse(String(found))
       invariant(isDeepStrictEqual(value, expected), `wrong text at ${expressions[index]}: ${found}`)
       outcomes.add(found === undefined ? 'missing' : 'found')
     }

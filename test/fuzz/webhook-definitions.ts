@@ -158,7 +158,7 @@ function checkRequest(
 ): string {
   const parsed = new ParsedRecord(record)
   const isMatch = filter.matches(parsed)
-  const projected = filter.project(parsed)
+  const projected = filter.project(parsed.value)
   if (webhook.definition.projection !== undefined && projected !== null)
     invariant(isObject(projected.toString()), 'a projection must be a JSON object')
   const id = messageIdOf('a topic of sixte' as Uuid, 0, 7, record.headers)

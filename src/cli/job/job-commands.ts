@@ -1,5 +1,5 @@
 import type { Job } from '../../../sdk/javascript/src/generated/paths.ts'
-import { extractRawJson } from '../../base/raw-json.ts'
+import { extractRawJson } from '../../base/json-syntax.ts'
 import { JOB_STATES } from '../../extensions/scheduler/state/jobs/job-commands.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -40,7 +40,9 @@ async function jobGet({ io, json, http }: HttpContext, queue: string, ids: reado
     // In JSON, a line break can only be whitespace.
     const line = data.replace(/[\r\n]/g, '')
     const { id: _, ...job } = JSON.parse(line) as Job
-    const [payload, result] = extractRawJson(line, job, [['payload'], ['result']])
+    const [payload, result] = extractRawJson(Buffer.from(line), [['payload'], ['result']]).map((raw) =>
+      raw?.toString(),
+    )
     // Quoting keeps a worker's control characters away from the terminal.
     const texts = { owner: JSON.stringify(job.owner), error: JSON.stringify(job.error), payload, result }
     await io.out(`${json ? line : formatFields(id, { ...job, ...texts })}\n`)

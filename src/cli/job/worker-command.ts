@@ -5,7 +5,7 @@ import type { LeasedJob, LeasedJobs } from '../../../sdk/javascript/src/generate
 import { Worker } from '../../../sdk/javascript/src/services/worker.ts'
 import { PAYLOAD_BYTES_MAX, parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
 import { Transport } from '../../../sdk/javascript/src/transport/transport.ts'
-import { extractRawJson } from '../../base/raw-json.ts'
+import { extractRawJson } from '../../base/json-syntax.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, messageOf } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -55,13 +55,12 @@ function parseLeases(text: string): object | null {
   const body: Partial<LeasedJobs> | null = parseObject(text)
   if (body?.jobs === undefined) return body
   const texts = extractRawJson(
-    text,
-    body,
+    Buffer.from(text),
     body.jobs.map((_, index) => ['jobs', index, 'payload']),
   )
   const jobs = body.jobs.map((job, index) => {
     const isText = typeof job.payload === 'string' || job.schedule_id !== undefined
-    return { ...job, payload: isText ? (job.payload ?? '') : texts[index] }
+    return { ...job, payload: isText ? (job.payload ?? '') : texts[index]?.toString() }
   })
   return { ...body, jobs }
 }

@@ -1,5 +1,3 @@
-import { runSteps } from '../../base/time-slice.ts'
-import type { ConsumedRecord } from '../../kafka-client/record.ts'
 import {
   type BytesFilter,
   containing,
@@ -15,11 +13,7 @@ import { messageOf, usageError } from '../common/cli-error.ts'
 export function createConsumeFilter(options: RecordConditions) {
   const filter = createRecordFilter(options, createBytesFilter)
   if (typeof filter === 'string') throw usageError(filter)
-  if (filter === null) return null
-  return (record: ConsumedRecord): boolean => {
-    const result = filter(record)
-    return typeof result === 'boolean' ? result : runSteps(result)
-  }
+  return filter
 }
 
 function createBytesFilter(text: string, option: string): BytesFilter {

@@ -232,8 +232,7 @@ export class PartitionScan {
       this.#decodedRank = Math.max(this.#decodedRank, isForward ? timestampMs : -timestampMs)
       const { key, value, headers } = readRecord(cursor)
       const record = { topic, partition, offset, timestampMs, leaderEpoch, key, value, headers }
-      const result = matches?.(record) ?? true
-      if (typeof result === 'boolean' ? result : await timeSlice.run(result)) found.push(record)
+      if (matches === null || matches(record)) found.push(record)
       if (found.length > 2 * recordsMax) found.splice(0, recordsMax)
     }
     if (cursor.error !== null)

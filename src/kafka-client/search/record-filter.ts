@@ -1,14 +1,12 @@
 import { invalidJsonPathMessage, type JsonPath, parseJsonPath } from '../../base/json-path.ts'
-import { findRawJson, unquoteJson } from '../../base/json-search.ts'
-import { decodeRecordJson } from '../../base/raw-json.ts'
-import type { Steps } from '../../base/time-slice.ts'
+import { unquoteJson } from '../../base/json-syntax.ts'
+import { extractRecordJson } from '../../base/record-json.ts'
 import type { ConsumedRecord } from '../record.ts'
 
 /** Tests a record key, value or header value against a search pattern. Null never matches. */
 export type BytesFilter = (bytes: Buffer | null) => boolean
 
-/** Tests a record. A test that can take long returns its steps instead of the result. */
-export type RecordPredicate = (record: ConsumedRecord) => boolean | Steps<boolean>
+export type RecordPredicate = (record: ConsumedRecord) => boolean
 
 /** The conditions of a record search. A record must meet all that are set. */
 export interface RecordConditions {
@@ -72,7 +70,7 @@ export function createRecordFilter(
   compile: (pattern: string, condition: string) => BytesFilter = containing,
 ): RecordPredicate | string | null {
   const { text, header = [], path, equals } = conditions
-  const predicates: ((record: ConsumedRecord) => boolean)[] = []
+  const predicates: RecordPredicate[] = []
   if (conditions.keyEquals !== undefined) {
     const expected = Buffer.from(conditions.keyEquals)
     predicates.push(({ key }) => key?.equals(expected) === true)
@@ -93,25 +91,19 @@ export function createRecordFilter(
         matches(key) || matches(value) || headers.some((entry) => matches(entry.value)),
     )
   }
-  const matchesBytes = (record: ConsumedRecord) => predicates.every((predicate) => predicate(record))
   if (path !== undefined) {
     const segments = parseJsonPath(path)
     if (segments === null) return invalidJsonPathMessage(path)
-    const matchesJson = jsonPredicate(segments, equals)
-    return (record) => matchesBytes(record) && matchesJson(record)
-  }
-  if (equals !== undefined) return `cannot compare with '${equals}': specify a JSON path, such as $.user.id`
-  return predicates.length === 0 ? null : matchesBytes
+    predicates.push(jsonPredicate(segments, equals))
+  } else if (equals !== undefined)
+    return `cannot compare with '${equals}': specify a JSON path, such as $.user.id`
+  return predicates.length === 0 ? null : (record) => predicates.every((predicate) => predicate(record))
 }
 
 function jsonPredicate(path: JsonPath, equals: string | undefined): RecordPredicate {
   const mayMatch = containing(equals ?? path.findLast((segment) => typeof segment === 'string') ?? '')
-  function* matches(value: Buffer): Steps<boolean> {
-    yield
-    const text = decodeRecordJson(value)
-    if (text === null) return false
-    yield
-    const found = yield* findRawJson(text, path)
+  function matches(value: Buffer): boolean {
+    const found = extractRecordJson(value, [path])[0]?.toString()
     if (found === undefined) return false
     return equals === undefined || found === equals || (found[0] === '"' && unquoteJson(found) === equals)
   }

@@ -1,4 +1,4 @@
-import { type ParsedJson, parseRecordJson } from '../../../base/raw-json.ts'
+import { type ParsedJson, parseRecordJson } from '../../../base/record-json.ts'
 import type { DecodedRecord, RecordHeader } from '../../../protocol/records.ts'
 import { headerText } from '../message/headers.ts'
 
@@ -18,12 +18,8 @@ export class ParsedRecord {
 
   /** The parsed record value, or undefined if it is not JSON, too large or too deeply nested. */
   get json(): unknown {
-    return this.#parse()?.json
-  }
-
-  /** The source text of `json`, or null if `json` is undefined. */
-  get jsonText(): string | null {
-    return this.#parse()?.text ?? null
+    if (this.#parsed === undefined) this.#parsed = parseRecordJson(this.value)
+    return this.#parsed?.json
   }
 
   /**
@@ -46,11 +42,6 @@ export class ParsedRecord {
       this.#headerCache.set(name, header && (header.value?.toString() ?? ''))
     }
     return this.#headerCache.get(name)
-  }
-
-  #parse(): ParsedJson | null {
-    if (this.#parsed === undefined) this.#parsed = parseRecordJson(this.value)
-    return this.#parsed
   }
 }
 

@@ -38,7 +38,7 @@ describe('RecordFilter', () => {
     const recordFilter = filterOf({})
     for (const parsed of [record(null), record(INVALID_JSON), record({ type: 'a' })]) {
       expect(recordFilter.matches(parsed)).toBe(true)
-      expect(recordFilter.project(parsed)).toBe(parsed.value)
+      expect(recordFilter.project(parsed.value)).toBe(parsed.value)
     }
     expect(recordFilter.headerKey).toBeNull()
   })
@@ -168,7 +168,7 @@ describe('a projection', () => {
   const recordFilter = filterOf({
     projection: { id: '$.data.id', __proto__x: '$.none', 'a "b"': '$.items[-1]', all: '$.data' },
   })
-  const project = (value: Buffer | null) => recordFilter.project(record(value))?.toString()
+  const project = (value: Buffer | null) => recordFilter.project(value)?.toString()
 
   it('copies values verbatim and omits missing ones', () => {
     const value = Buffer.from(
@@ -188,7 +188,7 @@ describe('a projection', () => {
 
   it('caps the size of the body', () => {
     const paths = Object.fromEntries(Array.from({ length: 50 }, (_, index) => [`m${index}`, '$']))
-    const body = filterOf({ projection: paths }).project(record({ text: 'x'.repeat(1_000_000) }))!
+    const body = filterOf({ projection: paths }).project(record({ text: 'x'.repeat(1_000_000) }).value)!
     expect(Object.keys(JSON.parse(body.toString()) as object)).toHaveLength(4)
   })
 })

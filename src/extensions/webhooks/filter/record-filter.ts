@@ -1,5 +1,5 @@
 import { invalidJsonPathMessage, type JsonPath, parseJsonPath, valueAt } from '../../../base/json-path.ts'
-import { extractRawJson } from '../../../base/raw-json.ts'
+import { extractRecordJson } from '../../../base/record-json.ts'
 import type { FieldsOf, JsonOf } from '../../../endpoint/json-schemas.ts'
 import { FILTER_CONDITION_SCHEMA, type RECORD_FILTER_FIELDS } from './filter-schemas.ts'
 import type { ParsedRecord } from './parsed-record.ts'
@@ -85,13 +85,11 @@ export class RecordFilter {
    * at full precision. Missing fields are omitted, and a non-JSON value gives an empty object, so unselected
    * data is never sent. A null value stays null.
    */
-  project(record: ParsedRecord): Buffer | null {
-    if (this.#projection === null || record.value === null) return record.value
+  project(value: Buffer | null): Buffer | null {
+    if (this.#projection === null || value === null) return value
     const { names, paths } = this.#projection
-    const { json, jsonText } = record
-    const texts = jsonText === null ? [] : extractRawJson(jsonText, json, paths)
     let body = ''
-    for (const [index, text] of texts.entries()) {
+    for (const [index, text] of extractRecordJson(value, paths).entries()) {
       if (text === undefined || body.length + text.length > BODY_CHARACTERS_MAX) continue
       body += `${body === '' ? '' : ','}${names[index]}:${text}`
     }

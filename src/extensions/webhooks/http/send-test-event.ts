@@ -1,8 +1,6 @@
 import type { Environment } from '../../../base/environment.ts'
 import type { HttpSender } from '../../../base/http-sender.ts'
 import type { Validated } from '../../../endpoint/json-schemas.ts'
-import type { RecordHeader } from '../../../protocol/records.ts'
-import { ParsedRecord } from '../filter/parsed-record.ts'
 import { RecordFilter } from '../filter/record-filter.ts'
 import { WebhookSigner } from '../message/build-request.ts'
 import type { Webhook } from '../state/commands.ts'
@@ -33,8 +31,7 @@ export async function sendTestEvent(
     offset: 0,
     timestampMs: atMs,
     key: null,
-    value:
-      body === undefined ? Buffer.from(JSON.stringify(example)) : applyProjection(webhook, body, headers),
+    value: body === undefined ? Buffer.from(JSON.stringify(example)) : applyProjection(webhook, body),
     headers,
   }
   const request = new WebhookSigner().buildRequest(webhook, message, atMs)
@@ -55,12 +52,8 @@ export async function sendTestEvent(
 }
 
 /** Applies the webhook's field projection to a test body, as for a real record value. */
-function applyProjection(
-  { definition }: Webhook,
-  body: unknown,
-  headers: readonly RecordHeader[],
-): Buffer | null {
+function applyProjection({ definition }: Webhook, body: unknown): Buffer | null {
   const value = Buffer.from(typeof body === 'string' ? body : JSON.stringify(body))
   const filter = RecordFilter.compile(definition)
-  return typeof filter === 'string' ? value : filter.project(new ParsedRecord({ headers, value }))
+  return typeof filter === 'string' ? value : filter.project(value)
 }

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import { isJson } from '../../../base/json-syntax.ts'
-import { parseRecordJson } from '../../../base/raw-json.ts'
+import { parseRecordJson } from '../../../base/record-json.ts'
 import { eventTypeOf } from '../filter/parsed-record.ts'
 import {
   declaredContentType,

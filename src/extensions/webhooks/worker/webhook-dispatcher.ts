@@ -4,7 +4,6 @@ import type { HttpSender, PendingRequest } from '../../../base/http-sender.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
 import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import { WEBHOOK_DEFAULTS, type WebhookDefinition } from '../definition.ts'
-import { ParsedRecord } from '../filter/parsed-record.ts'
 import { RecordFilter } from '../filter/record-filter.ts'
 import { WebhookSigner } from '../message/build-request.ts'
 import { messageIdOf } from '../message/message-id.ts'
@@ -366,7 +365,7 @@ export class WebhookDispatcher {
     const { topicId, partition } = record.source
     const messageId = messageIdOf(topicId, partition, offset, headers)
     // A record from the scheduler was written for this webhook, so it is not projected.
-    const value = topic === WEBHOOK_CALLS_TOPIC ? record.value : this.filter.project(new ParsedRecord(record))
+    const value = topic === WEBHOOK_CALLS_TOPIC ? record.value : this.filter.project(record.value)
     const message = { id: messageId, topic, partition, offset, timestampMs, key, value, headers }
     const outcome = await sender.send(this.#signer.buildRequest(this.#webhook, message, atMs), pending)
     this.#countInFlight(delivery, -1)

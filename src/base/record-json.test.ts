@@ -1,10 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import fc from '../../test/support/data/seeded-fast-check.ts'
 import { type JsonPath, valueAt } from './json-path.ts'
-import { findRawJson } from './json-search.ts'
 import { misparsesEscapedKeys } from './json-text.ts'
-import { extractRawJson, isNestedWithin, parseRecordJson } from './raw-json.ts'
-import { runSteps } from './time-slice.ts'
+import { extractRecordJson, parseRecordJson } from './record-json.ts'
 
 // JSON.parse is the oracle here. On Node.js releases where a backslash key corrupts it, that key is left out.
 const NAMES = ['a', 'b', '', '"]}', 'é', misparsesEscapedKeys() ? 'c' : '\\']
@@ -46,13 +44,17 @@ const jsonPath: fc.Arbitrary<JsonPath> = fc.array(
   },
 )
 
+function extract(text: string, paths: readonly JsonPath[]) {
+  return extractRecordJson(Buffer.from(text), paths).map((raw) => raw?.toString())
+}
+
 describe('JSON text scanning', () => {
   it('extracts the source text of the value at each path', () => {
     let matchCount = 0
     fc.assert(
       fc.property(jsonText, fc.array(jsonPath, { maxLength: 6 }), (text, paths) => {
         const json: unknown = JSON.parse(text)
-        const texts = extractRawJson(text, json, paths)
+        const texts = extract(text, paths)
         expect(texts.map((extracted) => extracted && JSON.parse(extracted))).toEqual(
           paths.map((path) => valueAt(json, path)),
         )
@@ -65,31 +67,29 @@ describe('JSON text scanning', () => {
 
   it('preserves the precision and formatting of numbers', () => {
     const text = '{"id": 12345678901234567890, "total": 10.00}'
-    expect(extractRawJson(text, JSON.parse(text), [['id'], ['total']])).toEqual([
-      '12345678901234567890',
-      '10.00',
-    ])
+    expect(extract(text, [['id'], ['total']])).toEqual(['12345678901234567890', '10.00'])
   })
 
   it('uses the last of duplicate keys', () => {
     for (const first of ['"}"', '1', '[2]', '{"b": 3}', '{"b": {"c": 4}}']) {
       const text = `{"a": ${first}, "a": {"b": {"c": 5}}}`
-      expect(extractRawJson(text, JSON.parse(text), [['a', 'b', 'c']])).toEqual(['5'])
+      expect(extract(text, [['a', 'b', 'c']])).toEqual(['5'])
     }
     const text = '{"a": {"b": 1}, "a": 2}'
-    expect(extractRawJson(text, JSON.parse(text), [['a', 'b'], ['a']])).toEqual([undefined, '2'])
+    expect(extract(text, [['a', 'b'], ['a']])).toEqual([undefined, '2'])
   })
 
-  it('detects excessive nesting and ignores brackets in strings', () => {
-    expect(isNestedWithin('[[[]]]', 3)).toBe(true)
-    expect(isNestedWithin('[[{}, [[', 3)).toBe(false)
-    expect(isNestedWithin('["[[[[[\\"[[["]', 3)).toBe(true)
-    expect(isNestedWithin('[],[],[],[],[]', 3)).toBe(true)
-    expect(isNestedWithin('"[[[[', 3)).toBe(true)
+  it.each([
+    ['the deepest nesting', true, `${'['.repeat(1_000)}1${']'.repeat(1_000)}`],
+    ['deeper nesting', false, '['.repeat(1_001) + ']'.repeat(1_001)],
+    ['brackets in a string', true, JSON.stringify(`"${'['.repeat(3_000)}`)],
+    ['a byte order mark', true, `\ufeff${' '.repeat(3_000)}1`],
+    ['more than 1 MiB', false, `${' '.repeat(1_100_000)}1`],
+  ])('treats a value with %s as JSON: %s', (_, isAccepted, text) => {
+    expect(parseRecordJson(Buffer.from(text)) !== null).toBe(isAccepted)
+    expect(extract(text, [[]])[0] !== undefined).toBe(isAccepted)
   })
-})
 
-describe('JSON search in steps', () => {
   it('agrees with JSON.parse on valid and on damaged text', () => {
     const damage = fc.tuple(fc.nat(), fc.nat(1), fc.constantFrom('', ...'{}[],:"0-.e\n\0'))
     fc.assert(
@@ -98,20 +98,12 @@ describe('JSON search in steps', () => {
         for (const text of [valid, valid.slice(0, at) + inserted + valid.slice(at + removed)]) {
           const parsed = parseRecordJson(Buffer.from(text))
           const paths = [[], path.slice(0, 1), path]
-          expect(paths.map((each) => runSteps(findRawJson(text, each)))).toEqual(
-            parsed === null ? paths.map(() => undefined) : extractRawJson(text, parsed.json, paths),
+          expect(extract(text, paths).map((raw) => raw && JSON.parse(raw))).toEqual(
+            paths.map((each) => valueAt(parsed?.json, each)),
           )
         }
       }),
       { numRuns: 3_000 },
     )
-  })
-
-  it.each([
-    ['elements', `[${'{},'.repeat(100_000)}1]`],
-    ['escapes', `["${'\\n'.repeat(150_000)}",1]`],
-  ])('pauses within a value with many %s', (_, text) => {
-    expect([...findRawJson(text, [-1])].length).toBeGreaterThan(30)
-    expect(runSteps(findRawJson(text, [-1]))).toBe('1')
   })
 })
