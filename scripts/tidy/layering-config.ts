@@ -287,6 +287,8 @@ export interface Edge {
   readonly modules: readonly string[]
   /** The permitted entries of `BANNED_CALLS`, by name. */
   readonly calls?: readonly string[]
+  /** Set if the files export only deterministic functions, so that state machines may import them. */
+  readonly isPure?: true
 }
 
 export const EDGES: readonly Edge[] = [
@@ -416,6 +418,7 @@ export const EDGES: readonly Edge[] = [
   { files: ['src/extensions/keyspace/lua/script.ts'], modules: ['node:crypto'] },
   { files: ['src/extensions/keyspace/lua/wasm-instance.ts'], modules: ['node:fs/promises', 'node:module'] },
   { files: ['src/gateway/rls/rls-listener.ts'], modules: ['node:net'] },
+  { files: ['src/base/ip-network.ts'], modules: ['node:module', 'node:net'], isPure: true },
   {
     files: ['src/gateway/resp/resp-connection.ts', 'src/gateway/resp/resp-listener.ts'],
     modules: ['node:net'],

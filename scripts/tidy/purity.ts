@@ -20,7 +20,7 @@ export function checkPurity(files: readonly SourceFile[]): Finding[] {
       const path = resolveImport(file.path, specifier)
       // State machines read the manifests in the list of services, but never call its loaders.
       if (file.path === SERVICE_LIST && !path.endsWith('/manifest.ts')) continue
-      const isEdge = EDGES.some((edge) => matches(path, edge.files))
+      const isEdge = EDGES.some((edge) => !edge.isPure && matches(path, edge.files))
       if (matches(path, PORTS) || (isEdge && !isTypeOnly)) {
         findings.push({
           path: file.path,

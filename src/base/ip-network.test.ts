@@ -61,6 +61,10 @@ it('treats an IPv4-mapped IPv6 address as IPv4', () => {
   expect(IpNetwork.parse('127.0.0.0/8')!.contains(parseIpAddress('::FFFF:127.1.2.3')!)).toBe(true)
 })
 
+it('does not treat an IPv4-compatible IPv6 address as IPv4', () => {
+  expect(parseIpAddress('::1.2.3.4')).toEqual([...new Array(12).fill(0), 1, 2, 3, 4])
+})
+
 it('rejects invalid CIDR notation', () => {
   for (const text of [
     '',
@@ -72,6 +76,7 @@ it('rejects invalid CIDR notation', () => {
     '::/-1',
     'fe80::1%eth0',
     '01.2.3.4',
+    '::ffff:010.0.0.1',
     '*',
   ])
     expect(IpNetwork.parse(text), text).toBeNull()

@@ -1,7 +1,7 @@
 import { type IpAddress, IpNetwork, parseIpAddress } from '../base/ip-network.ts'
 
 function parseNetworks(...texts: readonly string[]): readonly IpNetwork[] {
-  return texts.map((text) => IpNetwork.parse(text)!)
+  return texts.map((text) => new IpNetwork(text))
 }
 
 /**
@@ -38,7 +38,7 @@ const ALWAYS_BLOCKED = parseNetworks(
 /**
  * The well-known NAT64 prefix. The last four bytes of such an address are the target IPv4 address (RFC 6052).
  */
-const NAT64 = IpNetwork.parse('64:ff9b::/96')!
+const NAT64 = new IpNetwork('64:ff9b::/96')
 
 /**
  * The non-public IPv4 networks from IANA's special-purpose registry, other than those in `ALWAYS_BLOCKED`.
@@ -61,11 +61,11 @@ const PRIVATE_IPV4 = parseNetworks(
  * The IPv6 global unicast range. `SPECIAL_IPV6` lists its non-public parts: IETF protocol assignments and
  * documentation.
  */
-const GLOBAL_IPV6 = IpNetwork.parse('2000::/3')!
+const GLOBAL_IPV6 = new IpNetwork('2000::/3')
 const SPECIAL_IPV6 = parseNetworks('2001::/23', '2001:db8::/32', '3fff::/20')
 
 const LOOPBACK_IPV4: IpAddress = [127, 0, 0, 1]
-const LOOPBACK_IPV6 = IpNetwork.parse('::1')!
+const LOOPBACK_IPV6 = new IpNetwork('::1')
 const LOOPBACK = parseNetworks('127.0.0.0/8')
 /** Matches `localhost` and its subdomains (RFC 6761, section 6.3). */
 const LOCALHOST = /(?:^|\.)localhost\.?$/i

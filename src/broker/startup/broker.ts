@@ -399,7 +399,7 @@ function createEgressSender(
   return new DirectHttpSender({
     environment,
     descriptors,
-    allowed: options.get('egress.allowed.networks').map((text) => IpNetwork.parse(text)!),
+    allowed: options.get('egress.allowed.networks').map((text) => new IpNetwork(text)),
     listeners: { ports, addresses: localAddresses },
     started,
     lookup: createSystemDnsLookup(),
