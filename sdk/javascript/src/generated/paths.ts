@@ -1808,21 +1808,8 @@ export type Check = {
   "lease"?: string
 }
 
-export type GubernatorRequest = {
-  "name": string
-  "uniqueKey"?: string
-  "hits"?: number
-  "behavior"?: number
-  [name: string]: unknown
-}
-
-/** A batch of rate limit checks in the format of Gubernator's GetRateLimits. */
-export type GubernatorRequests = {
-  "requests": (GubernatorRequest)[]
-}
-
-/** One rate limit check, an array of checks, or a batch in the format of the Gubernator rate limiter. */
-export type Checks = Check | (Check)[] | GubernatorRequests
+/** One rate limit check or an array of checks. */
+export type Checks = Check | (Check)[]
 
 /** The result of a rate limit check. */
 export type CheckResult = {
@@ -1873,21 +1860,8 @@ export type BatchCheckResponse = {
   "results": (BatchCheckResult)[]
 }
 
-export type GubernatorResponse = {
-  "status"?: "UNDER_LIMIT" | "OVER_LIMIT"
-  "limit"?: string
-  "remaining"?: string
-  "reset_time"?: string
-  "error"?: string
-}
-
-/** The rate limit results in the format of Gubernator's GetRateLimits. */
-export type GubernatorResponses = {
-  "responses": (GubernatorResponse)[]
-}
-
 /** The rate limit check was allowed, its `action` (such as a refund) was applied, or the batch was processed. In a batch, read the outcome of each result. */
-export type CheckResponse = CheckResult | BatchCheckResponse | GubernatorResponses
+export type CheckResponse = CheckResult | BatchCheckResponse
 
 /** A rate limit rejected the check. The body is a problem document that includes the check result. */
 export type RateLimitExceeded = {
