@@ -36,9 +36,14 @@ export class ByteBudget {
     return false
   }
 
+  /** Resolves when `bytes` are reserved. */
+  reserve(bytes: number): Promise<void> {
+    return new Promise((granted) => this.acquire(bytes, granted) && granted())
+  }
+
   /** Waits for `bytes`, and keeps them reserved until `work` settles. */
   async run<Result>(bytes: number, work: () => Promise<Result>): Promise<Result> {
-    await new Promise<void>((granted) => this.acquire(bytes, granted) && granted())
+    await this.reserve(bytes)
     try {
       return await work()
     } finally {

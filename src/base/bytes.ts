@@ -117,3 +117,8 @@ export function isZero(bytes: Buffer, start: number, end: number): boolean {
   // All bytes are zero if the first is zero and each byte equals the previous byte.
   return start >= end || (bytes[start] === 0 && bytes.compare(bytes, start, end - 1, start + 1, end) === 0)
 }
+
+/** Reads a little-endian int32 without a bounds check, for hash functions. */
+export function readInt32LE(bytes: Uint8Array, at: number): number {
+  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)
+}

@@ -1,3 +1,5 @@
+import { readInt32LE } from '../base/bytes.ts'
+
 const PRIME_1 = 0x9e3779b1
 const PRIME_2 = 0x85ebca77
 const PRIME_3 = 0xc2b2ae3d
@@ -14,10 +16,10 @@ export function xxhash32(buffer: Buffer, start: number, end: number): number {
     let lane3 = 0
     let lane4 = -PRIME_1 | 0
     for (; position + 16 <= end; position += 16) {
-      lane1 = round(lane1, littleEndian32(buffer, position))
-      lane2 = round(lane2, littleEndian32(buffer, position + 4))
-      lane3 = round(lane3, littleEndian32(buffer, position + 8))
-      lane4 = round(lane4, littleEndian32(buffer, position + 12))
+      lane1 = round(lane1, readInt32LE(buffer, position))
+      lane2 = round(lane2, readInt32LE(buffer, position + 4))
+      lane3 = round(lane3, readInt32LE(buffer, position + 8))
+      lane4 = round(lane4, readInt32LE(buffer, position + 12))
     }
     hash = (rotateLeft(lane1, 1) + rotateLeft(lane2, 7) + rotateLeft(lane3, 12) + rotateLeft(lane4, 18)) | 0
   } else {
@@ -25,10 +27,7 @@ export function xxhash32(buffer: Buffer, start: number, end: number): number {
   }
   hash = (hash + (end - start)) | 0
   for (; position + 4 <= end; position += 4)
-    hash = Math.imul(
-      rotateLeft((hash + Math.imul(littleEndian32(buffer, position), PRIME_3)) | 0, 17),
-      PRIME_4,
-    )
+    hash = Math.imul(rotateLeft((hash + Math.imul(readInt32LE(buffer, position), PRIME_3)) | 0, 17), PRIME_4)
   for (; position < end; position++)
     hash = Math.imul(rotateLeft((hash + Math.imul(buffer[position]!, PRIME_5)) | 0, 11), PRIME_1)
   hash = Math.imul(hash ^ (hash >>> 15), PRIME_2)
@@ -42,13 +41,4 @@ function round(lane: number, input: number): number {
 
 function rotateLeft(value: number, bits: number): number {
   return (value << bits) | (value >>> (32 - bits))
-}
-
-function littleEndian32(buffer: Buffer, position: number): number {
-  return (
-    buffer[position]! |
-    (buffer[position + 1]! << 8) |
-    (buffer[position + 2]! << 16) |
-    (buffer[position + 3]! << 24)
-  )
 }

@@ -1,3 +1,4 @@
+import { UNIT_MS } from '../duration.ts'
 import { jsonText } from '../json-text.ts'
 import { isTimeZone } from '../time-zone.ts'
 import { CALENDAR_UNITS, type CalendarUnit, calendarWindows } from './calendar-windows.ts'
@@ -74,7 +75,6 @@ const KEYS_MAX = 10_000_000
 const PARTS_DEFAULT = 60
 /** Matches a duration such as `500ms` or `10s`. */
 export const DURATION_PATTERN = /^([1-9]\d{0,8})(ms|s|m|h|d)$/
-const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const
 const DURATION_MS_MAX = 366 * UNIT_MS.d
 const DURATION_REQUIREMENT = 'be a duration such as 500ms, 10s, 1m, 1h or 1d, up to 366d'
 

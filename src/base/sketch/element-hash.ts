@@ -1,3 +1,5 @@
+import { readInt32LE } from '../bytes.ts'
+
 /*
  * An element hash is all that a HyperLogLog sketch stores of an element. It has 31 bits, derived from a full
  * 64-bit hash:
@@ -28,7 +30,7 @@ export function elementHash(element: Uint8Array): number {
   // One round per word, then three finalization rounds for each half of the hash.
   for (let round = 0; round < wordCount + 7; round++) {
     let word = 0
-    if (round < wordCount) word = wordAt(element, round * 4)
+    if (round < wordCount) word = readInt32LE(element, round * 4)
     else if (round === wordCount) word = (length << 24) | trailingBytesAt(element, round * 4)
     else if (round === wordCount + 1) c ^= 0xee
     else if (round === wordCount + 4) {
@@ -71,15 +73,6 @@ export function registerRankOf(hash: number, bits: number): number {
   const restBits = SPARSE_INDEX_BITS - bits
   const rest = (hash >>> RANK_BITS) & ((1 << restBits) - 1)
   return rest === 0 ? restBits + (hash & RANK_MASK) : Math.clz32(rest) - (31 - restBits)
-}
-
-function wordAt(bytes: Uint8Array, position: number): number {
-  return (
-    bytes[position]! |
-    (bytes[position + 1]! << 8) |
-    (bytes[position + 2]! << 16) |
-    (bytes[position + 3]! << 24)
-  )
 }
 
 /** Reads the last zero to three bytes as a little-endian integer. */

@@ -9,6 +9,13 @@ import {
 } from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
+import type {
+  ClusterSnapshot,
+  LeaderCompaction,
+  NamedPartition,
+  SnapshotPartition,
+  SnapshotRejection,
+} from '../../model/broker/cluster-snapshot.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { isReservedTopic, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
@@ -50,58 +57,6 @@ const OFFLINE_AFTER_MS = 5_000
  * in the meantime.
  */
 const OBSERVATION_AGE_MS_MAX = 30_000
-
-interface NamedPartition {
-  readonly topic: string
-  /** The topic id in base64url, as Kafka prints it. */
-  readonly topicId: string
-  readonly partition: number
-}
-
-/** A partition in a cluster snapshot, which includes its records in [startOffset, endOffset). */
-interface SnapshotPartition extends NamedPartition {
-  /** The id of the broker that led the partition when the snapshot was taken. */
-  readonly leader: number
-  readonly leaderEpoch: number
-  readonly startOffset: number
-  readonly endOffset: number
-}
-
-/**
- * A crash-consistent set of offsets across the cluster, as if all brokers had lost power at once. If the
- * snapshot includes a record, it also includes every record whose acknowledgement that record's producer
- * could have seen (docs/internals/adr/0028).
- */
-interface ClusterSnapshot {
-  readonly clusterId: string
-  readonly takenAtMs: number
-  /** The longest time for which any broker paused commits for this snapshot. */
-  readonly pauseMs: number
-  readonly partitions: readonly SnapshotPartition[]
-  /**
-   * Partitions omitted because they have no leader. Internal topics are never omitted, since the rest of the
-   * snapshot would be inconsistent without them.
-   */
-  readonly skippedPartitions: readonly NamedPartition[]
-}
-
-/** The compaction progress of a partition on its leader, with the leader epoch. */
-interface LeaderCompaction extends Pick<SnapshotPartition, 'topicId' | 'partition' | 'leaderEpoch'> {
-  /** No record at or after this offset has caused compaction to remove an earlier record. */
-  readonly compactedTo: number
-}
-
-/**
- * A failed cluster snapshot. Lists up to 20 partitions without a leader, and up to 20 brokers that did not
- * respond in time.
- */
-interface SnapshotRejection {
-  readonly rejected: 'incomplete'
-  readonly partitions: readonly string[]
-  readonly brokers: readonly number[]
-  /** Whether a partial snapshot that skips the leaderless partitions is possible. */
-  readonly isPartialPossible: boolean
-}
 
 /**
  * Validates a request for a cluster snapshot. With `isPartial`, partitions that have had no leader for

@@ -1,24 +1,13 @@
+import { sumDurationMs } from '../../base/duration.ts'
 import type { StartPosition } from '../../kafka-client/topic-partition.ts'
 import { usageError } from './cli-error.ts'
-
-const UNIT_MS: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-  w: 604_800_000,
-}
 
 /**
  * Parses a duration such as `90s`, `1h30m` or `2d` into milliseconds. Returns null if the text is invalid.
  */
 export function parseDuration(text: string): number | null {
   if (!/^(?:\d+(?:ms|[smhdw]))+$/.test(text)) return null
-  let totalMs = 0
-  for (const [, count, unit] of text.matchAll(/(\d+)(ms|[smhdw])/g))
-    totalMs += Number(count) * UNIT_MS[unit!]!
-  return totalMs
+  return sumDurationMs(text)
 }
 
 /** Formats a duration for display: `350ms`, `12.3s`, `4m05s`, `3h20m`, `2d4h`. */

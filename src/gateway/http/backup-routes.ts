@@ -2,45 +2,19 @@ import { bindRoutes, defineRoute } from '../../endpoint/define-route.ts'
 import { failWith } from '../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
 import { arrayOf, boolean, nonNegativeInteger, object, string } from '../../endpoint/json-schemas.ts'
+import type {
+  ClusterSnapshot,
+  LeaderCompaction,
+  NamedPartition,
+  SnapshotRejection,
+} from '../../model/broker/cluster-snapshot.ts'
 import { gatewayProblemResponse } from './problem.ts'
-
-interface NamedPartition {
-  readonly topic: string
-  readonly topicId: string
-  readonly partition: number
-}
-
-interface SnapshotPartition extends NamedPartition {
-  readonly leader: number
-  readonly leaderEpoch: number
-  readonly startOffset: number
-  readonly endOffset: number
-}
-
-interface Snapshot {
-  readonly clusterId: string
-  readonly takenAtMs: number
-  readonly pauseMs: number
-  readonly partitions: readonly SnapshotPartition[]
-  readonly skippedPartitions: readonly NamedPartition[]
-}
-
-interface Compaction extends Pick<SnapshotPartition, 'topicId' | 'partition' | 'leaderEpoch'> {
-  readonly compactedTo: number
-}
 
 /** Creates consistent cluster snapshots for backups. Implemented by `ClusterSnapshotCoordinator`. */
 interface ClusterSnapshotProvider {
-  take(request: { readonly isPartial: boolean }): Promise<Snapshot | SnapshotRejection>
-  compactions(): Promise<readonly Compaction[]>
+  take(request: { readonly isPartial: boolean }): Promise<ClusterSnapshot | SnapshotRejection>
+  compactions(): Promise<readonly LeaderCompaction[]>
   setHold(id: string, isHeld: boolean): Promise<void>
-}
-
-interface SnapshotRejection {
-  readonly rejected: string
-  readonly partitions: readonly string[]
-  readonly brokers: readonly number[]
-  readonly isPartialPossible: boolean
 }
 
 const NAMED_PARTITION = {
@@ -227,7 +201,7 @@ const createSnapshot = defineRoute('POST', '/v1/backups/snapshots', {
   },
 })
 
-function snapshotJson({ clusterId, takenAtMs, pauseMs, partitions, skippedPartitions }: Snapshot) {
+function snapshotJson({ clusterId, takenAtMs, pauseMs, partitions, skippedPartitions }: ClusterSnapshot) {
   return {
     cluster_id: clusterId,
     created_at_ms: takenAtMs,
@@ -247,6 +221,6 @@ function partitionJson({ topic, topicId, partition }: NamedPartition) {
   return { topic, topic_id: topicId, partition }
 }
 
-function compactionJson({ topicId, partition, leaderEpoch, compactedTo }: Compaction) {
+function compactionJson({ topicId, partition, leaderEpoch, compactedTo }: LeaderCompaction) {
   return { topic_id: topicId, partition, leader_epoch: leaderEpoch, compacted_to: compactedTo }
 }

@@ -1,5 +1,6 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { errorFields } from '../../base/logger.ts'
+import { listenOn } from '../../base/node-network.ts'
 import { LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import type { HttpListener, HttpListenerOptions } from './http-listener.ts'
 
@@ -27,15 +28,8 @@ export class LazyHttpListener {
   /** Starts listening. Rejects with the operating system's error, such as EADDRINUSE. */
   static async open(options: BindOptions, load: LoadListener): Promise<LazyHttpListener> {
     const listener = new LazyHttpListener(options, load)
-    const server = listener.#server
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', reject)
-      server.listen({ host: options.host, port: options.port, backlog: LISTEN_BACKLOG }, () => {
-        server.off('error', reject)
-        resolve()
-      })
-    })
-    server.on('error', (error) =>
+    const address = { host: options.host, port: options.port, backlog: LISTEN_BACKLOG }
+    await listenOn(listener.#server, address, (error) =>
       options.logger.error('failed to accept an HTTP connection', { reason: error.message }),
     )
     return listener

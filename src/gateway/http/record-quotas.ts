@@ -1,6 +1,8 @@
+import { sumBy } from '../../base/collections.ts'
 import { ProblemError } from '../../endpoint/http-problem.ts'
 import type { ConsumedRecord, OutgoingRecord } from '../../kafka-client/record.ts'
 import type { TrafficDirection, UserTraffic } from '../../model/broker/user-traffic.ts'
+import { contentBytes } from '../../protocol/record-fields.ts'
 import { gatewayProblemResponse } from './problem.ts'
 
 /** The approximate size of a record in a batch, excluding its key, value and headers. */
@@ -11,12 +13,7 @@ const RECORD_OVERHEAD_BYTES = 8
  * records in a batch.
  */
 export function quotaBytesOf(records: readonly (OutgoingRecord | ConsumedRecord)[]): number {
-  let bytes = 0
-  for (const { key, value, headers = [] } of records) {
-    bytes += RECORD_OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0)
-    for (const header of headers) bytes += header.key.length + (header.value?.length ?? 0)
-  }
-  return bytes
+  return sumBy(records, (record) => RECORD_OVERHEAD_BYTES + contentBytes(record))
 }
 
 /**

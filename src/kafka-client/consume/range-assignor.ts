@@ -1,3 +1,4 @@
+import { compareStrings } from '../../base/page-collector.ts'
 import type { TopicPartition } from '../topic-partition.ts'
 
 /** A group member and its subscribed topics, as input to the assignor. */
@@ -33,12 +34,8 @@ export function assignRange(
 }
 
 function compareSubscribers(a: Subscriber, b: Subscriber): number {
-  if (a.instanceId !== null && b.instanceId !== null) return compareText(a.instanceId, b.instanceId)
+  if (a.instanceId !== null && b.instanceId !== null) return compareStrings(a.instanceId, b.instanceId)
   if (a.instanceId !== null) return -1
   if (b.instanceId !== null) return 1
-  return compareText(a.memberId, b.memberId)
-}
-
-function compareText(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0
+  return compareStrings(a.memberId, b.memberId)
 }

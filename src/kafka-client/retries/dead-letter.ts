@@ -4,16 +4,15 @@ import {
   WEBHOOK_CALLS_TOPIC,
   WEBHOOK_ENDPOINT_HEADER,
 } from '../../model/formats/scheduled-webhook-records.ts'
+import { headerText, textHeader } from '../../protocol/record-fields.ts'
 import type { ConsumedRecord, OutgoingRecord, RecordHeader } from '../record.ts'
 import { containing } from '../search/record-filter.ts'
 import {
   headerNumber,
-  headerText,
   RETRY_ATTEMPTS,
   RETRY_FIRST_FAILED,
   RETRY_TIMESTAMP,
   type RetryHistory,
-  textHeader,
   toRetryRecord,
   truncatedErrorMessage,
 } from './retry-record.ts'

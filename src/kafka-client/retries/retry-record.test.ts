@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
-import { restoreOriginalRecord, textHeader } from './retry-record.ts'
+import { textHeader } from '../../protocol/record-fields.ts'
+import { restoreOriginalRecord } from './retry-record.ts'
 
 it.each([
   ['2', 2],

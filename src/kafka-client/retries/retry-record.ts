@@ -1,4 +1,5 @@
 import { DELIVER_AFTER, DELIVER_AT, SCHEDULE_ID } from '../../model/formats/delay-headers.ts'
+import { headerText, textHeader } from '../../protocol/record-fields.ts'
 import type { ConsumedRecord, OutgoingRecord, RecordHeader } from '../record.ts'
 
 /** A record's failure history, carried in headers in the retry and dead-letter topics. */
@@ -45,19 +46,6 @@ const REASON_LENGTH_MAX = 1_000
 
 function isReservedHeader(name: string): boolean {
   return name.startsWith(RETRY_PREFIX) || DELAYED_DELIVERY_HEADERS.has(name)
-}
-
-/** Creates a record header with a UTF-8 string value. */
-export function textHeader(key: string, text: string | number): RecordHeader {
-  return { key, value: Buffer.from(String(text)) }
-}
-
-/**
- * Returns a header's value as a string, or null if it is missing. If the name repeats, the last header wins,
- * as in Kafka clients.
- */
-export function headerText(headers: readonly RecordHeader[], name: string): string | null {
-  return headers.findLast(({ key }) => key === name)?.value?.toString() ?? null
 }
 
 /** Returns a header's value as a decimal integer, or null if it is missing or not an integer. */

@@ -1,3 +1,5 @@
+import { UNIT_MS } from '../../base/duration.ts'
+
 /** The header that sets the absolute delivery time of a record in a delay topic. */
 export const DELIVER_AT = 'deliver-at'
 /** The header that sets a delivery delay, relative to the record's timestamp. */
@@ -5,7 +7,6 @@ export const DELIVER_AFTER = 'deliver-after'
 /** The header that identifies a delayed record, so that a later record can replace or cancel it. */
 export const SCHEDULE_ID = 'schedule-id'
 
-const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 } as const
 /** The latest delivery time: the end of the year 9999. */
 export const DUE_MS_MAX = 253_402_300_799_999
 /**

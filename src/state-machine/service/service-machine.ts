@@ -48,11 +48,6 @@ export interface EffectRecord {
   readonly headers?: readonly RecordHeader[]
 }
 
-/** Returns a record header with a UTF-8 value. */
-export function textHeader(key: string, text: string): RecordHeader {
-  return { key, value: Buffer.from(text) }
-}
-
 /**
  * The target partition of an outgoing record, or why there is none: 'no-topic' if the topic is missing or
  * internal, and 'needs-key' if the topic requires keyed records.

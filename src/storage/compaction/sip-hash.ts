@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts'
+import { readInt32LE } from '../../base/bytes.ts'
 
 /** The length of a SipHash secret key. */
 export const SIP_KEY_BYTES = 16
@@ -28,10 +29,10 @@ export class SipHash128 {
   constructor(key: Buffer) {
     assert(key.length === SIP_KEY_BYTES, 'a SipHash key must be 16 bytes long')
     const [low0, high0, low1, high1] = [
-      readWord(key, 0),
-      readWord(key, 4),
-      readWord(key, 8),
-      readWord(key, 12),
+      readInt32LE(key, 0),
+      readInt32LE(key, 4),
+      readInt32LE(key, 8),
+      readInt32LE(key, 12),
     ]
     this.#initial = Int32Array.of(
       low0 ^ 0x70736575,
@@ -52,7 +53,7 @@ export class SipHash128 {
     state.set(this.#initial)
     const wordsEnd = position + (length & ~7)
     for (let at = position; at < wordsEnd; at += 8)
-      absorb(state, readWord(bytes, at), readWord(bytes, at + 4))
+      absorb(state, readInt32LE(bytes, at), readInt32LE(bytes, at + 4))
     const end = position + length
     absorb(
       state,
@@ -133,10 +134,6 @@ function sipRounds(state: Int32Array, rounds: number): void {
   state[5] = v2h
   state[6] = v3
   state[7] = v3h
-}
-
-function readWord(bytes: Buffer, at: number): number {
-  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)
 }
 
 /** Reads a little-endian int32, treating bytes at or after `end` as zero. */

@@ -1,3 +1,4 @@
+import { ByteBudget } from '../../base/byte-budget.ts'
 import { type FileSystem, wrapFile, wrapFileSystem } from './file-system.ts'
 
 /**
@@ -6,46 +7,19 @@ import { type FileSystem, wrapFile, wrapFileSystem } from './file-system.ts'
  * stays open reduces the limit for all callers.
  */
 export function boundedFileSystem(fileSystem: FileSystem, filesMax: number): FileSystem {
-  const semaphore = new Semaphore(filesMax)
+  const semaphore = new ByteBudget(filesMax)
   return wrapFileSystem(fileSystem, {
     open: async (path, mode) => {
-      await semaphore.acquire()
+      await semaphore.reserve(1)
       try {
         const file = await fileSystem.open(path, mode)
-        return wrapFile(file, { close: () => file.close().finally(() => semaphore.release()) })
+        let closed: Promise<void> | undefined
+        return wrapFile(file, { close: () => (closed ??= file.close().finally(() => semaphore.release(1))) })
       } catch (error) {
-        semaphore.release()
+        semaphore.release(1)
         throw error
       }
     },
-    syncDirectory: async (path) => {
-      await semaphore.acquire()
-      try {
-        await fileSystem.syncDirectory(path)
-      } finally {
-        semaphore.release()
-      }
-    },
+    syncDirectory: (path) => semaphore.run(1, () => fileSystem.syncDirectory(path)),
   })
-}
-
-/** A counting semaphore that serves waiters in FIFO order. */
-class Semaphore {
-  #permits: number
-  readonly #waiters: (() => void)[] = []
-
-  constructor(count: number) {
-    this.#permits = count
-  }
-
-  async acquire(): Promise<void> {
-    if (this.#permits > 0) this.#permits--
-    else await new Promise<void>((resolve) => this.#waiters.push(resolve))
-  }
-
-  release(): void {
-    const next = this.#waiters.shift()
-    if (next === undefined) this.#permits++
-    else next()
-  }
 }

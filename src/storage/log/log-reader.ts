@@ -1,4 +1,5 @@
 import type { BytePart, ByteSource } from '../../base/byte-source.ts'
+import { partitionPoint } from '../../base/collections.ts'
 import { EVENT_LOOP_LIMITS, loadCodecIfNeeded } from '../../protocol/compression.ts'
 import {
   BATCH_HEADER_BYTES,
@@ -70,14 +71,7 @@ interface ReadableLog {
 
 /** Returns the index of the last segment whose base offset is at or below `offset`, or 0 if there is none. */
 export function segmentIndexOf(segments: readonly Segment[], offset: number): number {
-  let low = 0
-  let high = segments.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (segments[middle]!.baseOffset <= offset) low = middle + 1
-    else high = middle
-  }
-  return Math.max(0, low - 1)
+  return Math.max(0, partitionPoint(segments, ({ baseOffset }) => baseOffset <= offset) - 1)
 }
 
 /**

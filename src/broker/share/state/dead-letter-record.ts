@@ -1,5 +1,6 @@
 import { uuidFromString, uuidToString } from '../../../base/uuid.ts'
-import { type EffectRecord, textHeader } from '../../../state-machine/service/service-machine.ts'
+import { textHeader } from '../../../protocol/record-fields.ts'
+import type { EffectRecord } from '../../../state-machine/service/service-machine.ts'
 import {
   type ShareDeadLetter,
   type SharePartitionId,

@@ -1,10 +1,7 @@
 import { DELIVER_AFTER, DELIVER_AT, SCHEDULE_ID } from '../../../model/formats/delay-headers.ts'
+import { textHeader } from '../../../protocol/record-fields.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'
-import {
-  type EffectRecord,
-  type FoundRecord,
-  textHeader,
-} from '../../../state-machine/service/service-machine.ts'
+import type { EffectRecord, FoundRecord } from '../../../state-machine/service/service-machine.ts'
 
 /** The schedule ID, due time and delivery time that are added to a delivered record as headers. */
 interface DeliveryMetadata {

@@ -1,3 +1,4 @@
+import { sumDurationMs } from '../../../base/duration.ts'
 import type { TimeZone } from '../../../base/time-zone.ts'
 import { DIALECTS, type DialectName } from './dialect.ts'
 import { type CronToken, splitToken } from './field-parser.ts'
@@ -7,7 +8,6 @@ import { CronPattern } from './pattern.ts'
 import { ScheduleError, ScheduleErrorCollector } from './schedule-error.ts'
 import type { TimeZoneCache } from './time-zone-cache.ts'
 
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 const EVERY_MS_MIN = 1_000
 /** The longest `@every` interval: 10,000 days. `@at` is a better fit for anything longer. */
 const EVERY_MS_MAX = 10_000 * 86_400_000
@@ -236,10 +236,7 @@ function parseEvery({ text, position }: CronToken): Timetable | ScheduleError {
  */
 function parseDurationMs(text: string): number | null {
   if (!/^(?:\d{1,12}(?:\.\d{1,9})?(?:ms|[smhd]))+$/.test(text)) return null
-  let totalMs = 0
-  for (const [, count, unit] of text.matchAll(/([\d.]+)(ms|[smhd])/g))
-    totalMs += Number(count) * UNIT_MS[unit!]!
-  return Math.round(totalMs)
+  return Math.round(sumDurationMs(text))
 }
 
 /** Parses the argument of `@at`: an RFC 3339 timestamp, which must include a UTC offset. */

@@ -1,6 +1,6 @@
 import { type ParsedJson, parseRecordJson } from '../../../base/record-json.ts'
+import { headerText } from '../../../protocol/record-fields.ts'
 import type { DecodedRecord, RecordHeader } from '../../../protocol/records.ts'
-import { headerText } from '../message/headers.ts'
 
 /** A record that is parsed lazily and at most once, however many webhook filters inspect it. */
 export class ParsedRecord {

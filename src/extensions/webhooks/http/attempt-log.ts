@@ -1,10 +1,10 @@
 import type { Environment } from '../../../base/environment.ts'
+import { headerText } from '../../../protocol/record-fields.ts'
 import type { DecodedRecord } from '../../../protocol/records.ts'
 import type { SourceTopics } from '../../../state-machine/service/input/source-topics.ts'
 import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../attempts-topic.ts'
-import { headerText } from '../message/headers.ts'
 import type { Webhook } from '../state/commands.ts'
 import { type AttemptState, INSTANCE_HEADER } from '../worker/attempt-record.ts'
 

@@ -1,4 +1,5 @@
 import type { OutboundRequest } from '../../../base/http-sender.ts'
+import { headerText } from '../../../protocol/record-fields.ts'
 import { LOGGED_RESPONSE_BYTES_MAX, WEBHOOK_DEFAULTS } from '../definition.ts'
 import { eventTypeOf } from '../filter/parsed-record.ts'
 import type { Webhook } from '../state/commands.ts'
@@ -10,7 +11,7 @@ import {
   structuredCloudEvent,
   textContent,
 } from './body-formats.ts'
-import { HEADER_VALUE_BYTES_MAX, headerText, percentEncodeHeader } from './headers.ts'
+import { HEADER_VALUE_BYTES_MAX, percentEncodeHeader } from './headers.ts'
 import type { MessageSettings } from './settings.ts'
 import { githubSignature, standardSignatures, stripeSignature } from './signatures.ts'
 import type { WebhookContent, WebhookMessage } from './webhook-message.ts'

@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import { isJsonWhitespace } from '../../../base/json-syntax.ts'
+import { headerText } from '../../../protocol/record-fields.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'
 
 const MEDIA_TYPE = /^[\w!#$&^.+-]{1,100}\/[\w!#$&^.+-]{1,100}(?:[ \t]*;[\x20-\x7e]{0,200})?$/
@@ -11,14 +12,6 @@ export const HEADER_VALUE_BYTES_MAX = 1_024
 
 const OPENING_BRACE = 0x7b
 const OPENING_BRACKET = 0x5b
-
-/**
- * Returns the value of the last record header with this name, as Kafka clients do, or null if the header is
- * missing or null.
- */
-export function headerText(headers: readonly RecordHeader[], name: string): string | null {
-  return headers.findLast(({ key }) => key === name)?.value?.toString() ?? null
-}
 
 /** Returns a record's `content-type` header, or null if it is missing or not a valid media type. */
 export function declaredContentType(headers: readonly RecordHeader[]): string | null {

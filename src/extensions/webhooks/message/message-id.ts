@@ -1,6 +1,6 @@
 import type { Uuid } from '../../../base/uuid.ts'
+import { headerText } from '../../../protocol/record-fields.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'
-import { headerText } from './headers.ts'
 
 const BASE62_DIGITS = '0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'
 /** The number of base-62 digits needed for 128 bits. */

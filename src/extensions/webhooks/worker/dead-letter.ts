@@ -2,11 +2,8 @@ import {
   WEBHOOK_ENDPOINT_HEADER,
   WEBHOOK_ID_HEADER,
 } from '../../../model/formats/scheduled-webhook-records.ts'
-import {
-  type EffectRecord,
-  type SourceRecord,
-  textHeader,
-} from '../../../state-machine/service/service-machine.ts'
+import { textHeader } from '../../../protocol/record-fields.ts'
+import type { EffectRecord, SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import { CONNECT_HEADER_PREFIX } from '../dead-letter-topic.ts'
 import { messageIdOf } from '../message/message-id.ts'
 import type { AttemptOutcome } from './attempt-record.ts'

@@ -1,4 +1,4 @@
-import { sumBy } from '../../../base/collections.ts'
+import { contentBytes } from '../../../protocol/record-fields.ts'
 import type { DeadLetter } from '../../../state-machine/service/outbox/dead-letter.ts'
 import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
 import type { EffectRecord, PartitionId } from '../../../state-machine/service/service-machine.ts'
@@ -189,7 +189,7 @@ export class ProgressCommitter {
     const { id, webhook } = progress.dispatcher
     const record = webhookDeadLetter(delivery.record!, id, attempt.outcome)
     const historyRecord = attemptRecord(delivery, attempt)
-    const byteLength = bytesOf(record) + bytesOf(historyRecord)
+    const byteLength = contentBytes(record) + contentBytes(historyRecord)
     this.#dependencies.store.counts.dead++
     // A webhook that no longer has the topic may belong to a user who cannot read it.
     if (
@@ -452,17 +452,12 @@ function emptyChanges(): PendingChanges {
   }
 }
 
-function bytesOf({ key, value, headers = [] }: EffectRecord): number {
-  const headerBytes = sumBy(headers, (header) => header.key.length + (header.value?.length ?? 0))
-  return (key?.length ?? 0) + (value?.length ?? 0) + headerBytes
-}
-
 /**
  * Returns how many leading records it takes to reach `bytesMax`, including the record that crosses the limit.
  */
 function countWithin(records: readonly EffectRecord[], bytesMax: number): number {
   let bytesLeft = bytesMax
   let count = 0
-  while (count < records.length && bytesLeft > 0) bytesLeft -= bytesOf(records[count++]!)
+  while (count < records.length && bytesLeft > 0) bytesLeft -= contentBytes(records[count++]!)
   return count
 }

@@ -1,4 +1,5 @@
 import type { MemoryPool } from '../../../base/memory-pool.ts'
+import { contentBytes } from '../../../protocol/record-fields.ts'
 import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import type { Webhook } from '../state/commands.ts'
 import type { WebhookDelivery } from './partition-progress.ts'
@@ -64,8 +65,6 @@ export class DeliveryRecordCache {
   }
 }
 
-function bytesOf({ key, value, headers }: SourceRecord): number {
-  let bytes = OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0)
-  for (const header of headers) bytes += HEADER_BYTES + header.key.length + (header.value?.length ?? 0)
-  return bytes
+function bytesOf(record: SourceRecord): number {
+  return OVERHEAD_BYTES + HEADER_BYTES * record.headers.length + contentBytes(record)
 }

@@ -1,11 +1,11 @@
 import { QUEUE_HEADER } from '../../../../model/formats/job-headers.ts'
+import { textHeader } from '../../../../protocol/record-fields.ts'
 import type { DenialOf } from '../../../../state-machine/service/service-access.ts'
 import {
   type Effect,
   type EffectRecord,
   NO_CHANGE,
   type ServiceContext,
-  textHeader,
 } from '../../../../state-machine/service/service-machine.ts'
 import { queueOwnerPermissions } from '../../permissions.ts'
 import { deadLetterEffect, ERROR_HEADER } from '../leases/dead-letters.ts'

@@ -4,7 +4,8 @@ import {
   WEBHOOK_ENDPOINT_HEADER,
   WEBHOOK_ID_HEADER,
 } from '../../../../model/formats/scheduled-webhook-records.ts'
-import { type EffectRecord, textHeader } from '../../../../state-machine/service/service-machine.ts'
+import { textHeader } from '../../../../protocol/record-fields.ts'
+import type { EffectRecord } from '../../../../state-machine/service/service-machine.ts'
 import type { ScheduleTarget } from '../../definition.ts'
 import { ERROR_HEADER } from '../leases/dead-letters.ts'
 import { type FiredRun, scheduleIdOfRun, type WorkerRun } from './run-store.ts'

@@ -1,0 +1,51 @@
+export interface NamedPartition {
+  readonly topic: string
+  /** The topic id in base64url, as Kafka prints it. */
+  readonly topicId: string
+  readonly partition: number
+}
+
+/** A partition in a cluster snapshot, which includes its records in [startOffset, endOffset). */
+export interface SnapshotPartition extends NamedPartition {
+  /** The id of the broker that led the partition when the snapshot was taken. */
+  readonly leader: number
+  readonly leaderEpoch: number
+  readonly startOffset: number
+  readonly endOffset: number
+}
+
+/**
+ * A crash-consistent set of offsets across the cluster, as if all brokers had lost power at once. If the
+ * snapshot includes a record, it also includes every record whose acknowledgement that record's producer
+ * could have seen (docs/internals/adr/0028).
+ */
+export interface ClusterSnapshot {
+  readonly clusterId: string
+  readonly takenAtMs: number
+  /** The longest time for which any broker paused commits for this snapshot. */
+  readonly pauseMs: number
+  readonly partitions: readonly SnapshotPartition[]
+  /**
+   * Partitions omitted because they have no leader. Internal topics are never omitted, since the rest of the
+   * snapshot would be inconsistent without them.
+   */
+  readonly skippedPartitions: readonly NamedPartition[]
+}
+
+/** The compaction progress of a partition on its leader, with the leader epoch. */
+export interface LeaderCompaction extends Pick<SnapshotPartition, 'topicId' | 'partition' | 'leaderEpoch'> {
+  /** No record at or after this offset has caused compaction to remove an earlier record. */
+  readonly compactedTo: number
+}
+
+/**
+ * A failed cluster snapshot. Lists up to 20 partitions without a leader, and up to 20 brokers that did not
+ * respond in time.
+ */
+export interface SnapshotRejection {
+  readonly rejected: 'incomplete'
+  readonly partitions: readonly string[]
+  readonly brokers: readonly number[]
+  /** Whether a partial snapshot that skips the leaderless partitions is possible. */
+  readonly isPartialPossible: boolean
+}
