@@ -494,6 +494,9 @@ export const PURE_EXCEPTIONS = [
   'src/state-machine/service/input/source-reader.ts',
   'src/state-machine/service/input/source-log.ts',
   'src/state-machine/service/host/service-host.ts',
+  'src/state-machine/service/host/service-instance.ts',
+  'src/state-machine/service/input/input-client.ts',
+  'src/state-machine/event-writer.ts',
 ]
 
 /** The interfaces to time, randomness and files, which pure code must not import. */

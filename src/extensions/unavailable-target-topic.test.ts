@@ -89,7 +89,7 @@ async function hostMachine<Command, Event, Reply, Query>(
     sizes: { ...DEFAULT_SERVICE_SIZES, outboxBytesMax },
     budget: new MemoryBudget('test', 1, config, { outbox: 50 }),
   })
-  await host.lead(0, new MemoryMachineLog())
+  await host.partitions.lead(0, new MemoryMachineLog())
   const advance = async (seconds: number) => {
     for (let step = 0; step < seconds * 20; step++) {
       environment.advance(50)
@@ -105,7 +105,7 @@ async function hostMachine<Command, Event, Reply, Query>(
     const queue = { topicId: idOf(topic), partition: 0 }
     const rows = offsets.flatMap((offset) => [offset, environment.wallMs() + gapMs * offset])
     const digest = [{ kind: 'pending', queue, topic, rows, scheduleIds: [] }]
-    void host.consume(0, {
+    void host.input.consume(0, {
       source: queue,
       fromOffset: 0,
       endOffset: count,
@@ -131,7 +131,7 @@ it('an unavailable target blocks only its own schedules, which resume when it re
   await advance(30)
   expect(await put).toMatchObject({ kind: 'put' })
   expect(keys.healthy.length).toBeGreaterThanOrEqual(29)
-  expect(host.blockedTargetCount()).toBe(1)
+  expect(host.status.blockedTargetCount()).toBe(1)
   expect(await host.query('', { kind: 'show', id: 'dead' })).toMatchObject({
     state: { blockedReason: expect.stringContaining('outbox') },
   })
@@ -227,7 +227,7 @@ it('a burst of triggers does not fill the outbox before the stalled target is de
     void host.submit('', { kind: 'trigger', id: 'mallory0' }, null, undefined, undefined, 'mallory')
   await advance(10)
   expect(keys.healthy.length).toBeGreaterThanOrEqual(9)
-  expect([...host.machines()][0]!.outbox.byteLength).toBeLessThan(OUTBOX_BYTES / 2)
+  expect([...host.partitions.machines()][0]!.outbox.byteLength).toBeLessThan(OUTBOX_BYTES / 2)
 })
 
 it("one user's dead letters for an unavailable topic do not block another user's schedules", async () => {

@@ -1,20 +1,10 @@
-import { readEndTransactionMarker } from '../protocol/control-record.ts'
-import { batchIsControl, batchIsTransactional, batchProducerId } from '../protocol/record-batch.ts'
-import { decodeRecords, encodeBatch, type RecordInput } from '../protocol/records.ts'
+import { encodeBatch, type RecordInput } from '../protocol/records.ts'
 import type { EventCodec } from './state-machine.ts'
 
 /** The transactional producer that a batch belongs to. */
 export interface ProducerIdentity {
   readonly id: number
   readonly epoch: number
-}
-
-/** Callbacks that receive the events and transaction markers decoded from a state machine's log. */
-export interface EventBatchVisitor<Event> {
-  event(event: Event, offset: number): void
-  /** Receives an event that takes effect only if the producer's transaction commits. */
-  eventInTransaction(event: Event, producerId: number): void
-  marker(producerId: number, isCommit: boolean): void
 }
 
 const RECORD_OVERHEAD_BYTES = 32
@@ -144,30 +134,4 @@ function sealBatch(records: readonly RecordInput[], producer: ProducerIdentity |
     producerEpoch: producer.epoch,
     isTransactional: true,
   })
-}
-
-/**
- * Decodes one batch of a state machine's log and passes its contents to `visitor`. Skips events before
- * `fromOffset` and records that the codec does not recognize. Throws if the batch is corrupt.
- */
-export function visitEventBatch<Event>(
-  batch: Buffer,
-  codec: EventCodec<Event>,
-  visitor: EventBatchVisitor<Event>,
-  fromOffset = 0,
-): void {
-  const producerId = batchProducerId(batch, 0)
-  if (batchIsControl(batch, 0)) {
-    const marker = readEndTransactionMarker(batch, 0)
-    if (marker !== null) visitor.marker(producerId, marker.committed)
-    return
-  }
-  const isTransactional = batchIsTransactional(batch, 0)
-  for (const { offset, key, value, headers } of decodeRecords(batch)) {
-    if (offset < fromOffset) continue
-    const event = codec.decode(key, value, headers)
-    if (event === null) continue
-    if (isTransactional) visitor.eventInTransaction(event, producerId)
-    else visitor.event(event, offset)
-  }
 }

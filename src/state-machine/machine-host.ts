@@ -2,9 +2,10 @@ import { AssertionError } from '../base/assert.ts'
 import { TimeSlice } from '../base/time-slice.ts'
 import { withTimeout } from '../base/timing.ts'
 import type { ProducerIdentity } from './event-batcher.ts'
+import type { Caller, HostedMachine } from './hosted-machine.ts'
 import type { InternalTopic } from './internal-topic.ts'
 import type { MachineLog } from './machine-log.ts'
-import type { Caller, HostedMachine, RuntimeSettings } from './machine-runtime.ts'
+import type { RuntimeSettings } from './machine-runtime.ts'
 import { type InstanceRuntime, type MachineInstance, MachineSupervisor } from './machine-supervisor.ts'
 import { partitionOfKey } from './partition-of-key.ts'
 import { isRejected, type OverloadCounts, type Rejected } from './pending-requests.ts'
@@ -85,8 +86,8 @@ export class MachineHost<
    * Unloads a partition's state machine after a leader change or at shutdown, and rejects its pending
    * requests.
    */
-  resign(partition: number, rejection: Rejection = 'not-leader'): void {
-    this.#supervisors.get(partition)?.close(rejection)
+  resign(partition: number): void {
+    this.#supervisors.get(partition)?.close()
     this.#supervisors.delete(partition)
   }
 
@@ -106,6 +107,11 @@ export class MachineHost<
    */
   *machines(): Iterable<MachineType> {
     for (const { machine } of this.#supervisors.values()) if (machine !== null) yield machine
+  }
+
+  /** Yields the same state machines as `machines`, each with its partition. */
+  *entries(): Iterable<readonly [number, MachineType]> {
+    for (const [partition, { machine }] of this.#supervisors) if (machine !== null) yield [partition, machine]
   }
 
   /** Yields, for each partition that this broker leads, why it rejects requests, or null if it is serving. */
@@ -130,6 +136,11 @@ export class MachineHost<
     const { topic, environment } = this.#options
     if (topic.partitionCount() !== null) return Promise.resolve(true)
     return withTimeout(environment, timeoutMs, topic.ensure(), false)
+  }
+
+  /** The number of partitions of the internal topic, or 0 if it does not exist yet. */
+  get partitionCount(): number {
+    return this.#options.topic.partitionCount() ?? 0
   }
 
   /** Returns the partition that owns `key`, or null if the internal topic does not exist yet. */

@@ -2,7 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { MemoryMachineLog } from '../../test/support/fakes/memory-state-machine-log.ts'
 import { ManualEnvironment } from '../base/environment.ts'
 import { silentLogger } from '../base/logger.ts'
-import { type HostedMachine, MachineRuntime } from './machine-runtime.ts'
+import type { HostedMachine } from './hosted-machine.ts'
+import { MachineRuntime } from './machine-runtime.ts'
 import type { EventCodec } from './state-machine.ts'
 
 /** Stores each task and emits it as an effect. Emits all stored tasks again on resume. */

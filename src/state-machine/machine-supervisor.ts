@@ -2,14 +2,10 @@ import { AssertionError } from '../base/assert.ts'
 import type { Timer } from '../base/environment.ts'
 import type { LogFields } from '../base/logger.ts'
 import type { ProducerIdentity } from './event-batcher.ts'
+import type { Caller, HostedMachine } from './hosted-machine.ts'
+import { ReplayError } from './log-replay.ts'
 import { type MachineLog, TransientLogError } from './machine-log.ts'
-import {
-  type Caller,
-  type HostedMachine,
-  MachineRuntime,
-  ReplayError,
-  type RuntimeSettings,
-} from './machine-runtime.ts'
+import { MachineRuntime, type RuntimeSettings } from './machine-runtime.ts'
 import type { Rejected } from './pending-requests.ts'
 import { CodecNotLoadedError, type Rejection } from './state-machine.ts'
 
@@ -44,14 +40,6 @@ interface MachineSupervisorOptions<Command, Event, Reply, Effect, MachineType>
   readonly logFields?: LogFields
   /** Creates an empty state machine, into which the log is then replayed. */
   createMachine(runtime: InstanceRuntime<Command, Reply>): MachineInstance<MachineType, Effect>
-  /**
-   * Subscribes to committed events (see `MachineRuntime.subscribeCommitted`). `fromOffset` is called on every
-   * load.
-   */
-  readonly commitSubscription?: {
-    readonly fromOffset: () => number
-    readonly listener: (events: readonly Event[], endOffset: number) => void
-  }
 }
 
 /** The delay before a state machine that became 'unavailable' is loaded again. */
@@ -105,7 +93,7 @@ export class MachineSupervisor<
    * the replay fails.
    */
   async load(): Promise<MachineType> {
-    const { name, log, environment, logger, logFields, commitSubscription } = this.#options
+    const { name, log, environment, logger, logFields } = this.#options
     const createdMs = environment.monotonicMs()
     let hasServed = false
     const instance = this.#options.createMachine({
@@ -134,8 +122,6 @@ export class MachineSupervisor<
     this.#runtime = runtime
     this.#machine = instance.machine
     this.#closeInstance = closeInstance
-    if (commitSubscription !== undefined)
-      runtime.subscribeCommitted(commitSubscription.listener, commitSubscription.fromOffset())
     try {
       await runtime.start()
       hasServed = true

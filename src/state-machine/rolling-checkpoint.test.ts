@@ -2,7 +2,8 @@ import { describe, expect, test } from 'vitest'
 import { MemoryMachineLog } from '../../test/support/fakes/memory-state-machine-log.ts'
 import { ManualEnvironment } from '../base/environment.ts'
 import { silentLogger } from '../base/logger.ts'
-import { type HostedMachine, MachineRuntime } from './machine-runtime.ts'
+import type { HostedMachine } from './hosted-machine.ts'
+import { MachineRuntime } from './machine-runtime.ts'
 import type { EventCodec } from './state-machine.ts'
 import { StateMap } from './state-map.ts'
 
@@ -69,10 +70,11 @@ describe('a rolling checkpoint', () => {
     const log = new MemoryMachineLog()
     const environment = new ManualEnvironment()
     const options = { codec, log, environment, logger: silentLogger, batchBytesMax: 1_000_000 }
-    const runtime = new MachineRuntime<Entry, Entry, string>({ ...options, machine: new KeyValueMachine() })
     let reportedEnd = 0
-    runtime.subscribeCommitted((_, endOffset) => {
-      reportedEnd = endOffset
+    const runtime = new MachineRuntime<Entry, Entry, string>({
+      ...options,
+      machine: new KeyValueMachine(),
+      commitSubscription: { fromOffset: () => 0, listener: (_, endOffset) => (reportedEnd = endOffset) },
     })
     await runtime.start()
     for (let count = 0; log.startOffset === 0; count++) {

@@ -22,7 +22,7 @@ import { SKETCH_KINDS } from '../../src/extensions/counters/state/sketches/sketc
 import type { SketchUpdate } from '../../src/extensions/counters/state/sketches/sketch-store.ts'
 import { BATCH_HEADER_BYTES } from '../../src/protocol/record-batch.ts'
 import { decodeRecords, encodeBatch, RecordCursor, type RecordInput } from '../../src/protocol/records.ts'
-import { visitEventBatch } from '../../src/state-machine/event-batcher.ts'
+import { visitEventBatch } from '../../src/state-machine/log-replay.ts'
 import type { ServiceContext } from '../../src/state-machine/service/service-machine.ts'
 import { fakeServiceContext } from '../support/fakes/service-context.ts'
 import { mutated } from './mutate-bytes.ts'
@@ -398,8 +398,7 @@ class CounterModel {
     while (this.#applyCheckpointEvent());
     if (this.#log.length > 0) {
       const batch = encodeBatch({ records: this.#log.map((event) => counterCodec.encode(event)) })
-      const event = (one: CounterEvent) => replayed.apply(one)
-      visitEventBatch(batch, counterCodec, { event, eventInTransaction: event, marker: () => {} })
+      visitEventBatch(batch, counterCodec, replayed)
     }
     for (const namespace of NAMESPACES)
       for (const name of NAMES) {

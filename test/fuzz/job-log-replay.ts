@@ -5,7 +5,7 @@ import type { JobReport } from '../../src/extensions/scheduler/state/jobs/job-co
 import { SchedulerMachine } from '../../src/extensions/scheduler/state/scheduler-machine.ts'
 import type { SchedulerDecision } from '../../src/extensions/scheduler/state/state-transition-result.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
-import { visitEventBatch } from '../../src/state-machine/event-batcher.ts'
+import { visitEventBatch } from '../../src/state-machine/log-replay.ts'
 import { messagePackCodec } from '../../src/state-machine/service/message-pack-codec.ts'
 import { fakeServiceContext } from '../support/fakes/service-context.ts'
 import { mutated } from './mutate-bytes.ts'
@@ -42,9 +42,8 @@ export const jobLogs: FuzzTarget = {
     const batch = encodeBatch({ records })
     inputs.set('batch', batch)
     const follower = createMachine()
-    const event = (one: SchedulerEvent): void => follower.apply(one)
     try {
-      visitEventBatch(batch, codec, { event, eventInTransaction: event, marker: () => {} })
+      visitEventBatch(batch, codec, follower)
       Array.from(checkpointOf(follower))
       const isSame = isDeepStrictEqual(jobsOf(follower), jobsOf(leader.machine))
       invariant(isSame || mutatedIndex !== null, 'a replay must restore the same jobs')

@@ -8,7 +8,7 @@ import {
   LimiterMachine,
 } from '../../src/extensions/rate-limiter/state/limiter-machine.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
-import { visitEventBatch } from '../../src/state-machine/event-batcher.ts'
+import { visitEventBatch } from '../../src/state-machine/log-replay.ts'
 import { messagePackCodec } from '../../src/state-machine/service/message-pack-codec.ts'
 import type { ServiceContext } from '../../src/state-machine/service/service-machine.ts'
 import { fakeServiceContext } from '../support/fakes/service-context.ts'
@@ -156,8 +156,7 @@ class LimiterDriver {
     const replica = new LimiterMachine()
     if (events.length === 0) return
     const batch = encodeBatch({ records: events.map((event) => codec.encode(event)) })
-    const event = (one: LimiterEvent) => replica.apply(one)
-    visitEventBatch(batch, codec, { event, eventInTransaction: event, marker: () => {} })
+    visitEventBatch(batch, codec, replica)
     const checks = NAMES.map((name): LimitCheck => {
       const target = { kind: 'levels', levels: [{ name, key: 'ann' }] } as const
       return { target, cost: 0, priority: null, action: { kind: 'check' } }

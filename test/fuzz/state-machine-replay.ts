@@ -2,7 +2,7 @@ import { AssertionError } from '../../src/base/assert.ts'
 import { silentLogger } from '../../src/base/logger.ts'
 import { uuidFromBytes } from '../../src/base/uuid.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
-import { visitEventBatch } from '../../src/state-machine/event-batcher.ts'
+import { visitEventBatch } from '../../src/state-machine/log-replay.ts'
 import { toValueBlocks } from '../../src/state-machine/service/values/value-block.ts'
 import { PoisonPills } from '../../src/state-machine/service/wrapper/poison-pills.ts'
 import { ServiceWrapper } from '../../src/state-machine/service/wrapper/service-wrapper.ts'
@@ -43,9 +43,8 @@ export const machineLogs: FuzzTarget = {
       new PoisonPills(silentLogger, 0),
       BATCH_BYTES_MAX,
     )
-    const event = (one: WrapperEvent<WordEvent>) => wrapper.apply(one)
     try {
-      visitEventBatch(batch, codec, { event, eventInTransaction: event, marker: () => {} })
+      visitEventBatch(batch, codec, wrapper)
       let eventCount = 0
       for (const _ of wrapper.checkpoint())
         invariant(++eventCount < CHECKPOINT_EVENTS_MAX, 'a checkpoint must be finite')

@@ -6,7 +6,7 @@ import { WebhookMachine } from '../../src/extensions/webhooks/state/webhook-mach
 import { WebhookWorker } from '../../src/extensions/webhooks/worker/webhook-worker.ts'
 import { Keyring } from '../../src/model/security/keyring.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
-import { visitEventBatch } from '../../src/state-machine/event-batcher.ts'
+import { visitEventBatch } from '../../src/state-machine/log-replay.ts'
 import { messagePackCodec } from '../../src/state-machine/service/message-pack-codec.ts'
 import { UNRESTRICTED_ACCESS } from '../../src/state-machine/service/service-access.ts'
 import type { PartitionId, SourceRecord } from '../../src/state-machine/service/service-machine.ts'
@@ -62,9 +62,8 @@ export const webhookLogs: FuzzTarget = {
     inputs.set('batch', batch)
     inputs.set('later', Buffer.from(JSON.stringify(unsupported)))
     const machine = new WebhookMachine()
-    const event = (one: WebhookEvent): void => machine.apply(one)
     try {
-      visitEventBatch(batch, codec, { event, eventInTransaction: event, marker: () => {} })
+      visitEventBatch(batch, codec, machine)
     } catch (error) {
       invariant(isMutated, `a log from a newer release must be applied: ${error}`)
       return 'refused'

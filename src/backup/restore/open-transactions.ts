@@ -4,7 +4,8 @@ import type {
   TransactionRecord,
 } from '../../broker/coordinator/transactions/transaction-types.ts'
 import { fenceAndAbort } from '../../broker/coordinator/transactions/transitions.ts'
-import { EventBatcher, visitEventBatch } from '../../state-machine/event-batcher.ts'
+import { EventBatcher } from '../../state-machine/event-batcher.ts'
+import { visitEventBatch } from '../../state-machine/log-replay.ts'
 
 const BATCH_BYTES_MAX = 1024 * 1024
 
@@ -17,11 +18,11 @@ export class OpenTransactions {
 
   /** Updates the open transactions from the next batch of a __transaction_state partition. */
   apply(batch: Buffer): void {
-    const event = ({ transactionalId, record }: TransactionEvent): void => {
+    const apply = ({ transactionalId, record }: TransactionEvent): void => {
       if (record?.state === 'Ongoing') this.#ongoing.set(transactionalId, record)
       else this.#ongoing.delete(transactionalId)
     }
-    visitEventBatch(batch, transactionCodec, { event, eventInTransaction: () => {}, marker: () => {} })
+    visitEventBatch(batch, transactionCodec, { apply })
   }
 
   /**

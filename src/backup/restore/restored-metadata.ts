@@ -12,7 +12,8 @@ import { topicOptions } from '../../broker/options/topic-options.ts'
 import { BROKER_STATE_OPTIONS } from '../../model/broker/broker-state.ts'
 import { batchIsCompressed, isBatchCrcValid } from '../../protocol/record-batch.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
-import { EventBatcher, visitEventBatch } from '../../state-machine/event-batcher.ts'
+import { EventBatcher } from '../../state-machine/event-batcher.ts'
+import { visitEventBatch } from '../../state-machine/log-replay.ts'
 import type { ManifestPartition } from '../repository/manifest.ts'
 import { StoreError, sanitizeForTerminal } from '../store/object-store.ts'
 
@@ -26,10 +27,8 @@ const BATCH_BYTES_MAX = 1024 * 1024
  */
 export function applyMetadataBatch(state: MetadataState, batch: Buffer, fromOffset: number): void {
   const visitor = {
-    event: (event: MetadataEvent) => void state.apply(event),
+    apply: (event: MetadataEvent) => void state.apply(event),
     // The metadata log never contains transactions.
-    eventInTransaction: () => {},
-    marker: () => {},
   }
   if (!isBatchCrcValid(batch, 0) || batchIsCompressed(batch, 0))
     throw corruptMetadataError('a record batch is invalid')

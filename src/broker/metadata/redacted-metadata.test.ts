@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { isBatchCrcValid } from '../../protocol/record-batch.ts'
-import { EventBatcher, visitEventBatch } from '../../state-machine/event-batcher.ts'
+import { EventBatcher } from '../../state-machine/event-batcher.ts'
+import { decodeEvents } from '../../state-machine/log-replay.ts'
 import { type MetadataEvent, metadataEventCodec } from './metadata-event.ts'
 import { CLUSTER_KEY_ENTRY, redactMetadata } from './redacted-metadata.ts'
 
@@ -25,12 +26,7 @@ it('removes the cluster key from changes and checkpoints, and leaves the origina
   const batch = batchOf(eventsWith('secret'))
   const original = Buffer.concat([batch, batch])
   const second = redactMetadata(original)!.subarray(batch.length)
-  const events: MetadataEvent[] = []
-  visitEventBatch(second, metadataEventCodec, {
-    event: (event) => events.push(event),
-    eventInTransaction() {},
-    marker() {},
-  })
+  const events = decodeEvents(second, metadataEventCodec)
   expect(events).toEqual(eventsWith('******'))
   expect(isBatchCrcValid(second, 0)).toBe(true)
   expect(original).toEqual(Buffer.concat([batch, batch]))

@@ -26,9 +26,10 @@ export function coordinatorMetrics(
   transactions: TransactionCoordinator,
   registry: PartitionRegistry,
   limits: SeriesLimits,
-  services: ReadonlyMap<string, HostStats>,
+  services: ReadonlyMap<string, { readonly partitions: HostStats }>,
 ): MetricFamily[] {
-  const hosts = new Map([['group', groups.host], ['transaction', transactions.host], ...services])
+  const hosts = new Map<string, HostStats>().set('group', groups.host).set('transaction', transactions.host)
+  for (const [name, { partitions }] of services) hosts.set(name, partitions)
   return [
     ...groupFamilies(groups, shareState, registry, limits),
     ...transactionFamilies(transactions),

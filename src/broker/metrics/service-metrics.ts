@@ -3,11 +3,12 @@ import type { RunningService } from '../../state-machine/service/define-service.
 import type { MemoryUsage } from '../../state-machine/service/memory-budget.ts'
 import { LIMIT_CONFIGS } from '../../state-machine/service/memory-budget.ts'
 import type { ServiceMetric } from '../../state-machine/service/status/service-metric.ts'
+import type { ServiceStatus } from '../../state-machine/service/status/service-status.ts'
 import type { MetricFamily, MetricSample, MetricSource, Series } from './metric-family.ts'
 import { counterBy, gaugeBy, metricsPer } from './metric-family.ts'
 import { OVERFLOW_LABEL } from './topic-metrics.ts'
 
-type ServiceMetricProvider = Pick<RunningService, 'metrics' | 'samples'>
+type ServiceMetricProvider = Pick<ServiceStatus, 'metrics' | 'samples'>
 
 /** The maximum number of series per service metric, not counting the `__other` series that sums the rest. */
 const SERIES_MAX = 100
@@ -67,7 +68,7 @@ export function pausedDefinitionMetric(read: () => Iterable<Series>): MetricFami
 export function serviceMemoryMetrics(services: ReadonlyMap<string, RunningService>): MetricFamily[] {
   const perPool = metricsPer<MemoryUsage>(['service', 'partition', 'pool'], function* () {
     for (const [service, host] of services)
-      for (const usage of host.memoryUsage()) yield [service, usage.partition, usage.pool, usage]
+      for (const usage of host.status.memoryUsage()) yield [service, usage.partition, usage.pool, usage]
   })
   return [
     perPool.gauge(
@@ -94,7 +95,7 @@ export function serviceMemoryMetrics(services: ReadonlyMap<string, RunningServic
       ['service'],
       'millrace_service_blocked_targets',
       "Unavailable topic partitions that have filled their share of a built-in service's outbox. Work for them is postponed.",
-      () => Array.from(services, ([service, host]): Series => [service, host.blockedTargetCount()]),
+      () => Array.from(services, ([service, host]): Series => [service, host.status.blockedTargetCount()]),
     ),
   ]
 }

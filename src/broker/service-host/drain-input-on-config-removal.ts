@@ -2,7 +2,8 @@ import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { InternalTopic } from '../../state-machine/internal-topic.ts'
-import type { RunningService, ServiceSources } from '../../state-machine/service/define-service.ts'
+import type { ServiceSources } from '../../state-machine/service/define-service.ts'
+import type { InputClient } from '../../state-machine/service/input/input-client.ts'
 import type { ConfigAlteration } from '../metadata/metadata-command.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { SOURCE_CONFIG_NAMES, sourceConfigOf } from '../options/service-topic-configs.ts'
@@ -17,7 +18,7 @@ const CONCURRENT_WRITES_MAX = 100
 
 /** A service that consumes source topics, with the internal topic that stores its state. */
 interface SourceService {
-  readonly host: RunningService
+  readonly input: InputClient
   readonly topic: InternalTopic
   readonly sources: ServiceSources
 }
@@ -86,8 +87,8 @@ export class SourceRemovalGuard {
    * never clear a limit stored later. So the config is checked after the limits are read, and a limit is
    * stored only if no drain has progressed since that read.
    */
-  async #storeMissingLimits({ host, sources }: SourceService, topicId: Uuid): Promise<boolean> {
-    const machines = await host.limitsByMachine()
+  async #storeMissingLimits({ input, sources }: SourceService, topicId: Uuid): Promise<boolean> {
+    const machines = await input.limitsByMachine()
     const registered = new Set<number>()
     for (const { source, untilOffset } of machines.flatMap((machine) => machine?.limits ?? []))
       if (source.topicId === topicId && untilOffset === Number.POSITIVE_INFINITY)
@@ -100,7 +101,7 @@ export class SourceRemovalGuard {
       const writes = missing.slice(from, from + CONCURRENT_WRITES_MAX).map(({ index: partition }) => {
         const ifVersion = machines[partition % machines.length]?.version
         const limit = { source: { topicId, partition }, untilOffset: Number.POSITIVE_INFINITY }
-        return ifVersion !== undefined && host.storeLimit({ ...limit, ifVersion })
+        return ifVersion !== undefined && input.storeLimit({ ...limit, ifVersion })
       })
       if ((await Promise.all(writes)).includes(false)) return false
     }

@@ -156,21 +156,24 @@ export class HostedServices implements ServiceHooks {
       memory,
     })
     this.hosts.set(service.name, host)
-    if (service.isLazy) await topic.attachHostOnFirstUse(host, () => this.#load(service))
-    else await topic.attachHost(host)
+    if (service.isLazy) await topic.attachHostOnFirstUse(host.partitions, () => this.#load(service))
+    else await topic.attachHost(host.partitions)
     if (service.issuesFencingTokens) this.#locks = { service, topic }
     if (service.hasWorkers)
-      this.#workerRetentionGuards.push(new WorkerRetentionGuard(host, environment, this.owners))
+      this.#workerRetentionGuards.push(new WorkerRetentionGuard(host.input, environment, this.owners))
     const readers =
-      service.sources && new SourceReaderManager(host, topic, service.sources, { ...dependencies, access })
+      service.sources &&
+      new SourceReaderManager(host.input, topic, service.sources, { ...dependencies, access })
     this.pauseMonitor.watch(service.name, function* () {
-      yield* host.statuses()
+      yield* host.status.statuses()
       yield* readers?.statuses() ?? []
     })
     if (service.sources === null || readers === null) return
     this.#readers.push(readers)
-    this.removalGuard.add({ host, topic, sources: service.sources })
-    this.#sourceRetentionGuards.push(new SourceRetentionGuard(host, service.sources, readers, environment))
+    this.removalGuard.add({ input: host.input, topic, sources: service.sources })
+    this.#sourceRetentionGuards.push(
+      new SourceRetentionGuard(host.input, service.sources, readers, environment),
+    )
     readers.start()
   }
 

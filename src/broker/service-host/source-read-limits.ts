@@ -1,6 +1,6 @@
 import { backoffMs } from '../../base/backoff.ts'
 import { sleep } from '../../base/timing.ts'
-import type { RunningService } from '../../state-machine/service/define-service.ts'
+import type { InputClient } from '../../state-machine/service/input/input-client.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { SourceDependencies } from './partition-leader-query.ts'
 
@@ -32,7 +32,7 @@ interface Readers {
  * leader that the partition has unread records. The stored limit does.
  */
 export class SourceReadLimits {
-  readonly #service: RunningService
+  readonly #service: InputClient
   readonly #readers: Readers
   readonly #dependencies: Dependencies
   /**
@@ -50,7 +50,7 @@ export class SourceReadLimits {
   #isChecking = false
   #isClosed = false
 
-  constructor(service: RunningService, readers: Readers, dependencies: Dependencies) {
+  constructor(service: InputClient, readers: Readers, dependencies: Dependencies) {
     this.#service = service
     this.#readers = readers
     this.#dependencies = dependencies

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { promisesSettled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import type { RunningService } from '../../state-machine/service/define-service.ts'
+import type { InputClient } from '../../state-machine/service/input/input-client.ts'
 import { UNRESTRICTED_ACCESS } from '../../state-machine/service/service-access.ts'
 import type { PartitionId } from '../../state-machine/service/service-machine.ts'
 import type { SourceDependencies } from './partition-leader-query.ts'
@@ -18,7 +18,7 @@ it('starts one source partition reader per event loop iteration', async () => {
       queried.push(source.partition)
       return { source, offset: 0, missed: 0 }
     },
-  } as unknown as RunningService
+  } as unknown as InputClient
   const partitionOf = (index: number) => ({
     topic: 'words',
     topicId,

@@ -1,7 +1,8 @@
 import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
 import type { InternalTopic } from '../../state-machine/internal-topic.ts'
-import type { RunningService, ServiceSources } from '../../state-machine/service/define-service.ts'
+import type { ServiceSources } from '../../state-machine/service/define-service.ts'
+import type { InputClient } from '../../state-machine/service/input/input-client.ts'
 import { SourceReader } from '../../state-machine/service/input/source-reader.ts'
 import type { DefinitionStatus, ServiceAccess } from '../../state-machine/service/service-access.ts'
 import { isInternalTopic } from '../metadata/internal-topics.ts'
@@ -31,7 +32,7 @@ const CREATE_TOPIC_RETRY_MS = 1_000
  * first source appears.
  */
 export class SourceReaderManager {
-  readonly #service: RunningService
+  readonly #service: InputClient
   readonly #topic: InternalTopic
   readonly #sources: ServiceSources
   readonly #dependencies: ReaderDependencies
@@ -42,7 +43,7 @@ export class SourceReaderManager {
   #isClosed = false
 
   constructor(
-    service: RunningService,
+    service: InputClient,
     topic: InternalTopic,
     sources: ServiceSources,
     dependencies: ReaderDependencies,

@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
-import type { RunningService, ServiceSources } from '../../state-machine/service/define-service.ts'
+import type { ServiceSources } from '../../state-machine/service/define-service.ts'
+import type { InputClient } from '../../state-machine/service/input/input-client.ts'
 import type { SourceStart } from '../../state-machine/service/wrapper/wrapper-command.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -27,7 +28,7 @@ interface RetentionRelease {
 }
 
 type QueriedService = Pick<
-  RunningService,
+  InputClient,
   'isDrained' | 'neededByAny' | 'neededFrom' | 'partitionCount' | 'partitionOf'
 >
 

@@ -32,7 +32,7 @@ export class TruncatedServiceMonitor {
    */
   problems(): HealthProblem[] {
     return [...this.#hosts].flatMap(([service, host]) =>
-      host.truncatedLogs().map(({ partition, log: { startOffset } }) => ({
+      host.partitions.truncatedLogs().map(({ partition, log: { startOffset } }) => ({
         kind: 'service-truncated',
         message: `partition ${partition} of the ${service} service is stopped because its records before offset ${startOffset} are missing; restore a backup, or accept the loss by adding ${formatLossEntry(service, partition, startOffset)} to the broker config ${ACCEPT_LOSS_CONFIG}`,
       })),
@@ -41,8 +41,9 @@ export class TruncatedServiceMonitor {
 
   #startAccepted(): void {
     for (const [service, host] of this.#hosts)
-      for (const { partition, log } of host.truncatedLogs())
-        if (this.isLossAccepted(service, partition, log.startOffset)) void host.lead(partition, log)
+      for (const { partition, log } of host.partitions.truncatedLogs())
+        if (this.isLossAccepted(service, partition, log.startOffset))
+          void host.partitions.lead(partition, log)
   }
 }
 

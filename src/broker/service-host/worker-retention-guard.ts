@@ -1,6 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import { SERVICE_CALLS_TOPICS } from '../../extensions/service-topics-and-configs.ts'
-import type { RunningService } from '../../state-machine/service/define-service.ts'
+import type { InputClient } from '../../state-machine/service/input/input-client.ts'
 import type { SourceStart } from '../../state-machine/service/wrapper/wrapper-command.ts'
 import type { OwnerAuthorizer } from '../auth/owner-authorizer.ts'
 import { isInternalTopic } from '../metadata/internal-topics.ts'
@@ -25,7 +25,7 @@ const CATCH_UP_GRACE_MS = 24 * 3_600_000
  * is disk space (ADR 45).
  */
 export class WorkerRetentionGuard {
-  readonly #service: Pick<RunningService, 'neededByAny' | 'partitionCount'>
+  readonly #service: Pick<InputClient, 'neededByAny' | 'partitionCount'>
   readonly #environment: Environment
   readonly #owners: Pick<OwnerAuthorizer, 'canPause'>
   /**
@@ -35,7 +35,7 @@ export class WorkerRetentionGuard {
   readonly #pausedAtMs = new WeakMap<Partition, number>()
 
   constructor(
-    service: Pick<RunningService, 'neededByAny' | 'partitionCount'>,
+    service: Pick<InputClient, 'neededByAny' | 'partitionCount'>,
     environment: Environment,
     owners: Pick<OwnerAuthorizer, 'canPause'> = { canPause: false },
   ) {

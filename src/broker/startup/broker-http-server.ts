@@ -173,7 +173,7 @@ export class BrokerHttpServer {
       logMaintenanceMetrics(components.compactor.counters, components.logMaintenance, components.scrubber),
       shareMetrics(components.shareDelivery.counters, components.shareDelivery.memory),
       clockMetrics(clock),
-      serviceMetrics(services.values()),
+      serviceMetrics(Array.from(services.values(), ({ status }) => status)),
       [pausedDefinitionMetric(() => components.services.pauseMonitor.pausedCounts())],
       serviceMemoryMetrics(services),
     )

@@ -4,7 +4,7 @@ import { nodeNetwork } from '../../base/node-network.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { findValidBatchPrefix } from '../../protocol/record-batch-prefix.ts'
-import { visitEventBatch } from '../../state-machine/event-batcher.ts'
+import { visitEventBatch } from '../../state-machine/log-replay.ts'
 import { readMetaProperties } from '../../storage/directory/directory-identity.ts'
 import { JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME } from '../../storage/files/file-names.ts'
 import { type FileSystem, readFileIfExists } from '../../storage/files/file-system.ts'
@@ -234,12 +234,10 @@ async function readRegisteredBrokers(
 ): Promise<ReadonlyMap<number, BrokerImage>> {
   const brokers = new Map<number, BrokerImage>()
   const visitor = {
-    event: (event: ReturnType<typeof metadataEventCodec.decode>) => {
+    apply: (event: ReturnType<typeof metadataEventCodec.decode>) => {
       if (event?.kind === 'broker-registered') brokers.set(event.broker.id, event.broker)
       if (event?.kind === 'broker-unregistered') brokers.delete(event.brokerId)
     },
-    eventInTransaction: () => {},
-    marker: () => {},
   }
   const path = `${dataDirectory}/${METADATA_TOPIC}-0`
   for (const name of (await fileSystem.list(path)).filter((fileName) => fileName.endsWith('.log')).sort()) {

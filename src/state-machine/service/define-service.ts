@@ -11,7 +11,7 @@ import type { Owner } from '../../model/security/owner.ts'
 import type { Permission } from '../../model/security/permissions.ts'
 import type { ServiceManifest } from '../../model/service-manifest.ts'
 import type { SourceConfig } from '../../model/service-topic-option.ts'
-import type { Caller } from '../machine-runtime.ts'
+import type { Caller } from '../hosted-machine.ts'
 import type { Rejected } from '../pending-requests.ts'
 import type { EventCodec } from '../state-machine.ts'
 import type { TimerQueue } from '../timers/timer-queue.ts'
@@ -313,7 +313,7 @@ export interface TypedService<Command, Event, Reply, Query> extends BuiltInServi
 }
 
 /** The operations through which a broker controls and monitors a built-in service that it has started. */
-export type RunningService = Omit<ServiceHost<never, never, never>, 'submit' | 'query' | 'machines'>
+export type RunningService = Omit<ServiceHost<unknown, unknown, unknown, unknown>, 'submit' | 'query'>
 
 /** Creates a built-in service from its manifest and its code. */
 export function defineService<
@@ -391,7 +391,7 @@ function createService<Command, Event, Reply, Query>(
         startWorker: (machine, context) => code().startWorker?.(machine, context, port),
       })
       port.attach(host, dependencies)
-      return host
+      return host as RunningService
     },
     clone: () => createService(manifest, codeOrLoader),
   }

@@ -4,7 +4,7 @@ import { SourceReadLimits } from '../../../src/broker/service-host/source-read-l
 import { counterService } from '../../../src/extensions/counters/service.ts'
 import { delayedService } from '../../../src/extensions/delayed/service.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
-import { ServiceHost } from '../../../src/state-machine/service/host/service-host.ts'
+import { InputClient } from '../../../src/state-machine/service/input/input-client.ts'
 import { DelayTopicFixture } from '../../support/fixtures/delay-topic-fixture.ts'
 import { deferred } from '../../support/runtime/wait.ts'
 
@@ -58,7 +58,7 @@ describe.each(['retention', 'compaction'] as const)('%s waits for a service to r
       fixture.broker.createTopic(fixture.client, 'source', { [config]: 'true', 'segment.ms': '100' }),
     )
     await pass(400)
-    vi.spyOn(ServiceHost.prototype, 'consume').mockResolvedValue({ rejected: 'unavailable' })
+    vi.spyOn(InputClient.prototype, 'consume').mockResolvedValue({ rejected: 'unavailable' })
     for (let index = 0; index < COUNT; index++) {
       await fixture.write('source', [{ key: Buffer.from('key'), value: Buffer.from('1') }])
       await pass(200)
@@ -66,7 +66,7 @@ describe.each(['retention', 'compaction'] as const)('%s waits for a service to r
     if (isRemoved) {
       await alter({ [config]: null })
       // Like a follower, a new leader has no reader until it has found the partition's stored limit.
-      vi.spyOn(ServiceHost.prototype, 'storedLimits').mockResolvedValue(null)
+      vi.spyOn(InputClient.prototype, 'storedLimits').mockResolvedValue(null)
       await fixture.restart()
     }
     await alter(CLEANUPS[cleanup])
@@ -109,10 +109,10 @@ it('a duplicate removal whose registration arrives after the drain does not make
   await fixture.done(fixture.broker.createTopic(fixture.client, 'source', { 'delayed.target': 'target' }))
   await pass(400)
   leaderStore.mockRestore()
-  const { storeLimit } = ServiceHost.prototype
+  const { storeLimit } = InputClient.prototype
   const resumed = deferred<void>()
-  const slow = vi.spyOn(ServiceHost.prototype, 'storeLimit')
-  slow.mockImplementationOnce(async function (this: ServiceHost<unknown, unknown, unknown>, limit) {
+  const slow = vi.spyOn(InputClient.prototype, 'storeLimit')
+  slow.mockImplementationOnce(async function (this: InputClient, limit) {
     await resumed.promise
     return storeLimit.call(this, limit)
   })
@@ -143,7 +143,7 @@ it('a lower retention.ms frees an ordinary topic after the delayed records servi
   await fixture.done(fixture.broker.createTopic(fixture.client, 'source', {}))
   await fixture.write('source', [{ value: Buffer.from('old') }])
   await pass(600)
-  vi.spyOn(ServiceHost.prototype, 'isDrained').mockResolvedValue(null)
+  vi.spyOn(InputClient.prototype, 'isDrained').mockResolvedValue(null)
   await alter(CLEANUPS.retention)
   await pass(600)
   expect(await fixture.valuesOf('source')).toEqual([])

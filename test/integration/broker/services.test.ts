@@ -182,7 +182,7 @@ it('a service drops its position in a topic that was deleted while the service w
     includeTopicAuthorizedOperations: false,
   })
   const source = { topicId: topics[0]!.topicId, partition: 0 }
-  while ((await host!.positionOf(0, source)) === null) await nextTurn()
+  while ((await host!.input.positionOf(0, source)) === null) await nextTurn()
   await first.stop()
   const withoutService = await start()
   await (await withoutService.connect()).call('DeleteTopics', 5, {
@@ -192,7 +192,7 @@ it('a service drops its position in a topic that was deleted while the service w
   })
   await withoutService.stop()
   const last = await start(watched)
-  while ((await host!.positionOf(0, source)) !== null) await nextTurn()
+  while ((await host!.input.positionOf(0, source)) !== null) await nextTurn()
   await last.stop()
 })
 

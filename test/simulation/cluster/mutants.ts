@@ -85,7 +85,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
     'counters and their source position are written in different batches',
     { seed: 1, options: { only: 'kill', hosts: 'counters' } },
     edit(
-      'src/state-machine/service/wrapper/service-wrapper.js',
+      'src/state-machine/service/input/input-decisions.js',
       'const hasEvents = outcome.events.length > 0',
       'const hasEvents = false',
     ),

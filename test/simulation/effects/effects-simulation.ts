@@ -203,7 +203,7 @@ export class EffectsSimulation {
     this.leaderships = this.leaderships.filter((one) => one.host !== host || one.partition !== partition)
     const log = partition.changeLeader()
     this.leaderships.push({ host, log, partition })
-    void host.lead(partition.index, log)
+    void host.partitions.lead(partition.index, log)
   }
 
   /** Starts a reader on the current leader of the source. */
@@ -226,9 +226,9 @@ export class EffectsSimulation {
     return {
       partitionCount: MACHINES,
       positionOf: (partition, source) =>
-        this.network.call(() => this.hostOf(partition).positionOf(partition, source), timeoutResult),
+        this.network.call(() => this.hostOf(partition).input.positionOf(partition, source), timeoutResult),
       consume: (partition, slice) =>
-        this.network.call(() => this.hostOf(partition).consume(partition, slice), timeoutResult),
+        this.network.call(() => this.hostOf(partition).input.consume(partition, slice), timeoutResult),
     }
   }
 

@@ -5,6 +5,8 @@ const CYCLE = 'src/state-machine/rolling-checkpoint.js'
 const OUTBOX = 'src/state-machine/service/outbox/outbox.js'
 const STORED_REPLIES = 'src/state-machine/service/requests/idempotency-store.js'
 const WRAPPER = 'src/state-machine/service/wrapper/service-wrapper.js'
+const BUILDER = 'src/state-machine/service/wrapper/decision-builder.js'
+const INPUT = 'src/state-machine/service/input/input-decisions.js'
 const SENDER = 'src/state-machine/service/outbox/outbox-sender.js'
 const READER = 'src/state-machine/service/input/source-reader.js'
 /**
@@ -33,7 +35,7 @@ export const MUTANTS: readonly Mutant[] = [
   mutant(
     'an effect is sent before its decision is committed',
     RUNTIME,
-    'this.#effects.add(effect, this.#stateEndOffset)',
+    'this.#effects.add(effect, this.#writer.endOffset)',
     'this.#effects.add(effect, 0)',
   ),
   mutant(
@@ -104,43 +106,43 @@ export const MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'the source position is not persisted with the events',
-    WRAPPER,
+    INPUT,
     'const hasEvents = outcome.events.length > 0',
     'const hasEvents = false',
   ),
   mutant(
     'timers and undeliverable records are not split when their output is too large',
-    WRAPPER,
-    'byteLength + effectBytes > this.#batchBytesMax / 4',
+    BUILDER,
+    'byteLength + effectBytes > this.#options.batchBytesMax / 4',
     'false',
   ),
   mutant(
     'source records are consumed twice',
-    WRAPPER,
+    INPUT,
     'isConsumed || isPartlyConsumed',
     '(!isConsumed && isPartlyConsumed)',
   ),
   mutant(
     'a partly consumed digest is consumed again',
-    WRAPPER,
+    INPUT,
     'const isPartlyConsumed = slice.digest !== undefined && from > fromOffset',
     'const isPartlyConsumed = false',
   ),
   mutant(
     'a slice is consumed despite a gap before it',
-    WRAPPER,
+    INPUT,
     'const isGap = fromOffset > Math.max(from, startOffset)',
     'const isGap = false',
   ),
   mutant(
     'the source position advances by record count instead of offset',
-    WRAPPER,
+    INPUT,
     'offset: endOffset, missed',
     'offset: from + (slice.digest?.records.length ?? 0), missed',
   ),
   mutant(
     'records deleted before consumption are not counted as missed',
-    WRAPPER,
+    INPUT,
     'Math.max(0, Math.min(startOffset, endOffset) - from)',
     '0',
   ),

@@ -1,7 +1,7 @@
 import { silentLogger } from '../../../src/base/logger.ts'
 import { batchProducerId } from '../../../src/protocol/record-batch.ts'
 import { decodeRecords } from '../../../src/protocol/records.ts'
-import { visitEventBatch } from '../../../src/state-machine/event-batcher.ts'
+import { decodeEvents } from '../../../src/state-machine/log-replay.ts'
 import { partitionOfKey } from '../../../src/state-machine/partition-of-key.ts'
 import type { PartitionId } from '../../../src/state-machine/service/service-machine.ts'
 import { PoisonPills } from '../../../src/state-machine/service/wrapper/poison-pills.ts'
@@ -228,9 +228,7 @@ const eventCache = new WeakMap<Buffer, readonly WrapperEvent<WordEvent>[]>()
 function eventsOf(batch: Buffer): readonly WrapperEvent<WordEvent>[] {
   const cached = eventCache.get(batch)
   if (cached !== undefined) return cached
-  const events: WrapperEvent<WordEvent>[] = []
-  const event = (one: WrapperEvent<WordEvent>) => void events.push(one)
-  visitEventBatch(batch, codec, { event, eventInTransaction: event, marker: () => {} })
+  const events = decodeEvents(batch, codec)
   eventCache.set(batch, events)
   return events
 }

@@ -74,7 +74,7 @@ function depose(simulation: EffectsSimulation): void {
   if (old.length === 0) return
   const deposed = random.pick(old)
   deposed.log.setRejection('not-leader')
-  if (random.chance(0.5)) deposed.host.resign(deposed.partition.index)
+  if (random.chance(0.5)) deposed.host.partitions.resign(deposed.partition.index)
   simulation.leaderships = leaderships.filter((other) => other !== deposed)
 }
 

@@ -1,5 +1,5 @@
 import type { Environment } from '../../../src/base/environment.ts'
-import type { TimerQueueFactory } from '../../../src/state-machine/service/host/service-host.ts'
+import type { TimerQueueFactory } from '../../../src/state-machine/service/host/service-instance.ts'
 import type { TimerQueueHandle } from '../../../src/state-machine/timers/timer-queue.ts'
 
 const RETRY_MS = 100

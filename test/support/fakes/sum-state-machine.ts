@@ -1,4 +1,4 @@
-import type { HostedDecision, HostedMachine } from '../../../src/state-machine/machine-runtime.ts'
+import type { HostedDecision, HostedMachine } from '../../../src/state-machine/hosted-machine.ts'
 import type { DecisionContext, EventCodec } from '../../../src/state-machine/state-machine.ts'
 
 /** A command for `Tally`, a minimal state machine that keeps a sum. */

@@ -1,5 +1,5 @@
 import type { ProducerIdentity } from '../../../state-machine/event-batcher.ts'
-import type { HostedDecision } from '../../../state-machine/machine-runtime.ts'
+import type { HostedDecision } from '../../../state-machine/hosted-machine.ts'
 import type { DecisionContext, RequestReply, TimerChange } from '../../../state-machine/state-machine.ts'
 import type { TopicCatalog } from '../known-topics.ts'
 import type { GroupConfig } from './group-config.ts'

@@ -1,6 +1,6 @@
 import { unreachable } from '../../../base/assert.ts'
 import { getOrCreate } from '../../../base/collections.ts'
-import type { HostedDecision, HostedMachine } from '../../../state-machine/machine-runtime.ts'
+import type { HostedDecision, HostedMachine } from '../../../state-machine/hosted-machine.ts'
 import type { Decision, DecisionContext } from '../../../state-machine/state-machine.ts'
 import { EMPTY_CATALOG, type TopicCatalog } from '../known-topics.ts'
 import { joinGroup, validateJoin } from './classic/join-group.ts'

@@ -115,8 +115,8 @@ export class LazyShareState {
 
   /** Yields the share state tables of the partitions that this broker leads. Only read them. */
   *localTables(): Iterable<ShareStateTable> {
-    for (const machine of this.#dependencies.services.hosts.get(MANIFEST.name)?.serviceMachines() ?? [])
-      yield (machine as ShareStateMachine).table
+    const host = this.#dependencies.services.hosts.get(MANIFEST.name)
+    for (const { machine } of host?.partitions.machines() ?? []) yield (machine as ShareStateMachine).table
   }
 
   /** Loads the code if necessary. The share state topic is created only by the first write. */

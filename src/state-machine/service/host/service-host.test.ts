@@ -185,7 +185,7 @@ describe('an effect', () => {
     const { host, log, add, target } = createFixture({
       log: new MemoryMachineLog({ isAutoCommitting: false }),
     })
-    await host.lead(0, log)
+    await host.partitions.lead(0, log)
     void add('a')
     await settled()
     expect(target.values).toEqual([])
@@ -201,7 +201,7 @@ describe('an effect', () => {
     const { host, log, add, target, machine, environment } = createFixture({
       isDeleted: async () => isCurrent || null,
     })
-    await host.lead(0, log)
+    await host.partitions.lead(0, log)
     target.fixedResult = { kind: 'unavailable' }
     await add('a')
     await host.topicDeleted(OUTPUT)
@@ -214,13 +214,13 @@ describe('an effect', () => {
 
   test('is not duplicated after a failover', async () => {
     const first = createFixture()
-    await first.host.lead(0, first.log)
+    await first.host.partitions.lead(0, first.log)
     await first.add('a')
     await first.add('a')
     await settled()
     first.host.close()
     const second = createFixture({ log: first.log, target: first.target })
-    await second.host.lead(0, second.log)
+    await second.host.partitions.lead(0, second.log)
     await second.add('a')
     await settled()
     expect(first.target.values).toEqual(['command 1', 'command 2', 'command 3'])
@@ -228,7 +228,7 @@ describe('an effect', () => {
 
   test('is retried without duplication if its acknowledgement is lost', async () => {
     const { host, log, add, target, environment } = createFixture()
-    await host.lead(0, log)
+    await host.partitions.lead(0, log)
     target.nextResults.push('append-without-ack')
     await add('a')
     await settled()
@@ -241,7 +241,7 @@ describe('an effect', () => {
 
   test('for a deleted topic is returned to the state machine and does not block later effects', async () => {
     const { host, log, add, target, machine } = createFixture()
-    await host.lead(0, log)
+    await host.partitions.lead(0, log)
     target.nextResults.push({ kind: 'topic-deleted' })
     await add('a')
     await settled()
@@ -266,7 +266,7 @@ describe('an effect', () => {
       Machine: MissingTopicMachine,
       lookups,
     })
-    await host.lead(0, log)
+    await host.partitions.lead(0, log)
     target.fixedResult = { kind: 'topic-deleted' }
     await Promise.all(['a', 'b', 'c'].map((word) => add(word)))
     await settled()
@@ -283,7 +283,7 @@ describe('an effect', () => {
       Machine: PoisonedMachine,
       logger,
     })
-    await host.lead(0, log)
+    await host.partitions.lead(0, log)
     await add('a')
     await settled()
     target.fixedResult = { kind: 'topic-deleted' }
@@ -305,7 +305,7 @@ describe('an effect', () => {
 
   test('is sent with a new epoch if the target lost its producer state', async () => {
     const { host, log, add, target, environment } = createFixture()
-    await host.lead(0, log)
+    await host.partitions.lead(0, log)
     await add('a')
     await settled()
     target.loseProducerState()
@@ -329,22 +329,22 @@ describe('a source record', () => {
 
   test('is consumed once even if it is delivered repeatedly', async () => {
     const { host, log } = createFixture()
-    await host.lead(0, log)
-    await host.consume(0, slice(0, 2, 'a', 'a'))
-    await host.consume(0, slice(0, 2, 'a', 'a'))
-    await host.consume(0, slice(0, 3, 'a', 'a', 'b'))
-    await host.consume(0, slice(2, 3, 'b'))
+    await host.partitions.lead(0, log)
+    await host.input.consume(0, slice(0, 2, 'a', 'a'))
+    await host.input.consume(0, slice(0, 2, 'a', 'a'))
+    await host.input.consume(0, slice(0, 3, 'a', 'a', 'b'))
+    await host.input.consume(0, slice(2, 3, 'b'))
     expect(await host.query('a', { word: 'a' })).toEqual({ count: 2 })
     expect(await host.query('b', { word: 'b' })).toEqual({ count: 1 })
-    expect(await host.positionOf(0, SOURCE)).toMatchObject({ offset: 3, missed: 0 })
+    expect(await host.input.positionOf(0, SOURCE)).toMatchObject({ offset: 3, missed: 0 })
   })
 
   test('is processed against the state left by the previous digest', async () => {
     const { host, log, machine } = createFixture()
-    await host.lead(0, log)
-    await Promise.all([host.consume(0, slice(0, 1, 'a')), host.consume(0, slice(1, 3, 'a', 'a'))])
+    await host.partitions.lead(0, log)
+    await Promise.all([host.input.consume(0, slice(0, 1, 'a')), host.input.consume(0, slice(1, 3, 'a', 'a'))])
     const replayed = createFixture({ log })
-    await replayed.host.lead(0, log)
+    await replayed.host.partitions.lead(0, log)
     expect(replayed.machine().describe()).toBe(machine().describe())
     expect(await replayed.host.query('a', { word: 'a' })).toEqual({ count: 3 })
   })
@@ -354,59 +354,59 @@ describe('a source record', () => {
     async (word) => {
       const { logger, lines } = recordingLogger('error')
       const { host, log, add, environment } = createFixture({ Machine: PoisonedMachine, logger })
-      await host.lead(0, log)
-      await host.consume(0, slice(0, 1, 'a'))
+      await host.partitions.lead(0, log)
+      await host.input.consume(0, slice(0, 1, 'a'))
       for (let round = 0; round < 2; round++) {
-        expect(await host.consume(0, slice(1, 3, word, 'a'))).toEqual({ rejected: 'unavailable' })
+        expect(await host.input.consume(0, slice(1, 3, word, 'a'))).toEqual({ rejected: 'unavailable' })
         environment.advance(1_000)
         await settled()
       }
       expect(lines.filter((line) => line.includes('same input'))).toEqual([
         expect.stringContaining('offset=1'),
       ])
-      expect(await host.consume(0, slice(0, 3, 'a', word, 'a'))).toMatchObject({ offset: 1 })
-      expect(await host.consume(0, slice(1, 3, word, 'a'))).toMatchObject({ offset: 1 })
+      expect(await host.input.consume(0, slice(0, 3, 'a', word, 'a'))).toMatchObject({ offset: 1 })
+      expect(await host.input.consume(0, slice(1, 3, word, 'a'))).toMatchObject({ offset: 1 })
       expect(await add('a')).toEqual({ count: 2 })
     },
   )
 
   test('blocks only its own source if its events exceed the batch size', async () => {
     const { host, log, add } = createFixture({ batchBytesMax: 20_000 })
-    await host.lead(0, log)
-    await host.consume(0, slice(0, 1, 'a'))
+    await host.partitions.lead(0, log)
+    await host.input.consume(0, slice(0, 1, 'a'))
     const records = slice(1, 3, 'x'.repeat(10_000), 'a')
     for (let round = 0; round < 2; round++) {
-      expect(await host.consume(0, records)).toEqual({ rejected: 'unavailable' })
-      await host.lead(0, log)
+      expect(await host.input.consume(0, records)).toEqual({ rejected: 'unavailable' })
+      await host.partitions.lead(0, log)
     }
-    expect(await host.consume(0, records)).toMatchObject({ offset: 1 })
+    expect(await host.input.consume(0, records)).toMatchObject({ offset: 1 })
     expect(await add('a')).toEqual({ count: 2 })
   })
 
   test('is not consumed after a gap, unless the missing records were deleted', async () => {
     const { host, log } = createFixture()
-    await host.lead(0, log)
-    await host.consume(0, slice(0, 1, 'a'))
-    expect(await host.consume(0, slice(5, 6, 'a'))).toMatchObject({ offset: 1 })
+    await host.partitions.lead(0, log)
+    await host.input.consume(0, slice(0, 1, 'a'))
+    expect(await host.input.consume(0, slice(5, 6, 'a'))).toMatchObject({ offset: 1 })
     const later = { ...slice(5, 6, 'a'), startOffset: 5 }
-    expect(await host.consume(0, later)).toMatchObject({ offset: 6, missed: 4 })
+    expect(await host.input.consume(0, later)).toMatchObject({ offset: 6, missed: 4 })
     expect(await host.query('a', { word: 'a' })).toEqual({ count: 2 })
   })
 
   test('stays consistent with the source position if a crash keeps only some batches', async () => {
     const { host, log } = createFixture({ batchBytesMax: 2_000 })
-    await host.lead(0, log)
+    await host.partitions.lead(0, log)
     const slices = Array.from({ length: 30 }, (_, offset) => slice(offset, offset + 1, 'a'))
-    const positions = await Promise.all(slices.map((one) => host.consume(0, one)))
+    const positions = await Promise.all(slices.map((one) => host.input.consume(0, one)))
     expect(positions.at(-1)).toMatchObject({ offset: 30 })
     expect(log.batches.length).toBeGreaterThan(2)
     for (let batchCount = 1; batchCount <= log.batches.length; batchCount++) {
       const recovered = createFixture({
         log: new MemoryMachineLog({ batches: log.batches.slice(0, batchCount) }),
       })
-      await recovered.host.lead(0, recovered.log)
+      await recovered.host.partitions.lead(0, recovered.log)
       const { count } = (await recovered.host.query('a', { word: 'a' })) as WordReply
-      expect(await recovered.host.positionOf(0, SOURCE)).toMatchObject({ offset: count })
+      expect(await recovered.host.input.positionOf(0, SOURCE)).toMatchObject({ offset: count })
     }
   })
 })
@@ -414,7 +414,7 @@ describe('a source record', () => {
 test('a timer can produce half a batch of events regardless of the preceding timers', async () => {
   for (let length = 9_000; length < 9_900; length += 10) {
     const { host, log, environment } = createFixture({ batchBytesMax: 20_000 })
-    await host.lead(0, log)
+    await host.partitions.lead(0, log)
     // The word appears in both the event and the effect.
     const word = 'x'.repeat(length / 2)
     for (let count = 0; count < 3; count++)
@@ -428,7 +428,7 @@ test('a timer can produce half a batch of events regardless of the preceding tim
 test('skips a timer whose command throws twice and keeps serving commands', async () => {
   const { logger, lines } = recordingLogger('error')
   const { host, log, add, environment } = createFixture({ Machine: PoisonedTimerMachine, logger })
-  await host.lead(0, log)
+  await host.partitions.lead(0, log)
   for (let round = 0; round < 30; round++) {
     environment.advance(1_000)
     await settled()
@@ -465,7 +465,7 @@ test('skips a wall-clock timer that throws twice, even if its ID changes between
   }
   const { logger, lines } = recordingLogger('error')
   const { host, log, environment } = createFixture({ Machine: RenumberingMachine, logger })
-  await host.lead(0, log)
+  await host.partitions.lead(0, log)
   for (const word of ['poison', 'a'])
     await host.submit(word, { kind: 'later', word, dueMs: environment.wallMs() + 10 })
   for (let round = 0; round < 30; round++) {
@@ -478,7 +478,7 @@ test('skips a wall-clock timer that throws twice, even if its ID changes between
 
 test('rejects a deferred command that throws without disabling later deferred commands', async () => {
   const { host, log, add, environment } = createFixture({ Machine: DeferringMachine })
-  await host.lead(0, log)
+  await host.partitions.lead(0, log)
   for (let round = 0; round < 3; round++) {
     expect(await add('poison')).toEqual({ rejected: 'unavailable' })
     environment.advance(1_000)
@@ -492,7 +492,7 @@ test('pauses timers and commands while the outbox is full, and resumes when it d
   target.fixedResult = { kind: 'unavailable' }
   const sizes = { ...DEFAULT_SERVICE_SIZES, outboxBytesMax: 1_000, effectBatchBytesMax: 1_000 }
   const { host, log, add, environment, machine } = createFixture({ Machine: TickingMachine, target, sizes })
-  await host.lead(0, log)
+  await host.partitions.lead(0, log)
   const advance = async (seconds: number) => {
     for (let round = 0; round < seconds * 10; round++) {
       environment.advance(100)
@@ -511,7 +511,7 @@ test('pauses timers and commands while the outbox is full, and resumes when it d
 
 test('retries a due timer with a delay while the log rejects writes', async () => {
   const { host, log, environment } = createFixture()
-  await host.lead(0, log)
+  await host.partitions.lead(0, log)
   await host.submit('a', { kind: 'later', word: 'a', dueMs: environment.wallMs() + 10 })
   log.setRejection('unavailable')
   environment.advance(10)

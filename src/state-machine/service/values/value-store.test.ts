@@ -107,7 +107,7 @@ async function start(valueCacheBytes = 0) {
       checkpoint: { intervalBytesMin: 4_000, sliceBytesMin: 1 },
     },
   })
-  const reload = () => host.lead(0, log)
+  const reload = () => host.partitions.lead(0, log)
   const put = (key: number, text: string) => host.submit('', { key, text })
   /** Writes the values in one event loop iteration, and so in one batch. */
   function putAll(...entries: [number, string][]) {
@@ -127,7 +127,7 @@ async function start(valueCacheBytes = 0) {
     await idle()
   }
   await reload()
-  const machine = () => [...host.serviceMachines()][0] as Documents
+  const machine = () => [...host.partitions.machines()][0]!.machine as Documents
   return {
     log,
     environment,

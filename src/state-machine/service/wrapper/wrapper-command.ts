@@ -1,6 +1,6 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
-import type { HostedDecision } from '../../machine-runtime.ts'
+import type { HostedDecision } from '../../hosted-machine.ts'
 import { EMPTY_DECISION, END_OF_ITERATION, type TimerChange } from '../../state-machine.ts'
 import type { SourceLimit, SourcePosition, SourceSlice } from '../input/inbox.ts'
 import type { FenceRejection, ResolvedFence } from '../requests/fencing-token-store.ts'

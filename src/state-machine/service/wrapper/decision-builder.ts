@@ -1,0 +1,146 @@
+import { type DecisionContext, EMPTY_DECISION } from '../../state-machine.ts'
+import { effectRecordBytes, type Outbox } from '../outbox/outbox.ts'
+import type { IdempotencyStore } from '../requests/idempotency-store.ts'
+import type { Effect, ServiceContext, ServiceDecision } from '../service-machine.ts'
+import { toValueBlocks } from '../values/value-block.ts'
+import type { ValueStore } from '../values/value-store.ts'
+import type { BackgroundInput, PoisonPills } from './poison-pills.ts'
+import type { ServiceContextFactory } from './service-context-factory.ts'
+import { type OutgoingEffects, toWrapperTimer, type WrapperDecision } from './wrapper-command.ts'
+import type { WrapperEvent } from './wrapper-event.ts'
+
+interface DecisionBuilderOptions<Reply> {
+  readonly outbox: Outbox
+  readonly idempotency: IdempotencyStore<Reply>
+  readonly values: ValueStore | null
+  readonly contextFactory: ServiceContextFactory
+  readonly poisonPills: PoisonPills
+  readonly batchBytesMax: number
+}
+
+/** The fraction of a batch that is reserved for trailing progress events, up to TRAILER_BYTES_MAX. */
+const TRAILER_SHARE = 1 / 4
+const TRAILER_BYTES_MAX = 1_000
+
+/**
+ * Turns a service's decisions into atomic groups of log events. If a decision throws or exceeds a batch, the
+ * failure counts against the input that caused it.
+ */
+export class DecisionBuilder<Command, Event, Reply> {
+  /** The record or timer being processed, or null while a command is processed. */
+  currentInput: BackgroundInput | null = null
+  readonly #options: DecisionBuilderOptions<Reply>
+
+  constructor(options: DecisionBuilderOptions<Reply>) {
+    this.#options = options
+  }
+
+  /** Adds the events that store a decision's values, idempotent replies and effects. */
+  build(
+    { events, replies = [], timers = [], effects, values, next }: ServiceDecision<Command, Event, Reply>,
+    context: DecisionContext,
+  ): WrapperDecision<Command, Event, Reply> {
+    const wrapperEvents: WrapperEvent<Event>[] = events.map((event) => ({ internal: null, event }))
+    if (values !== undefined)
+      for (const internal of toValueBlocks(values)) wrapperEvents.push({ internal, event: null })
+    const outcome = {
+      events: wrapperEvents,
+      replies: this.#options.idempotency.hasPending
+        ? this.#options.idempotency.storeReplies(replies, wrapperEvents, context.wallMs)
+        : replies,
+      timers: timers.length === 0 ? [] : timers.map(toWrapperTimer),
+      ...(next && { next: () => this.build(next(), context) }),
+    }
+    if (this.#options.values?.hasMisses)
+      outcome.replies = outcome.replies.map((entry) => ({ ...entry, reply: this.withValues(entry.reply) }))
+    if (effects === undefined || effects.length === 0) return outcome
+    this.#options.contextFactory.verify(effects)
+    const outgoing: OutgoingEffects[] = []
+    for (const internal of this.#options.outbox.eventsFor(effects, context.wallMs)) {
+      wrapperEvents.push({ internal, event: null })
+      outgoing.push({
+        target: internal.target,
+        lastSequence: internal.firstSequence + internal.records.length - 1,
+      })
+    }
+    return { ...outcome, effects: outgoing }
+  }
+
+  /**
+   * Replaces a reply with a promise if stored values must be read first. The runtime resolves the caller's
+   * promise with the reply, so the caller waits for both the commit and the read.
+   */
+  withValues(reply: Reply): Reply {
+    return this.#options.values?.hasMisses ? (this.#options.values.whenLoaded(reply) as Reply) : reply
+  }
+
+  /**
+   * Processes inputs one at a time, in atomic groups that each fit in a batch.
+   * @param trailer Returns the decision that ends the group of inputs in [from, end).
+   */
+  decideEach<Input>(
+    inputs: readonly Input[],
+    context: DecisionContext,
+    decide: (input: Input, context: ServiceContext) => ServiceDecision<Command, Event, Reply> | undefined,
+    trailer: (from: number, end: number) => WrapperDecision<Command, Event, Reply>,
+  ): WrapperDecision<Command, Event, Reply> {
+    const serviceContext = this.#options.contextFactory.create(context)
+    const decideGroup = (from: number): WrapperDecision<Command, Event, Reply> => {
+      const effects: Effect[] = []
+      let effectBytes = 0
+      const step = (index: number, byteLength: number): WrapperDecision<Command, Event, Reply> => {
+        this.checkSize(byteLength)
+        // The next input may add half a batch, and the last quarter is reserved for the trailer.
+        if (index === inputs.length || byteLength + effectBytes > this.#options.batchBytesMax / 4) {
+          const pending = this.build({ events: [], effects }, context)
+          const last = (bytes: number) => {
+            this.checkSize(bytes)
+            return trailer(from, index)
+          }
+          if (index === inputs.length) return { ...pending, next: last }
+          return {
+            ...pending,
+            next: (bytes) => ({ ...last(bytes), endsAtomicGroup: true, next: () => decideGroup(index) }),
+          }
+        }
+        const next = (bytes: number) => step(index + 1, bytes)
+        const decision = decide(inputs[index]!, serviceContext)
+        if (decision === undefined) return { ...EMPTY_DECISION, next }
+        for (const effect of decision.effects ?? []) {
+          effects.push(effect)
+          for (const record of effect.records) effectBytes += effectRecordBytes(record)
+        }
+        return { ...this.build({ ...decision, effects: [] }, context), next }
+      }
+      return step(from, 0)
+    }
+    return decideGroup(0)
+  }
+
+  /**
+   * Runs `work` for one record or timer. If it throws, counts the failure against that input and rethrows.
+   */
+  withInput<Result>(input: BackgroundInput, work: () => Result): Result {
+    this.currentInput = input
+    try {
+      return work()
+    } catch (error) {
+      this.#options.poisonPills.recordFailure(input)
+      throw error
+    }
+  }
+
+  /**
+   * Throws if the events exceed the batch limit. The failure counts against the last input, because a retry
+   * would fail in the same way.
+   */
+  checkSize(byteLength: number): void {
+    const trailerBytes = Math.min(TRAILER_BYTES_MAX, this.#options.batchBytesMax * TRAILER_SHARE)
+    if (this.currentInput === null || byteLength <= this.#options.batchBytesMax - trailerBytes) return
+    this.withInput(this.currentInput, () => {
+      throw new RangeError(
+        `one request, record or timer of a built-in service (such as counters or webhooks) produced ${byteLength} bytes of state changes, more than the batch limit of ${this.#options.batchBytesMax} bytes`,
+      )
+    })
+  }
+}

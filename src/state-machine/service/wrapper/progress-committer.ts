@@ -1,0 +1,54 @@
+import type { Uuid } from '../../../base/uuid.ts'
+import { EMPTY_DECISION } from '../../state-machine.ts'
+import type { Inbox } from '../input/inbox.ts'
+import { partitionKey } from '../outbox/outbox.ts'
+import type { PartitionId } from '../service-machine.ts'
+import { internalDecision, type WrapperDecision } from './wrapper-command.ts'
+import type { InternalEvent } from './wrapper-event.ts'
+
+/**
+ * How long consumed offsets and outbox acknowledgements may stay only in memory. After a crash that work is
+ * repeated, with no visible effect.
+ */
+const COMMIT_INTERVAL_MS = 5_000
+
+/** Batches the writes of progress that is safe to lose: consumed offsets and outbox acknowledgements. */
+export class ProgressCommitter {
+  readonly #inbox: Inbox
+  /** The latest acknowledgement of each target partition that is not in the log yet. */
+  readonly #acknowledged = new Map<string, Extract<InternalEvent, { kind: 'delivered' }>>()
+  #isCommitScheduled = false
+
+  constructor(inbox: Inbox) {
+    this.#inbox = inbox
+  }
+
+  onAcknowledged(target: PartitionId, sequence: number): void {
+    this.#acknowledged.set(partitionKey(target), { kind: 'delivered', target, sequence })
+  }
+
+  onTopicDeleted(topicId: Uuid): void {
+    // Sequences restart if a decision based on stale metadata writes to this topic again.
+    for (const [key, { target }] of this.#acknowledged)
+      if (target.topicId === topicId) this.#acknowledged.delete(key)
+  }
+
+  onTimer(): WrapperDecision<never, never, never> {
+    this.#isCommitScheduled = false
+    return this.commit()
+  }
+
+  scheduleCommit(): WrapperDecision<never, never, never> {
+    if (this.#isCommitScheduled) return EMPTY_DECISION
+    this.#isCommitScheduled = true
+    const command = { kind: 'commit-progress' } as const
+    return { ...EMPTY_DECISION, timers: [{ key: 'wrapper: commit', delayMs: COMMIT_INTERVAL_MS, command }] }
+  }
+
+  /** Stores the consumed offsets and outbox acknowledgements that are only in memory. */
+  commit(): WrapperDecision<never, never, never> {
+    const events = [...this.#inbox.positionEvents(), ...this.#acknowledged.values()]
+    this.#acknowledged.clear()
+    return internalDecision(events)
+  }
+}
