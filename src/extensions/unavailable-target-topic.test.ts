@@ -11,7 +11,7 @@ import { DEFAULT_SERVICE_SIZES } from '../state-machine/service/host/service-siz
 import { MemoryBudget } from '../state-machine/service/memory-budget.ts'
 import { messagePackCodec } from '../state-machine/service/message-pack-codec.ts'
 import { UNRESTRICTED_ACCESS } from '../state-machine/service/service-access.ts'
-import type { ServiceMachineFactory } from '../state-machine/service/service-machine.ts'
+import type { MachineFactory, ServiceMachine } from '../state-machine/service/service-machine.ts'
 import type { EventCodec } from '../state-machine/state-machine.ts'
 import { TimerService } from '../state-machine/timers/timer-service.ts'
 import { delayedCodec } from './delayed/state/delayed-event.ts'
@@ -29,7 +29,7 @@ const idOf = (topic: string) => topic.padEnd(16).slice(0, 16) as Uuid
  * with the ID `idOf(T)` delivers to topic T.
  */
 async function hostMachine<Command, Event, Reply, Query>(
-  createMachine: ServiceMachineFactory<Command, Event, Reply, Query>,
+  createMachine: MachineFactory<ServiceMachine<Command, Event, Reply, Query>>,
   codec: EventCodec<Event>,
   {
     deadPartitions = 1,

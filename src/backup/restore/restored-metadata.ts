@@ -28,7 +28,6 @@ const BATCH_BYTES_MAX = 1024 * 1024
 export function applyMetadataBatch(state: MetadataState, batch: Buffer, fromOffset: number): void {
   const visitor = {
     apply: (event: MetadataEvent) => void state.apply(event),
-    // The metadata log never contains transactions.
   }
   if (!isBatchCrcValid(batch, 0) || batchIsCompressed(batch, 0))
     throw corruptMetadataError('a record batch is invalid')

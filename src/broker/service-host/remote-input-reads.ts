@@ -3,8 +3,9 @@ import type { Environment } from '../../base/environment.ts'
 import { integerInRange } from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
 import { batchMaxTimestamp } from '../../protocol/record-batch.ts'
+import { type DecodedRecord, type RecordCursor, readRecord } from '../../protocol/records.ts'
 import type { ServiceSources } from '../../state-machine/service/define-service.ts'
-import { readSourceRecords } from '../../state-machine/service/input/source-log.ts'
+import { cloneRecord } from '../../state-machine/service/input/source-log.ts'
 import type { SourceEnd, SourcePage, SourceTopics } from '../../state-machine/service/input/source-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { hasBeenSource, sourceConfigOf } from '../options/service-topic-configs.ts'
@@ -14,6 +15,8 @@ import { SourcePartitionCache } from './source-partition-cache.ts'
 
 /** How long a long poll waits for new records. Must be shorter than the inter-broker request timeout. */
 const LONG_POLL_TIMEOUT_MS = 25_000
+/** The maximum number of records per read. Processing them takes about a millisecond. */
+const PAGE_RECORDS_MAX = 250
 
 /**
  * Gives built-in services the equivalents of ListOffsets and Fetch, which run on any partition's leader.
@@ -88,11 +91,16 @@ async function readPage(
   const { startOffset, lastStableOffset } = source
   const fromOffset = Math.max(offset, startOffset)
   if (fromOffset >= lastStableOffset) return { startOffset, endOffset: fromOffset, records: [] }
-  const read = await readSourceRecords(source, fromOffset).catch(() => null)
-  if (read === null) return null
-  if (read.endOffset < lastStableOffset) readers.release(partition, source)
-  const records = read.records.map(({ source: _, topic: _topic, ...record }) => record)
-  return { startOffset, endOffset: read.endOffset, records }
+  const records: DecodedRecord[] = []
+  const addRecord = (cursor: RecordCursor): boolean => {
+    if (records.length === PAGE_RECORDS_MAX) return false
+    records.push(cloneRecord(readRecord(cursor)))
+    return true
+  }
+  const endOffset = await source.visit(fromOffset, addRecord).catch(() => null)
+  if (endOffset === null) return null
+  if (endOffset < lastStableOffset) readers.release(partition, source)
+  return { startOffset, endOffset, records }
 }
 
 async function localEnd(

@@ -33,7 +33,7 @@ it('starts one source partition reader per event loop iteration', async () => {
   const readers = new SourceReaderManager(
     service,
     { ensure: async () => true, partitionCount: () => 1 },
-    { reads: () => true, createDigest: null!, definitionOf: null!, startsAt: 'earliest' },
+    { reads: () => true, createDigest: null!, definitionOf: null! },
     { ...dependencies, access: UNRESTRICTED_ACCESS },
   )
   readers.start()

@@ -181,7 +181,6 @@ export class SourceReaderManager {
       consumers: this.#service,
       createDigest: (isFineGrained) =>
         this.#sources.createDigest(partition.topic, machineOf, isFineGrained, source.id),
-      startsAt: this.#sources.startsAt,
       isPaused: () => this.#sources.isIndexOnly !== true && access.sourceDenial(partition.topicId) !== null,
       environment,
       logger,

@@ -25,7 +25,6 @@ function createFixture(responses: (number | null)[]) {
   const sources = {
     reads: (_topic: string, config: object) => 'delayedTarget' in config,
     definitionOf: null!,
-    startsAt: 'earliest',
     ownerOf: () => 'a',
     createDigest: null!,
   } as const

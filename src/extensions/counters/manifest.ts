@@ -30,7 +30,6 @@ export const counterManifest = {
       owner: sourceOwners?.[COUNTER_ENABLE.name],
       permissions: COUNTER_ENABLE.permissions(topic, sourceValues[COUNTER_ENABLE.name]),
     }),
-    startsAt: 'earliest',
   },
 } satisfies HostingManifest
 

@@ -48,7 +48,6 @@ export const delayedManifest = {
       permissions: DELAYED_TARGET.permissions(topic, sourceValues[DELAYED_TARGET.name]),
     }),
     isIndexOnly: true,
-    startsAt: 'earliest',
     // A single-digit key routes to the state machine with that partition number.
     ownerOf: (source, topic) =>
       topic === DELAYED_COPIES_TOPIC ? String(source.partition) : delayQueueKey(source),

@@ -14,23 +14,22 @@ import type { SourceConfig } from '../../model/service-topic-option.ts'
 import type { Caller } from '../hosted-machine.ts'
 import type { Rejected } from '../pending-requests.ts'
 import type { EventCodec } from '../state-machine.ts'
-import type { TimerQueue } from '../timers/timer-queue.ts'
 import type { ServiceHostOptions } from './host/service-host.ts'
 import { ServiceHost } from './host/service-host.ts'
 import { authorizedTopics } from './input/authorized-topics.ts'
 import type { DigestFactory } from './input/source-digest.ts'
 import type { SourceTopics } from './input/source-topics.ts'
-import { MemoryBudget, type MemoryConfig, type MemorySplit, type PartitionMemory } from './memory-budget.ts'
+import { MemoryBudget, type MemoryConfig, type MemorySplit } from './memory-budget.ts'
 import { type DefinitionRequest, type ServiceAccess, UNRESTRICTED_ACCESS } from './service-access.ts'
-import type { PartitionId, ServiceMachine } from './service-machine.ts'
+import type { MachineFactory, PartitionId, ServiceMachine } from './service-machine.ts'
 import type { ServiceWorker, WorkerContext } from './service-worker.ts'
 import type { ServiceMetric } from './status/service-metric.ts'
 
 /** Describes which topics a built-in service consumes, and how their records reach its state machines. */
 export interface ServiceSources {
   /**
-   * Returns true if the service consumes the topic. Called when a topic appears and when its config changes.
-   * Must be deterministic.
+   * Returns true if the service consumes the topic, from its earliest record. Called when a topic appears and
+   * when its config changes. Must be deterministic.
    */
   reads(topic: string, config: SourceConfig): boolean
   /**
@@ -42,8 +41,6 @@ export interface ServiceSources {
     topic: string,
     config: SourceConfig,
   ): { readonly owner: Owner | undefined; readonly permissions: readonly Permission[] }
-  /** Where to start in a topic that the service has not consumed before, like Kafka's `auto.offset.reset`. */
-  readonly startsAt: 'earliest' | 'latest'
   readonly createDigest: DigestFactory
   /**
    * Returns the key of the state machine that re-reads this partition's records through `recordFor`.
@@ -67,13 +64,6 @@ export interface ServiceSources {
    */
   readonly copiesTopic?: string
 }
-
-/** Creates an empty state machine of a specific type. See `ServiceMachineFactory`. */
-type MachineFactory<Machine> = (
-  timerQueue: TimerQueue,
-  tokenFloor: number,
-  memory: PartitionMemory,
-) => Machine
 
 /**
  * A service's manifest with everything that the broker needs to host the service before its code is loaded:

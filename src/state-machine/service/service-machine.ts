@@ -273,8 +273,8 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
  * `tokenFloor`, because the log may have been restored from a backup. The machine must charge its state to
  * `memory.state`.
  */
-export type ServiceMachineFactory<Command, Event, Reply, Query = never> = (
+export type MachineFactory<Machine> = (
   timerQueue: TimerQueue,
   tokenFloor: number,
   memory: PartitionMemory,
-) => ServiceMachine<Command, Event, Reply, Query>
+) => Machine

@@ -40,7 +40,6 @@ interface RunProfile {
   readonly beginsNearWrap: boolean
   /** Whether output partitions lose their idempotent producer state, which permits duplicate records. */
   readonly losesProducerState: boolean
-  readonly startsAt: 'earliest' | 'latest'
   readonly outboxBytesMax: number
   readonly batchBytesMax: number
   readonly digestRecordsMax: number
@@ -103,7 +102,6 @@ export class EffectsSimulation {
       outrunsReaders: random.chance(0.2),
       beginsNearWrap: random.chance(0.2),
       losesProducerState: random.chance(0.1),
-      startsAt: random.chance(0.8) ? 'earliest' : 'latest',
       outboxBytesMax: random.chance(0.3) ? 1_000 : 1_000_000,
       batchBytesMax: random.chance(0.5) ? (hasLargeDigests ? DIGEST_BATCH_BYTES : 1_200) : 100_000,
       digestRecordsMax: hasLargeDigests ? 8 : 3,
@@ -213,7 +211,6 @@ export class EffectsSimulation {
       consumers: this.#newConsumers(),
       createDigest: (isFineGrained) =>
         wordDigest((word) => partitionOfKey(word, MACHINES), isFineGrained, this.profile.digestRecordsMax),
-      startsAt: this.profile.startsAt,
       environment: this.clock,
       logger: silentLogger,
     })

@@ -96,7 +96,6 @@ export class SourcePartition {
 /** One leader's view of a source partition. */
 class SourceView implements SourceLog {
   readonly id: PartitionId
-  readonly topic = 'source'
   readonly #partition: SourcePartition
   #isDeposed = false
   #startOffset = 0

@@ -38,7 +38,6 @@ export function wordCountService(
       reads: (topic) => topic === 'words',
       createDigest: (_topic, partitionOf, isFineGrained) => wordDigest(partitionOf, isFineGrained),
       definitionOf: () => ({ owner: undefined, permissions: [] }),
-      startsAt: 'earliest',
     },
     routes: (port) => [
       defineRoute('POST', '/words/:word', {

@@ -1,3 +1,4 @@
+import { groupBy } from '../../../base/collections.ts'
 import type { Int64 } from '../../../base/int64.ts'
 import { compareStrings, type PageRequest } from '../../../base/page-collector.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
@@ -40,13 +41,9 @@ export class CounterRouter {
     changes: readonly CounterChange[],
     request: HttpRequest | null,
   ): Promise<readonly CounterChangeResult[] | Rejected> {
-    const indexesByMachine = new Map<string, number[]>()
-    for (const [index, { name }] of changes.entries()) {
-      const key = counterMachineKey(namespace, name)
-      const existing = indexesByMachine.get(key)
-      if (existing === undefined) indexesByMachine.set(key, [index])
-      else existing.push(index)
-    }
+    const indexesByMachine = groupBy(changes.keys(), (index) =>
+      counterMachineKey(namespace, changes[index]!.name),
+    )
     const results: CounterChangeResult[] = []
     const rejections = await Promise.all(
       [...indexesByMachine].map(async ([key, indexes]) => {

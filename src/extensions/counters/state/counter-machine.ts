@@ -141,7 +141,6 @@ export class CounterMachine
    * existing counters are accepted.
    */
   isFull(digest: unknown, user: string | null): boolean {
-    if (digest === undefined) return false
     const { namespace, increments } = digest as TopicIncrements
     const stored = this.#namespaces.get(namespace)
     const isOwned = stored !== undefined && (stored.memory.user !== NO_USER || user === null)

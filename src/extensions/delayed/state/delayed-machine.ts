@@ -134,7 +134,7 @@ export class DelayedMachine
    * newly consumed records. A summary that only cancels or copies records is always accepted.
    */
   isFull(digest: unknown, user: string | null): boolean {
-    const [pending] = (digest ?? []) as readonly DelayedEvent[]
+    const [pending] = digest as readonly DelayedEvent[]
     if (pending?.kind !== 'pending' || pending.rows.length === 0) return false
     return this.#accountOf(pending.topic, user).rejection(1) !== null
   }

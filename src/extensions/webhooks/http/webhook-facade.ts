@@ -1,6 +1,7 @@
 import { compareStrings, type PageRequest } from '../../../base/page-collector.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
+import { keyPerPartition } from '../../../state-machine/partition-of-key.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import type { ItemPage } from '../../../state-machine/service/requests/acl-filtered-pagination.ts'
@@ -88,9 +89,8 @@ export class WebhookFacade {
   ): Promise<ItemPage<WebhookState> | Rejected> {
     if (await this.port.isUnused()) return { items: [], next: null }
     const query = { kind: 'list', page: { ...page, limit: page.limit + 1 }, ...(only && { only }) } as const
-    // A single-digit key routes to the partition with that number.
-    const queries = Array.from({ length: WEBHOOK_PARTITION_COUNT }, (_, partition) =>
-      this.port.query(String(partition), query, request),
+    const queries = keyPerPartition(WEBHOOK_PARTITION_COUNT).map((key) =>
+      this.port.query(key, query, request),
     )
     const states: WebhookState[] = []
     /**

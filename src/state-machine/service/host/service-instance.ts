@@ -14,7 +14,7 @@ import type { RecordLookups, SourceTopics } from '../input/source-topics.ts'
 import type { PartitionMemory } from '../memory-budget.ts'
 import { type EffectTargets, OutboxSender } from '../outbox/outbox-sender.ts'
 import type { ServiceAccess } from '../service-access.ts'
-import type { EffectRouter, ServiceMachine, ServiceMachineFactory } from '../service-machine.ts'
+import type { EffectRouter, MachineFactory, ServiceMachine } from '../service-machine.ts'
 import type { ServiceWorker, WorkerContext } from '../service-worker.ts'
 import { createMissingTopics, TimerDispatcher } from '../timers/timer-dispatcher.ts'
 import { ValueStore } from '../values/value-store.ts'
@@ -36,7 +36,7 @@ export interface TimerQueueFactory {
 
 /** The code and the broker components that one partition of a service needs. */
 export interface ServiceInstanceOptions<Command, Event, Reply, Query> {
-  readonly createMachine: ServiceMachineFactory<Command, Event, Reply, Query>
+  readonly createMachine: MachineFactory<ServiceMachine<Command, Event, Reply, Query>>
   startWorker?(
     machine: ServiceMachine<Command, Event, Reply, Query>,
     context: WorkerContext<Command, Reply>,

@@ -1,10 +1,9 @@
-import { type DecodedRecord, type RecordCursor, readRecord } from '../../../protocol/records.ts'
-import type { PartitionId, SourceRecord } from '../service-machine.ts'
+import type { DecodedRecord, RecordCursor } from '../../../protocol/records.ts'
+import type { PartitionId } from '../service-machine.ts'
 
 /** Read access to an input partition of the built-in services, on the broker that leads the partition. */
 export interface SourceLog {
   readonly id: PartitionId
-  readonly topic: string
   /** The log start offset. */
   readonly startOffset: number
   /** The last stable offset: all earlier records are replicated and belong to no open transaction. */
@@ -19,29 +18,6 @@ export interface SourceLog {
   visit(offset: number, visitor: (record: RecordCursor) => boolean): Promise<number>
   /** Registers a callback that runs when new records can be read. Returns a function that unsubscribes. */
   onReadable(callback: () => void): () => void
-}
-
-/** The maximum number of records per read. Processing them takes about a millisecond. */
-const RECORDS_MAX = 250
-
-/** The committed records from the requested offset up to `endOffset` (exclusive). The list may be empty. */
-interface SourceRecords {
-  readonly endOffset: number
-  readonly records: readonly SourceRecord[]
-}
-
-/**
- * Reads up to 250 committed records from an input partition, starting at `offset`. Rejects on a read error.
- */
-export async function readSourceRecords(log: SourceLog, offset: number): Promise<SourceRecords> {
-  const { id: source, topic } = log
-  const records: SourceRecord[] = []
-  const endOffset = await log.visit(offset, (cursor) => {
-    if (records.length === RECORDS_MAX) return false
-    records.push({ source, topic, ...cloneRecord(readRecord(cursor)) })
-    return true
-  })
-  return { endOffset, records }
 }
 
 /**

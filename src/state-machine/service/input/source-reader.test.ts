@@ -43,7 +43,6 @@ function createFixture<Clock extends Environment = ManualEnvironment>(
       get lastStableOffset() {
         return lastStableOffset
       },
-      topic: 'words',
       visit: async (offset, visitor) => {
         const endOffset = Math.min(lastStableOffset, offset + sliceLength)
         for (let at = Math.max(offset, startOffset); at < endOffset; at++) {
@@ -73,7 +72,6 @@ function createFixture<Clock extends Environment = ManualEnvironment>(
       },
     },
     createDigest,
-    startsAt: 'earliest',
     environment,
     logger,
   })

@@ -39,8 +39,6 @@ interface SourceReaderOptions {
   readonly source: SourceLog
   readonly consumers: SourceConsumers
   readonly createDigest: (isFineGrained: boolean) => SourceDigest
-  /** Where a state machine starts if it has no position in the source, like Kafka's `auto.offset.reset`. */
-  readonly startsAt: 'earliest' | 'latest'
   /** Polled before each read. No records are delivered while it returns true. */
   readonly isPaused?: () => boolean
   readonly environment: Environment
@@ -281,12 +279,11 @@ export class SourceReader {
   }
 
   async #fetchPosition(consumer: ConsumerState): Promise<void> {
-    const { id, startOffset, lastStableOffset } = this.#source
+    const { id, startOffset } = this.#source
     let position: ConsumeResult | Rejected = await this.#options.consumers.positionOf(consumer.partition, id)
     if (position === null) {
       // Persist the initial position with an empty slice, so that a restart does not choose a different one.
-      const offset = this.#options.startsAt === 'earliest' ? startOffset : lastStableOffset
-      const slice = { source: id, fromOffset: offset, endOffset: offset, startOffset }
+      const slice = { source: id, fromOffset: startOffset, endOffset: startOffset, startOffset }
       position = await this.#options.consumers.consume(consumer.partition, slice)
     }
     if (position === null || position === 'too-coarse' || 'rejected' in position) this.#backOff(consumer)

@@ -63,7 +63,7 @@ test('a full state machine rejects source records but still accepts timers', () 
   const full = { ...deferringMachine, input: { consumeDigest: () => null, isFull: () => true } }
   const wrapper = new ServiceWrapper(full, () => 'no-topic', new PoisonPills(silentLogger, 0), 1_000_000)
   const source = { topicId: 'source-topic-id!' as Uuid, partition: 0 }
-  const slice = { source, fromOffset: 0, endOffset: 1, startOffset: 0 }
+  const slice = { source, fromOffset: 0, endOffset: 1, startOffset: 0, digest: 'a' }
   expect(wrapper.isOverloaded({ kind: 'consume', slice })).toBe(true)
   expect(wrapper.isOverloaded({ kind: 'due', ids: [1] })).toBe(false)
 })

@@ -131,12 +131,11 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
 
   isOverloaded(command: WrapperCommand<Command>): boolean {
     const { kind } = command
-    if (
-      kind === 'consume' &&
-      this.machine.input?.isFull(command.slice.digest, this.contextFactory.userOf(command.slice.source)) ===
-        true
-    )
-      return true
+    if (kind === 'consume') {
+      const { digest, source } = command.slice
+      if (digest !== undefined && this.machine.input!.isFull(digest, this.contextFactory.userOf(source)))
+        return true
+    }
     const canAddEffects = kind === 'command' || kind === 'consume' || kind === 'due' || kind === 'timer'
     return canAddEffects && this.outbox.byteLength > this.#sizes.outboxBytesMax
   }
@@ -256,7 +255,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
   }
 
   #timerInput(id: number): BackgroundInput {
-    return { timerName: this.machine.timers?.timerName(id) ?? String(id) }
+    return { timerName: this.machine.timers!.timerName(id) ?? String(id) }
   }
 
   #trackMissingTopic<Decision extends ServiceDecision<Command, Event, Reply>>(decision: Decision): Decision {
