@@ -1,5 +1,8 @@
-import type { ValueCapability } from '../../../src/state-machine/service/capabilities.ts'
-import type { ValueReader, ValueWrite } from '../../../src/state-machine/service/service-machine.ts'
+import type {
+  ValueCapability,
+  ValueReader,
+  ValueWrite,
+} from '../../../src/state-machine/service/service-machine.ts'
 
 /** Keeps the stored values of a state machine in memory, for tests that run it without a host. */
 export class FakeStoredValues {

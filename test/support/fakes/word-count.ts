@@ -1,18 +1,16 @@
 import { groupBy } from '../../../src/base/collections.ts'
 import { readRecord } from '../../../src/protocol/records.ts'
-import type {
-  InputCapability,
-  InputDecision,
-  OutboxCapability,
-  TimerCapability,
-} from '../../../src/state-machine/service/capabilities.ts'
 import type { SourceDigest } from '../../../src/state-machine/service/input/source-digest.ts'
 import { messagePackCodec } from '../../../src/state-machine/service/message-pack-codec.ts'
 import type {
   Effect,
+  InputCapability,
+  InputDecision,
+  OutboxCapability,
   ServiceContext,
   ServiceDecision,
   ServiceMachine,
+  TimerCapability,
 } from '../../../src/state-machine/service/service-machine.ts'
 import { StateMap } from '../../../src/state-machine/state-map.ts'
 import type { TimerQueue } from '../../../src/state-machine/timers/timer-queue.ts'

@@ -1,14 +1,15 @@
 import { NO_USER } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
-import type { OutboxCapability, TopicCapability } from '../../../state-machine/service/capabilities.ts'
 import { DEFAULT_SERVICE_SIZES } from '../../../state-machine/service/host/service-size-limits.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import { messagePackCodec } from '../../../state-machine/service/message-pack-codec.ts'
 import type {
   Effect,
+  OutboxCapability,
   ServiceContext,
   ServiceDecision,
   ServiceMachine,
+  TopicCapability,
 } from '../../../state-machine/service/service-machine.ts'
 import { sourceOfDeadLetter } from './dead-letter-record.ts'
 import {

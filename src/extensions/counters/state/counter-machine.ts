@@ -1,20 +1,18 @@
 import { chunksOf } from '../../../base/collections.ts'
 import { type MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
-import type {
-  InputCapability,
-  InputDecision,
-  StatusCapability,
-  TimerCapability,
-} from '../../../state-machine/service/capabilities.ts'
 import type { SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
+  type InputCapability,
+  type InputDecision,
   NO_CHANGE,
   replyWith,
   type ServiceContext,
   type ServiceDecision,
   type ServiceMachine,
+  type StatusCapability,
+  type TimerCapability,
   timerOnly,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'

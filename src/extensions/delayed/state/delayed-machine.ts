@@ -1,26 +1,24 @@
 import { type MemoryAccount, MemoryPool } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'
-import type {
-  InputCapability,
-  InputDecision,
-  OutboxCapability,
-  RecordReferences,
-  RetentionCapability,
-  StatusCapability,
-  TimerCapability,
-  TopicCapability,
-} from '../../../state-machine/service/capabilities.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
   type Effect,
   type FoundRecord,
+  type InputCapability,
+  type InputDecision,
   NO_CHANGE,
+  type OutboxCapability,
   type PartitionId,
   type RecordReference,
+  type RecordReferences,
+  type RetentionCapability,
   type ServiceContext,
   type ServiceDecision,
   type ServiceMachine,
+  type StatusCapability,
+  type TimerCapability,
+  type TopicCapability,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'

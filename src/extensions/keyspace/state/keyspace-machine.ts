@@ -1,12 +1,12 @@
 import { sumBy } from '../../../base/collections.ts'
 import { type ByteString, encodeReply, type Reply } from '../../../endpoint/resp-reply.ts'
-import type { StatusCapability } from '../../../state-machine/service/capabilities.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import {
   replyWith,
   type ServiceContext,
   type ServiceDecision,
   type ServiceMachine,
+  type StatusCapability,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import type { DecisionContext, TimerChange } from '../../../state-machine/state-machine.ts'

@@ -1,13 +1,13 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import { MemoryPool } from '../../../base/memory-pool.ts'
 import { PageCollector } from '../../../base/page-collector.ts'
-import type { StatusCapability } from '../../../state-machine/service/capabilities.ts'
 import {
   NO_CHANGE,
   replyWith,
   type ServiceContext,
   type ServiceDecision,
   type ServiceMachine,
+  type StatusCapability,
   timerOnly,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'

@@ -5,13 +5,13 @@ import type { StoredRow } from '../../../base/rate/keyed-limit.ts'
 import { SteadyClock } from '../../../base/rate/steady-clock.ts'
 import { type VersionCondition, validateVersionCondition } from '../../../endpoint/version-condition.ts'
 import type { Owner } from '../../../model/security/owner.ts'
-import type { StatusCapability } from '../../../state-machine/service/capabilities.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
   replyWith,
   type ServiceContext,
   type ServiceDecision,
   type ServiceMachine,
+  type StatusCapability,
   timerOnly,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'

@@ -1,21 +1,19 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import { validateVersionCondition } from '../../../endpoint/version-condition.ts'
 import { isSameOwner } from '../../../model/security/owner.ts'
-import type {
-  OutboxCapability,
-  StatusCapability,
-  TimerCapability,
-  TopicCapability,
-  ValueCapability,
-} from '../../../state-machine/service/capabilities.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
   type Effect,
   NO_CHANGE,
+  type OutboxCapability,
   replyWith,
   type ServiceContext,
   type ServiceMachine,
+  type StatusCapability,
+  type TimerCapability,
+  type TopicCapability,
+  type ValueCapability,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import { ClockJumpDetector } from '../../../state-machine/timers/clock-jump-detector.ts'

@@ -2,11 +2,6 @@ import { sumBy } from '../../../base/collections.ts'
 import { PageCollector } from '../../../base/page-collector.ts'
 import { validateVersionCondition } from '../../../endpoint/version-condition.ts'
 import { isSameOwner } from '../../../model/security/owner.ts'
-import type {
-  OutboxCapability,
-  RetentionCapability,
-  StatusCapability,
-} from '../../../state-machine/service/capabilities.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import { type DeadLetter, routeDeadLetter } from '../../../state-machine/service/outbox/dead-letter.ts'
 import { partitionKey } from '../../../state-machine/service/outbox/outbox.ts'
@@ -19,11 +14,14 @@ import {
   type Effect,
   type EffectRecord,
   NO_CHANGE,
+  type OutboxCapability,
   type PartitionId,
+  type RetentionCapability,
   replyWith,
   type ServiceContext,
   type ServiceDecision,
   type ServiceMachine,
+  type StatusCapability,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../attempts-topic.ts'

@@ -1,6 +1,10 @@
 import { type DecisionContext, EMPTY_DECISION } from '../../state-machine.ts'
-import type { InputDecision } from '../capabilities.ts'
-import { NO_CHANGE, type ServiceContext, type ServiceMachine } from '../service-machine.ts'
+import {
+  type InputDecision,
+  NO_CHANGE,
+  type ServiceContext,
+  type ServiceMachine,
+} from '../service-machine.ts'
 import type { DecisionBuilder } from '../wrapper/decision-builder.ts'
 import type { PoisonPills } from '../wrapper/poison-pills.ts'
 import type { ProgressCommitter } from '../wrapper/progress-committer.ts'

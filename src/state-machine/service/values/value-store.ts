@@ -13,7 +13,7 @@ import { textOf, type ValueBlock } from './value-block.ts'
 import { ValueCache } from './value-cache.ts'
 
 /** Connects a `ValueStore` to the log, state machine and timers of one service partition. */
-export interface ValueStoreOptions {
+interface ValueStoreOptions {
   readonly log: MachineLog
   readonly environment: Environment
   readonly cacheBytes: number
