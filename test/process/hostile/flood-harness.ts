@@ -6,7 +6,14 @@ import { Child } from '../../support/runtime/child-process.ts'
 import { builtFile } from '../../support/runtime/package-root.ts'
 import { sleep } from '../../support/runtime/wait.ts'
 import { checkByGrpc, openGrpc, openTls } from './endpoint-clients.ts'
-import { cpuMsOf, httpOf, type Ports, peakMemoryMib, startSecuredBroker } from './secured-broker.ts'
+import {
+  cpuMsOf,
+  httpOf,
+  type Ports,
+  peakMemoryMib,
+  type SecuredBroker,
+  startSecuredBroker,
+} from './secured-broker.ts'
 
 const P99_MS_MAX = 50
 const PAUSE_MS = 10
@@ -64,43 +71,59 @@ async function measure(pid: number, probe: Probe, seconds: number) {
   }
 }
 
+/** Resolves to the report of `pause-monitor.cts` for the time since the previous call. */
+async function takeLongestPause({ pid, readLog }: SecuredBroker): Promise<string> {
+  const { length } = readLog()
+  process.kill(pid, 'SIGUSR2')
+  for (;;) {
+    const report = /(longest pause: .*)\n/.exec(readLog().slice(length))
+    if (report !== null) return report[1]!
+    // Throws if the broker has exited.
+    process.kill(pid, 0)
+    await sleep(PAUSE_MS)
+  }
+}
+
 async function measureAll(
-  pid: number,
+  broker: SecuredBroker,
   title: string,
   probes: Readonly<Record<string, Probe>>,
   seconds: number,
 ) {
+  await takeLongestPause(broker)
   const measured = Object.entries(probes).map(
-    async ([name, probe]) => [name, await measure(pid, probe, seconds)] as const,
+    async ([name, probe]) => [name, await measure(broker.pid, probe, seconds)] as const,
   )
   const results = Object.fromEntries(await Promise.all(measured))
-  console.log(title)
+  console.log(`${title}, ${await takeLongestPause(broker)}`)
   console.table(results)
   return Object.values(results)
 }
 
 export const harness = defineHarness({
-  details: `Runs 11 pipelined loads as one user, without quotas, and measures another user.
+  details: `Runs pipelined loads as one user, without quotas, and measures another user and the longest event loop pause.
 Fails if a request of the other user fails, or its p99 reaches ${P99_MS_MAX} ms.`,
   options: {
     seconds: decimal('the duration of the measurement', 15),
     'warm-up': decimal('seconds of flooding before the measurement', 5),
     connections: integer('connections per load', 20),
     only: text('run only the loads whose name contains TEXT', ''),
+    broker: text('the launcher of the build to measure', builtFile('bin/millrace.cjs')),
     untimed,
   },
   async run(options) {
-    const broker = await startSecuredBroker([FLOODER, USER])
+    const nodeArgs = ['--require', builtFile('test/process/hostile/pause-monitor.cjs'), options.broker]
+    const broker = await startSecuredBroker([FLOODER, USER], {}, nodeArgs)
     try {
       const probes = await probesOf(broker.ports)
-      await measureAll(broker.pid, 'alone', probes, 2)
+      await measureAll(broker, 'alone', probes, 2)
       const args = [JSON.stringify(broker.ports), FLOODER, `${options.connections}`, options.only]
       const flooder = new Child(process.execPath, [
         builtFile('test/process/hostile/flooder-main.js'),
         ...args,
       ])
-      await measureAll(broker.pid, 'while the flood starts', probes, options['warm-up'])
-      const results = await measureAll(broker.pid, 'during the flood', probes, options.seconds)
+      await measureAll(broker, 'while the flood starts', probes, options['warm-up'])
+      const results = await measureAll(broker, 'during the flood', probes, options.seconds)
       const [, metrics] = await httpOf(broker.ports.http, 'admin')('GET', '/metrics')
       flooder.process.stdin!.end()
       console.log(`responses to the flooder: ${await flooder.nextLine()}`)

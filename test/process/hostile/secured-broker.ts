@@ -24,6 +24,7 @@ export interface SecuredBroker {
   readonly ports: Ports
   readonly kafkaPort: number
   readonly pid: number
+  readLog(): string
   stop(): Promise<void>
 }
 
@@ -66,14 +67,15 @@ export function cpuMsOf(pid: number): number {
 /**
  * Starts the broker. Each user has all permissions on the resources that start with its name, and has a topic
  * and a rate limit domain of that name. The domain has the limit `api`. The user `admin` is a super user.
- * `overrides` are broker configs.
+ * `overrides` are broker configs, and `nodeArgs` make Node.js run `millrace`.
  */
 export async function startSecuredBroker(
   users: readonly string[],
   overrides: Readonly<Record<string, string>> = {},
+  nodeArgs: readonly string[] = [builtFile('bin/millrace.cjs')],
 ): Promise<SecuredBroker> {
   const directory = await mkdtemp(join(tmpdir(), 'millrace-flood-'))
-  await run(process.execPath, [builtFile('bin/millrace.cjs'), 'security', 'init', '--dir', directory])
+  await run(process.execPath, [...nodeArgs, 'security', 'init', '--dir', directory])
   const [http, redis, grpc] = (await freePorts(3)) as [number, number, number]
   const passwords = ['admin', ...users].map((user) => `user_${user}="${user}"`).join(' ')
   const settings: Record<string, string> = {
@@ -88,7 +90,8 @@ export async function startSecuredBroker(
     settings[`${name}.listener`] = `127.0.0.1:${port}`
     settings[`listener.name.${name}.plain.sasl.jaas.config`] = `x required ${passwords};`
   }
-  const broker = await startBroker({ config: join(directory, 'broker.properties'), settings })
+  const program = [process.execPath, ...nodeArgs]
+  const broker = await startBroker({ config: join(directory, 'broker.properties'), settings, program })
   const stop = async (): Promise<void> => {
     await broker.stop()
     await rm(directory, { recursive: true, force: true })
@@ -100,7 +103,13 @@ export async function startSecuredBroker(
     await stop()
     throw error
   }
-  return { ports: { http, redis, grpc }, kafkaPort: broker.port, pid: broker.pid, stop }
+  return {
+    ports: { http, redis, grpc },
+    kafkaPort: broker.port,
+    pid: broker.pid,
+    readLog: () => broker.log,
+    stop,
+  }
 }
 
 async function setUp(admin: Http, name: string, hasAcls: boolean): Promise<void> {
