@@ -6,7 +6,7 @@ import { cpuMsOf, peakMemoryMib } from './secured-broker.ts'
 
 const IS_LINUX = process.platform === 'linux'
 const REPEATS = 5
-/** Several times the work limit, to allow for cold code and garbage collection. */
+/** More than twice the work limit, to allow for cold code and garbage collection. */
 const SCRIPT_CPU_MS_MAX = 100
 const LIMIT_ERROR = /exceeded the (work|memory|stack) limit.*changed nothing/
 

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { encodeReply, isErrorReply, type Reply } from '../../../endpoint/resp-reply.ts'
 import { LimitError } from '../limit-error.ts'
+import { REQUEST_WORK_MAX } from '../state/request-runner.ts'
 import { KeyStore } from '../store/key-store.ts'
 import { ELEMENTS_MAX } from '../store/limits.ts'
 import type { CommandContext } from './command.ts'
@@ -138,7 +139,7 @@ describe('time', () => {
 
 describe('the work limit', () => {
   function budget(): Partial<CommandContext> {
-    let remaining = 10_000
+    let remaining = REQUEST_WORK_MAX
     return {
       spend(work) {
         remaining -= work
@@ -150,7 +151,7 @@ describe('the work limit', () => {
   it.each([
     ['a large reply', `set k ${'v'.repeat(1_000_000)}`, `mget${' k'.repeat(100)}`],
     ['a quadratic pattern', `set ${'a'.repeat(4000)} v`, `keys *${'a'.repeat(2000)}b`],
-    ['a union of many sketches', `pfadd k ${numbers(5000)}`, `pfcount${' k'.repeat(500)}`],
+    ['a union of many sketches', `pfadd k ${numbers(5000)}`, `pfcount${' k'.repeat(2000)}`],
   ])('stops %s', (_, setup, line) => {
     const { run } = createKeyspace()
     run(setup)

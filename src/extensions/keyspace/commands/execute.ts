@@ -6,7 +6,7 @@ import { findCommand } from './command-table.ts'
 const WORK_PER_ITEM = 1 / 8
 const WORK_PER_BYTE = 1 / 1024
 /** A status or error is searched for line breaks. */
-const WORK_PER_LINE_BYTE = 1 / 256
+const WORK_PER_LINE_BYTE = 1 / 64
 
 /**
  * Checks the arity and the ACLs of a command, and runs it. A command that returns an error has changed nothing.

@@ -72,7 +72,7 @@ it('shortens the largest string and hash', async () => {
     truncated: true,
   })
   for (let start = 0; start < ELEMENTS_MAX; start += 1_000)
-    await redis.hset('h', Array.from({ length: 1_000 }, (_, index) => [start + index, 'v'.repeat(80)]).flat())
+    await redis.hset('h', Array.from({ length: 1_000 }, (_, index) => [start + index, 'v'.repeat(16)]).flat())
   const hash = await inspect('h')
   expect(hash).toMatchObject({ size: ELEMENTS_MAX, truncated: true })
   expect(hash['elements']).toHaveLength(100)

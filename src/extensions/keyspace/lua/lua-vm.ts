@@ -1,5 +1,4 @@
 import type { Environment } from '../../../base/environment.ts'
-import { TimeSlice } from '../../../base/time-slice.ts'
 import type { ByteString, Reply } from '../../../endpoint/resp-reply.ts'
 import { type CommandContext, CommandError } from '../commands/command.ts'
 import { LimitError } from '../limit-error.ts'
@@ -32,14 +31,11 @@ export class LuaVm {
   #errorLocation: ReturnType<LuaStack['location']>
 
   static async load(environment: Environment): Promise<LuaVm> {
-    const timeSlice = new TimeSlice(environment)
-    const vm = new LuaVm(await WasmInstance.load(timeSlice))
-    await timeSlice.run(
-      openSandbox(
-        vm.#lua,
-        () => vm.#run!,
-        () => environment.random(),
-      ),
+    const vm = new LuaVm(await WasmInstance.load())
+    openSandbox(
+      vm.#lua,
+      () => vm.#run!,
+      () => environment.random(),
     )
     vm.#lua.pushFunction((lua) => {
       const origin = lua.location(1)

@@ -1,5 +1,4 @@
 import { assert } from '../../../base/assert.ts'
-import type { Steps } from '../../../base/time-slice.ts'
 import { BIT } from './libraries/bit.ts'
 import { CJSON } from './libraries/cjson.ts'
 import { CMSGPACK } from './libraries/cmsgpack.ts'
@@ -39,31 +38,29 @@ collectgarbage('setstepmul', 0)
 return KEYS, ARGV`
 
 /** Creates the globals of a script in a new VM. Leaves the tables KEYS and ARGV on the stack. */
-export function* openSandbox(lua: LuaStack, currentRun: () => ScriptRun, random: () => number): Steps<void> {
+export function openSandbox(lua: LuaStack, currentRun: () => ScriptRun, random: () => number): void {
   for (const name of ['base', 'math', 'string', 'table'] as const) {
     lua.pushFunction(() => lua.api[`luaopen_${name}`](lua.state))
     lua.api.lua_call(lua.state, 0, 0)
-    yield
   }
-  yield* install(lua, '_G', baseOverrides)
-  yield* install(lua, 'string', stringOverrides)
-  yield* install(lua, 'math', () => mathOverrides(currentRun, random))
-  yield* install(lua, 'redis', () => redisLibrary(currentRun))
-  yield* install(lua, 'bit', () => BIT)
-  yield* install(lua, 'cjson', () => CJSON)
-  yield* install(lua, 'cmsgpack', () => CMSGPACK)
-  yield* install(lua, 'struct', () => STRUCT)
+  install(lua, '_G', baseOverrides)
+  install(lua, 'string', stringOverrides)
+  install(lua, 'math', () => mathOverrides(currentRun, random))
+  install(lua, 'redis', () => redisLibrary(currentRun))
+  install(lua, 'bit', () => BIT)
+  install(lua, 'cjson', () => CJSON)
+  install(lua, 'cmsgpack', () => CMSGPACK)
+  install(lua, 'struct', () => STRUCT)
   assert(lua.compile(PRELUDE, '=sandbox'), 'the Lua prelude has a syntax error')
-  yield
   lua.api.lua_call(lua.state, 0, 2)
 }
 
 /** Adds members to a global table, which is created if necessary. */
-function* install(
+function install(
   lua: LuaStack,
   name: string,
   create: (original: (member: string) => HostFunction) => Library,
-): Steps<void> {
+): void {
   lua.push(name)
   if (lua.getField(GLOBALS, name) === 'nil') {
     lua.pop()
@@ -78,7 +75,6 @@ function* install(
     if (typeof value === 'function') lua.pushFunction(value)
     else lua.push(value)
     lua.setField()
-    yield
   }
   lua.setField(GLOBALS)
 }

@@ -2,7 +2,6 @@ import { beforeAll, describe, expect, it } from 'vitest'
 import fc from '../../../../test/support/data/seeded-fast-check.ts'
 import { ScriptRunner } from '../../../../test/support/fixtures/script-runner.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
-import { TimeSlice } from '../../../base/time-slice.ts'
 import { LimitError } from '../limit-error.ts'
 import { LuaStack } from './lua-stack.ts'
 import { Scripting } from './scripting.ts'
@@ -22,12 +21,12 @@ describe('script limits', () => {
     ['work', `('a'):rep(500):find('.-.-.-.-.-b')`],
     ['work', 'table.insert({}, -2^31 + 1, 1)'],
     ['work', `loadstring(('a = 1 '):rep(1e5))`],
-    ['work', `for i = 1, 9 do pcall(string.find, ('a'):rep(2000), ('a?'):rep(2000) .. '%') end`],
-    ['work', `local s = ('a'):rep(1e6) for i = 1, 99 do local copy = s .. i end`],
+    ['work', `for i = 1, 36 do pcall(string.find, ('a'):rep(2000), ('a?'):rep(2000) .. '%') end`],
+    ['work', `local s = ('a'):rep(1e6) for i = 1, 400 do local copy = s .. i end`],
     ['work', `${SHARED_TABLES} cjson.encode(t)`],
     ['work', `${SHARED_TABLES} cmsgpack.pack(t)`],
-    ['work', `cjson.decode('"' .. ('a'):rep(1e6) .. '"')`],
-    ['work', `cjson.encode(('/'):rep(2e5))`],
+    ['work', `for i = 1, 4 do cjson.decode('"' .. ('a'):rep(1e6) .. '"') end`],
+    ['work', `cjson.encode(('/'):rep(8e5))`],
     ['work', `struct.size(('b'):rep(1e5))`],
     ['memory', `local s = 'a' while true do s = s .. s end`],
     ['memory', `('a'):rep(2^40)`],
@@ -54,9 +53,9 @@ describe('script limits', () => {
     expect(run(' '.repeat(65_537))).toEqual(errorWith('the limit is 65536'))
   })
 
-  it('allows 100,000 iterations and 1,000 commands', () => {
-    expect(run('local n = 0 for i = 1, 1e5 do n = n + 1 end return n')).toBe(100_000)
-    expect(run(`for i = 1, 999 do redis.call('incr', 'a') end return redis.call('incr', 'a')`)).toBe(1000)
+  it('allows 400,000 iterations and 4,000 commands', () => {
+    expect(run('local n = 0 for i = 1, 4e5 do n = n + 1 end return n')).toBe(400_000)
+    expect(run(`for i = 1, 3999 do redis.call('incr', 'a') end return redis.call('incr', 'a')`)).toBe(4000)
   })
 
   it.each(['return 1 + f()', 'coroutine.wrap(f)()', `('a'):gsub('a', f)`, 'assert(xpcall(f, tostring))'])(
@@ -101,7 +100,7 @@ describe('the sandbox', () => {
   })
 
   it('erases the data of the previous run from memory', async () => {
-    const wasm = await WasmInstance.load(new TimeSlice(new ManualEnvironment()))
+    const wasm = await WasmInstance.load()
     const lua = new LuaStack(wasm, wasm.api.luaL_newstate())
     lua.pushFunction(() => lua.api.luaopen_string(lua.state))
     lua.api.lua_call(lua.state, 0, 0)

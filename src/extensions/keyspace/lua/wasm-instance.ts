@@ -1,7 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { assert } from '../../../base/assert.ts'
-import type { TimeSlice } from '../../../base/time-slice.ts'
 import { LimitError } from '../limit-error.ts'
 import { addMetering, FRAME_BYTES, LOWEST_STACK_POINTER } from './metering.ts'
 
@@ -100,11 +99,11 @@ export class WasmInstance {
   readonly #constants: Uint8Array
   #lastImage: MemoryImage | undefined
 
-  static async load(timeSlice: TimeSlice): Promise<WasmInstance> {
+  static async load(): Promise<WasmInstance> {
     const binary = await readFile(
       createRequire(import.meta.url).resolve('wasmoon-lua5.1/dist/liblua5.1.wasm'),
     )
-    return new WasmInstance(await WebAssembly.compile(await timeSlice.run(addMetering(binary, REFUEL.index))))
+    return new WasmInstance(await WebAssembly.compile(addMetering(binary, REFUEL.index)))
   }
 
   constructor(module: object) {

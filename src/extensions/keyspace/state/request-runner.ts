@@ -21,8 +21,8 @@ import type { KeyspaceClock } from './keyspace-clock.ts'
 import type { Args, Request, WatchToken } from './keyspace-command.ts'
 import type { Watches } from './watches.ts'
 
-/** The work that one request may do, in units of about 1 µs. */
-export const REQUEST_WORK_MAX = 10_000
+/** The work that one request may do, in units of about 1 µs. With the rest of its batch, it fits in 50 ms. */
+export const REQUEST_WORK_MAX = 40_000
 const ACL_CHECK_WORK = 1
 /** Decoding invalid UTF-8 is slow. */
 const NAME_BYTES_PER_WORK = 128
@@ -112,7 +112,7 @@ export class RequestRunner implements ScriptContext {
     this.work += work
     if (this.work > this.#workMax)
       throw new LimitError(
-        'ERR the command, transaction or script exceeded the work limit (about 10 ms) and changed nothing: split it into smaller requests',
+        'ERR the command, transaction or script exceeded the work limit (about 40 ms) and changed nothing: split it into smaller requests',
         'work',
       )
   }

@@ -317,7 +317,7 @@ describe('limits', () => {
     ['collection would have 1048577 bytes', (store) => store.setField('b', 'f', large)],
     ['500000 elements', (store) => store.splice('b', 0, 0, Array(500_000).fill(''))],
     [
-      '12001 elements',
+      '48001 elements',
       (store) => names('m', ELEMENTS_MAX + 1).map((name, rank) => store.setScore('b', name, rank)),
     ],
     ['writes of the request', (store) => names('k', 5).map((key) => store.setString(key, large))],

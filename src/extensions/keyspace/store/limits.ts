@@ -4,7 +4,7 @@ export const KEY_BYTES_MAX = 4 * 1024
 /** The size of a string, or of all elements of a collection together. */
 export const VALUE_BYTES_MAX = 1024 * 1024
 /** The elements of one collection. RENAME and checkpoints write a whole collection in one step. */
-export const ELEMENTS_MAX = 12_000
+export const ELEMENTS_MAX = 48_000
 /** The log bytes of one command, transaction or script. */
 export const TRANSACTION_BYTES_MAX = 5 * 1024 * 1024
 /** A record's address has 26 bits for its slot. */
