@@ -58,8 +58,8 @@ export const MUTANTS: readonly Mutant[] = [
   mutant(
     'a paused webhook keeps sending',
     DISPATCHER,
-    'this.#webhook.pause === null && !committer',
-    '!committer',
+    'this.#webhook.pause !== null || committer',
+    'committer',
   ),
   mutant('max_parked is ignored', DISPATCHER, 'this.#parkedCount >= this.#parkedMax', 'false'),
   mutant('a success does not reset the failure period', RECEIVER, 'isDelivered ? null :', ''),

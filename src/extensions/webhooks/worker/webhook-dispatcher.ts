@@ -1,6 +1,7 @@
 import { chunksOf } from '../../../base/collections.ts'
 import type { Environment, Timer } from '../../../base/environment.ts'
 import type { HttpSender, PendingRequest } from '../../../base/http-sender.ts'
+import type { RoundRobin } from '../../../base/round-robin.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
 import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import { WEBHOOK_DEFAULTS, type WebhookDefinition } from '../definition.ts'
@@ -32,7 +33,6 @@ import {
   webhookRetryDelayMs,
 } from './retry-policy.ts'
 import { RetryQueue } from './retry-queue.ts'
-import type { SendTimeSlicer } from './send-time-slicer.ts'
 
 interface DispatcherDependencies {
   readonly sender: HttpSender
@@ -43,7 +43,8 @@ interface DispatcherDependencies {
   readonly records: DeliveryRecordCache
   /** Returns whether the memory limit of the webhook's owner allows another unfinished delivery. */
   canGrow(webhook: Webhook): boolean
-  readonly timeSlicer: SendTimeSlicer
+  /** Shares the event loop between webhooks, because one record can go to thousands of them. */
+  readonly sends: RoundRobin
   /** Returns whether the webhook's owner is currently missing a required permission. */
   isDenied(webhook: Webhook): boolean
 }
@@ -102,6 +103,7 @@ export class WebhookDispatcher {
   #wakeup: { readonly atMs: number; readonly timer: Timer } | null = null
   #isClosed = false
   #wasFull = false
+  #isDispatchQueued = false
   readonly #counts = { delivered: 0, failed: 0, dead: 0 }
 
   /**
@@ -281,28 +283,37 @@ export class WebhookDispatcher {
 
   /** Starts as many requests as the webhook's limits currently allow. */
   dispatch(): void {
-    const { committer, records, timeSlicer } = this.#dependencies
-    while (!this.#isClosed && this.#webhook.pause === null && !committer.isFull) {
-      if (this.#dependencies.isDenied(this.#webhook)) break
-      const delivery = this.#next()
-      if (delivery === undefined) break
-      const waitMs = this.#receiver.waitMs(this.#inFlight, this.#retriesInFlight)
-      if (waitMs > 0) {
-        this.#wakeIn(waitMs)
-        break
-      }
-      // Dead-lettered records also use memory until they are submitted.
-      if (this.#inFlight + this.#pendingDeadLetters > 0 && records.isExhausted(this.#webhook)) break
-      if (timeSlicer.deferIfExpired(this)) break
-      if (isRetry(delivery)) this.#retries.shift()
-      else if (delivery === this.#ready[0]) this.#ready.shift()
-      else this.#ready.pop()
-      if (delivery.record === null) void this.#load(delivery)
-      else void this.#send(delivery, delivery.record)
+    if (this.#isDispatchQueued) return
+    this.#isDispatchQueued = true
+    this.#dependencies.sends.add(this.#webhook.id, () => {
+      this.#isDispatchQueued = false
+      if (this.#startRequest()) this.dispatch()
+      if (!this.#wasFull || this.isFull) return
+      this.#wasFull = false
+      this.onCapacity()
+    })
+  }
+
+  /** Returns false if no request can start now. */
+  #startRequest(): boolean {
+    const { committer, records } = this.#dependencies
+    if (this.#isClosed || this.#webhook.pause !== null || committer.isFull) return false
+    if (this.#dependencies.isDenied(this.#webhook)) return false
+    const delivery = this.#next()
+    if (delivery === undefined) return false
+    const waitMs = this.#receiver.waitMs(this.#inFlight, this.#retriesInFlight)
+    if (waitMs > 0) {
+      this.#wakeIn(waitMs)
+      return false
     }
-    if (!this.#wasFull || this.isFull) return
-    this.#wasFull = false
-    this.onCapacity()
+    // Dead-lettered records also use memory until they are submitted.
+    if (this.#inFlight + this.#pendingDeadLetters > 0 && records.isExhausted(this.#webhook)) return false
+    if (isRetry(delivery)) this.#retries.shift()
+    else if (delivery === this.#ready[0]) this.#ready.shift()
+    else this.#ready.pop()
+    if (delivery.record === null) void this.#load(delivery)
+    else void this.#send(delivery, delivery.record)
+    return true
   }
 
   /** Called when the dispatcher can accept records again after being full. */

@@ -1,5 +1,6 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import type { PendingRequest } from '../../../base/http-sender.ts'
+import { RoundRobin } from '../../../base/round-robin.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { PeriodicTask } from '../../../base/timing.ts'
 import type { Uuid } from '../../../base/uuid.ts'
@@ -19,8 +20,10 @@ import { type PartitionScanDependencies, PartitionScanManager } from './partitio
 import { ProgressCommitter } from './progress-committer.ts'
 import { DeliveryRecordCache } from './record-cache.ts'
 import { RecordLoader } from './record-loader.ts'
-import { SendTimeSlicer } from './send-time-slicer.ts'
 import { WebhookDispatcher } from './webhook-dispatcher.ts'
+
+/** The time per event loop iteration for signing and starting requests. */
+const SEND_TIME_SLICE_MS = 2
 
 /** The worker's runtime state for one webhook. */
 interface RunningWebhook {
@@ -58,7 +61,7 @@ export class WebhookWorker implements ServiceWorker {
   readonly #loader: RecordLoader
   readonly #records: DeliveryRecordCache
   readonly #pendingRequests = new Set<PendingRequest>()
-  readonly #timeSlicer: SendTimeSlicer
+  readonly #sends: RoundRobin
   readonly #scanDependencies: PartitionScanDependencies
   readonly #running = new Map<string, RunningWebhook>()
   readonly #scans = new Map<string, PartitionScanManager>()
@@ -91,7 +94,7 @@ export class WebhookWorker implements ServiceWorker {
     this.#accessVersion = context.access.version
     const { environment, lookups, sourceTopics } = context
     this.#loader = new RecordLoader(lookups, environment)
-    this.#timeSlicer = new SendTimeSlicer(environment)
+    this.#sends = new RoundRobin(environment, SEND_TIME_SLICE_MS)
     this.#committer = new ProgressCommitter({
       ...context,
       store,
@@ -359,7 +362,7 @@ export class WebhookWorker implements ServiceWorker {
       committer: this.#committer,
       records: this.#records,
       canGrow: ({ owner }) => this.#store.memory.state.of(owner?.name).canGrow(UNFINISHED_DELIVERY_BYTES),
-      timeSlicer: this.#timeSlicer,
+      sends: this.#sends,
       isDenied: this.#isDenied,
     })
     dispatcher.onCapacity = () => {
