@@ -1,7 +1,7 @@
 import type { Environment } from './environment.ts'
 import { sleep } from './timing.ts'
 
-/** How long a task may block the event loop before it yields. */
+/** How long sliced work runs before it yields. Far below the 50 ms limit, because producers wait this long. */
 const TIME_SLICE_MS = 4
 
 /** A computation that yields wherever it can be paused. Run it with `TimeSlice.run` or `runSteps`. */
@@ -18,6 +18,8 @@ export function runSteps<Result>(steps: Steps<Result>): Result {
 /**
  * Lets a long-running loop yield to the event loop. After each item, run `if (timeSlice.isExpired) await
  * timeSlice.next()`. Any shared state may have changed when `next` resolves.
+ *
+ * Use it only for work that can take more than 50 ms (ADR 74).
  */
 export class TimeSlice {
   readonly #environment: Environment
@@ -30,6 +32,16 @@ export class TimeSlice {
 
   get isExpired(): boolean {
     return this.#environment.monotonicMs() - this.#startMs > TIME_SLICE_MS
+  }
+
+  /** Maps `items` in order, and yields to the event loop whenever the time slice has expired. */
+  async map<Item, Result>(items: Iterable<Item>, transform: (item: Item) => Result): Promise<Result[]> {
+    const results: Result[] = []
+    for (const item of items) {
+      results.push(transform(item))
+      if (this.isExpired) await this.next()
+    }
+    return results
   }
 
   /** Runs a computation, and yields to the event loop whenever the time slice has expired. */

@@ -1,7 +1,7 @@
 /**
  * The maximum length of a topic name, which must fit in a directory name together with a partition suffix.
  */
-const TOPIC_NAME_LENGTH_MAX = 249
+export const TOPIC_NAME_LENGTH_MAX = 249
 
 /** Returns an error message if `name` is not a legal topic name, otherwise null. */
 export function validateTopicName(name: string): string | null {

@@ -44,6 +44,24 @@ describe('request ordering', () => {
     await until(() => fixture.budget.usedBytes === 0)
   })
 
+  test.each([
+    ['synchronous', HEARTBEAT_RESPONSE],
+    ['asynchronous', Promise.resolve(HEARTBEAT_RESPONSE)],
+  ])('yields to the event loop between slow requests with a %s handler', async (_, response) => {
+    const environment = Object.assign(new ManualEnvironment(), { defer: setImmediate })
+    const events: string[] = []
+    const Heartbeat = () => {
+      environment.advance(40)
+      events.push('request')
+      setImmediate(() => setImmediate(() => events.push('poll')))
+      return response
+    }
+    const client = await (await startNetFixture({ Heartbeat }, { environment })).connect()
+    client.write(Buffer.concat([1, 2, 3].map((id) => heartbeatFrame(id))))
+    for (const id of [1, 2, 3]) expect(await client.nextId()).toBe(id)
+    expect(events.slice(0, 5)).toEqual(['request', 'poll', 'request', 'poll', 'request'])
+  })
+
   test('pipelines at most 64 Produce requests', async () => {
     const { calls, Produce } = manualProduce()
     const fixture = await startNetFixture({ Produce })

@@ -7,6 +7,7 @@ import type { ItemHandle } from '../../base/high-churn-set.ts'
 import type { LogThrottle } from '../../base/log-throttle.ts'
 import { errorFields, type LogFields } from '../../base/logger.ts'
 import { type DirectReader, enableDirectRead } from '../../base/socket-direct-read.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import { FrameSplitter, type FrameStep } from '../../protocol/frame-splitter.ts'
 import { ClientConnectionInfo } from './client-connection-info.ts'
 import { detectForeignProtocol } from './detect-foreign-protocol.ts'
@@ -104,6 +105,8 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
   #isRequestUnauthenticated = false
   #muteTimer: Timer | null = null
   #mutedUntilMs = 0
+  /** Null while the next request waits for other connections to be served. */
+  #timeSlice: TimeSlice | null
   /**
    * Whether new requests are handled. Once false, the connection closes after all responses have been sent.
    */
@@ -124,6 +127,7 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
   constructor(accepted: Socket, context: KafkaConnectionContext, onClosed: () => void) {
     this.#context = context
     this.#onClosed = onClosed
+    this.#timeSlice = new TimeSlice(context.environment)
     this.#splitter = new FrameSplitter(context.frameBytesMax, context.memory)
     this.#target = new ReadBufferSelector(this.#splitter, context.memory)
     const socket = (context.readsDirectly ? enableDirectRead(accepted, this) : null) ?? accepted
@@ -305,7 +309,20 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
       this.#exchanges[0]!.outcome !== 'pending'
     )
       this.#applyOutcome(this.#exchanges.shift()!)
+    if (!this.#isPipelining && this.#timeSlice?.isExpired) this.#yieldToOtherConnections()
     this.#pump()
+  }
+
+  /** Keeps a series of requests that need no I/O from adding up to one long pause of the event loop. */
+  #yieldToOtherConnections(): void {
+    const { environment } = this.#context
+    const resume = (): void => {
+      this.#timeSlice = new TimeSlice(environment)
+      this.#pump()
+    }
+    this.#timeSlice = null
+    // The event loop polls the other sockets only after the first deferred callback.
+    environment.defer(() => (this.#pendingFrame === null ? resume() : environment.defer(resume)))
   }
 
   onFinished(exchange: KafkaExchange): void {
@@ -466,7 +483,7 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
   }
 
   #canHandle(frame: Buffer): boolean {
-    if (this.#exchanges.length === 0) return true
+    if (this.#exchanges.length === 0) return this.#timeSlice !== null
     const { dispatcher } = this.#context
     if (this.#exchanges.length >= PIPELINED_MAX || this.#inFlightBytes >= PIPELINED_BYTES_MAX) return false
     return this.#isPipelining && dispatcher.canPipeline(frame)

@@ -72,16 +72,16 @@ export class LogMaintenance {
     const timeSlice = new TimeSlice(this.#options.environment)
     for (const partition of [...this.#options.registry.partitions()]) {
       if (this.#task.isClosed) return
-      if (!isEmpty(partition)) await this.#maintain(partition, timeSlice)
+      if (!isEmpty(partition)) await this.#maintain(partition)
       if (timeSlice.isExpired) await timeSlice.next()
     }
   }
 
-  async #maintain(partition: Partition, timeSlice: TimeSlice): Promise<void> {
+  async #maintain(partition: Partition): Promise<void> {
     const { topic, index, log } = partition
     const { logger } = this.#options
     const nowMs = expiryMs(this.#options.environment)
-    await partition.producers.expire(nowMs, this.#options.producerExpirationMs(), timeSlice)
+    partition.producers.expire(nowMs, this.#options.producerExpirationMs())
     try {
       // Only a leader moves the log start offset. A follower deletes the segments below the start that it has
       // adopted.

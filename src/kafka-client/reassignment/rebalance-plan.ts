@@ -101,7 +101,6 @@ export async function planRebalanceTimeSliced(
     if (timeSlice.isExpired) await timeSlice.next()
     isComplete = steps.next().done === true
   }
-  await timeSlice.next()
   return { moves: plan.moves(), isComplete }
 }
 

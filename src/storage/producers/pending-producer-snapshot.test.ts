@@ -80,8 +80,8 @@ class Fixture {
     else pending.snapshot.release()
   }
 
-  async expire(nowMs: number): Promise<void> {
-    await this.states.expire(nowMs, EXPIRATION_MS, new TimeSlice(yieldingEnvironment()))
+  expire(nowMs: number): void {
+    this.states.expire(nowMs, EXPIRATION_MS)
     this.model.expire(nowMs, EXPIRATION_MS)
   }
 
@@ -140,7 +140,7 @@ describe('PendingProducerSnapshot', () => {
           else if (item.kind === 'end') fixture.end(item.producerId, item.epoch, item.timestampMs)
           else if (item.kind === 'take') fixture.take()
           else if (item.kind === 'settle') await fixture.settle(item.index, item.isWritten)
-          else if (item.kind === 'expire') await fixture.expire(item.nowMs)
+          else if (item.kind === 'expire') fixture.expire(item.nowMs)
           else if (item.kind === 'restart') await fixture.restart()
           else if (item.kind === 'commit')
             highWatermark = Math.max(highWatermark, fixture.model.endOffset - item.lag)

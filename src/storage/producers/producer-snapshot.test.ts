@@ -102,7 +102,7 @@ describe('producer snapshot', () => {
     const entries = Array.from({ length: 5000 }, (_, producerId) => ({ ...KAFKA_ENTRIES[0]!, producerId }))
     let seen = 0
     const file = producerSnapshotOf(entries)
-    const error = await visitProducerSnapshot(file, 100, new TimeSlice(environment), () => seen++)
+    const error = await new TimeSlice(environment).run(visitProducerSnapshot(file, 100, () => seen++))
     expect([error, seen]).toEqual([null, 5000])
     expect(environment.turns).toBeGreaterThan(3)
   })

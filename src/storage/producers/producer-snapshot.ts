@@ -1,5 +1,5 @@
 import { readInt16, readInt32, readInt64, writeInt16, writeInt32, writeInt64 } from '../../base/bytes.ts'
-import type { TimeSlice } from '../../base/time-slice.ts'
+import { runSteps, type Steps } from '../../base/time-slice.ts'
 import { crc32c } from '../../protocol/crc32c.ts'
 import type { FormatErrorCode } from '../files/format-error.ts'
 
@@ -19,10 +19,7 @@ const CRC_START = 6
 export const PRODUCER_HEADER_BYTES = 10
 export const PRODUCER_ENTRY_BYTES = 46
 
-/**
- * How many bytes are checksummed, and how many entries parsed, between chances to yield to the event loop.
- */
-const CRC_SLICE_BYTES = 1048576
+/** How many entries are parsed between chances to yield to the event loop. */
 const SLICE_ENTRIES = 1024
 
 /**
@@ -93,43 +90,22 @@ export function readProducerSnapshot(
   endOffset = Number.POSITIVE_INFINITY,
 ): ProducerSnapshotEntry[] | { readonly error: FormatErrorCode } {
   const entries: ProducerSnapshotEntry[] = []
-  const steps = parseIncrementally(bytes, endOffset, (entry) => entries.push(entry))
-  for (;;) {
-    const step = steps.next()
-    if (step.done === true) return step.value === null ? entries : { error: step.value }
-  }
+  const error = runSteps(visitProducerSnapshot(bytes, endOffset, (entry) => entries.push(entry)))
+  return error === null ? entries : { error }
 }
 
 /**
- * Parses a producer snapshot in time slices and calls `visit` for each entry. Returns an error code, or null
+ * Parses a producer snapshot in steps and calls `visit` for each entry. Returns an error code, or null
  * on success. Entries before an invalid entry are still visited. `bytes` must not change during the call.
  */
-export async function visitProducerSnapshot(
-  bytes: Buffer,
-  endOffset: number,
-  timeSlice: TimeSlice,
-  visit: (entry: ProducerSnapshotEntry) => void,
-): Promise<FormatErrorCode | null> {
-  const steps = parseIncrementally(bytes, endOffset, visit)
-  for (;;) {
-    const step = steps.next()
-    if (step.done === true) return step.value
-    if (timeSlice.isExpired) await timeSlice.next()
-  }
-}
-
-function* parseIncrementally(
+export function* visitProducerSnapshot(
   bytes: Buffer,
   endOffset: number,
   visit: (entry: ProducerSnapshotEntry) => void,
-): Generator<undefined, FormatErrorCode | null> {
+): Steps<FormatErrorCode | null> {
   if (bytes.length < PRODUCER_HEADER_BYTES) return 'truncated'
   if (readInt16(bytes, 0) !== VERSION) return 'bad-version'
-  let crc = 0
-  for (let at = CRC_START; at < bytes.length; at += CRC_SLICE_BYTES) {
-    crc = crc32c(bytes, at, Math.min(bytes.length, at + CRC_SLICE_BYTES), crc)
-    yield
-  }
+  const crc = crc32c(bytes, CRC_START, bytes.length)
   if (readInt32(bytes, CRC_POSITION) >>> 0 !== crc) return 'bad-crc'
   const count = readInt32(bytes, CRC_START)
   if (bytes.length - PRODUCER_HEADER_BYTES !== count * PRODUCER_ENTRY_BYTES) return 'bad-count'

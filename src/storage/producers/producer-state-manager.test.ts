@@ -334,7 +334,7 @@ describe('internal state machine producers', () => {
     driver.produce({ producerId: MACHINE_PRODUCER_ID, sequence: 0 })
     for (let producerId = 1; producerId < 20; producerId++) driver.produce({ producerId, sequence: 0 })
     expect(driver.states.count).toBe(3)
-    await driver.states.expire(1e15, 1, new TimeSlice(yieldingEnvironment()))
+    driver.states.expire(1e15, 1)
     expect(driver.states.count).toBe(1)
     expect(driver.states.lastSequenceOf(MACHINE_PRODUCER_ID, 0)).toBe(0)
   })
@@ -397,9 +397,8 @@ describe('snapshots, expiry and eviction', () => {
     log.produce({ producerId: 1, sequence: 0, timestamp: 1000 })
     log.produce({ producerId: 2, sequence: 0, timestamp: 1001 })
     log.produce({ producerId: 3, sequence: 0, timestamp: 1000, isTransactional: true })
-    const timeSlice = new TimeSlice(yieldingEnvironment())
-    expect(await log.states.expire(1999, 1000, timeSlice)).toBe(0)
-    expect(await log.states.expire(2000, 1000, timeSlice)).toBe(1)
+    expect(log.states.expire(1999, 1000)).toBe(0)
+    expect(log.states.expire(2000, 1000)).toBe(1)
     expect([...log.states.entries()].map((entry) => entry.producerId)).toEqual([2, 3])
     expect(log.produce({ producerId: 1, sequence: 9 })).toBe(3)
   })
@@ -438,22 +437,14 @@ describe('snapshots, expiry and eviction', () => {
     expect(stayed).toHaveLength(15)
   })
 
-  it('yields to the event loop while loading and expiring many producers', async () => {
+  it('yields to the event loop while loading many producers', async () => {
     const log = new Driver()
     for (let producerId = 0; producerId < 3000; producerId++) log.produce({ producerId, sequence: 0 })
     const file = await snapshotFile(log.states.takeSnapshot())
     const loading = yieldingEnvironment()
     const states = new ProducerStateManager()
     expect(await states.load(file, log.endOffset, new TimeSlice(loading))).toBe(null)
-    expect([states.count, loading.turns > 20]).toEqual([3000, true])
-    const expiring = yieldingEnvironment(() => {
-      // This producer writes again before the expiry scan reaches it.
-      const batch = batchOf({ producerId: 2999, sequence: 1, timestamp: 5000 })
-      stampBatch(batch, 0, log.endOffset++, 0)
-      states.append(batch, 0)
-    })
-    expect(await states.expire(5000, 1000, new TimeSlice(expiring))).toBe(2999)
-    expect([states.count, expiring.turns > 5]).toEqual([1, true])
+    expect([states.count, loading.turns >= 2]).toEqual([3000, true])
   })
 
   it('is empty after loading a snapshot that is corrupt or ahead of the log', async () => {

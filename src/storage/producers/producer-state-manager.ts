@@ -1,6 +1,5 @@
 import { assert } from '../../base/assert.ts'
 import type { TimeSlice } from '../../base/time-slice.ts'
-import { timeSlicedSort } from '../../base/time-sliced-sort.ts'
 import { readEndTransactionMarker } from '../../protocol/control-record.ts'
 import {
   addToSequence,
@@ -65,8 +64,6 @@ const IN_TRANSACTION: ProducerCheckResult = { kind: 'in-transaction' }
 
 const NONE = -1
 const PRODUCERS_MAX = 100_000
-/** How many entries of the producer table are processed between chances to yield to the event loop. */
-const SLICE_SLOTS = 256
 
 /**
  * A completed transaction whose marker may not be below the high watermark yet, so it still limits the last
@@ -291,9 +288,13 @@ export class ProducerStateManager {
    */
   async load(snapshot: Buffer, endOffset: number, timeSlice: TimeSlice): Promise<FormatErrorCode | null> {
     this.clear()
-    const error = await visitProducerSnapshot(snapshot, endOffset, timeSlice, (entry) => this.#restore(entry))
+    const error = await timeSlice.run(
+      visitProducerSnapshot(snapshot, endOffset, (entry) => this.#restore(entry)),
+    )
     if (error !== null) this.clear()
-    await this.#sortLists(timeSlice)
+    const slots = this.#slotsInListOrder()
+    if (timeSlice.isExpired) await timeSlice.next()
+    for (const slot of slots) this.#table.touch(slot)
     while (this.count > this.#producersMax && this.#evict()) if (timeSlice.isExpired) await timeSlice.next()
     return error
   }
@@ -313,11 +314,11 @@ export class ProducerStateManager {
   }
 
   /**
-   * Restores the list order after loading a snapshot, whose entries are unordered. Open transactions are
+   * Returns the list order after loading a snapshot, whose entries are unordered. Open transactions are
    * sorted by first offset, and idle producers by last offset. Producers with only markers come first, in
    * file order.
    */
-  async #sortLists(timeSlice: TimeSlice): Promise<void> {
+  #slotsInListOrder(): Uint32Array {
     const table = this.#table
     const slots = new Uint32Array(table.slotCount)
     const offsets = new Float64Array(table.slotCount)
@@ -326,24 +327,18 @@ export class ProducerStateManager {
       const open = slab.transactionFirstOffset(slabRowOf(slot))
       slots[slot] = slot
       offsets[slot] = open === NONE ? slab.lastOffset(slabRowOf(slot)) : open
-      if (slot % SLICE_SLOTS === 0 && timeSlice.isExpired) await timeSlice.next()
     }
-    const sorted = await timeSlicedSort(slots, offsets, timeSlice)
-    for (let index = 0; index < sorted.length; index++) {
-      table.touch(sorted[index]!)
-      if (index % SLICE_SLOTS === 0 && timeSlice.isExpired) await timeSlice.next()
-    }
+    return slots.sort((a, b) => offsets[a]! - offsets[b]!)
   }
 
   /**
    * Removes producers that have been inactive for `expirationMs`, and returns their number. Skips open
-   * transactions and the broker's own state machines. Runs in time slices and respects concurrent appends.
+   * transactions and the broker's own state machines.
    */
-  async expire(nowMs: number, expirationMs: number, timeSlice: TimeSlice): Promise<number> {
+  expire(nowMs: number, expirationMs: number): number {
     const table = this.#table
     let expired = 0
     for (let slot = 0; slot < table.slotCount; slot++) {
-      if (slot % SLICE_SLOTS === 0 && timeSlice.isExpired) await timeSlice.next()
       if (!table.isOccupied(slot)) continue
       const slab = table.slab(slot)
       const row = slabRowOf(slot)

@@ -14,7 +14,6 @@ import {
 } from '../../../test/support/fixtures/compaction.ts'
 import { baseOffsets, openDirectory, readBytes } from '../../../test/support/fixtures/storage.ts'
 import { until } from '../../../test/support/runtime/wait.ts'
-import { TimeSlice } from '../../base/time-slice.ts'
 import { createProducerHooks } from '../../broker/partition/producer-state-log-hooks.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { replaceFileAtomically } from '../files/file-system.ts'
@@ -227,7 +226,7 @@ it.each(['.txnindex', 'raft.'])(
   'a transaction whose marker was purged stays closed if %s is lost',
   async (lost) => {
     const opened = await openCompacted(new MemoryFileSystem(), CONFIG)
-    const { log, producers, directory, environment } = opened
+    const { log, producers, directory } = opened
     const expired = { producerId: 7, sequence: 0, isTransactional: true }
     const active = { ...expired, producerId: 8 }
     // The large records keep the segments apart. The snapshot of the second segment lists an open
@@ -237,7 +236,7 @@ it.each(['.txnindex', 'raft.'])(
     appendKeyed(log, producers, [{ key: 'last', value: 'x' }])
     appendKeyed(log, producers, [{ key: 'second', value: 'x'.repeat(700) }])
     appendMarker(log, producers, expired, true)
-    await producers.expire(NOW_MS + 2000, 1000, new TimeSlice(environment))
+    producers.expire(NOW_MS + 2000, 1000)
     appendKeyed(log, producers, [{ key: 'b', value: 'x' }], { writer: active })
     appendMarker(log, producers, active, false)
     for (let pass = 0; pass < 6; pass++) {

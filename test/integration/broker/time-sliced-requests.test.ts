@@ -36,9 +36,6 @@ const LARGE_REQUESTS: Requests = {
       { name: 'wide', partitions: indexes().map((partitionIndex) => ({ partitionIndex, replicas: null })) },
     ],
   },
-  DescribeQuorum: {
-    topics: [{ topicName: 'wide', partitions: indexes().map((partitionIndex) => ({ partitionIndex })) }],
-  },
   DescribeConfigs: {
     resources: names('t').map((resourceName) => ({ resourceType: 2, resourceName, configurationKeys: null })),
     includeSynonyms: false,
@@ -116,13 +113,14 @@ const LARGE_REQUESTS: Requests = {
 /** Reasons why an API is not in `LARGE_REQUESTS`. */
 const EXEMPTION_REASONS = {
   small: 'addresses a single resource',
-  bounded: 'fits in one time slice because of the limit on request elements',
+  bounded: 'is bounded by the limit on request elements',
   parts: 'is split into commands that each wait for the disk',
   elsewhere: 'is tested next to its handler',
 } as const
 const EXEMPT: { readonly [Name in ApiName]?: keyof typeof EXEMPTION_REASONS } = {
   Produce: 'elsewhere',
   Fetch: 'elsewhere',
+  DescribeQuorum: 'bounded',
   OffsetCommit: 'bounded',
   TxnOffsetCommit: 'bounded',
   OffsetDelete: 'bounded',

@@ -15,7 +15,6 @@ import {
   isQuotaEntityType,
   type QuotaEntity,
 } from '../../net/quotas/quota-entity.ts'
-import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
 import { submitValidAlterations } from './alter-configs.ts'
 import {
@@ -108,11 +107,11 @@ async function alterQuotas(
     return entries.map(() => apiError('POLICY_VIOLATION', errorMessage))
   }
   const timeSlice = new TimeSlice(environment)
-  const validated = await mapTimeSliced(timeSlice, entries.entries(), ([position, entry]) =>
+  const validated = await timeSlice.map(entries.entries(), ([position, entry]) =>
     validateEntry(entry, position),
   )
   const duplicates = findDuplicates(validated.map(({ text }) => text))
-  const results = await mapTimeSliced(timeSlice, validated, ({ text, error, entity }) =>
+  const results = validated.map(({ text, error, entity }) =>
     error === null && duplicates.has(text) ? duplicateEntityError(entity) : error,
   )
   let hostNameCount = 0

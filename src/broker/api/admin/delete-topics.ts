@@ -97,7 +97,6 @@ async function validateTopics(
   for (const group of groups.values()) {
     if (group.length === 1) deletable.push(group[0]!)
     else reject(group[0]!, 'The topic appears more than once in the request')
-    if (timeSlice.isExpired) await timeSlice.next()
   }
   return { rejections, deletable }
 }

@@ -5,7 +5,7 @@ import type {
   DescribeLogDirsResponseResultTopic,
 } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { dedupeTopicPartitions, mapTimeSliced } from '../time-sliced-iteration.ts'
+import { dedupeTopicPartitions } from '../dedupe-topic-partitions.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
 
 const UNKNOWN_BYTES = -1
@@ -25,7 +25,7 @@ export function describeLogDirsHandler(ports: AdminPorts): Handler<'DescribeLogD
         partitionIndexes: [...topic.partitions.keys()],
       }))
     const indexesByTopic = await dedupeTopicPartitions(timeSlice, requested)
-    const topics = await mapTimeSliced(timeSlice, indexesByTopic, ([name, indexes]) =>
+    const topics = await timeSlice.map(indexesByTopic, ([name, indexes]) =>
       describeTopic(ports, name, [...indexes]),
     )
     const space = await logDirectory.space()

@@ -1,8 +1,6 @@
-import { TimeSlice } from '../../../base/time-slice.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
 import { apiError, ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
 import {
-  type DescribeQuorumResponseTopic,
   type DescribeQuorumResponseTopicPartition,
   defaultDescribeQuorumResponse,
   defaultDescribeQuorumResponseTopicPartition,
@@ -11,7 +9,6 @@ import { directoryOfReplica, nodeOfReplica } from '../../../raft/model/replica-i
 import { KAFKA_METADATA_TOPIC } from '../../metadata/internal-topics.ts'
 import type { QuorumReplica, QuorumState } from '../../metadata/quorum-state.ts'
 import type { ConnectionInfo, Handler } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
 import { brokersOnListener } from './reachable-brokers.ts'
 import { partitionLimitError } from './request-limits.ts'
@@ -42,14 +39,12 @@ export function describeQuorumHandler(ports: AdminPorts): Handler<'DescribeQuoru
     const errorCode = isMetadataLog
       ? ERROR_CODES.LEADER_NOT_AVAILABLE
       : ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
-    const timeSlice = new TimeSlice(ports.environment)
-    const topicResults: DescribeQuorumResponseTopic[] = []
-    for (const { topicName, partitions } of topics) {
-      const partitionResults = await mapTimeSliced(timeSlice, partitions, ({ partitionIndex }) =>
+    const topicResults = topics.map(({ topicName, partitions }) => ({
+      topicName,
+      partitions: partitions.map(({ partitionIndex }) =>
         quorum === null ? errorResult(partitionIndex, errorCode) : quorumResult(quorum, apiVersion),
-      )
-      topicResults.push({ topicName, partitions: partitionResults })
-    }
+      ),
+    }))
     return {
       ...defaultDescribeQuorumResponse(),
       topics: topicResults,

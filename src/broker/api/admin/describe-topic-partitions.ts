@@ -1,3 +1,4 @@
+import { PageCollector } from '../../../base/page-collector.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import type { ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
@@ -10,7 +11,6 @@ import {
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import type { PartitionImage } from '../../metadata/partition-image.ts'
 import type { Handler } from '../../net/handler.ts'
-import { sortedNamesFrom } from '../time-sliced-iteration.ts'
 import { TOPIC_OPERATIONS } from './authorized-operations.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
 import { partitionLeaderOf, replicaStatesOf, unknownTopicResult } from './reachable-brokers.ts'
@@ -28,7 +28,6 @@ type DescribeTopicPartitionsResponse = ResponseOf<'DescribeTopicPartitions'>
  */
 export function describeTopicPartitionsHandler(ports: AdminPorts): Handler<'DescribeTopicPartitions'> {
   return async (request) => {
-    const timeSlice = new TimeSlice(ports.environment)
     const { topics: topicImages } = ports.metadata.image
     const { cursor } = request
     const isAllTopics = request.topics.length === 0
@@ -40,10 +39,15 @@ export function describeTopicPartitionsHandler(ports: AdminPorts): Handler<'Desc
       Math.max(1, request.responsePartitionLimit),
       ports.options.get('max.request.partition.size.limit'),
     )
+    // One more name than fits, for the next cursor.
+    const laterNames = new PageCollector({ prefix: '', after: from, limit: limit + 1 })
+    await new TimeSlice(ports.environment).map(names, (name) => laterNames.add(name))
+    const pageNames = laterNames.sortedNames()
+    if (names.has(from)) pageNames.unshift(from)
     const topics: DescribeTopicPartitionsResponseTopic[] = []
     let nextCursor: DescribeTopicPartitionsResponse['nextCursor'] = null
     let remaining = limit
-    for await (const name of sortedNamesFrom(timeSlice, names, from)) {
+    for (const name of pageNames) {
       const firstIndex = cursor !== null && name === cursor.topicName ? cursor.partitionIndex : 0
       if (remaining === 0) {
         nextCursor = { topicName: name, partitionIndex: firstIndex }

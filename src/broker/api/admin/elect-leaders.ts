@@ -9,7 +9,6 @@ import {
 } from '../../../protocol/error-codes.ts'
 import type { ElectLeadersResponseReplicaElectionResult } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
 import { partitionLeaderOf } from './reachable-brokers.ts'
 import { partitionLimitError } from './request-limits.ts'
@@ -52,7 +51,7 @@ export function electLeadersHandler(ports: AdminPorts): Handler<'ElectLeaders'> 
     for (const { topic, partitions } of topicPartitions ?? (await listAllPartitions(ports, timeSlice)))
       results.push({
         topic,
-        partitionResult: await mapTimeSliced(timeSlice, partitions, (index) => plan(topic, index)),
+        partitionResult: await timeSlice.map(partitions, (index) => plan(topic, index)),
       })
     if (elections.length > 0) await runElections(ports, elections, Math.min(timeoutMs, TIMEOUT_MS_MAX))
     if (topicPartitions === null)
@@ -79,7 +78,7 @@ function validateRequest(electionType: number, timeoutMs: number): ApiError | nu
 }
 
 function listAllPartitions({ metadata }: AdminPorts, timeSlice: TimeSlice) {
-  return mapTimeSliced(timeSlice, [...metadata.image.topics.values()], ({ name, partitions }) => ({
+  return timeSlice.map([...metadata.image.topics.values()], ({ name, partitions }) => ({
     topic: name,
     partitions: partitions.map(({ index }) => index),
   }))

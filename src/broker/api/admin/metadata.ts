@@ -12,7 +12,6 @@ import {
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import type { PartitionImage } from '../../metadata/partition-image.ts'
 import type { ConnectionInfo, Handler, RequestContext } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import {
   AUTHORIZED_OPERATIONS_OMITTED,
   CLUSTER_OPERATIONS,
@@ -152,9 +151,7 @@ async function buildResponse(
     brokers,
     clusterId: image.clusterId,
     controllerId: image.nodeId,
-    topics: isAllTopics
-      ? await mapTimeSliced(timeSlice, [...image.topics.values()], describe)
-      : [...requested.values()],
+    topics: isAllTopics ? await timeSlice.map([...image.topics.values()], describe) : [...requested.values()],
     clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
       ? CLUSTER_OPERATIONS
       : AUTHORIZED_OPERATIONS_OMITTED,

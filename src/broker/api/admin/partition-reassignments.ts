@@ -11,7 +11,7 @@ import { type CommandOf, NO_OP_COMMAND } from '../../metadata/metadata-command.t
 import type { MetadataImage, TopicImage } from '../../metadata/metadata-image.ts'
 import { reassignmentOf } from '../../metadata/partition-image.ts'
 import type { Handler } from '../../net/handler.ts'
-import { dedupeTopicPartitions, mapTimeSliced } from '../time-sliced-iteration.ts'
+import { dedupeTopicPartitions } from '../dedupe-topic-partitions.ts'
 import { controllerResult, outcomeBy } from './controller-outcome.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
 import { replicaBrokerIdsOf } from './reachable-brokers.ts'
@@ -52,7 +52,7 @@ export function alterPartitionReassignmentsHandler(
     for (const { name, partitions } of topics) {
       const results = []
       for (const chunk of chunksOf(partitions, PARTITIONS_PER_CHUNK)) {
-        const plans = await mapTimeSliced(timeSlice, chunk, ({ partitionIndex, replicas }) =>
+        const plans = await timeSlice.map(chunk, ({ partitionIndex, replicas }) =>
           'rejected' in catchUp
             ? controllerResult(catchUp)
             : planReassignment(metadata.image, name, partitionIndex, replicas, allowReplicationFactorChange),

@@ -63,9 +63,9 @@ describe('FetchSessions', () => {
 
   it('does not let another user advance or close a session', () => {
     const sessions = new FetchSessions(new ManualEnvironment())
-    const { session } = planned(sessions.plan(request(0, 0, [0]), 12, null, 'alice'))
-    for (const epoch of [1, -1]) sessions.plan(request(session!.id, epoch, []), 12, null, 'bob')
-    expect(indexes(sessions.plan(request(session!.id, 1, []), 12, null, 'alice'))).toEqual([0])
+    const { session } = planned(sessions.plan(request(0, 0, [0]), 12, 'alice'))
+    for (const epoch of [1, -1]) sessions.plan(request(session!.id, epoch, []), 12, 'bob')
+    expect(indexes(sessions.plan(request(session!.id, 1, []), 12, 'alice'))).toEqual([0])
   })
 
   it('E8: rejects an unknown session, a wrong epoch, and a switch from topic names to ids', () => {

@@ -1,10 +1,10 @@
 import { ByteAccount } from '../../../base/byte-account.ts'
 import type { Environment } from '../../../base/environment.ts'
-import type { TimeSlice } from '../../../base/time-slice.ts'
 import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
 import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { TOPIC_NAME_LENGTH_MAX } from '../../metadata/topic-name.ts'
 
 /**
  * One partition of a fetch: the consumer's latest request parameters, and the offsets last sent to the
@@ -58,12 +58,6 @@ export type FetchPlan =
 type FetchRequest = RequestOf<'Fetch'>
 type FetchTopics = FetchRequest['topics']
 
-/** The partitions listed in a Fetch request, with the memory that a session would need for them. */
-export interface RequestedTargets {
-  readonly targets: Map<string, FetchTarget>
-  readonly memoryBytes: number
-}
-
 const FINAL_EPOCH = -1
 const INITIAL_EPOCH = 0
 const EPOCH_MAX = 0x7fffffff
@@ -74,8 +68,6 @@ const MEMORY_BYTES_MAX = 64 * 1024 * 1024
 const SESSION_BYTES = 512
 /** The estimated memory use of one partition of a fetch session, without the topic name. */
 const TARGET_BYTES = 320
-/** The number of Fetch partitions processed between checks of whether to yield to the event loop. */
-const PARTITIONS_PER_CHUNK = 500
 
 /**
  * The broker's cache of incremental fetch sessions, bounded by count (`slotsMax`) and by memory.
@@ -112,14 +104,11 @@ export class FetchSessions {
     return this.#memory.usedBytes
   }
 
-  /**
-   * Opens, updates or closes the request's session, and returns the partitions to read. For a large request,
-   * pass the result of `collectFetchTargets` as `requested`; the session takes ownership of it.
-   */
+  /** Opens, updates or closes the request's session, and returns the partitions to read. */
   plan(
     request: FetchRequest,
     apiVersion: number,
-    requested: RequestedTargets | null = null,
+
     user: string = ANONYMOUS.name,
   ): FetchPlan {
     const usesTopicIds = apiVersion >= 13
@@ -127,8 +116,8 @@ export class FetchSessions {
     const session = existing?.user === user ? existing : undefined
     if (request.sessionEpoch === FINAL_EPOCH || request.sessionEpoch === INITIAL_EPOCH) {
       this.#close(session)
-      const targets = requested?.targets ?? new Map<string, FetchTarget>()
-      const memoryBytes = SESSION_BYTES + (requested?.memoryBytes ?? mergeTopics(targets, request.topics))
+      const targets = new Map<string, FetchTarget>()
+      const memoryBytes = SESSION_BYTES + mergeTopics(targets, request.topics)
       const canOpen = request.sessionEpoch === INITIAL_EPOCH && targets.size <= SESSION_PARTITIONS_MAX
       const opened = canOpen ? this.#open(user, targets, usesTopicIds, memoryBytes) : null
       return { errorCode: 0, targets, session: opened, isIncremental: false }
@@ -139,11 +128,7 @@ export class FetchSessions {
     session.epoch = session.epoch === EPOCH_MAX ? 1 : session.epoch + 1
     session.lastUsedMs = this.#environment.monotonicMs()
     const forgottenBytes = removeForgottenTargets(session.targets, request)
-    const addedBytes =
-      requested === null
-        ? mergeTopics(session.targets, request.topics)
-        : mergeTargets(session.targets, requested.targets)
-    const growthBytes = addedBytes - forgottenBytes
+    const growthBytes = mergeTopics(session.targets, request.topics) - forgottenBytes
     if (!this.#memory.fits(growthBytes)) {
       this.#close(session)
       return { errorCode: ERROR_CODES.FETCH_SESSION_ID_NOT_FOUND }
@@ -212,8 +197,9 @@ export class FetchSessions {
   }
 }
 
+/** Shortens a name that is too long to be valid, because the key repeats it for each partition. */
 function targetKey(topic: string, topicId: Uuid, index: number): string {
-  return `${topicId === ZERO_UUID ? topic : topicId}:${index}`
+  return `${topicId === ZERO_UUID ? topic.slice(0, TOPIC_NAME_LENGTH_MAX + 1) : topicId}:${index}`
 }
 
 /**
@@ -230,49 +216,6 @@ function removeForgottenTargets(targets: Map<string, FetchTarget>, request: Fetc
 
 function targetBytes(topic: string): number {
   return TARGET_BYTES + 2 * topic.length
-}
-
-/**
- * Builds the fetch session entry of each partition in a large Fetch request, periodically yielding to the
- * event loop.
- */
-export async function collectFetchTargets(
-  topics: FetchTopics,
-  timeSlice: TimeSlice,
-): Promise<RequestedTargets> {
-  const targets = new Map<string, FetchTarget>()
-  let memoryBytes = 0
-  for (const topic of topics)
-    for (let from = 0; from < topic.partitions.length; from += PARTITIONS_PER_CHUNK) {
-      const partitions = topic.partitions.slice(from, from + PARTITIONS_PER_CHUNK)
-      memoryBytes += mergeTopics(targets, [{ ...topic, partitions }])
-      if (timeSlice.isExpired) await timeSlice.next()
-    }
-  return { targets, memoryBytes }
-}
-
-/**
- * Adds or updates a fetch session's partitions from the result of `collectFetchTargets`. Returns the
- * additional memory used, in bytes.
- */
-function mergeTargets(
-  targets: Map<string, FetchTarget>,
-  requested: ReadonlyMap<string, FetchTarget>,
-): number {
-  let bytes = 0
-  for (const [key, target] of requested) {
-    const existing = targets.get(key)
-    if (existing === undefined) {
-      bytes += targetBytes(target.topic)
-      targets.set(key, target)
-      continue
-    }
-    existing.fetchOffset = target.fetchOffset
-    existing.currentLeaderEpoch = target.currentLeaderEpoch
-    existing.lastFetchedEpoch = target.lastFetchedEpoch
-    existing.maxBytes = target.maxBytes
-  }
-  return bytes
 }
 
 /**

@@ -11,14 +11,7 @@ import type { Partition, PartitionRead } from '../../partition/partition.ts'
 import { type CurrentLeader, NO_LEADER } from '../../partition/partition-registry.ts'
 import { type Isolation, NO_EPOCH } from '../../partition/replica.ts'
 import { FetchFlow, type FetchFlowOptions } from './fetch-flow.ts'
-import {
-  collectFetchTargets,
-  type FetchPlan,
-  type FetchSession,
-  FetchSessions,
-  type FetchTarget,
-  type RequestedTargets,
-} from './fetch-sessions.ts'
+import { type FetchPlan, type FetchSession, FetchSessions, type FetchTarget } from './fetch-sessions.ts'
 import { type BrokerEndpointLookup, leaderEndpoints } from './leader-endpoints.ts'
 import { readMetadataLog } from './read-metadata-log.ts'
 import { DEBUGGING_REPLICA_ID, type ReplicaSelector } from './replica-selector.ts'
@@ -76,28 +69,13 @@ const NO_SNAPSHOT = { endOffset: -1, epoch: -1 }
  * - 16: returns the current leader to a client with stale metadata (C17).
  */
 export function fetchHandler(options: FetchOptions): Handler<'Fetch'> {
-  const { environment, quotas, sessions } = options
-  const startFetch = (
-    request: FetchRequest,
-    context: RequestContext,
-    timeSlice: TimeSlice | null,
-    plan: FetchPlan,
-  ) => {
-    if (plan.errorCode !== 0) return emptyResponse(plan.errorCode)
-    return new PendingFetch(options, request, context, plan as Plan, timeSlice).run()
-  }
-  const startLargeFetch = async (request: FetchRequest, context: RequestContext) => {
-    const timeSlice = new TimeSlice(environment)
-    const requested = await collectFetchTargets(request.topics, timeSlice)
-    if (context.connection.closed) return CLOSE_CONNECTION
-    return startFetch(request, context, timeSlice, planOf(sessions, request, context, requested))
-  }
+  const { quotas, sessions } = options
   return (request, context) => {
     const debtMs = quotas?.isActive === true ? quotas.fetchThrottleMs(context) : 0
     if (debtMs > 0) return throttledResponse(sessions, request, context, debtMs)
-    return isLarge(request)
-      ? startLargeFetch(request, context)
-      : startFetch(request, context, null, planOf(sessions, request, context))
+    const plan = planOf(sessions, request, context)
+    if (plan.errorCode !== 0) return emptyResponse(plan.errorCode)
+    return new PendingFetch(options, request, context, plan as Plan).run()
   }
 }
 
@@ -105,9 +83,8 @@ function planOf(
   sessions: FetchSessions,
   request: FetchRequest,
   { apiVersion, connection }: RequestContext,
-  requested: RequestedTargets | null = null,
 ): FetchPlan {
-  return sessions.plan(request, apiVersion, requested, connection.principal.name)
+  return sessions.plan(request, apiVersion, connection.principal.name)
 }
 
 /**
@@ -129,12 +106,6 @@ function throttledResponse(
 
 function emptyResponse(errorCode: number, throttleTimeMs = 0, sessionId = 0): FetchResponse {
   return { throttleTimeMs, errorCode, sessionId, responses: [], nodeEndpoints: [] }
-}
-
-function isLarge(request: FetchRequest): boolean {
-  let count = 0
-  for (const { partitions } of request.topics) count += partitions.length
-  return count > LARGE_PARTITIONS_MIN
 }
 
 /** The result for one partition in one read pass of a fetch. */
@@ -171,16 +142,9 @@ class PendingFetch {
    */
   readonly #timeSlice: TimeSlice | null
 
-  constructor(
-    options: FetchOptions,
-    request: FetchRequest,
-    context: RequestContext,
-    plan: Plan,
-    timeSlice: TimeSlice | null,
-  ) {
+  constructor(options: FetchOptions, request: FetchRequest, context: RequestContext, plan: Plan) {
     this.#options = options
-    this.#timeSlice =
-      timeSlice ?? (plan.targets.size > LARGE_PARTITIONS_MIN ? new TimeSlice(options.environment) : null)
+    this.#timeSlice = plan.targets.size > LARGE_PARTITIONS_MIN ? new TimeSlice(options.environment) : null
     this.#flow = new FetchFlow(options, request, context)
     this.#context = context
     this.#plan = plan
@@ -224,7 +188,6 @@ class PendingFetch {
       const isEnough = bytes >= flow.minBytes || results.length === 0 || needsImmediateResponse(results)
       const isComplete = isEnough || flow.waitMs <= 0
       if (isComplete || !flow.reserveWaitMemory(this.#plan.targets.size)) {
-        if (this.#timeSlice?.isExpired === true) await this.#timeSlice.next()
         return this.#buildResponse(
           results,
           Math.max(isComplete ? 0 : flow.throttle(), flow.chargeQuota(bytes)),

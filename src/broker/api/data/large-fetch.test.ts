@@ -51,12 +51,12 @@ function createFixture(network: ReplicaNetwork = STANDALONE_NETWORK) {
   })
   const connection = { closed: false, principal: ANONYMOUS }
   const context = { apiVersion: 11, connection } as RequestContext
-  const sendFetch = async (partitions: number, session: Partial<RequestOf<'Fetch'>> = {}) => {
+  const sendFetch = async (partitions: number, session: Partial<RequestOf<'Fetch'>> = {}, topic = 't') => {
     const requested = Array.from({ length: partitions }, (_, partition) => ({
       ...defaultFetchRequestTopicPartition(),
       partition,
     }))
-    const topics = [{ topic: 't', topicId: ZERO_UUID, partitions: requested }]
+    const topics = [{ topic, topicId: ZERO_UUID, partitions: requested }]
     const response = await handler(
       { ...defaultFetchRequest(), sessionEpoch: -1, ...session, topics },
       context,
@@ -64,7 +64,7 @@ function createFixture(network: ReplicaNetwork = STANDALONE_NETWORK) {
     if (typeof response === 'symbol') throw new Error('no response')
     return { sessionId: response.sessionId, count: response.responses[0]?.partitions.length ?? 0 }
   }
-  return { environment, sessions, connection, sendFetch }
+  return { environment, sessions, sendFetch }
 }
 
 describe('Fetch', () => {
@@ -89,13 +89,18 @@ describe('Fetch', () => {
     await pending
   })
 
-  it('yields to the event loop while it plans and reads 10,000 partitions', async () => {
+  it('yields to the event loop while it reads 10,000 partitions', async () => {
     const { environment, sendFetch } = createFixture()
     expect((await sendFetch(10_000)).count).toBe(10_000)
-    expect(environment.yieldCount).toBeGreaterThan(10_000 / 500 + 10_000 / 64)
+    expect(environment.yieldCount).toBeGreaterThan(10_000 / 64)
   })
 
-  it('opens and updates a session for time-sliced requests', async () => {
+  it('handles many partitions of a topic whose name is too long for V8 to hash', async () => {
+    const { sendFetch } = createFixture()
+    expect((await sendFetch(10_000, {}, 't'.repeat(20_000))).count).toBe(10_000)
+  })
+
+  it('opens and updates a session of many partitions', async () => {
     const { sessions, sendFetch } = createFixture()
     const { sessionId } = await sendFetch(1_000, { sessionEpoch: 0 })
     const { memoryBytes } = sessions
@@ -104,13 +109,5 @@ describe('Fetch', () => {
     await sendFetch(1_200, { sessionId, sessionEpoch: 2 })
     expect((await sendFetch(0, { sessionId, sessionEpoch: 3 })).count).toBe(1_200)
     expect(sessions.memoryBytes - memoryBytes).toBe((200 * (memoryBytes - 512)) / 1_000)
-  })
-
-  it('opens no session if the client disconnects during a time-sliced request', async () => {
-    const { sessions, connection, sendFetch } = createFixture()
-    const response = sendFetch(1_000, { sessionEpoch: 0 })
-    connection.closed = true
-    await expect(response).rejects.toThrow('no response')
-    expect(sessions.count).toBe(0)
   })
 })

@@ -2,7 +2,6 @@ import { TimeSlice } from '../../../base/time-slice.ts'
 import { apiError, ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
 import { defaultFindCoordinatorResponse } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import type { CoordinatorEndpoint, GroupApiPorts } from './handler-dependencies.ts'
 
 const BATCH_SINCE = 4
@@ -32,7 +31,7 @@ export function findCoordinatorHandler(ports: GroupApiPorts): Handler<'FindCoord
     const response = defaultFindCoordinatorResponse()
     if (apiVersion < BATCH_SINCE) return { ...response, ...find(request.key, 'NONE') }
     const timeSlice = new TimeSlice(ports.environment)
-    const coordinators = await mapTimeSliced(timeSlice, request.coordinatorKeys, (key) => ({
+    const coordinators = await timeSlice.map(request.coordinatorKeys, (key) => ({
       ...find(key, ''),
       key,
     }))

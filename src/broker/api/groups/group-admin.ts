@@ -8,7 +8,6 @@ import {
 } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
 import { GROUP_OPERATIONS } from '../admin/authorized-operations.ts'
-import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import { coordinatorErrorCode } from './coordinator-error-code.ts'
 import type { GroupApiPorts } from './handler-dependencies.ts'
 
@@ -29,7 +28,7 @@ export function describeGroupsHandler({
   return async (request, { apiVersion }) => {
     const descriptions = await coordinator.describeGroups(request.groups)
     const timeSlice = new TimeSlice(environment)
-    const groups = await mapTimeSliced(timeSlice, descriptions, ([groupId, description]) => {
+    const groups = await timeSlice.map(descriptions, ([groupId, description]) => {
       const group = { ...defaultDescribeGroupsResponseGroup(), groupId }
       if ('rejected' in description)
         return { ...group, errorCode: coordinatorErrorCode(description.rejected) }
@@ -91,11 +90,9 @@ function filterOf(names: readonly string[]): ReadonlySet<string> | null {
 
 /** Handles DeleteGroups. Returns one result per distinct group, in request order. */
 export function deleteGroupsHandler(ports: GroupApiPorts): Handler<'DeleteGroups'> {
-  const { coordinator, environment } = ports
   return async (request) => {
-    const deleted = await coordinator.deleteGroups(request.groupsNames)
-    const timeSlice = new TimeSlice(environment)
-    const results = await mapTimeSliced(timeSlice, deleted, ([groupId, result]) => ({
+    const deleted = await ports.coordinator.deleteGroups(request.groupsNames)
+    const results = Array.from(deleted, ([groupId, result]) => ({
       groupId,
       errorCode: 'rejected' in result ? coordinatorErrorCode(result.rejected) : ERROR_CODES[result.error],
     }))

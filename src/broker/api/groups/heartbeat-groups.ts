@@ -9,7 +9,6 @@ import { JOIN_EPOCH } from '../../coordinator/groups/heartbeat/member.ts'
 import { fromTopicList, type Partitions, toTopicList } from '../../coordinator/groups/heartbeat/partitions.ts'
 import type { RequestContext } from '../../net/handler.ts'
 import { GROUP_OPERATIONS } from '../admin/authorized-operations.ts'
-import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import { coordinatorErrorCode } from './coordinator-error-code.ts'
 import type { GroupApiPorts, TopicResolver } from './handler-dependencies.ts'
 
@@ -78,8 +77,8 @@ export async function describeHeartbeatGroups<
   const timeSlice = new TimeSlice(environment)
   // V8 hashes a very long string by its length, so adding one to a set can take a millisecond.
   const groupIds = new Set<string>()
-  await mapTimeSliced(timeSlice, request.groupIds, (groupId) => groupIds.add(groupId))
-  const requests = await mapTimeSliced(timeSlice, groupIds, (groupId) => ({
+  await timeSlice.map(request.groupIds, (groupId) => groupIds.add(groupId))
+  const requests = await timeSlice.map(groupIds, (groupId) => ({
     groupId,
     pending:
       groupId === '' ? apiError('INVALID_GROUP_ID', 'The group ID must not be empty.') : snapshotOf(groupId),
@@ -88,7 +87,7 @@ export async function describeHeartbeatGroups<
   for (const { groupId, pending } of requests) {
     const reply = await pending
     const fields = 'rejected' in reply ? standardError(coordinatorErrorCode(reply.rejected)) : reply
-    const members = 'members' in fields ? await mapTimeSliced(timeSlice, fields.members, describeMember) : []
+    const members = 'members' in fields ? await timeSlice.map(fields.members, describeMember) : []
     groups.push({ ...defaultResult(), ...fields, groupId, members })
     if (timeSlice.isExpired) await timeSlice.next()
   }

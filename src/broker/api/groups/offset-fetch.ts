@@ -10,7 +10,6 @@ import {
 } from '../../../protocol/generated/index.ts'
 import type { FetchedOffset, TopicPartitions } from '../../coordinator/groups/group-types.ts'
 import type { Handler } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import { coordinatorErrorCode } from './coordinator-error-code.ts'
 import type { GroupApiPorts, TopicResolver } from './handler-dependencies.ts'
 
@@ -35,7 +34,7 @@ export function offsetFetchHandler(ports: GroupApiPorts): Handler<'OffsetFetch'>
     if (apiVersion >= GROUP_LIST_SINCE) {
       const usesTopicIds = apiVersion >= TOPIC_IDS_SINCE
       const timeSlice = new TimeSlice(ports.environment)
-      const fetched = await mapTimeSliced(timeSlice, dedupeGroups(request.groups), (group) =>
+      const fetched = await timeSlice.map(dedupeGroups(request.groups), (group) =>
         fetchGroup(ports, group, request.requireStable, usesTopicIds),
       )
       return { ...response, groups: await Promise.all(fetched) }

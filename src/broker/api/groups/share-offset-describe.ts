@@ -4,7 +4,7 @@ import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { type ApiError, apiError, ERROR_CODES, invalidRequest } from '../../../protocol/error-codes.ts'
 import type { Handler } from '../../net/handler.ts'
 import type { ShareGroupSummary } from '../../share/state/share-state-command.ts'
-import { dedupeTopicPartitions, mapTimeSliced } from '../time-sliced-iteration.ts'
+import { dedupeTopicPartitions } from '../dedupe-topic-partitions.ts'
 import type { GroupApiPorts, TopicResolver } from './handler-dependencies.ts'
 import { openShareOffsets } from './share-offsets.ts'
 
@@ -53,8 +53,7 @@ async function describeGroup(ports: GroupApiPorts, group: RequestedGroup, timeSl
     initializedPartitions(summary, ports.topics)
   const stored = new Set(summary.topics.map(({ topicId }) => topicId))
   const wanted: { topicId: Uuid; partition: number; result: object }[] = []
-  const topics = await mapTimeSliced(
-    timeSlice,
+  const topics = await timeSlice.map(
     await dedupeTopicPartitions(timeSlice, requested),
     ([topicName, indexes]) => {
       const topicId = ports.topics.idOf(topicName) ?? ZERO_UUID

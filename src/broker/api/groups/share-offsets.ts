@@ -9,7 +9,6 @@ import { SHARE_GROUP } from '../../coordinator/groups/share/share-group.ts'
 import type { RequestContext } from '../../net/handler.ts'
 import { SHARE_GROUP_ID_LENGTH_MAX } from '../../share/state/lazy-share-state.ts'
 import { CONCURRENT_CHANGE, ShareOffsetAdmin } from '../../share/state/share-offset-admin.ts'
-import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import { coordinatorErrorCode } from './coordinator-error-code.ts'
 import type { GroupApiPorts } from './handler-dependencies.ts'
 
@@ -82,20 +81,16 @@ export async function alterShareOffsets(
   const { coordinator, topics, environment } = ports
   if (!(await coordinator.passBarrier())) return NO_CONTROLLER
   const resets = new Map<string, { topicId: Uuid; partition: number; startOffset: number }>()
-  const responses = await mapTimeSliced(
-    new TimeSlice(environment),
-    request.topics,
-    ({ topicName, partitions }) => {
-      const topicId = topics.idOf(topicName) ?? ZERO_UUID
-      const partitionCount = topics.partitionCountOf(topicName)
-      const results = partitions.map(({ partitionIndex: partition, startOffset }) => {
-        const exists = partition >= 0 && partition < partitionCount
-        if (exists) resets.set(topicId + partition, { topicId, partition, startOffset })
-        return { partitionIndex: partition, ...(exists ? NO_ERROR : UNKNOWN_PARTITION) }
-      })
-      return { topicName, topicId, partitions: results }
-    },
-  )
+  const responses = await new TimeSlice(environment).map(request.topics, ({ topicName, partitions }) => {
+    const topicId = topics.idOf(topicName) ?? ZERO_UUID
+    const partitionCount = topics.partitionCountOf(topicName)
+    const results = partitions.map(({ partitionIndex: partition, startOffset }) => {
+      const exists = partition >= 0 && partition < partitionCount
+      if (exists) resets.set(topicId + partition, { topicId, partition, startOffset })
+      return { partitionIndex: partition, ...(exists ? NO_ERROR : UNKNOWN_PARTITION) }
+    })
+    return { topicName, topicId, partitions: results }
+  })
   const hasKnownTopic = responses.some(({ topicId }) => topicId !== ZERO_UUID)
   const change = await beginChange(
     ports,
@@ -119,7 +114,7 @@ export async function deleteShareOffsets(
   if ('errorCode' in change) return change
   const stored = new Set(change.summary.topics.map(({ topicId }) => topicId))
   const deleted = new Set<Uuid>()
-  const responses = await mapTimeSliced(new TimeSlice(environment), request.topics, ({ topicName }) => {
+  const responses = await new TimeSlice(environment).map(request.topics, ({ topicName }) => {
     const topicId = topics.idOf(topicName)
     if (topicId === null || !stored.has(topicId))
       return { topicName, topicId: ZERO_UUID, ...(topicId === null ? UNKNOWN_PARTITION : NO_OFFSETS) }

@@ -12,7 +12,6 @@ import type {
 import { type AclBinding, validateAcl } from '../../../security/acl/acl-binding.ts'
 import type { AclBindingFilter, AclStore } from '../../../security/acl/acl-store.ts'
 import type { HandlersFor } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import {
   ACL_CODE_ANY,
   ACL_CODE_UNKNOWN,
@@ -58,7 +57,7 @@ export function aclHandlers({ acls, environment }: AclPorts): HandlersFor<AclApi
       }
     },
     CreateAcls: async ({ creations }) => {
-      const requested = await mapTimeSliced(new TimeSlice(environment), creations, parseAclCreation)
+      const requested = await new TimeSlice(environment).map(creations, parseAclCreation)
       return { throttleTimeMs: 0, results: await createAcls(acls, requested) }
     },
     DeleteAcls: async ({ filters }) => {
@@ -115,7 +114,7 @@ async function deleteAcls(
     false,
   )
   let index = 0
-  return mapTimeSliced(timeSlice, found, (entry) => {
+  return timeSlice.map(found, (entry) => {
     if ('errorCode' in entry) return { ...entry, matchingAcls: [] }
     const matchingAcls = entry.map((acl) => ({
       ...(failureOf(rejections[index++]) ?? DELETE_SUCCESS),
@@ -140,7 +139,7 @@ async function groupByResource(
   timeSlice: TimeSlice,
 ): Promise<DescribeAclsResponseResource[]> {
   const resources = new Map<string, DescribeAclsResponseResource>()
-  await mapTimeSliced(timeSlice, acls, (acl) => {
+  await timeSlice.map(acls, (acl) => {
     const key = `${acl.type}|${acl.pattern}|${acl.name}`
     const resource = resources.get(key) ?? { ...patternOf(acl), acls: [] }
     resources.set(key, resource)

@@ -10,7 +10,6 @@ import {
 import type { DelegationTokens, TokenRejection } from '../../../security/tokens/delegation-tokens.ts'
 import type { DelegationToken } from '../../../security/tokens/token-entry.ts'
 import type { ConnectionInfo, Handler, HandlersFor } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced-iteration.ts'
 
 /** The Kafka APIs that manage delegation tokens. */
 export type DelegationTokenApi =
@@ -107,7 +106,7 @@ function describeHandler({
       )
     }
     const candidates = requestedOwners?.size === 0 ? [] : tokenStore.all()
-    const visible = await mapTimeSliced(new TimeSlice(environment), candidates, (token) =>
+    const visible = await new TimeSlice(environment).map(candidates, (token) =>
       isVisible(token) ? [describeToken(token, tokenStore.hmacOf(token.id), apiVersion)] : [],
     )
     return { errorCode: ERROR_CODES.NONE, tokens: visible.flat(), throttleTimeMs: 0 }

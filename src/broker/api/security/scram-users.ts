@@ -13,7 +13,6 @@ import {
 } from '../../../protocol/scram/keys.ts'
 import type { UserAccounts, UserChange } from '../../../security/users/user-accounts.ts'
 import type { Handler, HandlersFor } from '../../net/handler.ts'
-import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
 
 /** The Kafka APIs that manage SCRAM credentials (KIP-554). */
@@ -46,7 +45,7 @@ function describeHandler({ accounts, environment }: ScramUserPorts): Handler<'De
     const counts = new Map<string, number>()
     for (const { name } of users ?? []) counts.set(name, (counts.get(name) ?? 0) + 1)
     if (counts.size === 0) for (const name of accounts.names()) counts.set(name, 1)
-    const results = await mapTimeSliced(new TimeSlice(environment), counts, ([user, count]) => {
+    const results = await new TimeSlice(environment).map(counts, ([user, count]) => {
       if (count > 1) {
         const message = `User ${truncateForMessage(user)} appears more than once in the request`
         return { user, ...apiError('DUPLICATE_RESOURCE', message), credentialInfos: [] }
@@ -78,12 +77,10 @@ function alterHandler({ accounts, environment }: ScramUserPorts): Handler<'Alter
       }
     }
     const timeSlice = new TimeSlice(environment)
-    await mapTimeSliced(timeSlice, deletions, (deletion) =>
+    await timeSlice.map(deletions, (deletion) =>
       addChange(deletion.name, () => deletionOf(accounts, deletion)),
     )
-    await mapTimeSliced(timeSlice, upsertions, (upsertion) =>
-      addChange(upsertion.name, () => upsertionOf(upsertion)),
-    )
+    await timeSlice.map(upsertions, (upsertion) => addChange(upsertion.name, () => upsertionOf(upsertion)))
     const changes = [...changesByUser.values()].flatMap((change) => ('errorCode' in change ? [] : [change]))
     const rejections = changes.length === 0 ? [] : await accounts.change(changes)
     for (const [index, { user }] of changes.entries()) {

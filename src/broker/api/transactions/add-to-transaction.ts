@@ -9,7 +9,6 @@ import { EPOCH_PER_TRANSACTION_SINCE } from '../../coordinator/transactions/tran
 import { OFFSETS_TOPIC } from '../../metadata/internal-topics.ts'
 import type { Handler } from '../../net/handler.ts'
 import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
-import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import { transactionErrorCode } from './error-codes.ts'
 import type { TransactionApiPorts } from './handler-dependencies.ts'
 
@@ -43,7 +42,7 @@ export function addPartitionsToTxnHandler(ports: TransactionApiPorts): Handler<'
       return { ...response, resultsByTopicV3AndBelow: topicResultsOf(transaction.topics, errorOf) }
     }
     const timeSlice = new TimeSlice(ports.environment)
-    const pendingResults = await mapTimeSliced(timeSlice, request.transactions, async (transaction) => {
+    const pendingResults = await timeSlice.map(request.transactions, async (transaction) => {
       const errorOf = await (transaction.verifyOnly
         ? verifyPartitions(ports, transaction)
         : addPartitions(ports, transaction, apiVersion))

@@ -8,8 +8,8 @@ import {
 import type { Handler } from '../../net/handler.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { NO_EPOCH } from '../../partition/replica.ts'
+import { dedupeTopicPartitions } from '../dedupe-topic-partitions.ts'
 import { findDeposedLeaders } from '../stale-leader-check.ts'
-import { dedupeTopicPartitions } from '../time-sliced-iteration.ts'
 import type { TransactionApiPorts } from './handler-dependencies.ts'
 
 /**
@@ -18,7 +18,6 @@ import type { TransactionApiPorts } from './handler-dependencies.ts'
  */
 const PRODUCERS_MAX = 100_000
 
-const ITEMS_PER_CLOCK_CHECK = 64
 const TOO_MANY_PRODUCERS = apiError(
   'POLICY_VIOLATION',
   `A response is limited to about ${PRODUCERS_MAX} producers: request fewer partitions at a time`,
@@ -35,11 +34,9 @@ export function describeProducersHandler(ports: TransactionApiPorts): Handler<'D
   return async (request) => {
     const timeSlice = new TimeSlice(ports.environment)
     const indexesByTopic = await dedupeTopicPartitions(timeSlice, request.topics)
-    const requested: (Partition | undefined)[] = []
-    for (const [name, indexes] of indexesByTopic) {
-      for (const index of indexes) requested.push(ports.partitions.get(name, index))
-      if (timeSlice.isExpired) await timeSlice.next()
-    }
+    const requested = [...indexesByTopic].flatMap(([name, indexes]) =>
+      Array.from(indexes, (index) => ports.partitions.get(name, index)),
+    )
     const deposed = await findDeposedLeaders(requested)
     const topics: DescribeProducersResponseTopic[] = []
     let remainingProducers = PRODUCERS_MAX
@@ -48,7 +45,7 @@ export function describeProducersHandler(ports: TransactionApiPorts): Handler<'D
       for (const index of indexes) {
         const result =
           remainingProducers > 0
-            ? await describePartition(ports, name, index, deposed, timeSlice)
+            ? describePartition(ports, name, index, deposed)
             : { partitionIndex: index, activeProducers: [], ...TOO_MANY_PRODUCERS }
         remainingProducers -= result.activeProducers.length
         partitions.push(result)
@@ -56,46 +53,28 @@ export function describeProducersHandler(ports: TransactionApiPorts): Handler<'D
       }
       topics.push({ name, partitions })
     }
-    // Yields first, because the response is encoded synchronously.
-    if (remainingProducers < PRODUCERS_MAX) await timeSlice.next()
     return { throttleTimeMs: 0, topics }
   }
 }
 
-async function describePartition(
+function describePartition(
   { partitions }: TransactionApiPorts,
   topic: string,
   partitionIndex: number,
   deposed: ReadonlySet<Partition>,
-  timeSlice: TimeSlice,
-): Promise<PartitionResult> {
+): PartitionResult {
   const result = { ...defaultDescribeProducersResponseTopicPartition(), partitionIndex }
   const partition = partitions.get(topic, partitionIndex)
   const errorCode = partition?.replica.checkReader(NO_EPOCH) ?? ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
   if (partition === undefined || errorCode !== 0) return { ...result, ...standardError(errorCode) }
   if (deposed.has(partition)) return { ...result, ...standardError(ERROR_CODES.NOT_LEADER_OR_FOLLOWER) }
-  return { ...result, activeProducers: await producersOf(partition, timeSlice) }
-}
-
-/**
- * Resolves to the active producers of a partition. The scan yields to the event loop, so each producer is
- * reported with its state when the scan reaches it.
- */
-async function producersOf(
-  partition: Partition,
-  timeSlice: TimeSlice,
-): Promise<PartitionResult['activeProducers']> {
-  const producers: PartitionResult['activeProducers'] = []
-  for (const producer of partition.producers.entries()) {
-    producers.push({
-      producerId: producer.producerId,
-      producerEpoch: producer.producerEpoch,
-      lastSequence: producer.lastSequence,
-      lastTimestamp: producer.timestampMs,
-      coordinatorEpoch: producer.coordinatorEpoch,
-      currentTxnStartOffset: producer.transactionFirstOffset,
-    })
-    if (producers.length % ITEMS_PER_CLOCK_CHECK === 0 && timeSlice.isExpired) await timeSlice.next()
-  }
-  return producers
+  const activeProducers = Array.from(partition.producers.entries(), (producer) => ({
+    producerId: producer.producerId,
+    producerEpoch: producer.producerEpoch,
+    lastSequence: producer.lastSequence,
+    lastTimestamp: producer.timestampMs,
+    coordinatorEpoch: producer.coordinatorEpoch,
+    currentTxnStartOffset: producer.transactionFirstOffset,
+  }))
+  return { ...result, activeProducers }
 }

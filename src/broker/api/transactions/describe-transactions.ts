@@ -6,7 +6,6 @@ import {
 } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
 import { coordinatorErrorCode } from '../groups/coordinator-error-code.ts'
-import { mapTimeSliced } from '../time-sliced-iteration.ts'
 import type { TransactionApiPorts } from './handler-dependencies.ts'
 
 /**
@@ -16,7 +15,7 @@ import type { TransactionApiPorts } from './handler-dependencies.ts'
 export function describeTransactionsHandler(ports: TransactionApiPorts): Handler<'DescribeTransactions'> {
   return async ({ transactionalIds }) => {
     const timeSlice = new TimeSlice(ports.environment)
-    const descriptions = await mapTimeSliced(timeSlice, new Set(transactionalIds), (id) =>
+    const descriptions = await timeSlice.map(new Set(transactionalIds), (id) =>
       describeTransaction(ports, id),
     )
     return { throttleTimeMs: 0, transactionStates: await Promise.all(descriptions) }

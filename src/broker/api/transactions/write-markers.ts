@@ -2,7 +2,7 @@ import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { WriteTxnMarkersRequestMarker } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
-import { dedupeTopicPartitions } from '../time-sliced-iteration.ts'
+import { dedupeTopicPartitions } from '../dedupe-topic-partitions.ts'
 import type { TransactionApiPorts } from './handler-dependencies.ts'
 
 /**

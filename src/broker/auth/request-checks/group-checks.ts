@@ -3,7 +3,6 @@ import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts
 import type { ResponseOf } from '../../../protocol/api.ts'
 import { standardError } from '../../../protocol/error-codes.ts'
 import { defaultDescribeGroupsResponseGroup } from '../../../protocol/generated/index.ts'
-import { mapTimeSliced } from '../../api/time-sliced-iteration.ts'
 import { checkOffsetFetch } from './offset-fetch.ts'
 import {
   byVersion,
@@ -70,8 +69,7 @@ export function filterGroupOperations<A extends 'DescribeGroups' | 'ShareGroupDe
     if (!request.includeAuthorizedOperations) return outcome
     return mapResponse<A>(outcome, async (response) => ({
       ...response,
-      groups: await mapTimeSliced(
-        new TimeSlice(dependencies.environment),
+      groups: await new TimeSlice(dependencies.environment).map(
         response.groups,
         (group: ResponseOf<A>['groups'][number]) => {
           const { groupId, authorizedOperations: bits } = group

@@ -8,7 +8,6 @@ import {
   defaultDescribeTopicPartitionsResponseTopic,
   defaultMetadataResponseTopic,
 } from '../../../protocol/generated/index.ts'
-import { mapTimeSliced } from '../../api/time-sliced-iteration.ts'
 import type { RequestContext } from '../../net/handler.ts'
 import {
   authorizationErrorCode,
@@ -106,7 +105,7 @@ function filterTopicOperations<
   context: RequestContext,
   topics: readonly Topic[],
 ): Promise<Topic[]> {
-  return mapTimeSliced(new TimeSlice(dependencies.environment), topics, (topic) => {
+  return new TimeSlice(dependencies.environment).map(topics, (topic) => {
     const { name, topicAuthorizedOperations: bits } = topic
     const allowed = filterAuthorizedOperations(dependencies, context, 'topic', name ?? '', bits)
     return { ...topic, topicAuthorizedOperations: allowed }

@@ -1,11 +1,9 @@
-import { TimeSlice } from '../../../base/time-slice.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
 import { ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
 import {
   type CreateTopicsResponseTopic,
   defaultCreateTopicsResponseTopic,
 } from '../../../protocol/generated/index.ts'
-import { mapTimeSliced } from '../../api/time-sliced-iteration.ts'
 import {
   checkDescribeCluster,
   checkDescribeTopicPartitions,
@@ -31,17 +29,14 @@ import { checkServiceConfigsOnCreate } from './service-config-checks.ts'
  * DescribeConfigs permission.
  */
 const redactCreatedConfigs: RequestCheck<'CreateTopics'> = (dependencies) => (request, context, handler) =>
-  mapResponse<'CreateTopics'>(handler(request, context), async (response) => {
+  mapResponse<'CreateTopics'>(handler(request, context), (response) => {
     const redact = (topic: CreateTopicsResponseTopic): CreateTopicsResponseTopic => {
       if (topic.errorCode !== ERROR_CODES.NONE) return topic
       if (hasPermission(dependencies, context, TOPIC['describe-configs'], topic.name)) return topic
       const topicConfigErrorCode = ERROR_CODES.TOPIC_AUTHORIZATION_FAILED
       return { ...topic, topicConfigErrorCode, numPartitions: -1, replicationFactor: -1, configs: [] }
     }
-    return {
-      ...response,
-      topics: await mapTimeSliced(new TimeSlice(dependencies.environment), response.topics, redact),
-    }
+    return { ...response, topics: response.topics.map(redact) }
   })
 
 /** The authorization checks for the APIs that describe, create and delete topics. */
