@@ -56,8 +56,27 @@ export async function startSecureBroker(protocol: 'SSL' | 'SASL_SSL'): Promise<S
   return { ...broker, url, send, file }
 }
 
-/** Starts three brokers. `send` uses the last one. */
-export async function startCluster() {
+/** Three brokers for scenarios that run one at a time. They start on first use. */
+export class SharedCluster {
+  readonly #directory = testDirectory()
+  #started: ReturnType<typeof createCluster> | undefined
+
+  /** Returns the cluster after starting or resuming each of its brokers. `send` uses the last one. */
+  async restore() {
+    this.#started ??= createCluster(this.#directory)
+    const { cluster } = await this.#started
+    if (!cluster.wasStarted) await cluster.startAll()
+    for (const id of cluster.ids)
+      await (cluster.running.includes(id) ? cluster.resume(id) : cluster.start(id))
+    return this.#started
+  }
+
+  async kill(): Promise<void> {
+    await (await this.#started)?.cluster.killAll()
+  }
+}
+
+async function createCluster(directory: string) {
   const ports = await freePorts(9)
   const hosts = [0, 3, 6].map((index) => ({
     host: '127.0.0.1',
@@ -65,9 +84,9 @@ export async function startCluster() {
     peerPort: ports[index + 1]!,
     httpPort: ports[index + 2]!,
   }))
-  const cluster = new BrokerCluster({ directory: testDirectory(), hosts })
-  await cluster.startAll()
-  const urls = hosts.map(({ host, httpPort }) => `http://${host}:${httpPort}`)
+  const settings = { 'auto.leader.rebalance.enable': 'false' }
+  const cluster = new BrokerCluster({ directory, hosts, settings })
+  const urls: readonly string[] = hosts.map(({ host, httpPort }) => `http://${host}:${httpPort}`)
   return { cluster, urls, send: senderTo(urls[2]!) }
 }
 

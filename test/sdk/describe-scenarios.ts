@@ -1,5 +1,11 @@
 import { afterAll, beforeAll, describe, it } from 'vitest'
-import { type HttpBroker, type SecureBroker, startHttpBroker, startSecureBroker } from './brokers.ts'
+import {
+  type HttpBroker,
+  type SecureBroker,
+  SharedCluster,
+  startHttpBroker,
+  startSecureBroker,
+} from './brokers.ts'
 import { type Command, Driver, type Fields } from './driver.ts'
 import { FaultProxy } from './fault-proxy.ts'
 import { FAILOVER_SCENARIOS } from './scenarios/failover.ts'
@@ -11,20 +17,26 @@ import { SERVICE_SCENARIOS } from './scenarios/services.ts'
 import { TRANSPORT_SCENARIOS } from './scenarios/transport.ts'
 import { WORKER_SCENARIOS } from './scenarios/workers.ts'
 
-/** Defines a test for each scenario. `driverCommand` is called after the enclosing suite's setup. */
-export function describeScenarios(
-  title: string,
-  driverCommand: () => Command,
-  { hasMiddleware = true } = {},
-): void {
+/** One client class of an SDK. */
+interface Variant {
+  readonly title: string
+  /** Is called after the enclosing suite's setup. */
+  driverCommand(): Command
+  /** Default: true. */
+  readonly hasMiddleware?: boolean
+}
+
+/** Defines a test for each scenario and variant. The variants share the brokers. */
+export function describeScenarios(...variants: readonly Variant[]): void {
+  const drivers = new Map<Variant, Driver>()
+  const sharedCluster = new SharedCluster()
   let broker: HttpBroker
   let secureBroker: SecureBroker
-  let driver: Driver
   let scenarioCount = 0
 
-  async function createFixture(defer: Fixture['defer']): Promise<Fixture> {
+  async function createFixture(variant: Variant, defer: Fixture['defer']): Promise<Fixture> {
     const connect = async (options: Fields) => {
-      const client = await driver.connect({ urls: [broker.url], ...options })
+      const client = await drivers.get(variant)!.connect({ urls: [broker.url], ...options })
       defer(() => client.call('close'))
       return client
     }
@@ -32,10 +44,11 @@ export function describeScenarios(
       name: `scenario-${++scenarioCount}`,
       broker,
       secureBroker,
+      sharedCluster,
       client: await connect({}),
       connect,
       connectInNewProcess() {
-        const ownDriver = new Driver(driverCommand())
+        const ownDriver = new Driver(variant.driverCommand())
         defer(() => ownDriver.child.kill('SIGKILL'))
         return ownDriver.connect({ urls: [broker.url] })
       },
@@ -48,31 +61,49 @@ export function describeScenarios(
     }
   }
 
-  function describeGroup(group: string, scenarios: Scenarios, options = { concurrent: true }): void {
-    describe(group, () => {
-      for (const [behaviour, scenario] of Object.entries(scenarios))
-        it(behaviour, { ...options, timeout: 120_000 }, async ({ onTestFinished }) => {
-          await scenario(await createFixture((cleanUp) => onTestFinished(async () => void (await cleanUp()))))
-        })
-    })
-  }
-
-  describe(title, () => {
+  describe('scenarios', () => {
     beforeAll(async () => {
-      driver = new Driver(driverCommand())
+      for (const variant of variants) drivers.set(variant, new Driver(variant.driverCommand()))
       broker = await startHttpBroker()
       secureBroker = await startSecureBroker('SASL_SSL')
     })
-    afterAll(() => Promise.all([driver?.child.kill('SIGKILL'), broker?.kill(), secureBroker?.kill()]))
-
-    // Limit checks time out after 1 s, so they must not compete with other scenarios for the CPU.
-    describeGroup('services', SERVICE_SCENARIOS, { concurrent: false })
-    if (hasMiddleware) describeGroup('middleware', MIDDLEWARE_SCENARIOS, { concurrent: false })
-    describeGroup('locks, workers and retries', {
-      ...LOCK_SCENARIOS,
-      ...WORKER_SCENARIOS,
-      ...TRANSPORT_SCENARIOS,
+    afterAll(async () => {
+      for (const { child } of drivers.values()) await child.kill('SIGKILL')
+      await Promise.all([broker?.kill(), secureBroker?.kill(), sharedCluster.kill()])
     })
-    describeGroup('failover and security', { ...FAILOVER_SCENARIOS, ...SECURITY_SCENARIOS })
+    describeGroups(variants, createFixture)
   })
+}
+
+function describeGroups(
+  variants: readonly Variant[],
+  createFixture: (variant: Variant, defer: Fixture['defer']) => Promise<Fixture>,
+): void {
+  const define =
+    (scenarios: Scenarios, { concurrent = false, selected = variants } = {}) =>
+    () => {
+      for (const [behaviour, scenario] of Object.entries(scenarios))
+        for (const variant of selected)
+          it(`${variant.title}: ${behaviour}`, {
+            concurrent,
+            sequential: !concurrent,
+            timeout: 120_000,
+          }, async ({ onTestFinished }) => {
+            await scenario(
+              await createFixture(variant, (cleanUp) => onTestFinished(async () => void (await cleanUp()))),
+            )
+          })
+    }
+
+  // Limit checks time out after 1 s, so they must not compete with other scenarios for the CPU.
+  describe('services', define(SERVICE_SCENARIOS))
+  const selected = variants.filter(({ hasMiddleware = true }) => hasMiddleware)
+  describe('middleware', define(MIDDLEWARE_SCENARIOS, { selected }))
+  // These two groups mostly wait for elections and leases, so they overlap.
+  describe.concurrent('failover', define(FAILOVER_SCENARIOS))
+  describe.concurrent(
+    'locks, workers and retries',
+    define({ ...LOCK_SCENARIOS, ...WORKER_SCENARIOS, ...TRANSPORT_SCENARIOS }, { concurrent: true }),
+  )
+  describe('security', define(SECURITY_SCENARIOS, { concurrent: true }))
 }

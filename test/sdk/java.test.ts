@@ -13,6 +13,7 @@ import type { Command } from './driver.ts'
 
 const java = findJava()
 const SDK = join(packageRoot, 'sdk/java')
+const MAVEN_OPTIONS = `MAVEN_OPTS=${process.env['MAVEN_OPTS'] ?? ''} ${JVM_FAST_START_FLAGS.join(' ')}`
 const BUILD_OPTIONS = {
   environment: { JAVA_TOOL_OPTIONS: JVM_FAST_START_FLAGS.join(' ') },
   timeoutMs: 240_000,
@@ -49,7 +50,7 @@ describe.skipIf(java.missing)(`the Java SDK, with ${java.title}`, () => {
 
   describeExamples({
     language: 'java',
-    application: ['mvn', '-q', '-B', '-f', 'examples/java', 'compile', 'exec:java'],
+    application: ['env', MAVEN_OPTIONS, 'mvn', '-q', '-B', '-f', 'examples/java', 'compile', 'exec:java'],
     commandFor(code) {
       const file = join(testDirectory(), 'Guide.java')
       writeFileSync(
@@ -59,5 +60,5 @@ describe.skipIf(java.missing)(`the Java SDK, with ${java.title}`, () => {
       return javaCommand(file)
     },
   })
-  describeScenarios('scenarios', () => javaCommand('Driver'))
+  describeScenarios({ title: 'Java', driverCommand: () => javaCommand('Driver') })
 })

@@ -7,4 +7,7 @@ describeExamples({
   application: [process.execPath, 'examples/javascript/app.js'],
   commandFor: (code) => [process.execPath, '--input-type=module', '--eval', code],
 })
-describeScenarios('the JavaScript SDK', () => [process.execPath, builtFile('test/sdk/drivers/javascript.js')])
+describeScenarios({
+  title: 'JavaScript',
+  driverCommand: () => [process.execPath, builtFile('test/sdk/drivers/javascript.js')],
+})

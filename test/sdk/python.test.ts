@@ -23,7 +23,7 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
   beforeAll(async () => {
     if (!existsSync(join(VENV, 'bin/pip')))
       await run(systemPython.command ?? 'python3', ['-m', 'venv', VENV], IN_SDK)
-    await run(PYTHON, ['-m', 'pip', 'install', '--quiet', '.[dev]'], IN_SDK)
+    await run(PYTHON, ['-m', 'pip', 'install', '--quiet', '--no-compile', '.[dev]'], IN_SDK)
   })
 
   it.each(['pytest', 'mypy', 'ruff check', 'ruff format --check'])('passes %s', async (tool) => {
@@ -52,6 +52,8 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     application: [PYTHON, 'examples/python/app.py'],
     commandFor: (code) => [PYTHON, '-c', code],
   })
-  describeScenarios('sync', () => [PYTHON, DRIVER, 'sync'], { hasMiddleware: false })
-  describeScenarios('asyncio', () => [PYTHON, DRIVER, 'asyncio'])
+  describeScenarios(
+    { title: 'sync', driverCommand: () => [PYTHON, DRIVER, 'sync'], hasMiddleware: false },
+    { title: 'asyncio', driverCommand: () => [PYTHON, DRIVER, 'asyncio'] },
+  )
 })

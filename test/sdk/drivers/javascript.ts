@@ -2,7 +2,6 @@
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
-import express from 'express'
 import {
   expressRateLimit,
   type Job,
@@ -85,6 +84,8 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
       key: header ? (request) => request.get(header) : undefined,
       onError: (error) => emit({ id, event: 'error', ...describeError(error) }),
     })
+    // This import is slow, and few scenarios need it.
+    const { default: express } = await import('express')
     const server = express()
       .use(middleware)
       .get('/', (_, response) => response.end())

@@ -1,5 +1,4 @@
 import { expect } from 'vitest'
-import { startCluster } from '../brokers.ts'
 import { eventually, type Fixture, type Scenarios } from './scenario.ts'
 
 const LOOP_COUNT = 4
@@ -9,10 +8,17 @@ const JOB_COUNT = 40
  * Fails the client's broker, which also leads the scheduler, while the client holds a lock and has increments,
  * enqueues and jobs in flight.
  */
-async function expectFailover({ connect, name, defer }: Fixture, fault: 'kill' | 'pause'): Promise<void> {
-  const { cluster, urls, send } = await startCluster()
-  defer(() => cluster.killAll())
+async function expectFailover(
+  { connect, name, sharedCluster }: Fixture,
+  fault: 'kill' | 'pause',
+): Promise<void> {
+  const { cluster, urls, send } = await sharedCluster.restore()
+  const untilHealthy = () =>
+    eventually(async () =>
+      expect(await send('GET /v1/cluster/health')).toMatchObject({ healthy: true, live_brokers: 3 }),
+    )
   await eventually(() => send(`PUT /v1/queues/${name}`, {}))
+  await untilHealthy()
   // The queue can exist before the metadata names the leader of its partition.
   const leader = await eventually(async () => {
     const { partitions } = await send<{ partitions: [{ leader: number }] }>(
@@ -21,15 +27,13 @@ async function expectFailover({ connect, name, defer }: Fixture, fault: 'kill' |
     expect(partitions[0].leader).toBeGreaterThan(0)
     return partitions[0].leader
   })
-  urls.unshift(...urls.splice(leader - 1, 1))
-  const client = await connect({ urls, request_timeout_ms: 2_000, retry_timeout_ms: 45_000 })
+  const leaderFirst = [urls[leader - 1], ...urls.toSpliced(leader - 1, 1)]
+  const client = await connect({ urls: leaderFirst, request_timeout_ms: 2_000, retry_timeout_ms: 45_000 })
   const counter = { namespace: name, name: 'jobs' }
   await client.call('counters.increment', { ...counter, by: '0' })
   const holder = client.start('locks.hold', { name, owner: 'ann' })
   const scope = await holder.next('started')
-  await eventually(async () =>
-    expect(await send('GET /v1/cluster/health')).toMatchObject({ healthy: true, live_brokers: 3 }),
-  )
+  await untilHealthy()
 
   const worker = client.start('jobs.work', { queue: name, concurrency: LOOP_COUNT })
   let startedCount = 0
@@ -59,6 +63,6 @@ async function expectFailover({ connect, name, defer }: Fixture, fault: 'kill' |
 }
 
 export const FAILOVER_SCENARIOS: Scenarios = {
-  'loses and repeats nothing if its broker is killed': (fixture) => expectFailover(fixture, 'kill'),
   'loses and repeats nothing if its broker is frozen': (fixture) => expectFailover(fixture, 'pause'),
+  'loses and repeats nothing if its broker is killed': (fixture) => expectFailover(fixture, 'kill'),
 }

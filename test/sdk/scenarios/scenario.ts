@@ -1,5 +1,5 @@
 import { expect, vi } from 'vitest'
-import type { HttpBroker, SecureBroker } from '../brokers.ts'
+import type { HttpBroker, SecureBroker, SharedCluster } from '../brokers.ts'
 import type { Client, Fields } from '../driver.ts'
 import type { FaultProxy } from '../fault-proxy.ts'
 
@@ -9,6 +9,8 @@ export interface Fixture {
   readonly name: string
   readonly broker: HttpBroker
   readonly secureBroker: SecureBroker
+  /** Only for the failover scenarios, which run one at a time. */
+  readonly sharedCluster: SharedCluster
   /** A client of `broker` with the default options. */
   readonly client: Client
   /** Creates another client. `urls` defaults to `broker`. */
