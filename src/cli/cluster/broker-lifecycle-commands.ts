@@ -15,10 +15,7 @@ import {
   successorsOf,
 } from '../../kafka-client/reassignment/drain-and-decommission.ts'
 import { listPlacements, type Placement } from '../../kafka-client/reassignment/partition-placement.ts'
-import {
-  fetchReassignmentProgress,
-  listOngoingReassignments,
-} from '../../kafka-client/reassignment/reassignments.ts'
+import { listOngoingReassignments } from '../../kafka-client/reassignment/reassignments.ts'
 import { planRebalance } from '../../kafka-client/reassignment/rebalance-plan.ts'
 import { formatPartitions } from '../../kafka-client/topic-partition.ts'
 import type { BrokerState } from '../../model/broker/broker-state.ts'
@@ -26,13 +23,11 @@ import { CliError, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-err
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
-import { ProgressBar } from '../common/io/progress-bar.ts'
 import { checkBrokerExists } from '../common/names/name-arguments.ts'
 import { parseByteRate, parseNonNegative } from '../common/option-parsers.ts'
-import { parseWaitMs } from '../common/reassignments.ts'
+import { POLL_INTERVAL_MS, parseWaitMs, pollPartitions } from '../common/reassignments.ts'
 import { applyBalancePlan, waitForRebalance } from './rebalance-command.ts'
 
-const POLL_INTERVAL_MS = 500
 /**
  * If no reassignment runs for this long during a drain, the CLI concludes that no broker can take the
  * remaining replicas.
@@ -267,55 +262,37 @@ function explainRemaining(partitions: readonly Placement[], hasNoReassignments: 
  * @throws CliError on timeout or interruption, or if the drain stalls or is cancelled
  */
 async function waitUntilEmpty(
-  { io, cluster }: CliSession,
+  session: CliSession,
   waitMs: number,
   label: string,
   listRemaining: () => Promise<readonly Placement[]>,
   drainingId: number | null = null,
 ): Promise<void> {
-  const { environment } = io
-  const deadlineMs = environment.monotonicMs() + waitMs
-  const progress = new ProgressBar(io, label)
-  let isStopped = false
-  const unsubscribe = io.onInterrupt(() => {
-    isStopped = true
+  const { io, cluster } = session
+  let lastActiveMs = io.environment.monotonicMs()
+  await pollPartitions(session, label, waitMs, async (mustStop) => {
+    const partitions = await listRemaining()
+    if (partitions.length === 0) return null
+    const names = formatPartitions(partitions)
+    const moves =
+      drainingId === null
+        ? []
+        : (await listOngoingReassignments(cluster)).filter(({ removing }) => removing.includes(drainingId))
+    const nowMs = io.environment.monotonicMs()
+    if (moves.length > 0) lastActiveMs = nowMs
+    const isStuck = drainingId !== null && nowMs - lastActiveMs > DRAIN_STALL_MS
+    if (isStuck && !(await describeBrokerStates(cluster)).has(drainingId))
+      throw new CliError(`the drain was cancelled by another client: broker ${drainingId} keeps ${names}`)
+    if (isStuck)
+      throw new CliError(
+        `no other broker can take the replicas of ${names}: add a broker and the drain resumes, or lower the replication factor with 'millrace partition move'`,
+      )
+    if (mustStop())
+      throw new CliError(
+        `stopped waiting, and the broker still has ${names}. ${explainRemaining(partitions, drainingId !== null && moves.length === 0)}`,
+      )
+    return { count: partitions.length, moves }
   })
-  try {
-    for (
-      let total = 0, lastActiveMs = environment.monotonicMs();
-      ;
-      await sleep(environment, POLL_INTERVAL_MS)
-    ) {
-      const partitions = await listRemaining()
-      if (partitions.length === 0) return
-      total = Math.max(total, partitions.length)
-      const names = formatPartitions(partitions)
-      const moves =
-        drainingId === null
-          ? []
-          : (await listOngoingReassignments(cluster)).filter(({ removing }) => removing.includes(drainingId))
-      const nowMs = environment.monotonicMs()
-      if (moves.length > 0) lastActiveMs = nowMs
-      const isStuck = drainingId !== null && nowMs - lastActiveMs > DRAIN_STALL_MS
-      if (isStuck && !(await describeBrokerStates(cluster)).has(drainingId))
-        throw new CliError(`the drain was cancelled by another client: broker ${drainingId} keeps ${names}`)
-      if (isStuck)
-        throw new CliError(
-          `no other broker can take the replicas of ${names}: add a broker and the drain resumes, or lower the replication factor with 'millrace partition move'`,
-        )
-      if (isStopped || nowMs + POLL_INTERVAL_MS > deadlineMs)
-        throw new CliError(
-          `stopped waiting, and the broker still has ${names}. ${explainRemaining(partitions, drainingId !== null && moves.length === 0)}`,
-        )
-      const fractions = io.stderrColumns === null ? [] : await fetchReassignmentProgress(cluster, moves)
-      const doneCount = total - partitions.length
-      const copied = fractions.reduce((sum, fraction) => sum + fraction, doneCount)
-      progress.update(copied, total, `${doneCount} of ${total} partitions`)
-    }
-  } finally {
-    unsubscribe()
-    progress.clear()
-  }
 }
 
 /**

@@ -15,7 +15,8 @@ import { ProgressBar } from './io/progress-bar.ts'
 import { listAllPartitions } from './names/resolve-partitions.ts'
 import { parseDurationOption } from './time-arguments.ts'
 
-const POLL_INTERVAL_MS = 500
+/** The delay between two polls of a command that waits for the cluster. */
+export const POLL_INTERVAL_MS = 500
 /** Time allowed for a metadata change to reach all brokers. */
 const METADATA_PROPAGATION_MS = 2000
 
@@ -105,36 +106,52 @@ export async function waitForReassignments(
   planned: readonly TargetAssignment[],
 ): Promise<number> {
   const { io, output, cluster } = session
+  let lastActiveMs = io.environment.monotonicMs()
+  await pollPartitions(session, 'moving', waitMs, async (mustStop) => {
+    const moves = filterReassignments(await listOngoingReassignments(cluster), partitions)
+    const remaining = moves.length > 0 ? moves : await findMismatches(session, planned)
+    if (remaining.length === 0) return null
+    if (moves.length > 0) lastActiveMs = io.environment.monotonicMs()
+    else if (io.environment.monotonicMs() - lastActiveMs > METADATA_PROPAGATION_MS)
+      throw new CliError(
+        `the replicas of ${formatPartitions(remaining)} do not match the plan: the reassignment was cancelled or replaced by another one`,
+      )
+    if (mustStop())
+      throw new CliError(
+        `stopped waiting for the reassignment of ${formatPartitions(remaining)}, which continues in the background: run 'millrace partition move' to see progress, or add --cancel to cancel it`,
+      )
+    return { count: moves.length, moves }
+  })
+  output.info('reassignment complete')
+  return EXIT_OK
+}
+
+/**
+ * Calls `poll` until it returns null, and shows the progress of the `count` partitions that are left. `mustStop`
+ * returns true after `waitMs` or an interrupt, and `poll` must then throw.
+ */
+export async function pollPartitions(
+  { io, cluster }: CliSession,
+  label: string,
+  waitMs: number,
+  poll: (mustStop: () => boolean) => Promise<{ count: number; moves: readonly OngoingReassignment[] } | null>,
+): Promise<void> {
   const { environment } = io
   const deadlineMs = environment.monotonicMs() + waitMs
-  const progress = new ProgressBar(io, 'moving')
+  const progress = new ProgressBar(io, label)
   let isStopped = false
   const unsubscribe = io.onInterrupt(() => {
     isStopped = true
   })
   try {
-    for (let total = 0, lastActiveMs = environment.monotonicMs(); ; ) {
-      const moves = filterReassignments(await listOngoingReassignments(cluster), partitions)
-      total = Math.max(total, moves.length)
-      const remaining = moves.length > 0 ? moves : await findMismatches(session, planned)
-      if (remaining.length === 0) {
-        output.info('reassignment complete')
-        return EXIT_OK
-      }
-      if (moves.length > 0) lastActiveMs = environment.monotonicMs()
-      else if (environment.monotonicMs() - lastActiveMs > METADATA_PROPAGATION_MS)
-        throw new CliError(
-          `the replicas of ${formatPartitions(remaining)} do not match the plan: the reassignment was cancelled or replaced by another one`,
-        )
-      if (isStopped || environment.monotonicMs() + POLL_INTERVAL_MS > deadlineMs)
-        throw new CliError(
-          `stopped waiting for the reassignment of ${formatPartitions(remaining)}, which continues in the background: run 'millrace partition move' to see progress, or add --cancel to cancel it`,
-        )
-      const fractions = io.stderrColumns === null ? [] : await fetchReassignmentProgress(cluster, moves)
-      const doneCount = total - moves.length
+    for (let total = 0; ; await sleep(environment, POLL_INTERVAL_MS)) {
+      const left = await poll(() => isStopped || environment.monotonicMs() + POLL_INTERVAL_MS > deadlineMs)
+      if (left === null) return
+      total = Math.max(total, left.count)
+      const fractions = io.stderrColumns === null ? [] : await fetchReassignmentProgress(cluster, left.moves)
+      const doneCount = total - left.count
       const copiedCount = fractions.reduce((sum, fraction) => sum + fraction, doneCount)
       progress.update(copiedCount, total, `${doneCount} of ${total} partitions`)
-      await sleep(environment, POLL_INTERVAL_MS)
     }
   } finally {
     unsubscribe()

@@ -39,42 +39,33 @@ async function counterAdd(
   if (failed !== undefined) throw new CliError(`failed to increment counter ${failed.name}: ${failed.error}`)
 }
 
-async function counterGet(
-  context: HttpContext,
-  namespace: string,
-  names: readonly string[],
-  { window }: { window?: string },
-): Promise<void> {
-  const { http } = context
-  for (const name of names) {
-    const params = { path: counterPath(namespace, name), query: { window } }
-    await printCounter(context, (await http.GET('/v1/counters/{namespace}/{name}', { params })).data)
+interface GetOptions {
+  readonly window?: string
+}
+
+type CounterRequest = (
+  http: HttpContext['http'],
+  path: ReturnType<typeof counterPath>,
+  options: GetOptions,
+) => Promise<{ readonly data: Partial<CounterDetails> }>
+
+/** Returns an action that sends `request` for each named counter, and prints the counter. */
+function forEachCounter(request: CounterRequest) {
+  return async (context: HttpContext, namespace: string, names: readonly string[], options: GetOptions) => {
+    for (const name of names)
+      await printCounter(context, (await request(context.http, counterPath(namespace, name), options)).data)
   }
 }
 
-async function counterReset(
-  context: HttpContext,
-  namespace: string,
-  names: readonly string[],
-): Promise<void> {
-  const { http } = context
-  for (const name of names) {
-    const params = { path: counterPath(namespace, name) }
-    await printCounter(context, (await http.POST('/v1/counters/{namespace}/{name}/reset', { params })).data)
-  }
-}
-
-async function counterDelete(
-  context: HttpContext,
-  namespace: string,
-  names: readonly string[],
-): Promise<void> {
-  const { http } = context
-  for (const name of names) {
-    const params = { path: counterPath(namespace, name) }
-    await printCounter(context, (await http.DELETE('/v1/counters/{namespace}/{name}', { params })).data)
-  }
-}
+const counterGet = forEachCounter((http, path, { window }) =>
+  http.GET('/v1/counters/{namespace}/{name}', { params: { path, query: { window } } }),
+)
+const counterReset = forEachCounter((http, path) =>
+  http.POST('/v1/counters/{namespace}/{name}/reset', { params: { path } }),
+)
+const counterDelete = forEachCounter((http, path) =>
+  http.DELETE('/v1/counters/{namespace}/{name}', { params: { path } }),
+)
 
 async function printCounter({ io, output }: CommandContext, counter: Partial<CounterDetails>): Promise<void> {
   const { name, value, window, blocked_reason: reason } = counter

@@ -233,16 +233,9 @@ export class ShopWorkload {
     return { status: 'delivered' }
   }
 
-  async #holdLock(owner: string): Promise<void> {
-    const path = { name: 'reindex-catalog' }
-    const body = { owner, wait_ms: 600_000 }
-    const { data } = await this.#http.PUT('/v1/locks/{name}', {
-      params: { path },
-      body,
-      signal: this.#stop.signal,
-    })
-    await this.#sleep(20_000)
-    await this.#http.DELETE('/v1/locks/{name}', { params: { path, query: { token: data.token } } })
+  #holdLock(owner: string): Promise<void> {
+    const options = { owner, signal: this.#stop.signal }
+    return this.#millrace.locks.withLock('reindex-catalog', () => this.#sleep(20_000), options)
   }
 }
 
