@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { AssertionError } from '../../src/base/assert.ts'
+import type { JobReport } from '../../src/extensions/jobs/state/job-commands.ts'
 import type { SchedulerCommand, SchedulerEvent } from '../../src/extensions/scheduler/state/commands.ts'
-import type { JobReport } from '../../src/extensions/scheduler/state/jobs/job-commands.ts'
 import { SchedulerMachine } from '../../src/extensions/scheduler/state/scheduler-machine.ts'
 import type { SchedulerDecision } from '../../src/extensions/scheduler/state/state-transition-result.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'

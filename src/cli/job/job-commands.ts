@@ -1,6 +1,6 @@
 import type { Job } from '../../../sdk/javascript/src/generated/paths.ts'
 import { extractRawJson } from '../../base/json-syntax.ts'
-import { JOB_STATES } from '../../extensions/scheduler/state/jobs/job-commands.ts'
+import { JOB_STATES } from '../../extensions/jobs/state/job-commands.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { fetchPages } from '../common/http/fetch-pages.ts'

@@ -1,5 +1,5 @@
 import type { Queue } from '../../../sdk/javascript/src/generated/paths.ts'
-import { JOB_STATES } from '../../extensions/scheduler/state/jobs/job-commands.ts'
+import { JOB_STATES } from '../../extensions/jobs/state/job-commands.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'

@@ -1,7 +1,7 @@
+import { RUNS_TOPIC } from '../../model/formats/runs-topic.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../model/formats/scheduled-webhook-records.ts'
 import type { HostingManifest } from '../../state-machine/service/define-service.ts'
 import { JOBS_METRIC, SCHEDULER_METRICS } from './metrics.ts'
-import { RUNS_TOPIC } from './runs-topic.ts'
 
 /** The cron scheduler. All schedules are stored in one partition. */
 export const schedulerManifest = {

@@ -1,8 +1,8 @@
 import { autoCreatedTopicPermissions, type Owner } from '../../model/security/owner.ts'
 import type { Permission } from '../../model/security/permissions.ts'
 import type { DenialOf } from '../../state-machine/service/service-access.ts'
+import type { QueueSettings } from '../jobs/queue-settings.ts'
 import type { ScheduleDefinition } from './definition.ts'
-import type { QueueSettings } from './queue-settings.ts'
 import { type DependencyGraph, dependenciesOf } from './state/dag/dependencies.ts'
 
 /**

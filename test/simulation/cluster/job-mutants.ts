@@ -5,7 +5,7 @@ export interface JobMutant extends Mutant {
   readonly symptom: RegExp
 }
 
-const JOBS = 'src/extensions/scheduler/state/jobs'
+const JOBS = 'src/extensions/jobs/state'
 
 /** The cluster simulator and the crash harness must both detect each of these mutants. */
 export const JOB_MUTANTS: readonly JobMutant[] = [

@@ -1,9 +1,9 @@
 import type { PageRequest } from '../../../base/page-collector.ts'
 import type { VersionCondition } from '../../../endpoint/version-condition.ts'
 import type { Owner } from '../../../model/security/owner.ts'
+import type { JobCommand, JobQuery, JobReply, ReportStatus } from '../../jobs/state/job-commands.ts'
+import type { QueueEvent } from '../../jobs/state/queue-store.ts'
 import type { NamedSchedule } from '../definition.ts'
-import type { JobCommand, JobQuery, JobReply, ReportStatus } from './jobs/job-commands.ts'
-import type { QueueEvent } from './jobs/queue-store.ts'
 import type { Run, RunEvent, RunState } from './runs/run-store.ts'
 import type { ScheduleEvent, StoredSchedule } from './schedules/schedule-store.ts'
 

@@ -1,6 +1,6 @@
 import { serviceTopic } from '../../../../src/broker/metadata/internal-topics.ts'
-import { RUNS_TOPIC } from '../../../../src/extensions/scheduler/runs-topic.ts'
 import type { ConsumedRecord } from '../../../../src/kafka-client/record.ts'
+import { RUNS_TOPIC } from '../../../../src/model/formats/runs-topic.ts'
 import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { createTopic } from '../../../support/clients/create-topic.ts'
 import { sleep } from '../../../support/runtime/wait.ts'

@@ -1,6 +1,6 @@
 import { NO_CHANGE, type ServiceContext } from '../../../../state-machine/service/service-machine.ts'
-import type { ScheduleTarget } from '../../definition.ts'
-import type { JobReport, LeasedJob, ReportStatus } from '../jobs/job-commands.ts'
+import type { NamedTimers } from '../../../../state-machine/timers/named-timers.ts'
+import type { JobReport, LeasedJob, ReportStatus } from '../../../jobs/state/job-commands.ts'
 import {
   BLOCKED_RETRY_MS,
   cancelLeaseTimer,
@@ -10,11 +10,11 @@ import {
   retryDelayMs,
   SHORT_ERROR_LENGTH,
   truncateError,
-} from '../leases/attempts.ts'
-import type { Lease, LeaseIndex } from '../leases/lease-index.ts'
-import type { WaitingWorkers } from '../leases/waiting-workers.ts'
-import type { Allowance, WorkSource } from '../leases/work-source.ts'
-import type { NamedTimers } from '../named-timers.ts'
+} from '../../../jobs/state/leases/attempts.ts'
+import type { Lease, LeaseIndex } from '../../../jobs/state/leases/lease-index.ts'
+import type { WaitingWorkers } from '../../../jobs/state/leases/waiting-workers.ts'
+import type { Allowance, WorkSource } from '../../../jobs/state/leases/work-source.ts'
+import type { ScheduleTarget } from '../../definition.ts'
 import type { ScheduleStore, StoredSchedule } from '../schedules/schedule-store.ts'
 import type { SchedulerDecision, SchedulerTimer, Steps } from '../state-transition-result.ts'
 import { applyOverlapPolicy, nextBufferedRun } from './overlap-policy.ts'

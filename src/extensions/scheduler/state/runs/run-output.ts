@@ -1,4 +1,5 @@
 import type { Uuid } from '../../../../base/uuid.ts'
+import { RUNS_TOPIC } from '../../../../model/formats/runs-topic.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../../model/formats/scheduled-webhook-records.ts'
 import type { Owner } from '../../../../model/security/owner.ts'
 import { type DenialOf, SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
@@ -8,12 +9,11 @@ import type {
   PartitionId,
   ServiceContext,
 } from '../../../../state-machine/service/service-machine.ts'
+import { deadLetterEffect } from '../../../jobs/state/topic-effects.ts'
 import type { NamedSchedule } from '../../definition.ts'
 import { scheduleOwnerPermissions } from '../../permissions.ts'
-import { RUNS_TOPIC } from '../../runs-topic.ts'
 import type { ScheduleState } from '../commands.ts'
 import type { DependencyChecker } from '../dag/dependency-checker.ts'
-import { deadLetterEffect } from '../leases/dead-letters.ts'
 import type { StoredSchedule } from '../schedules/schedule-store.ts'
 import { runDeadLetter, runRecord } from './run-record.ts'
 import type { WorkerRun } from './run-store.ts'

@@ -1,8 +1,8 @@
 import { getOrCreate, sumBy } from '../../../../base/collections.ts'
+import { SortedStringSet } from '../../../../base/sorted-string-set.ts'
 import { StateMap } from '../../../../state-machine/state-map.ts'
-import type { Lease, LeaseIndex } from '../leases/lease-index.ts'
-import type { NamedTimers } from '../named-timers.ts'
-import { SortedStringSet } from '../sorted-string-set.ts'
+import type { NamedTimers } from '../../../../state-machine/timers/named-timers.ts'
+import type { Lease, LeaseIndex } from '../../../jobs/state/leases/lease-index.ts'
 
 /**
  * The states of a schedule run. A run that only writes a record is `completed` immediately. A run that a

@@ -1,3 +1,4 @@
+import { RUNS_TOPIC } from '../../../../model/formats/runs-topic.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../../model/formats/scheduled-webhook-records.ts'
 import { type Actor, SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
 import {
@@ -6,9 +7,8 @@ import {
   NO_CHANGE,
   type ServiceContext,
 } from '../../../../state-machine/service/service-machine.ts'
-import { RUNS_TOPIC } from '../../runs-topic.ts'
-import { queueOfDeadLetter } from '../jobs/job-dead-letters.ts'
-import type { QueueStore } from '../jobs/queue-store.ts'
+import { queueOfDeadLetter } from '../../../jobs/state/job-dead-letters.ts'
+import type { QueueStore } from '../../../jobs/state/queue-store.ts'
 import type { ScheduleStore } from '../schedules/schedule-store.ts'
 import type { SchedulerDecision } from '../state-transition-result.ts'
 import { isRunHistoryRecord, type RunHistory } from './run-history.ts'

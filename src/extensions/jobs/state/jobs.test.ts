@@ -2,13 +2,13 @@ import { beforeEach, describe, expect, it } from 'vitest'
 import {
   expectCheckpointEquivalence,
   replayFromCheckpoint,
-} from '../../../../../test/support/checkers/checkpoint-equivalence.ts'
-import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
-import { limitedMemory } from '../../../../../test/support/fakes/service-memory-budget.ts'
-import { SchedulerFixture, stepsOf } from '../../../../../test/support/fixtures/scheduler-fixture.ts'
-import type { QueueSettings } from '../../queue-settings.ts'
-import type { SchedulerEvent, SchedulerReply } from '../commands.ts'
-import { SchedulerMachine } from '../scheduler-machine.ts'
+} from '../../../../test/support/checkers/checkpoint-equivalence.ts'
+import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
+import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
+import { SchedulerFixture, stepsOf } from '../../../../test/support/fixtures/scheduler-fixture.ts'
+import type { SchedulerEvent, SchedulerReply } from '../../scheduler/state/commands.ts'
+import { SchedulerMachine } from '../../scheduler/state/scheduler-machine.ts'
+import type { QueueSettings } from '../queue-settings.ts'
 import type { JobReport, JobState, LeasedJob, NewJob, TakeRequest } from './job-commands.ts'
 import { ROW_BYTES } from './job-row.ts'
 

@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { httpRequest } from '../../../../test/support/fakes/http-request.ts'
 import { systemEnvironment } from '../../../base/environment.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
-import { scheduler } from '../service.ts'
+import { scheduler } from '../../scheduler/service.ts'
 
 const FLOOD_SIZE = 500
 const NO_JOBS = { kind: 'polled', statuses: [], jobs: [] }

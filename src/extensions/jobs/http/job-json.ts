@@ -1,6 +1,6 @@
 import type { HttpResponse } from '../../../endpoint/http-route.ts'
-import type { JobSummary, LeasedJob } from '../state/jobs/job-commands.ts'
-import { formatRunTime } from '../state/runs/run-record.ts'
+import { formatRunTime } from '../../scheduler/state/runs/run-record.ts'
+import type { JobSummary, LeasedJob } from '../state/job-commands.ts'
 
 /** Returns the JSON representation of a job, without its payload, result and error. */
 export function jobSummaryJson(queue: string, job: JobSummary) {

@@ -1,8 +1,8 @@
-import type { PageRequest } from '../../../../base/page-collector.ts'
-import type { VersionCondition } from '../../../../endpoint/version-condition.ts'
-import type { Owner } from '../../../../model/security/owner.ts'
-import type { StoredValue } from '../../../../state-machine/service/service-machine.ts'
-import type { QueueSettings } from '../../queue-settings.ts'
+import type { PageRequest } from '../../../base/page-collector.ts'
+import type { VersionCondition } from '../../../endpoint/version-condition.ts'
+import type { Owner } from '../../../model/security/owner.ts'
+import type { StoredValue } from '../../../state-machine/service/service-machine.ts'
+import type { QueueSettings } from '../queue-settings.ts'
 
 /** The states of a job. A job that waits for a retry is `delayed`. The last three are finished. */
 export const JOB_STATES = ['waiting', 'delayed', 'running', 'completed', 'failed', 'cancelled'] as const

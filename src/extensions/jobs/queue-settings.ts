@@ -1,5 +1,5 @@
 import { type FieldsOf, integer, string } from '../../endpoint/json-schemas.ts'
-import { SCHEDULE_FIELDS, YEAR_MS } from './definition.ts'
+import { SCHEDULE_FIELDS, YEAR_MS } from '../scheduler/definition.ts'
 
 /** The schemas of a job queue's settings. Settings are stored as sent, so these are also the disk format. */
 export const QUEUE_FIELDS = {

@@ -1,6 +1,6 @@
 import type { ServiceContext } from '../../../../state-machine/service/service-machine.ts'
-import type { JobReport, LeasedJob, ReportStatus } from '../jobs/job-commands.ts'
-import type { SchedulerDecision, Steps } from '../state-transition-result.ts'
+import type { SchedulerDecision, Steps } from '../../../scheduler/state/state-transition-result.ts'
+import type { JobReport, LeasedJob, ReportStatus } from '../job-commands.ts'
 import type { Lease } from './lease-index.ts'
 
 /** The maximum size of the payloads that one request leases. Any single payload is smaller. */

@@ -1,10 +1,10 @@
 import { ByteBudget } from '../../../base/byte-budget.ts'
 import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
-import type { JobCommand, JobQuery } from '../state/jobs/job-commands.ts'
+import { schedulerUnavailableProblem } from '../../scheduler/http/problems.ts'
+import type { JobCommand, JobQuery } from '../state/job-commands.ts'
 import { TAKE_BYTES_MAX } from '../state/leases/work-source.ts'
 import { VALUE_BYTES_MAX } from './job-schemas.ts'
-import { schedulerUnavailableProblem } from './problems.ts'
 
 /** The total size of the replies that one user may await on one broker. */
 const USER_BYTES_MAX = 32 * 1024 * 1024

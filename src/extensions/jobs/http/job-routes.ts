@@ -3,7 +3,8 @@ import { bindRoutes, defineRoute, type RequestOf, resourceAccess } from '../../.
 import { failWith } from '../../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { string, type Validated } from '../../../endpoint/json-schemas.ts'
-import type { JobReport, NewJob } from '../state/jobs/job-commands.ts'
+import { schedulerProblem } from '../../scheduler/http/problems.ts'
+import type { JobReport, NewJob } from '../state/job-commands.ts'
 import { jobSummaryJson, leasedJobsText, rawJsonResponse } from './job-json.ts'
 import { JOB_ROUTE_DOCS } from './job-route-docs.ts'
 import {
@@ -25,7 +26,6 @@ import {
   VALUE_BYTES_MAX,
 } from './job-schemas.ts'
 import { requestLease } from './lease-request.ts'
-import { schedulerProblem } from './problems.ts'
 import type { QueueFacade } from './queue-facade.ts'
 
 /** The maximum nesting of a payload or result. Deeper JSON can overflow the stack of a client's parser. */

@@ -1,7 +1,7 @@
 import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
-import { schedulerUnavailableProblem } from './problems.ts'
-import type { SchedulerFacade } from './scheduler-facade.ts'
+import { schedulerUnavailableProblem } from '../../scheduler/http/problems.ts'
+import type { SchedulerFacade } from '../../scheduler/http/scheduler-facade.ts'
 
 const ID_BYTES = 12
 

@@ -13,7 +13,7 @@ import {
   string,
   withOptional,
 } from '../../../endpoint/json-schemas.ts'
-import { JOB_STATES } from '../state/jobs/job-commands.ts'
+import { JOB_STATES } from '../state/job-commands.ts'
 
 /** The maximum size of a job's payload or result, as JSON text. */
 export const VALUE_BYTES_MAX = 256 * 1024

@@ -1,14 +1,18 @@
-import { getOrCreate } from '../../../../base/collections.ts'
-import { NO_CHANGE, type ServiceContext } from '../../../../state-machine/service/service-machine.ts'
-import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
-import { ClockJumpDetector } from '../../../../state-machine/timers/clock-jump-detector.ts'
-import { QUEUE_DEFAULTS, type QueueSettings } from '../../queue-settings.ts'
-import { BLOCKED_RETRY_MS, leaseTimer, retryDelayMs } from '../leases/attempts.ts'
-import type { NamedTimers } from '../named-timers.ts'
-import type { SchedulerDecision, SchedulerTimer, Steps } from '../state-transition-result.ts'
+import { getOrCreate } from '../../../base/collections.ts'
+import { NO_CHANGE, type ServiceContext } from '../../../state-machine/service/service-machine.ts'
+import { END_OF_ITERATION } from '../../../state-machine/state-machine.ts'
+import { ClockJumpDetector } from '../../../state-machine/timers/clock-jump-detector.ts'
+import type { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
+import type {
+  SchedulerDecision,
+  SchedulerTimer,
+  Steps,
+} from '../../scheduler/state/state-transition-result.ts'
+import { QUEUE_DEFAULTS, type QueueSettings } from '../queue-settings.ts'
 import { holdsDeduplicationId, windowEndMs } from './deduplication.ts'
 import { writeDeadLetters } from './job-dead-letters.ts'
 import { isRunning, type Job, jobIdOf } from './job-row.ts'
+import { BLOCKED_RETRY_MS, leaseTimer, retryDelayMs } from './leases/attempts.ts'
 import { jobEvents, type Queue, type QueueStore } from './queue-store.ts'
 
 /** The maximum number of jobs that one step visits, which takes about a millisecond. */

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { seededRandom } from '../../../../test/support/data/seeded-random.ts'
+import { seededRandom } from '../../test/support/data/seeded-random.ts'
 import { SortedStringSet } from './sorted-string-set.ts'
 
 it('keeps names sorted under random insertions and deletions', () => {

@@ -1,14 +1,14 @@
-import { textBytes } from '../../../../base/byte-account.ts'
-import { addTo, getOrCreate, groupBy } from '../../../../base/collections.ts'
-import type { MemoryAccount } from '../../../../base/memory-pool.ts'
-import type { Owner } from '../../../../model/security/owner.ts'
-import type { PartitionMemory } from '../../../../state-machine/service/memory-budget.ts'
-import { StateMap } from '../../../../state-machine/state-map.ts'
-import type { QueueSettings } from '../../queue-settings.ts'
-import type { Lease, LeaseIndex } from '../leases/lease-index.ts'
-import { SortedStringSet } from '../sorted-string-set.ts'
+import { textBytes } from '../../../base/byte-account.ts'
+import { addTo, getOrCreate, groupBy } from '../../../base/collections.ts'
+import type { MemoryAccount } from '../../../base/memory-pool.ts'
+import { SortedStringSet } from '../../../base/sorted-string-set.ts'
+import type { Owner } from '../../../model/security/owner.ts'
+import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
+import { StateMap } from '../../../state-machine/state-map.ts'
+import type { QueueSettings } from '../queue-settings.ts'
 import { decodeJob, encodeJobs, isRunning, type Job, jobIdOf, jobNumberOfKey, ROW_BYTES } from './job-row.ts'
 import { JobTable } from './job-table.ts'
+import type { Lease, LeaseIndex } from './leases/lease-index.ts'
 
 /** The memory of a job's row and index entries, including the unused space in their blocks. */
 export const JOB_BYTES = 92

@@ -1,4 +1,4 @@
-import { partitionPoint } from '../../../base/collections.ts'
+import { partitionPoint } from './collections.ts'
 
 /** The maximum number of strings in a block. A block that grows larger is split in two. */
 const BLOCK_LENGTH_MAX = 1_000

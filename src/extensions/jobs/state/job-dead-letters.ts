@@ -1,17 +1,17 @@
-import { QUEUE_HEADER } from '../../../../model/formats/job-headers.ts'
-import { textHeader } from '../../../../protocol/record-fields.ts'
-import type { DenialOf } from '../../../../state-machine/service/service-access.ts'
+import { textHeader } from '../../../protocol/record-fields.ts'
+import { QUEUE_HEADER } from '../../../model/formats/job-headers.ts'
+import type { DenialOf } from '../../../state-machine/service/service-access.ts'
 import {
   type Effect,
   type EffectRecord,
   NO_CHANGE,
   type ServiceContext,
-} from '../../../../state-machine/service/service-machine.ts'
-import { queueOwnerPermissions } from '../../permissions.ts'
-import { deadLetterEffect, ERROR_HEADER } from '../leases/dead-letters.ts'
-import type { SchedulerDecision } from '../state-transition-result.ts'
+} from '../../../state-machine/service/service-machine.ts'
+import { queueOwnerPermissions } from '../../scheduler/permissions.ts'
+import type { SchedulerDecision } from '../../scheduler/state/state-transition-result.ts'
 import { type Job, jobIdOf, outcomeKey, payloadKey } from './job-row.ts'
 import { jobEvents, type Queue, type StoredQueue } from './queue-store.ts'
+import { deadLetterEffect, ERROR_HEADER } from './topic-effects.ts'
 
 const STEP_LETTERS_MAX = 100
 /** A step ends with the dead letter that takes it past this size. */

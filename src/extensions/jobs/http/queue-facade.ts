@@ -3,12 +3,12 @@ import { failWith } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
-import type { SchedulerCommand, SchedulerQuery, SchedulerReply } from '../state/commands.ts'
-import type { JobCommand, JobQuery, JobReply } from '../state/jobs/job-commands.ts'
-import { queueNotFound } from '../state/jobs/job-queues.ts'
-import { schedulerProblem, unwrap } from './problems.ts'
+import { schedulerProblem, unwrap } from '../../scheduler/http/problems.ts'
+import { MACHINE_KEY, type SchedulerFacade } from '../../scheduler/http/scheduler-facade.ts'
+import type { SchedulerCommand, SchedulerQuery, SchedulerReply } from '../../scheduler/state/commands.ts'
+import type { JobCommand, JobQuery, JobReply } from '../state/job-commands.ts'
+import { queueNotFound } from '../state/job-queues.ts'
 import { withReplyMemory } from './reply-memory.ts'
-import { MACHINE_KEY, type SchedulerFacade } from './scheduler-facade.ts'
 
 type Port = RoutePort<SchedulerCommand, SchedulerReply, SchedulerQuery>
 type ReplyOf<Kind> = Extract<JobReply, { readonly kind: Kind }>

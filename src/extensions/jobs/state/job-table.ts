@@ -1,4 +1,4 @@
-import { isSameList } from '../../../../base/collections.ts'
+import { isSameList } from '../../../base/collections.ts'
 import type { JobState } from './job-commands.ts'
 import {
   type DeduplicationHash,

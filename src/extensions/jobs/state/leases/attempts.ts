@@ -1,7 +1,7 @@
 import { backoffMs } from '../../../../base/backoff.ts'
-import type { ScheduleDefinition } from '../../definition.ts'
-import type { JobReport, ReportStatus } from '../jobs/job-commands.ts'
-import type { SchedulerTimer } from '../state-transition-result.ts'
+import type { ScheduleDefinition } from '../../../scheduler/definition.ts'
+import type { SchedulerTimer } from '../../../scheduler/state/state-transition-result.ts'
+import type { JobReport, ReportStatus } from '../job-commands.ts'
 import type { Lease } from './lease-index.ts'
 
 const DEFAULT_ATTEMPTS = 3

@@ -2,7 +2,14 @@ import {
   NO_CHANGE,
   type ServiceContext,
   type ValueWrite,
-} from '../../../../state-machine/service/service-machine.ts'
+} from '../../../state-machine/service/service-machine.ts'
+import type {
+  SchedulerDecision,
+  SchedulerTimer,
+  Steps,
+} from '../../scheduler/state/state-transition-result.ts'
+import type { JobReport, LeasedJob, ReportStatus } from './job-commands.ts'
+import { isRunning, type Job, jobIdOf, outcomeKey, payloadKey } from './job-row.ts'
 import {
   cancelLeaseTimer,
   hasAttemptsLeft,
@@ -11,12 +18,9 @@ import {
   retryDelayMs,
   SHORT_ERROR_LENGTH,
   truncateError,
-} from '../leases/attempts.ts'
-import type { Lease, LeaseIndex } from '../leases/lease-index.ts'
-import type { Allowance, WorkSource } from '../leases/work-source.ts'
-import type { SchedulerDecision, SchedulerTimer, Steps } from '../state-transition-result.ts'
-import type { JobReport, LeasedJob, ReportStatus } from './job-commands.ts'
-import { isRunning, type Job, jobIdOf, outcomeKey, payloadKey } from './job-row.ts'
+} from './leases/attempts.ts'
+import type { Lease, LeaseIndex } from './leases/lease-index.ts'
+import type { Allowance, WorkSource } from './leases/work-source.ts'
 import { jobEvents, LEASE_BYTES, type Queue, type QueueStore } from './queue-store.ts'
 
 /** The maximum number of running jobs per queue. It bounds the time that deleting the queue takes. */

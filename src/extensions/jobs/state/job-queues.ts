@@ -1,15 +1,14 @@
-import { sumBy } from '../../../../base/collections.ts'
-import type { PageRequest } from '../../../../base/page-collector.ts'
-import { validateVersionCondition } from '../../../../endpoint/version-condition.ts'
+import { sumBy } from '../../../base/collections.ts'
+import type { PageRequest } from '../../../base/page-collector.ts'
+import { validateVersionCondition } from '../../../endpoint/version-condition.ts'
 import {
   replyWith,
   type ServiceContext,
   type ValueWrite,
-} from '../../../../state-machine/service/service-machine.ts'
-import type { ServiceSample } from '../../../../state-machine/service/status/service-metric.ts'
-import { cancelLeaseTimer } from '../leases/attempts.ts'
-import { topicEffect } from '../runs/run-output.ts'
-import type { SchedulerDecision } from '../state-transition-result.ts'
+} from '../../../state-machine/service/service-machine.ts'
+import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
+import { topicEffect } from '../../scheduler/state/runs/run-output.ts'
+import type { SchedulerDecision } from '../../scheduler/state/state-transition-result.ts'
 import { deduplicationHasher, holdsDeduplicationId } from './deduplication.ts'
 import type {
   JobCommand,
@@ -33,6 +32,7 @@ import {
   TAG_COUNT,
 } from './job-row.ts'
 import { JobTable } from './job-table.ts'
+import { cancelLeaseTimer } from './leases/attempts.ts'
 import type { QueueMaintenance } from './queue-maintenance.ts'
 import { JOB_BYTES, jobEvents, type Queue, type QueueStore, queueBytes } from './queue-store.ts'
 

@@ -1,7 +1,7 @@
 import { getOrCreate } from '../../../../base/collections.ts'
 import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
-import type { ReportStatus, TakeRequest } from '../jobs/job-commands.ts'
-import type { SchedulerTimer } from '../state-transition-result.ts'
+import type { SchedulerTimer } from '../../../scheduler/state/state-transition-result.ts'
+import type { ReportStatus, TakeRequest } from '../job-commands.ts'
 
 /** The maximum number of waiting workers per worker queue. */
 const WAITERS_MAX = 1_000

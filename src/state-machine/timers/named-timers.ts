@@ -1,4 +1,4 @@
-import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
+import type { TimerQueue } from './timer-queue.ts'
 
 /**
  * The scheduler's wall-clock timers, each labelled with a schedule name or run ID. A cancelled timer stays in

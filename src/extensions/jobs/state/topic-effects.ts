@@ -1,11 +1,7 @@
-import type { Uuid } from '../../../../base/uuid.ts'
-import type { Owner } from '../../../../model/security/owner.ts'
-import { partitionOfKey } from '../../../../state-machine/partition-of-key.ts'
-import type {
-  Effect,
-  EffectRecord,
-  ServiceContext,
-} from '../../../../state-machine/service/service-machine.ts'
+import type { Uuid } from '../../../base/uuid.ts'
+import type { Owner } from '../../../model/security/owner.ts'
+import { partitionOfKey } from '../../../state-machine/partition-of-key.ts'
+import type { Effect, EffectRecord, ServiceContext } from '../../../state-machine/service/service-machine.ts'
 
 /** The header of a dead letter that holds the error message, as in Kafka Connect. */
 export const ERROR_HEADER = '__connect.errors.exception.message'

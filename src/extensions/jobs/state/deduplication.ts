@@ -1,5 +1,5 @@
-import { keyHash } from '../../../../base/rate/key-hash.ts'
-import { QUEUE_DEFAULTS, type QueueSettings } from '../../queue-settings.ts'
+import { keyHash } from '../../../base/rate/key-hash.ts'
+import { QUEUE_DEFAULTS, type QueueSettings } from '../queue-settings.ts'
 import { type DeduplicationHash, isFinished, type Job } from './job-row.ts'
 
 /**
