@@ -61,6 +61,12 @@ describe('layering', () => {
       expect(lint(declarations, `src/${folder}/thing.ts`)).toEqual(['1 layering'])
   })
 
+  it('lets only the scheduler import the job queues, and not the reverse', () => {
+    expect(lint(importing('../jobs/a.ts'), 'src/extensions/scheduler/thing.ts')).toEqual([])
+    expect(lint(importing('../jobs/a.ts'), 'src/extensions/locks/thing.ts')).toEqual(['1 layering'])
+    expect(lint(importing('../scheduler/a.ts'), 'src/extensions/jobs/thing.ts')).toEqual(['1 layering'])
+  })
+
   it('rejects imports from a higher, equal or unlisted top-level folder', () => {
     expect(lint(importing('../broker/a.ts'), 'src/embedded/thing.ts')).toEqual([])
     expect(lint(importing('../embedded/a.ts'), 'src/broker/thing.ts')).toEqual(['1 layering'])

@@ -13,6 +13,7 @@ import {
   matches,
   OUTSIDE,
   PRODUCT,
+  SERVICE_HOSTS,
   SERVICE_IMPORTERS,
   serviceFolderOf,
   TEST_SUPPORT,
@@ -100,7 +101,11 @@ function checkProjectImport(from: string, to: string, inTest: boolean): Violatio
     return outward ? { rule: 'layering', message: `a test of src may not import ${to}` } : null
   }
   const service = serviceFolderOf(to)
-  if (service !== null && from.startsWith('src/') && !matches(from, [service, ...SERVICE_IMPORTERS]))
+  if (
+    service !== null &&
+    from.startsWith('src/') &&
+    !matches(from, [service, SERVICE_HOSTS[service] ?? service, ...SERVICE_IMPORTERS])
+  )
     return { rule: 'layering', message: `${to} is private to its service: use the service's manifest` }
   if (matches(to, DECLARATIONS) && matches(from, DECLARATION_READERS) && !matches(from, CONTRACTS))
     return null

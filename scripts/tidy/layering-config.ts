@@ -50,8 +50,13 @@ export const DECLARATIONS = [
 /** The layers that may import `DECLARATIONS`, in addition to their `mayImport`. */
 export const DECLARATION_READERS = ['src/broker/', 'src/gateway/', 'src/security/']
 
-/** The only code under src/ that may import a file of a service from outside that service's folder. */
+/** The code under src/ that may import the files of any service. */
 export const SERVICE_IMPORTERS = [SERVICE_LIST, 'src/cli/']
+
+/** The service that hosts a folder's state in its own partitions. It may import that folder (ADR 62). */
+export const SERVICE_HOSTS: Readonly<Record<string, string>> = {
+  'src/extensions/jobs/': 'src/extensions/scheduler/',
+}
 
 /** Returns the folder of the built-in service that contains `path`, or null. */
 export function serviceFolderOf(path: string): string | null {

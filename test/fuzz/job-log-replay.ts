@@ -1,9 +1,12 @@
 import { isDeepStrictEqual } from 'node:util'
 import { AssertionError } from '../../src/base/assert.ts'
 import type { JobReport } from '../../src/extensions/jobs/state/job-commands.ts'
-import type { SchedulerCommand, SchedulerEvent } from '../../src/extensions/scheduler/state/commands.ts'
+import type {
+  SchedulerCommand,
+  SchedulerDecision,
+  SchedulerEvent,
+} from '../../src/extensions/scheduler/state/commands.ts'
 import { SchedulerMachine } from '../../src/extensions/scheduler/state/scheduler-machine.ts'
-import type { SchedulerDecision } from '../../src/extensions/scheduler/state/state-transition-result.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
 import { visitEventBatch } from '../../src/state-machine/log-replay.ts'
 import { messagePackCodec } from '../../src/state-machine/service/message-pack-codec.ts'

@@ -9,6 +9,7 @@ import {
   string,
 } from '../../endpoint/json-schemas.ts'
 import type { Owner } from '../../model/security/owner.ts'
+import { RETRY_SCHEMA, YEAR_MS } from '../jobs/queue-settings.ts'
 import { DIALECT_NAMES } from './cron/dialect.ts'
 import { nextRun } from './cron/next-run.ts'
 import { parseSchedule } from './cron/parse-schedule.ts'
@@ -51,7 +52,6 @@ export const OVERLAP_POLICIES = [
 ] as const
 export type OverlapPolicy = (typeof OVERLAP_POLICIES)[number]
 
-export const YEAR_MS = 366 * 86_400_000
 const TEXT_LENGTH_MAX = 65_536
 const MISFIRE = exactObject('Misfire', {
   description: 'How to handle schedule runs that were missed because no broker was available.',
@@ -100,29 +100,6 @@ const TARGET = exactObject('ScheduleTarget', {
   required: [],
 })
 
-const RETRY = exactObject('Retry', {
-  description:
-    'The retry policy for failed jobs and schedule runs. A schedule needs a target with `worker`, because only those runs report an outcome.',
-  properties: {
-    attempts: integer(
-      'The maximum number of attempts per job or schedule run, including the first. Default: 3.',
-      {
-        minimum: 1,
-        maximum: 100,
-      },
-    ),
-    delay_ms: integer(
-      'The delay before the first retry of a failed job or schedule run, in milliseconds. It doubles with each retry. Default: 10 seconds.',
-      { minimum: 0, maximum: YEAR_MS },
-    ),
-    delay_max_ms: integer(
-      'The maximum delay between retries of a failed job or schedule run, in milliseconds. Default: 1 hour.',
-      { minimum: 0, maximum: YEAR_MS },
-    ),
-  },
-  required: [],
-})
-
 /** The schemas of a schedule's fields. Definitions are stored as sent, so these are also the disk format. */
 export const SCHEDULE_FIELDS = {
   pattern: string(
@@ -163,7 +140,7 @@ export const SCHEDULE_FIELDS = {
     minimum: 0,
     maximum: 9,
   }),
-  retry: RETRY,
+  retry: RETRY_SCHEMA,
   deadline_ms: integer(
     'A schedule run fails if it has not finished this many milliseconds after it became available to workers, including retries.',
     { minimum: 1_000, maximum: YEAR_MS },

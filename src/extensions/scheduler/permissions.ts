@@ -1,7 +1,6 @@
 import { autoCreatedTopicPermissions, type Owner } from '../../model/security/owner.ts'
 import type { Permission } from '../../model/security/permissions.ts'
 import type { DenialOf } from '../../state-machine/service/service-access.ts'
-import type { QueueSettings } from '../jobs/queue-settings.ts'
 import type { ScheduleDefinition } from './definition.ts'
 import { type DependencyGraph, dependenciesOf } from './state/dag/dependencies.ts'
 
@@ -31,19 +30,6 @@ export function scheduleOwnerPermissions({
     ...(worker === undefined ? [] : [{ operation: 'write', type: 'queue', name: worker } as const]),
     ...upstream.map(({ id }): Permission => ({ operation: 'describe', type: 'schedule', name: id })),
   ]
-}
-
-/** Returns the permissions that a job queue's owner needs to write its dead letters. */
-export function queueOwnerPermissions({
-  name,
-  settings: { dead_letter: topic },
-}: {
-  readonly name: string
-  readonly settings: QueueSettings
-}): readonly Permission[] {
-  if (topic === undefined) return []
-  // Dead letters contain the payloads.
-  return [{ operation: 'read', type: 'queue', name }, ...autoCreatedTopicPermissions(topic)]
 }
 
 /**

@@ -5,7 +5,7 @@ import { QueueFacade } from '../jobs/http/queue-facade.ts'
 import { queueRoutes } from '../jobs/http/queue-routes.ts'
 import { runRoutes } from './http/run-routes.ts'
 import { scheduleRoutes } from './http/schedule-routes.ts'
-import { SchedulerFacade } from './http/scheduler-facade.ts'
+import { MACHINE_KEY, SchedulerFacade } from './http/scheduler-facade.ts'
 import { schedulerManifest } from './manifest.ts'
 import type { SchedulerCommand, SchedulerEvent, SchedulerQuery, SchedulerReply } from './state/commands.ts'
 import { SchedulerMachine } from './state/scheduler-machine.ts'
@@ -21,7 +21,7 @@ export const scheduler = defineService<SchedulerCommand, SchedulerEvent, Schedul
       : null,
   routes(port) {
     const schedules = new SchedulerFacade(port)
-    const queues = new QueueFacade(port, schedules)
+    const queues = new QueueFacade(port, MACHINE_KEY)
     return [
       ...scheduleRoutes(schedules),
       ...runRoutes(schedules),

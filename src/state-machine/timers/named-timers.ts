@@ -1,7 +1,7 @@
 import type { TimerQueue } from './timer-queue.ts'
 
 /**
- * The scheduler's wall-clock timers, each labelled with a schedule name or run ID. A cancelled timer stays in
+ * Wall-clock timers that each have a name, such as a schedule name or run ID. A cancelled timer stays in
  * the timer queue and is ignored when it fires.
  */
 export class NamedTimers {
@@ -30,7 +30,7 @@ export class NamedTimers {
     this.#names.delete(timerId)
   }
 
-  /** Returns the schedule name or run ID of a timer, or undefined if the timer was cancelled. */
+  /** Returns the name of a timer, or undefined if the timer was cancelled. */
   nameOf(timerId: number): string | undefined {
     return this.#names.get(timerId)
   }

@@ -1,5 +1,4 @@
 import type { HttpResponse } from '../../../endpoint/http-route.ts'
-import { formatRunTime } from '../../scheduler/state/runs/run-record.ts'
 import type { JobSummary, LeasedJob } from '../state/job-commands.ts'
 
 /** Returns the JSON representation of a job, without its payload, result and error. */
@@ -11,9 +10,9 @@ export function jobSummaryJson(queue: string, job: JobSummary) {
     state,
     priority,
     attempt,
-    enqueued_at: formatRunTime(enqueuedMs),
-    due_at: dueMs === null ? null : formatRunTime(dueMs),
-    ended_at: endedMs === null ? null : formatRunTime(endedMs),
+    enqueued_at: formatTime(enqueuedMs),
+    due_at: dueMs === null ? null : formatTime(dueMs),
+    ended_at: endedMs === null ? null : formatTime(endedMs),
     owner,
     stopping: isStopping,
   }
@@ -24,7 +23,7 @@ export function leasedJobsText(jobs: readonly LeasedJob[]): string {
   const texts = jobs.map(({ id, token, attempt, payload, schedule }) => {
     const run = schedule && {
       schedule_id: schedule.id,
-      scheduled_for: formatRunTime(schedule.scheduledMs),
+      scheduled_for: formatTime(schedule.scheduledMs),
       headers: schedule.headers,
     }
     return objectText({ id, token, attempt, ...run }, { payload: payload.text })
@@ -44,4 +43,8 @@ function objectText(fields: object, rawFields: Record<string, string | null>): s
   let members = JSON.stringify(fields).slice(1, -1)
   for (const name in rawFields) members += `${members && ','}"${name}":${rawFields[name]}`
   return `{${members}}`
+}
+
+function formatTime(ms: number): string {
+  return new Date(ms).toISOString()
 }

@@ -1,9 +1,8 @@
 import type { RawJson } from '../../../base/json-syntax.ts'
 import { bindRoutes, defineRoute, type RequestOf, resourceAccess } from '../../../endpoint/define-route.ts'
-import { failWith } from '../../../endpoint/http-problem.ts'
+import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { string, type Validated } from '../../../endpoint/json-schemas.ts'
-import { schedulerProblem } from '../../scheduler/http/problems.ts'
 import type { JobReport, NewJob } from '../state/job-commands.ts'
 import { jobSummaryJson, leasedJobsText, rawJsonResponse } from './job-json.ts'
 import { JOB_ROUTE_DOCS } from './job-route-docs.ts'
@@ -25,11 +24,12 @@ import {
   TAKE_JOBS_SCHEMA,
   VALUE_BYTES_MAX,
 } from './job-schemas.ts'
-import { requestLease } from './lease-request.ts'
+import { jobProblem, jobsUnavailableProblem } from './problems.ts'
 import type { QueueFacade } from './queue-facade.ts'
 
 /** The maximum nesting of a payload or result. Deeper JSON can overflow the stack of a client's parser. */
 const VALUE_DEPTH_MAX = 128
+const TAKE_ID_BYTES = 12
 
 // The name has no pattern, because the `target.worker` of a schedule has none.
 const OF_QUEUE = { queue: string('The name of the queue.', { maxLength: 200 }) }
@@ -91,11 +91,11 @@ function toNewJob(job: Validated<typeof NEW_JOB_SCHEMA>, label: string): NewJob 
   const { bytes, depth } = job.payload as RawJson
   if (bytes.length > VALUE_BYTES_MAX) {
     const detail = `the payload of ${label} has ${bytes.length} bytes, but the maximum is ${VALUE_BYTES_MAX}: store the data elsewhere and enqueue a reference to it`
-    failWith(schedulerProblem('payload-too-large', detail))
+    failWith(jobProblem('payload-too-large', detail))
   }
   if (depth > VALUE_DEPTH_MAX) {
     const detail = `the payload of ${label} is nested ${depth} levels deep, but the maximum is ${VALUE_DEPTH_MAX}`
-    failWith(schedulerProblem('bad-request', detail))
+    failWith(jobProblem('bad-request', detail))
   }
   const { delay_ms: delayMs, priority, deduplication_id: deduplicationId } = job
   requireUnicode(deduplicationId, `the deduplication_id of ${label}`)
@@ -105,7 +105,7 @@ function toNewJob(job: Validated<typeof NEW_JOB_SCHEMA>, label: string): NewJob 
 /** Ends the request if an ID has no UTF-8 form. Forwarding to the leader would make different IDs equal. */
 function requireUnicode(id: string | undefined, label: string): void {
   if (id !== undefined && /\p{Surrogate}/u.test(id))
-    failWith(schedulerProblem('bad-request', `${label} has an unpaired surrogate: use valid Unicode`))
+    failWith(jobProblem('bad-request', `${label} has an unpaired surrogate: use valid Unicode`))
 }
 
 const listJobs = defineRoute('GET', '/v1/queues/:queue/jobs', {
@@ -185,8 +185,11 @@ function toReport(report: Validated<typeof JOB_REPORT_SCHEMA>): JobReport | null
   return { id, token, action, result: result?.bytes.toString(), error, isRetryable }
 }
 
-/** Applies a worker's reports, and leases more jobs to it if `next` is set. */
-function poll(
+/**
+ * Applies a worker's reports, and leases more jobs to it if `next` is set. If the worker disconnects or loses
+ * its permission while it waits, the work returns to the queue without using an attempt.
+ */
+async function poll(
   queues: QueueFacade,
   request: QueueRequest,
   reports: readonly JobReport[],
@@ -197,11 +200,24 @@ function poll(
   if (next === undefined) return queues.submit({ kind: 'poll', queue, reports }, 'polled', request)
   const { request_id: retryId, owner, lease_ms: leaseMs, max_jobs: countMax } = next
   requireUnicode(retryId, 'request_id')
-  return requestLease(queues.schedules, request, queue, waitMs, async (id) => {
-    const take = { id, retryId, owner, leaseMs, countMax, waitMs: 0 }
+  const environment = queues.port.environment ?? failWith(jobsUnavailableProblem({ rejected: 'loading' }))
+  const id = environment.randomBytes(TAKE_ID_BYTES).toString('base64url')
+  const take = { id, retryId, owner, leaseMs, countMax, waitMs: 0 }
+  const withdraw = () => queues.withdraw(queue, id, request)
+  const aborted = waitMs > 0 ? request.aborted : null
+  aborted?.addEventListener('abort', withdraw)
+  try {
     // A long poll reserves no memory for its reply, so it starts only if no job is available.
-    const reply = await queues.submit({ kind: 'poll', queue, reports, take }, 'polled', request)
-    if (reply.jobs.length > 0 || waitMs === 0 || request.aborted.aborted) return reply
-    return queues.submit({ kind: 'poll', queue, reports: [], take: { ...take, waitMs } }, 'polled', request)
-  })
+    let reply = await queues.submit({ kind: 'poll', queue, reports, take }, 'polled', request)
+    if (reply.jobs.length === 0 && waitMs > 0 && !request.aborted.aborted) {
+      const longPoll = { kind: 'poll', queue, reports: [], take: { ...take, waitMs } } as const
+      reply = await queues.submit(longPoll, 'polled', request)
+    }
+    const denial = recheckAccess(request, { operation: 'read', type: 'queue', name: queue })
+    // The listener does not run if the worker had disconnected before the request started.
+    if (denial !== null || aborted?.aborted) withdraw()
+    return denial === null ? reply : failWith(denial)
+  } finally {
+    aborted?.removeEventListener('abort', withdraw)
+  }
 }

@@ -3,10 +3,10 @@ import { bindRoutes, resourceAccess } from '../../../endpoint/define-route.ts'
 import type { HttpRoute } from '../../../endpoint/http-route.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
-import { schedulerUnavailableProblem } from '../../scheduler/http/problems.ts'
-import { queueOwnerPermissions } from '../../scheduler/permissions.ts'
+import { queueOwnerPermissions } from '../queue-settings.ts'
 import type { QueueState } from '../state/job-commands.ts'
 import { JOB_ROUTE_DOCS } from './job-route-docs.ts'
+import { jobsUnavailableProblem } from './problems.ts'
 import type { QueueFacade } from './queue-facade.ts'
 import { QUEUE_NAME, QUEUE_PAGE_SCHEMA, QUEUE_SCHEMA, QUEUE_SETTINGS_SCHEMA } from './queue-schemas.ts'
 
@@ -30,7 +30,7 @@ const listQueues = defineListRoute('/v1/queues', {
   },
   nameOf: ({ name }) => name,
   toJson: queueJson,
-  unavailable: schedulerUnavailableProblem,
+  unavailable: jobsUnavailableProblem,
 })
 
 const access = resourceAccess('queue', 'queue', { parameters: { queue: QUEUE_NAME }, rawJsonFields: [] })

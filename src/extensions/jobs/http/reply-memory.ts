@@ -1,10 +1,10 @@
 import { ByteBudget } from '../../../base/byte-budget.ts'
 import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
-import { schedulerUnavailableProblem } from '../../scheduler/http/problems.ts'
 import type { JobCommand, JobQuery } from '../state/job-commands.ts'
 import { TAKE_BYTES_MAX } from '../state/leases/work-source.ts'
 import { VALUE_BYTES_MAX } from './job-schemas.ts'
+import { jobsUnavailableProblem } from './problems.ts'
 
 /** The total size of the replies that one user may await on one broker. */
 const USER_BYTES_MAX = 32 * 1024 * 1024
@@ -30,7 +30,7 @@ export async function withReplyMemory<Reply>(
   if (budget.waitingCount === 0 && budget.usedBytes + bytes <= USER_BYTES_MAX) return budget.run(bytes, send)
   return budget.run(bytes, async () => {
     await traffic.nextSlice(bytes)
-    if (request.aborted.aborted) failWith(schedulerUnavailableProblem({ rejected: 'overloaded' }))
+    if (request.aborted.aborted) failWith(jobsUnavailableProblem({ rejected: 'overloaded' }))
     const denial =
       'queue' in message && recheckAccess(request, { operation: 'read', type: 'queue', name: message.queue })
     return denial ? failWith(denial) : send()

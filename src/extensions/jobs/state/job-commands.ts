@@ -1,8 +1,10 @@
 import type { PageRequest } from '../../../base/page-collector.ts'
 import type { VersionCondition } from '../../../endpoint/version-condition.ts'
 import type { Owner } from '../../../model/security/owner.ts'
-import type { StoredValue } from '../../../state-machine/service/service-machine.ts'
+import type { ServiceDecision, StoredValue } from '../../../state-machine/service/service-machine.ts'
+import type { TimerChange } from '../../../state-machine/state-machine.ts'
 import type { QueueSettings } from '../queue-settings.ts'
+import type { QueueEvent } from './queue-store.ts'
 
 /** The states of a job. A job that waits for a retry is `delayed`. The last three are finished. */
 export const JOB_STATES = ['waiting', 'delayed', 'running', 'completed', 'failed', 'cancelled'] as const
@@ -65,6 +67,26 @@ export type JobCommand = { readonly queue: string } & (
   /** Withdraws the `take` of a `poll`. If it was already granted, its work becomes available again. */
   | { readonly kind: 'withdraw'; readonly takeId: string }
 )
+
+/** A command from one of the timers of a queue. */
+export type DispatchCommand =
+  /** Fails the attempt at a job or run because its lease expired. */
+  | { readonly kind: 'expire'; readonly queue: string; readonly id: string; readonly token: number }
+  /** Ends a worker's long poll after its wait time. */
+  | { readonly kind: 'wait-timeout'; readonly queue: string; readonly request: string }
+  /** Leases any available work to the waiting workers. */
+  | { readonly kind: 'offer'; readonly queue: string }
+  /** Continues a `poll` after the reports that already have `statuses`. */
+  | {
+      readonly kind: 'continue-poll'
+      readonly poll: Extract<JobCommand, { kind: 'poll' }>
+      readonly requestId: number
+      readonly user: string | null
+      readonly statuses: readonly ReportStatus[]
+    }
+  /** See `QueueMaintenance`. */
+  | { readonly kind: 'sweep'; readonly queue: string }
+  | { readonly kind: 'recover'; readonly queue: string; readonly after: number }
 
 export type JobQuery =
   | { readonly kind: 'show-queue'; readonly queue: string }
@@ -133,6 +155,8 @@ export type JobRejection =
   | 'too-many-workers'
 
 export type JobReply =
+  /** The version precondition of a command failed. */
+  | { readonly kind: 'version-conflict'; readonly error: string }
   | { readonly kind: 'job-rejected'; readonly reason: JobRejection; readonly detail: string }
   /** The reply to `put-queue` and `show-queue`. For `delete-queue`, it has the state before the deletion. */
   | { readonly kind: 'queue'; readonly state: QueueState; readonly isNew: boolean }
@@ -156,3 +180,11 @@ export type JobReply =
       readonly statuses: readonly ReportStatus[]
       readonly jobs: readonly LeasedJob[]
     }
+
+/** One step of a decision about a queue. `RunEvent` is the type of the events that change schedule runs. */
+export type JobDecision<RunEvent = never> = ServiceDecision<DispatchCommand, QueueEvent | RunEvent, JobReply>
+
+export type JobTimer = TimerChange<DispatchCommand>
+
+/** The steps of one atomic decision. The events of each step are applied before the generator continues. */
+export type Steps<Result = void, RunEvent = never> = Generator<JobDecision<RunEvent>, Result, undefined>

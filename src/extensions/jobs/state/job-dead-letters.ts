@@ -7,8 +7,8 @@ import {
   NO_CHANGE,
   type ServiceContext,
 } from '../../../state-machine/service/service-machine.ts'
-import { queueOwnerPermissions } from '../../scheduler/permissions.ts'
-import type { SchedulerDecision } from '../../scheduler/state/state-transition-result.ts'
+import { queueOwnerPermissions } from '../queue-settings.ts'
+import type { JobDecision } from './job-commands.ts'
 import { type Job, jobIdOf, outcomeKey, payloadKey } from './job-row.ts'
 import { jobEvents, type Queue, type StoredQueue } from './queue-store.ts'
 import { deadLetterEffect, ERROR_HEADER } from './topic-effects.ts'
@@ -28,7 +28,7 @@ export function queueDenialReason(stored: StoredQueue, denialOf: DenialOf): stri
  * Moves some of a queue's pending dead letters to the outbox, in the timer `timerId`. Changes nothing while
  * the topic is blocked or the payloads are being read from disk.
  */
-export function writeDeadLetters(queue: Queue, timerId: number, context: ServiceContext): SchedulerDecision {
+export function writeDeadLetters(queue: Queue, timerId: number, context: ServiceContext): JobDecision {
   const { name, owner, settings } = queue.stored
   if (queueDenialReason(queue.stored, context.denialOf) !== null) return NO_CHANGE
   let freeBytes = STEP_BYTES_MAX

@@ -3,12 +3,7 @@ import {
   type ServiceContext,
   type ValueWrite,
 } from '../../../state-machine/service/service-machine.ts'
-import type {
-  SchedulerDecision,
-  SchedulerTimer,
-  Steps,
-} from '../../scheduler/state/state-transition-result.ts'
-import type { JobReport, LeasedJob, ReportStatus } from './job-commands.ts'
+import type { JobDecision, JobReport, JobTimer, LeasedJob, ReportStatus, Steps } from './job-commands.ts'
 import { isRunning, type Job, jobIdOf, outcomeKey, payloadKey } from './job-row.ts'
 import {
   cancelLeaseTimer,
@@ -32,7 +27,7 @@ const EXPIRED_ERROR = 'the lease expired because the worker did not renew it whi
 /** The changes that a batch of reports makes to one queue. */
 class Changes {
   readonly jobs = new Map<string, Job>()
-  readonly timers: SchedulerTimer[] = []
+  readonly timers: JobTimer[] = []
   readonly values: ValueWrite[] = []
 
   /** Ends a job's lease. `outcome` replaces its stored result or error. */
@@ -42,7 +37,7 @@ class Changes {
     if (outcome) this.values.push({ key: outcomeKey(job), text: outcome })
   }
 
-  toDecision(queue: Queue): SchedulerDecision {
+  toDecision(queue: Queue): JobDecision {
     return { events: jobEvents(queue, [...this.jobs.values()]), timers: this.timers, values: this.values }
   }
 }
@@ -147,7 +142,7 @@ export class JobLeases implements WorkSource {
     return bytes <= SMALL_RESULT_BYTES || this.#queues.diskOf(stored).canGrow(bytes)
   }
 
-  expire(name: string, id: string, token: number, { wallMs }: ServiceContext): SchedulerDecision {
+  expire(name: string, id: string, token: number, { wallMs }: ServiceContext): JobDecision {
     const queue = this.#queues.get(name)
     if (queue?.leases.get(id)?.token !== token) return NO_CHANGE
     this.counts.expiredJobs++

@@ -7,11 +7,10 @@ import {
   type ValueWrite,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
-import { topicEffect } from '../../scheduler/state/runs/run-output.ts'
-import type { SchedulerDecision } from '../../scheduler/state/state-transition-result.ts'
 import { deduplicationHasher, holdsDeduplicationId } from './deduplication.ts'
 import type {
   JobCommand,
+  JobDecision,
   JobQuery,
   JobRejection,
   JobReply,
@@ -35,6 +34,7 @@ import { JobTable } from './job-table.ts'
 import { cancelLeaseTimer } from './leases/attempts.ts'
 import type { QueueMaintenance } from './queue-maintenance.ts'
 import { JOB_BYTES, jobEvents, type Queue, type QueueStore, queueBytes } from './queue-store.ts'
+import { topicEffect } from './topic-effects.ts'
 
 /** The jobs of further queues are reported as one sum, which bounds the time of a scrape. */
 const METRIC_QUEUES_MAX = 100
@@ -55,7 +55,7 @@ export class JobQueues {
     command: Exclude<JobCommand, { kind: 'poll' | 'withdraw' }>,
     requestId: number,
     context: ServiceContext,
-  ): SchedulerDecision {
+  ): JobDecision {
     const queue = this.#queues.get(command.queue)
     if ('condition' in command && command.condition !== undefined) {
       const error = validateVersionCondition(command.condition, queue?.stored.version ?? null)
@@ -127,7 +127,7 @@ export class JobQueues {
     { queue: name, settings, owner }: Extract<JobCommand, { kind: 'put-queue' }>,
     requestId: number,
     context: ServiceContext,
-  ): SchedulerDecision {
+  ): JobDecision {
     const before = queue?.stored
     const isSame = before !== undefined && JSON.stringify(before.settings) === JSON.stringify(settings)
     const version = isSame ? before.version : context.uniqueId()
@@ -162,7 +162,7 @@ export class JobQueues {
     ])
   }
 
-  #delete(queue: Queue, requestId: number, context: ServiceContext): SchedulerDecision {
+  #delete(queue: Queue, requestId: number, context: ServiceContext): JobDecision {
     const { name } = queue.stored
     return {
       events: [{ kind: 'queue-deleted', queue: name }],
@@ -176,7 +176,7 @@ export class JobQueues {
     newJobs: readonly NewJob[],
     requestId: number,
     context: ServiceContext,
-  ): SchedulerDecision {
+  ): JobDecision {
     const { stored } = queue
     const firstNumber = this.#queues.reserveNumbers(queue, newJobs.length)
     const hashOf = deduplicationHasher(stored.hashKey)

@@ -476,8 +476,4 @@ describe('a checkpoint', () => {
     )
     expect(observe(replayed) === observe(original)).toBe(true)
   })
-
-  it('has no new kinds of events until a queue exists', () => {
-    expect([...create().checkpoint()].map(({ kind }) => kind)).toEqual(['token', 'history'])
-  })
 })

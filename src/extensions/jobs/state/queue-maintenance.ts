@@ -3,13 +3,9 @@ import { NO_CHANGE, type ServiceContext } from '../../../state-machine/service/s
 import { END_OF_ITERATION } from '../../../state-machine/state-machine.ts'
 import { ClockJumpDetector } from '../../../state-machine/timers/clock-jump-detector.ts'
 import type { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
-import type {
-  SchedulerDecision,
-  SchedulerTimer,
-  Steps,
-} from '../../scheduler/state/state-transition-result.ts'
 import { QUEUE_DEFAULTS, type QueueSettings } from '../queue-settings.ts'
 import { holdsDeduplicationId, windowEndMs } from './deduplication.ts'
+import type { JobDecision, JobTimer, Steps } from './job-commands.ts'
 import { writeDeadLetters } from './job-dead-letters.ts'
 import { isRunning, type Job, jobIdOf } from './job-row.ts'
 import { BLOCKED_RETRY_MS, leaseTimer, retryDelayMs } from './leases/attempts.ts'
@@ -50,12 +46,12 @@ export class QueueMaintenance {
   }
 
   /** Returns the timers that start the recovery of each queue on a new leader. */
-  resume(): SchedulerTimer[] {
+  resume(): JobTimer[] {
     return Array.from(this.#queues.from(), (queue) => recoveryTimer(queue, 0))
   }
 
   /** Discards the timers of a queue that is being deleted. */
-  stop(name: string): SchedulerTimer {
+  stop(name: string): JobTimer {
     this.#cancelDeadLetterTimer(this.#timersOf(name))
     this.#timers.delete(name)
     return { key: `sweep ${name}`, delayMs: null }
@@ -88,7 +84,7 @@ export class QueueMaintenance {
   }
 
   /** Handles a dead-letter timer. After any progress, a sweep applies retention and continues. */
-  handleTimer(timerName: string, timerId: number, context: ServiceContext): SchedulerDecision {
+  handleTimer(timerName: string, timerId: number, context: ServiceContext): JobDecision {
     const queue = this.#queues.get(timerName.slice(DEAD_LETTER_TIMER_PREFIX.length))!
     const decision = writeDeadLetters(queue, timerId, context)
     return decision.events.length === 0 ? decision : { ...decision, timers: [sweepTimer(queue, 0)] }
@@ -98,7 +94,7 @@ export class QueueMaintenance {
    * Visits the next jobs with a number above `after`. Restarts their leases, and corrects times that a clock
    * set while it was ahead.
    */
-  recover(name: string, after: number, { wallMs }: ServiceContext): SchedulerDecision {
+  recover(name: string, after: number, { wallMs }: ServiceContext): JobDecision {
     const queue = this.#queues.get(name)
     if (queue === undefined) return NO_CHANGE
     const jobs = queue.jobs.after(after, STEP_JOBS_MAX)
@@ -181,7 +177,7 @@ function turnOf({ stored }: Queue): string {
   return `jobs ${stored.owner?.name}`
 }
 
-function sweepTimer(queue: Queue, delayMs: number): SchedulerTimer {
+function sweepTimer(queue: Queue, delayMs: number): JobTimer {
   const { name } = queue.stored
   return {
     key: `sweep ${name}`,
@@ -191,7 +187,7 @@ function sweepTimer(queue: Queue, delayMs: number): SchedulerTimer {
   }
 }
 
-function recoveryTimer(queue: Queue, after: number): SchedulerTimer {
+function recoveryTimer(queue: Queue, after: number): JobTimer {
   const { name } = queue.stored
   return {
     key: `recover ${name}`,

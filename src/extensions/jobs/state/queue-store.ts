@@ -4,6 +4,7 @@ import type { MemoryAccount } from '../../../base/memory-pool.ts'
 import { SortedStringSet } from '../../../base/sorted-string-set.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
+import type { ValueCapability } from '../../../state-machine/service/service-machine.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import type { QueueSettings } from '../queue-settings.ts'
 import { decodeJob, encodeJobs, isRunning, type Job, jobIdOf, jobNumberOfKey, ROW_BYTES } from './job-row.ts'
@@ -37,8 +38,8 @@ export type QueueEvent =
   | { readonly kind: 'queue-saved'; readonly queue: StoredQueue }
   | { readonly kind: 'queue-deleted'; readonly queue: string }
   | JobsEvent
-  /** Records the last range of job numbers in use. Written by checkpoints. */
-  | { readonly kind: 'job-range'; readonly range: number }
+  /** Records the last range of job numbers in use, and the highest fencing token. Written by checkpoints. */
+  | { readonly kind: 'job-counters'; readonly range: number; readonly token: number }
 
 /** Replaces whole jobs. A job that is still running keeps its lease, unless `leases` has a new one. */
 interface JobsEvent {
@@ -73,7 +74,7 @@ export function queueBytes(stored: StoredQueue): number {
 }
 
 /** The in-memory store of job queues. A queue's memory and disk space are charged to its owner. */
-export class QueueStore {
+export class QueueStore implements ValueCapability {
   readonly #memory: PartitionMemory
   readonly #leaseIndex: LeaseIndex
   readonly #queues = new StateMap<string, Queue>()
@@ -95,9 +96,12 @@ export class QueueStore {
     for (const name of this.#names.from(first)) yield this.get(name)!
   }
 
-  /** Returns the table of the job that a stored value belongs to. */
-  tableOfValue(key: number): JobTable | undefined {
-    return this.#queueOfRange.get(rangeOf(jobNumberOfKey(key)))?.jobs
+  valueOffset(key: number): number | undefined {
+    return this.#queueOfRange.get(rangeOf(jobNumberOfKey(key)))?.jobs.valueOffset(key)
+  }
+
+  setValueOffset(key: number, offset: number): void {
+    this.#queueOfRange.get(rangeOf(jobNumberOfKey(key)))?.jobs.setValueOffset(key, offset)
   }
 
   /** Reserves `count` consecutive job numbers that were never used, and returns the first. */
@@ -130,7 +134,10 @@ export class QueueStore {
     if (event.kind === 'jobs') this.#applyJobs(event)
     else if (event.kind === 'queue-saved') this.#save(event.queue)
     else if (event.kind === 'queue-deleted') this.#delete(event.queue)
-    else this.#lastRange = Math.max(this.#lastRange, event.range)
+    else {
+      this.#lastRange = Math.max(this.#lastRange, event.range)
+      this.#leaseIndex.observeToken(event.token)
+    }
   }
 
   #save(stored: StoredQueue): void {
@@ -201,7 +208,7 @@ export class QueueStore {
   }
 
   *checkpoint(): Generator<QueueEvent, void, undefined> {
-    if (this.#lastRange > 0) yield { kind: 'job-range', range: this.#lastRange }
+    yield { kind: 'job-counters', range: this.#lastRange, token: this.#leaseIndex.lastToken }
     for (const [name, queue] of this.#queues.checkpointEntries()) {
       // Later jobs follow the queue's event in the log.
       const lastNumber = queue.lastNumber || (this.#lastRange + 1) * RANGE_SIZE

@@ -8,9 +8,9 @@ import type { ParsedSchedule } from '../cron/parsed-schedule.ts'
 import { TimeZoneCache } from '../cron/time-zone-cache.ts'
 import { parseStoredSchedule } from '../definition.ts'
 import { runJson } from '../run-json.ts'
-import { schedulerProblem, unwrap } from './problems.ts'
+import { schedulerProblem } from './problems.ts'
 import { SCHEDULER_ROUTE_DOCS } from './route-docs.ts'
-import { problemForReply, scheduleAccess, stateOf } from './schedule-routes.ts'
+import { scheduleAccess } from './schedule-routes.ts'
 import {
   BACKFILL_REQUEST_SCHEMA,
   BACKFILL_RESPONSE_SCHEMA,
@@ -41,8 +41,8 @@ const backfillSchedule = defineRoute('POST', '/v1/schedules/:id/backfill', {
       )
     if (startMs >= endMs)
       return schedulerProblem('bad-request', 'the schedule backfill start must be earlier than its end')
-    const { schedule } = stateOf(await schedules.query({ kind: 'show', id }, request), id)
-    const { environment } = schedules
+    const { schedule } = (await schedules.query({ kind: 'show', id }, 'schedule', request)).state
+    const { environment } = schedules.port
     const untilMs = Math.min(endMs, environment!.wallMs())
     const parsed = parseStoredSchedule(schedule, new TimeZoneCache())
     const firstMs = nextRun(parsed, startMs - 1)
@@ -52,10 +52,9 @@ const backfillSchedule = defineRoute('POST', '/v1/schedules/:id/backfill', {
         'bad-request',
         `the backfill range contains more than ${BACKFILL_RUNS_MAX} runs of the schedule; use a shorter range`,
       )
-    if (runs === 0) return jsonResponse(200, { runs })
-    const command = { kind: 'backfill', id, firstMs: firstMs!, endMs: untilMs } as const
-    const reply = unwrap(await schedules.submit(command, request))
-    return reply.kind === 'schedule' ? jsonResponse(200, { runs }) : problemForReply(reply, id)
+    if (runs > 0)
+      await schedules.submit({ kind: 'backfill', id, firstMs: firstMs!, endMs: untilMs }, 'schedule', request)
+    return jsonResponse(200, { runs })
   },
 })
 
@@ -88,8 +87,7 @@ const listRuns = defineRoute('GET', '/v1/runs', {
       return permissionDeniedResponse(request, permission)
     const runsQuery = { kind: 'runs', schedule: schedule === '' ? null : schedule, state, limit } as const
     for (let after = cursor; ; ) {
-      const reply = unwrap(await schedules.query({ ...runsQuery, after }, request))
-      if (reply.kind !== 'runs') return problemForReply(reply, schedule)
+      const reply = await schedules.query({ ...runsQuery, after }, 'runs', request)
       const { next } = reply
       const runs = reply.runs.filter((run) => isVisible('describe', 'schedule', run.schedule))
       const visibleNext =

@@ -1,22 +1,21 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { parseVersionCondition, preconditionFailedResponse } from '../../../endpoint/conditional-requests.ts'
+import { parseVersionCondition } from '../../../endpoint/conditional-requests.ts'
 import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
-import { failWith, type ProblemResponse } from '../../../endpoint/http-problem.ts'
+import { failWith } from '../../../endpoint/http-problem.ts'
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { enumOf, type JsonOf } from '../../../endpoint/json-schemas.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
-import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
 import { dueTime } from '../cron/next-run.ts'
 import { ScheduleError } from '../cron/schedule-error.ts'
 import { TimeZoneCache } from '../cron/time-zone-cache.ts'
 import { type NamedSchedule, nextRuns, parseStoredSchedule, validateSchedule } from '../definition.ts'
-import { putSchedulePermission } from '../permissions.ts'
+import { putSchedulePermission, scheduleOwnerPermissions } from '../permissions.ts'
 import { runJson } from '../run-json.ts'
-import type { SchedulerReply, ScheduleState } from '../state/commands.ts'
+import type { ScheduleState } from '../state/commands.ts'
 import { formatRunTime, runIdOf } from '../state/runs/run-record.ts'
 import { isInFiredRange } from '../state/schedules/fired-ranges.ts'
-import { schedulerProblem, schedulerUnavailableProblem, unwrap } from './problems.ts'
+import { schedulerProblem, schedulerUnavailableProblem } from './problems.ts'
 import { SCHEDULER_ROUTE_DOCS } from './route-docs.ts'
 import {
   CRON_PREVIEW_QUERY,
@@ -73,14 +72,12 @@ const listSchedules = defineListRoute('/v1/schedules', {
     const items: ScheduleState[] = []
     for (let { after } = page; ; ) {
       const rest = { ...page, after, limit: page.limit - items.length }
-      const reply = unwrap(
-        await schedules.query({ kind: 'list', page: rest, ...(only && { only }) }, request),
-      )
-      const { states, hasMore, scannedTo } = reply as Extract<SchedulerReply, { kind: 'schedules' }>
+      const query = { kind: 'list', page: rest, ...(only && { only }) } as const
+      const { states, hasMore, scannedTo } = await schedules.query(query, 'schedules', request)
       items.push(...states)
       if (scannedTo === undefined) return { items, next: hasMore ? items.at(-1)!.schedule.id : null }
       after = scannedTo
-      await new TimeSlice(schedules.environment!).next()
+      await new TimeSlice(schedules.port.environment!).next()
     }
   },
   nameOf: ({ schedule }) => schedule.id,
@@ -105,7 +102,7 @@ const crud = defineCrudRoutes('/v1/schedules/:id', {
   schema: SCHEDULE_SCHEMA,
   async read(request, schedules: SchedulerFacade) {
     const { id } = request.parameters
-    const state = stateOf(await schedules.query({ kind: 'show', id }, request), id)
+    const { state } = await schedules.query({ kind: 'show', id }, 'schedule', request)
     return { json: scheduleBody(state), version: state.schedule.version }
   },
   async save(request, schedules) {
@@ -115,14 +112,11 @@ const crud = defineCrudRoutes('/v1/schedules/:id', {
   },
   async remove(request, schedules) {
     const { id } = request.parameters
-    const command = { kind: 'delete', id, client: schedules.userOf(request) } as const
-    const reply = unwrap(await schedules.submit({ ...command, ...parseVersionCondition(request) }, request))
-    const dependent = reply.kind === 'rejected' ? reply.dependent : undefined
-    if (dependent !== undefined && !request.isVisible('describe', 'schedule', dependent)) {
-      const detail = `cannot delete schedule ${id} because a schedule that you may not describe depends on it: ask an administrator to delete or change that schedule`
-      failWith(schedulerProblem('dependency-conflict', detail))
-    }
-    return scheduleBody(stateOf(reply, id))
+    const owner = schedules.port.authorize(request, [])
+    // The scope of an API key is too large to send with the command.
+    const client = owner && { name: owner.name, clientHost: owner.clientHost }
+    const command = { kind: 'delete', id, client, ...parseVersionCondition(request) } as const
+    return scheduleBody((await schedules.submit(command, 'schedule', request)).state)
   },
 })
 
@@ -132,7 +126,10 @@ function pauseOrResume(kind: 'pause' | 'resume') {
     responseSchemas: { 200: SCHEDULE_SCHEMA },
     async handle(request, schedules: SchedulerFacade) {
       const { id } = request.parameters
-      return jsonResponse(200, scheduleBody(stateOf(await schedules.submit({ kind, id }, request), id)))
+      return jsonResponse(
+        200,
+        scheduleBody((await schedules.submit({ kind, id }, 'schedule', request)).state),
+      )
     },
   })
 }
@@ -142,20 +139,13 @@ const triggerSchedule = defineRoute('POST', '/v1/schedules/:id/trigger', {
   responseSchemas: { 200: TRIGGERED_RUN_SCHEMA },
   async handle(request, schedules: SchedulerFacade) {
     const { id } = request.parameters
-    const reply = unwrap(await schedules.submit({ kind: 'trigger', id }, request))
-    if (reply.kind !== 'triggered') return problemForReply(reply, id)
+    const reply = await schedules.submit({ kind: 'trigger', id }, 'triggered', request)
     return jsonResponse(200, { run_id: reply.runId })
   },
 })
 
-/** Returns the schedule in a reply, or ends the HTTP request with the reply's error. */
-export function stateOf(result: SchedulerReply | Rejected, id: string): ScheduleState {
-  const reply = unwrap(result)
-  return reply.kind === 'schedule' ? reply.state : failWith(problemForReply(reply, id))
-}
-
 /** Validates schedules and saves them atomically, with the client as their owner. */
-async function saveAll(
+function saveAll(
   schedules: SchedulerFacade,
   request: HttpRequest,
   inputs: ScheduleInputs,
@@ -163,9 +153,11 @@ async function saveAll(
 ) {
   const named = validateSchedules(inputs)
   if (typeof named === 'string') failWith(schedulerProblem('bad-request', named))
-  const owned = named.map((schedule) => schedules.assignOwner(request, schedule))
-  const reply = unwrap(await schedules.submit({ kind: 'put', schedules: owned, ...condition }, request))
-  return reply.kind === 'put' ? reply : failWith(problemForReply(reply, named[0]!.id))
+  const owned = named.map((schedule) => {
+    const owner = schedules.port.authorize(request, scheduleOwnerPermissions(schedule.definition))
+    return owner === undefined ? schedule : { ...schedule, owner }
+  })
+  return schedules.submit({ kind: 'put', schedules: owned, ...condition }, 'put', request)
 }
 
 /** Validates the schedules of a request. Returns them, or the message of the first error. */
@@ -193,11 +185,11 @@ const previewSchedule = defineRoute('GET', '/v1/schedules/:id/preview', {
   responseSchemas: { 200: NEXT_RUNS_SCHEMA },
   async handle(request, schedules: SchedulerFacade) {
     const { id } = request.parameters
-    const { schedule } = stateOf(await schedules.query({ kind: 'show', id }, request), id)
+    const { schedule } = (await schedules.query({ kind: 'show', id }, 'schedule', request)).state
     const { nextMs, firedRanges = [] } = schedule.progress
     const parsed = parseStoredSchedule(schedule, schedules.zones)
     const first = nextMs === null ? [] : [nextMs]
-    const afterMs = Math.max(nextMs ?? 0, schedules.environment!.wallMs())
+    const afterMs = Math.max(nextMs ?? 0, schedules.port.environment!.wallMs())
     const laterTimes = nextRuns(parsed, afterMs, request.query.n - first.length)
     const upcoming = laterTimes.filter((at) => !firedRanges.some((range) => isInFiredRange(range, at)))
     const runs = [...first, ...upcoming].map((at) => ({
@@ -213,7 +205,8 @@ const previewCron = defineRoute('GET', '/v1/cron/preview', {
   requires: 'authentication',
   query: CRON_PREVIEW_QUERY,
   responseSchemas: { 200: CRON_PREVIEW_SCHEMA },
-  async handle({ query: { name, exclude, ...timing } }, { environment, zones }: SchedulerFacade) {
+  async handle({ query: { name, exclude, ...timing } }, { port, zones }: SchedulerFacade) {
+    const { environment } = port
     if (environment === null) return schedulerProblem('not-ready', 'the broker is starting: try again')
     const definition = { ...timing, exclude: exclude.split('\n').filter(Boolean), target: { worker: name } }
     const named = validateSchedule(name, definition, zones)
@@ -222,26 +215,6 @@ const previewCron = defineRoute('GET', '/v1/cron/preview', {
     return jsonResponse(200, { times: times.map(formatRunTime), error: null })
   },
 })
-
-/**
- * Maps the state machine's rejection reasons, which are stored with idempotent responses, to public problem
- * types.
- */
-const PROBLEM_TYPES = {
-  'invalid-target': 'invalid-target',
-  denied: 'owner-denied',
-  past: 'bad-request',
-  'already-running': 'already-running',
-  'dependency-conflict': 'dependency-conflict',
-  'too-many-schedules': 'too-many-schedules',
-} as const
-
-/** Converts a failure reply of the scheduler's state machine to an HTTP error response. */
-export function problemForReply(reply: SchedulerReply, id: string): ProblemResponse {
-  if (reply.kind === 'version-conflict') return preconditionFailedResponse(reply.error)
-  if (reply.kind === 'rejected') return schedulerProblem(PROBLEM_TYPES[reply.reason], reply.detail)
-  return schedulerProblem('not-found', `schedule ${id} does not exist`)
-}
 
 /** Returns the JSON representation of a schedule for HTTP responses. */
 function scheduleBody({ schedule, blockedReason, isDenied, lastRun }: ScheduleState) {

@@ -1,7 +1,8 @@
 import type { PageRequest } from '../../../base/page-collector.ts'
 import type { VersionCondition } from '../../../endpoint/version-condition.ts'
 import type { Owner } from '../../../model/security/owner.ts'
-import type { JobCommand, JobQuery, JobReply, ReportStatus } from '../../jobs/state/job-commands.ts'
+import type { ServiceDecision } from '../../../state-machine/service/service-machine.ts'
+import type { DispatchCommand, JobCommand, JobQuery, JobReply } from '../../jobs/state/job-commands.ts'
 import type { QueueEvent } from '../../jobs/state/queue-store.ts'
 import type { NamedSchedule } from '../definition.ts'
 import type { Run, RunEvent, RunState } from './runs/run-store.ts'
@@ -19,9 +20,10 @@ export interface RunHistoryEvent {
 export type SchedulerEvent = ScheduleEvent | RunEvent | RunHistoryEvent | QueueEvent
 
 /** A command to the scheduler's state machine, from a client or a timer. */
-export type SchedulerCommand = ScheduleCommand | JobCommand | DispatchCommand
+export type SchedulerCommand = ScheduleCommand | ClockCommand | JobCommand | DispatchCommand
 
-export type ScheduleCommand =
+/** A command from a timer of `ClockRecovery`. */
+export type ClockCommand =
   /** Checks whether the wall clock was set back. */
   | { readonly kind: 'check-clock' }
   /**
@@ -29,6 +31,9 @@ export type ScheduleCommand =
    * now if that is null.
    */
   | { readonly kind: 'recompute-times'; readonly after: string; readonly fromMs: number | null }
+
+/** A client's command for schedules. */
+export type ScheduleCommand =
   /** Creates or replaces schedules atomically. If one is rejected, none is saved. */
   | {
       readonly kind: 'put'
@@ -85,16 +90,14 @@ export type SchedulerReply =
   | JobReply
   /** The reply to `put`: how many schedules were created, and the state of every schedule in the command. */
   | { readonly kind: 'put'; readonly newCount: number; readonly states: readonly ScheduleState[] }
-  /**
-   * A `put`, `delete`, `trigger` or `backfill` command was rejected. Causes include an unwritable target, a
-   * memory limit, a backfill in progress and a dependent schedule.
-   */
+  /** A command or query was rejected. Each `reason` is also an HTTP problem type. */
   | {
       readonly kind: 'rejected'
       readonly reason:
         | 'invalid-target'
-        | 'past'
-        | 'denied'
+        | 'bad-request'
+        | 'not-found'
+        | 'owner-denied'
         | 'too-many-schedules'
         | 'already-running'
         | 'dependency-conflict'
@@ -107,8 +110,6 @@ export type SchedulerReply =
     }
   /** The version precondition of a `put` or `delete` failed. */
   | { readonly kind: 'version-conflict'; readonly error: string }
-  /** There is no such schedule. */
-  | { readonly kind: 'unknown' }
   /**
    * The reply to `show`, `pause`, `resume` and `backfill`. For `delete`, it has the state before the
    * deletion.
@@ -128,22 +129,12 @@ export type SchedulerReply =
    */
   | { readonly kind: 'runs'; readonly runs: readonly ScheduledRun[]; readonly next: string | null }
 
-/** A command from one of the timers of a worker queue. */
-export type DispatchCommand =
-  /** Fails the attempt at a job or run because its lease expired. */
-  | { readonly kind: 'expire'; readonly queue: string; readonly id: string; readonly token: number }
-  /** Ends a worker's long poll after its wait time. */
-  | { readonly kind: 'wait-timeout'; readonly queue: string; readonly request: string }
-  /** Leases any available work to the waiting workers. */
-  | { readonly kind: 'offer'; readonly queue: string }
-  /** Continues a `poll` after the reports that already have `statuses`. */
-  | {
-      readonly kind: 'continue-poll'
-      readonly poll: Extract<JobCommand, { kind: 'poll' }>
-      readonly requestId: number
-      readonly user: string | null
-      readonly statuses: readonly ReportStatus[]
-    }
-  /** See `QueueMaintenance`. */
-  | { readonly kind: 'sweep'; readonly queue: string }
-  | { readonly kind: 'recover'; readonly queue: string; readonly after: number }
+/**
+ * The output of one step of the scheduler's state machine: events to log, replies, timer changes and records
+ * to write.
+ */
+export type SchedulerDecision = ServiceDecision<SchedulerCommand, SchedulerEvent, SchedulerReply>
+
+export function scheduleNotFound(id: string): SchedulerReply {
+  return { kind: 'rejected', reason: 'not-found', detail: `schedule ${id} does not exist` }
+}

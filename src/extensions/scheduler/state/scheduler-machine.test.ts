@@ -239,7 +239,7 @@ describe('a schedule', () => {
     expect([page.runs.length, page.next]).toEqual([FINISHED_RUNS_MAX, 'b'])
     expect(new Set(runsOf(null).runs.map(({ schedule }) => schedule))).toEqual(new Set(['a', 'b', 'c']))
     fixture.execute({ kind: 'delete', id: 'b' })
-    expect(runsOf('b').kind).toBe('unknown')
+    expect(runsOf('b')).toMatchObject({ reason: 'not-found' })
   })
 
   it('waits and reports the reason if its target topic is deleted', () => {
@@ -272,7 +272,7 @@ describe('a schedule', () => {
       'version-conflict',
     )
     expect(fixture.execute({ kind: 'delete', id: 'a' }).kind).toBe('schedule')
-    expect(fixture.execute({ kind: 'delete', id: 'a' }).kind).toBe('unknown')
+    expect(fixture.execute({ kind: 'delete', id: 'a' })).toMatchObject({ reason: 'not-found' })
     fixture.pass(HOUR)
     expect(fixture.fired).toEqual([])
   })

@@ -1,7 +1,6 @@
 import { backoffMs } from '../../../../base/backoff.ts'
-import type { ScheduleDefinition } from '../../../scheduler/definition.ts'
-import type { SchedulerTimer } from '../../../scheduler/state/state-transition-result.ts'
-import type { JobReport, ReportStatus } from '../job-commands.ts'
+import type { QueueSettings } from '../../queue-settings.ts'
+import type { JobReport, JobTimer, ReportStatus } from '../job-commands.ts'
 import type { Lease } from './lease-index.ts'
 
 const DEFAULT_ATTEMPTS = 3
@@ -14,7 +13,7 @@ export const SHORT_ERROR_LENGTH = 100
 /** The delay before retrying work that is blocked, such as by a missing topic or a full queue. */
 export const BLOCKED_RETRY_MS = 1_000
 
-type RetryPolicy = ScheduleDefinition['retry']
+type RetryPolicy = QueueSettings['retry']
 
 /** Returns whether another attempt may follow the failed attempt with this number. */
 export function hasAttemptsLeft(attempt: number, retry: RetryPolicy): boolean {
@@ -48,7 +47,7 @@ export function repeatedReportStatus(
  * Returns the timer that fails the attempt at a job or schedule run when its lease expires. Expiries are
  * time-sliced, because all leases of a crashed worker expire together.
  */
-export function leaseTimer(queue: string, id: string, { leaseMs, token }: Lease): SchedulerTimer {
+export function leaseTimer(queue: string, id: string, { leaseMs, token }: Lease): JobTimer {
   return {
     key: `lease ${id}`,
     delayMs: leaseMs,
@@ -57,6 +56,6 @@ export function leaseTimer(queue: string, id: string, { leaseMs, token }: Lease)
   }
 }
 
-export function cancelLeaseTimer(id: string): SchedulerTimer {
+export function cancelLeaseTimer(id: string): JobTimer {
   return { key: `lease ${id}`, delayMs: null }
 }

@@ -1,7 +1,6 @@
 import { getOrCreate } from '../../../../base/collections.ts'
 import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
-import type { SchedulerTimer } from '../../../scheduler/state/state-transition-result.ts'
-import type { ReportStatus, TakeRequest } from '../job-commands.ts'
+import type { JobTimer, ReportStatus, TakeRequest } from '../job-commands.ts'
 
 /** The maximum number of waiting workers per worker queue. */
 const WAITERS_MAX = 1_000
@@ -43,7 +42,7 @@ export class WaitingWorkers {
   }
 
   /** Returns a timer that leases work to a queue's waiting workers in a later step, if it has any. */
-  offerTimers(queue: string): SchedulerTimer[] {
+  offerTimers(queue: string): JobTimer[] {
     if (!this.#queues.has(queue)) return []
     return [{ key: `offer ${queue}`, delayMs: END_OF_ITERATION, command: { kind: 'offer', queue } }]
   }

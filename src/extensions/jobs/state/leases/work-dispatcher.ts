@@ -5,10 +5,14 @@ import {
   timerOnly,
 } from '../../../../state-machine/service/service-machine.ts'
 import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
-import type { DispatchCommand } from '../../../scheduler/state/commands.ts'
-import { isRunId } from '../../../scheduler/state/runs/run-store.ts'
-import type { SchedulerDecision, Steps } from '../../../scheduler/state/state-transition-result.ts'
-import type { JobCommand, JobReport, LeasedJob, ReportStatus } from '../job-commands.ts'
+import type {
+  DispatchCommand,
+  JobDecision,
+  JobReport,
+  LeasedJob,
+  ReportStatus,
+  Steps,
+} from '../job-commands.ts'
 import { jobRejection, queueNotFound } from '../job-queues.ts'
 import type { QueueMaintenance } from '../queue-maintenance.ts'
 import type { LeaseIndex } from './lease-index.ts'
@@ -23,25 +27,21 @@ const STEP_COST_MAX = 500
 const RUN_COST = 50
 const WAITER_COST = 10
 
-type WorkerCommand = Extract<JobCommand, { kind: 'poll' | 'withdraw' }>
-
-interface WorkDispatcherParts {
-  readonly runs: WorkSource
-  readonly jobs: WorkSource
-  readonly maintenance: QueueMaintenance
-  readonly waiting: WaitingWorkers
-  readonly index: LeaseIndex
-}
-
 /** Connects workers with jobs and schedule runs. Runs are leased first, so a backlog cannot delay a schedule. */
-export class WorkDispatcher {
-  readonly #runs: WorkSource
+export class WorkDispatcher<RunEvent> {
+  readonly #runs: WorkSource<RunEvent>
   readonly #jobs: WorkSource
   readonly #maintenance: QueueMaintenance
   readonly #waiting: WaitingWorkers
   readonly #index: LeaseIndex
 
-  constructor({ runs, jobs, maintenance, waiting, index }: WorkDispatcherParts) {
+  constructor(
+    runs: WorkSource<RunEvent>,
+    jobs: WorkSource,
+    maintenance: QueueMaintenance,
+    waiting: WaitingWorkers,
+    index: LeaseIndex,
+  ) {
     this.#runs = runs
     this.#jobs = jobs
     this.#maintenance = maintenance
@@ -49,33 +49,8 @@ export class WorkDispatcher {
     this.#index = index
   }
 
-  *decide(command: DispatchCommand | WorkerCommand, requestId: number, context: ServiceContext): Steps {
-    switch (command.kind) {
-      case 'poll':
-        return yield* this.#poll({ poll: command, requestId, user: context.principal, statuses: [] }, context)
-      case 'continue-poll':
-        return yield* this.#poll(command, context)
-      case 'withdraw':
-        yield* this.#withdraw(command.queue, command.takeId, context)
-        return yield replyWith(requestId, { kind: 'polled', statuses: [], jobs: [] })
-      case 'wait-timeout':
-        return yield* this.#endWait(this.#waiting.get(command.queue, command.request))
-      case 'expire':
-        yield this.#sourceOf(command.id).expire(command.queue, command.id, command.token, context)
-        return yield* this.offer(command.queue, context)
-      case 'offer':
-        return yield* this.offer(command.queue, context)
-      case 'sweep':
-        this.#maintenance.onSweepTimer(command.queue)
-        return yield* this.offer(command.queue, context)
-      case 'recover':
-        yield this.#maintenance.recover(command.queue, command.after, context)
-        return yield* this.offer(command.queue, context)
-    }
-  }
-
   /** Leases available work to a queue's waiting workers, in arrival order. Call it after each change. */
-  *offer(queue: string, context: ServiceContext): Steps {
+  *offer(queue: string, context: ServiceContext): Steps<void, RunEvent> {
     yield* this.#maintenance.sweep(queue, context)
     let cost = 0
     for (const waiter of this.#waiting.of(queue)) {
@@ -87,10 +62,11 @@ export class WorkDispatcher {
     }
   }
 
-  *#poll(
+  /** Applies the reports of a `poll` that have no status yet, and then serves its `take`. */
+  *poll(
     progress: Omit<Extract<DispatchCommand, { kind: 'continue-poll' }>, 'kind'>,
     context: ServiceContext,
-  ): Steps {
+  ): Steps<void, RunEvent> {
     const { poll, requestId, user } = progress
     const { queue, reports, take } = poll
     let cost = 0
@@ -118,10 +94,10 @@ export class WorkDispatcher {
     yield* this.#take({ queue, take, requestId, request, statuses }, context)
   }
 
-  *#take(waiter: Waiter, context: ServiceContext): Steps {
+  *#take(waiter: Waiter, context: ServiceContext): Steps<void, RunEvent> {
     const { queue, take, request, requestId } = waiter
     // A retry replaces the attempt that its client has abandoned.
-    yield* this.#endWait(this.#waiting.get(queue, request))
+    yield* this.endWait(queue, request)
     const repeated = take.retryId === undefined ? [] : yield* this.#repeat(waiter, context)
     const leased = repeated.length > 0 ? repeated : yield* this.#lease(waiter, context)
     if (leased.length > 0 || take.waitMs === 0) return yield this.#reply(waiter, leased)
@@ -132,7 +108,7 @@ export class WorkDispatcher {
     yield replyWith(requestId, jobRejection('too-many-workers', detail))
   }
 
-  *#lease({ queue, take, request }: Waiter, context: ServiceContext): Steps<LeasedJob[]> {
+  *#lease({ queue, take, request }: Waiter, context: ServiceContext): Steps<LeasedJob[], RunEvent> {
     const lease = { token: this.#index.lastToken + 1, owner: take.owner, leaseMs: take.leaseMs, request }
     const allowance = new Allowance(take.countMax)
     const leased: LeasedJob[] = []
@@ -143,27 +119,32 @@ export class WorkDispatcher {
   }
 
   /** Renews and returns the leases that an earlier attempt at the same request took. */
-  *#repeat({ queue, request }: Waiter, context: ServiceContext): Steps<LeasedJob[]> {
+  *#repeat({ queue, request }: Waiter, context: ServiceContext): Steps<LeasedJob[], RunEvent> {
     const leased = this.#index
       .idsOf(request)
-      .flatMap((id) => this.#sourceOf(id).describe(queue, id, context) ?? [])
+      .flatMap((id) => this.sourceOf(id).describe(queue, id, context) ?? [])
     const renewals = leased.map(({ id, token }): JobReport => ({ id, token, action: 'renew' }))
     yield* this.#report(queue, renewals, context)
     return leased
   }
 
-  *#withdraw(queue: string, takeId: string, context: ServiceContext): Steps {
-    yield* this.#endWait([...this.#waiting.of(queue)].find(({ take }) => take.id === takeId))
+  /** Ends the wait of a `take`, or releases the leases that its worker has not received. */
+  *withdraw(queue: string, takeId: string, context: ServiceContext): Steps<void, RunEvent> {
+    const waiter = [...this.#waiting.of(queue)].find(({ take }) => take.id === takeId)
+    if (waiter !== undefined) yield this.#reply(waiter, [])
     const releases = this.#index
       .withdrawableBy(takeId)
       .map(([id, token]): JobReport => ({ id, token, action: 'release' }))
     yield* this.#report(queue, releases, context)
-    yield* this.offer(queue, context)
   }
 
-  *#report(queue: string, reports: readonly JobReport[], context: ServiceContext): Steps<ReportStatus[]> {
+  *#report(
+    queue: string,
+    reports: readonly JobReport[],
+    context: ServiceContext,
+  ): Steps<ReportStatus[], RunEvent> {
     const statuses: ReportStatus[] = []
-    for (const [source, indexes] of groupBy(reports.keys(), (index) => this.#sourceOf(reports[index]!.id))) {
+    for (const [source, indexes] of groupBy(reports.keys(), (index) => this.sourceOf(reports[index]!.id))) {
       const own = indexes.map((index) => reports[index]!)
       for (const [at, status] of (yield* source.report(queue, own, context)).entries())
         statuses[indexes[at]!] = status
@@ -171,11 +152,13 @@ export class WorkDispatcher {
     return statuses
   }
 
-  *#endWait(waiter: Waiter | undefined): Steps {
+  /** Replies without jobs to a request that is still waiting. */
+  *endWait(queue: string, request: string): Steps {
+    const waiter = this.#waiting.get(queue, request)
     if (waiter !== undefined) yield this.#reply(waiter, [])
   }
 
-  #reply(waiter: Waiter, jobs: readonly LeasedJob[]): SchedulerDecision {
+  #reply(waiter: Waiter, jobs: readonly LeasedJob[]): JobDecision {
     const { statuses, requestId, request } = waiter
     this.#waiting.remove(waiter)
     return {
@@ -185,9 +168,14 @@ export class WorkDispatcher {
     }
   }
 
-  #sourceOf(id: string): WorkSource {
+  sourceOf(id: string): WorkSource<RunEvent> {
     return isRunId(id) ? this.#runs : this.#jobs
   }
+}
+
+/** Distinguishes the ID of a schedule run from the ID of a job. */
+function isRunId(id: string): boolean {
+  return id.includes('@')
 }
 
 function costOf({ id }: { readonly id: string }): number {

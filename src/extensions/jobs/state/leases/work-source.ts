@@ -1,6 +1,5 @@
 import type { ServiceContext } from '../../../../state-machine/service/service-machine.ts'
-import type { SchedulerDecision, Steps } from '../../../scheduler/state/state-transition-result.ts'
-import type { JobReport, LeasedJob, ReportStatus } from '../job-commands.ts'
+import type { JobDecision, JobReport, LeasedJob, ReportStatus, Steps } from '../job-commands.ts'
 import type { Lease } from './lease-index.ts'
 
 /** The maximum size of the payloads that one request leases. Any single payload is smaller. */
@@ -28,15 +27,24 @@ export class Allowance {
  * One kind of work that workers lease: jobs or schedule runs. The client is authorized only for `queue`,
  * so no method may touch the work of another.
  */
-export interface WorkSource {
+export interface WorkSource<RunEvent = never> {
   hasQueue(queue: string): boolean
   hasWork(queue: string): boolean
   /** Leases the next available work. Requires `hasWork`. */
-  lease(queue: string, lease: Lease, allowance: Allowance, context: ServiceContext): Steps<LeasedJob[]>
+  lease(
+    queue: string,
+    lease: Lease,
+    allowance: Allowance,
+    context: ServiceContext,
+  ): Steps<LeasedJob[], RunEvent>
   /** Returns leased work for its worker again, or undefined if the worker may no longer see it. */
   describe(queue: string, id: string, context: ServiceContext): LeasedJob | undefined
   /** Applies reports in order, and returns one status for each. */
-  report(queue: string, reports: readonly JobReport[], context: ServiceContext): Steps<ReportStatus[]>
+  report(
+    queue: string,
+    reports: readonly JobReport[],
+    context: ServiceContext,
+  ): Steps<ReportStatus[], RunEvent>
   /** Fails the current attempt, if `token` still holds the lease. */
-  expire(queue: string, id: string, token: number, context: ServiceContext): SchedulerDecision
+  expire(queue: string, id: string, token: number, context: ServiceContext): JobDecision<RunEvent>
 }

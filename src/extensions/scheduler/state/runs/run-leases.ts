@@ -1,6 +1,13 @@
 import { NO_CHANGE, type ServiceContext } from '../../../../state-machine/service/service-machine.ts'
 import type { NamedTimers } from '../../../../state-machine/timers/named-timers.ts'
-import type { JobReport, LeasedJob, ReportStatus } from '../../../jobs/state/job-commands.ts'
+import type {
+  JobDecision,
+  JobReport,
+  JobTimer,
+  LeasedJob,
+  ReportStatus,
+  Steps,
+} from '../../../jobs/state/job-commands.ts'
 import {
   BLOCKED_RETRY_MS,
   cancelLeaseTimer,
@@ -15,8 +22,8 @@ import type { Lease, LeaseIndex } from '../../../jobs/state/leases/lease-index.t
 import type { WaitingWorkers } from '../../../jobs/state/leases/waiting-workers.ts'
 import type { Allowance, WorkSource } from '../../../jobs/state/leases/work-source.ts'
 import type { ScheduleTarget } from '../../definition.ts'
+import type { SchedulerStores } from '../scheduler-stores.ts'
 import type { ScheduleStore, StoredSchedule } from '../schedules/schedule-store.ts'
-import type { SchedulerDecision, SchedulerTimer, Steps } from '../state-transition-result.ts'
 import { applyOverlapPolicy, nextBufferedRun } from './overlap-policy.ts'
 import { runDeadLetterEffect, runEffect, scheduleDenialReason } from './run-output.ts'
 import { runRecord } from './run-record.ts'
@@ -38,21 +45,17 @@ const TAKE_RUNS_MAX = 20
 const EXPIRED_ERROR =
   'the lease expired because the worker did not renew it while processing the schedule run'
 
+type RunDecision = JobDecision<RunEvent>
+
 /** Leases schedule runs to workers, and applies the overlap policy, retries and deadlines. */
-export class RunLeases implements WorkSource {
+export class RunLeases implements WorkSource<RunEvent> {
   readonly #schedules: ScheduleStore
   readonly #runs: RunStore
   readonly #timers: NamedTimers
   readonly #index: LeaseIndex
   readonly #waiting: WaitingWorkers
 
-  constructor(
-    schedules: ScheduleStore,
-    runs: RunStore,
-    timers: NamedTimers,
-    index: LeaseIndex,
-    waiting: WaitingWorkers,
-  ) {
+  constructor({ schedules, runs, timers }: SchedulerStores, index: LeaseIndex, waiting: WaitingWorkers) {
     this.#schedules = schedules
     this.#runs = runs
     this.#timers = timers
@@ -69,7 +72,7 @@ export class RunLeases implements WorkSource {
     run: FiredRun,
     context: ServiceContext,
     overlap = definition.overlap ?? 'skip',
-  ): SchedulerDecision | null {
+  ): RunDecision | null {
     const work = {
       ...INITIAL_WORK_STATE,
       worker: definition.target.worker!,
@@ -92,7 +95,7 @@ export class RunLeases implements WorkSource {
     return this.#runs.hasAvailable(worker)
   }
 
-  *lease(worker: string, lease: Lease, allowance: Allowance): Steps<LeasedJob[]> {
+  *lease(worker: string, lease: Lease, allowance: Allowance): Steps<LeasedJob[], RunEvent> {
     const runs: WorkerRun[] = []
     for (const run of this.#runs.availableTo(worker)) {
       const bytes = Buffer.byteLength(JSON.stringify(this.#targetOf(run.id)))
@@ -117,7 +120,11 @@ export class RunLeases implements WorkSource {
     }
   }
 
-  *report(worker: string, reports: readonly JobReport[], context: ServiceContext): Steps<ReportStatus[]> {
+  *report(
+    worker: string,
+    reports: readonly JobReport[],
+    context: ServiceContext,
+  ): Steps<ReportStatus[], RunEvent> {
     const statuses: ReportStatus[] = []
     for (const report of reports) {
       const run = this.#runs.getWorkerRun(report.id)
@@ -132,7 +139,7 @@ export class RunLeases implements WorkSource {
     return statuses
   }
 
-  expire(_worker: string, id: string, token: number, context: ServiceContext): SchedulerDecision {
+  expire(_worker: string, id: string, token: number, context: ServiceContext): RunDecision {
     const run = this.#findLeasedRun(id, token)
     return run === undefined ? NO_CHANGE : this.#failAttempt(run, EXPIRED_ERROR, context)
   }
@@ -141,7 +148,7 @@ export class RunLeases implements WorkSource {
     run: WorkerRun,
     { action, token, error, isRetryable }: JobReport,
     context: ServiceContext,
-  ): SchedulerDecision {
+  ): RunDecision {
     this.#index.confirm(run.work.request)
     const reported = withState(run, run.state, { reportedToken: token })
     switch (action) {
@@ -167,12 +174,12 @@ export class RunLeases implements WorkSource {
   }
 
   /** Returns the timers that restart every lease with its full duration on a new leader. */
-  resume(): SchedulerTimer[] {
+  resume(): JobTimer[] {
     return Array.from(this.#runs.running(), runLeaseTimer)
   }
 
   /** Handles a run's timer: starts the next attempt, or ends the run if its deadline has passed. */
-  handleTimer(runId: string, timerId: number, context: ServiceContext): SchedulerDecision {
+  handleTimer(runId: string, timerId: number, context: ServiceContext): RunDecision {
     const run = this.#runs.getWorkerRun(runId)!
     const wakeMs = runWakeTimeMs(run)!
     if (wakeMs > context.wallMs) {
@@ -234,12 +241,7 @@ export class RunLeases implements WorkSource {
    * Schedules a retry after a failed attempt, or ends the run if it was cancelled or has no attempts or time
    * left.
    */
-  #failAttempt(
-    run: WorkerRun,
-    error: string,
-    context: ServiceContext,
-    isRetryable = true,
-  ): SchedulerDecision {
+  #failAttempt(run: WorkerRun, error: string, context: ServiceContext, isRetryable = true): RunDecision {
     const { attempt, deadlineMs, isCancelled } = run.work
     if (isCancelled) return this.#finishRun(run, 'cancelled', error, context)
     const { retry } = this.#scheduleOf(run.id).definition
@@ -255,7 +257,7 @@ export class RunLeases implements WorkSource {
     state: 'completed' | 'failed' | 'cancelled',
     error: string | null,
     context: ServiceContext,
-  ): SchedulerDecision {
+  ): RunDecision {
     const stored = this.#scheduleOf(run.id)
     const next = nextBufferedRun(this.#runs.runsOf(stored.id).filter(({ id }) => id !== run.id))
     const { events, timers = [] } = next ? this.#activate(next, context) : NO_CHANGE
@@ -269,14 +271,14 @@ export class RunLeases implements WorkSource {
   }
 
   /** Starts a run that no earlier run blocks. Its deadline counts from now. */
-  #activate(run: WorkerRun, context: ServiceContext): SchedulerDecision {
+  #activate(run: WorkerRun, context: ServiceContext): RunDecision {
     const { deadline_ms: deadlineMs } = this.#scheduleOf(run.id).definition
     const work = { ...run.work, deadlineMs: deadlineMs === undefined ? null : context.wallMs + deadlineMs }
     return this.#dispatch({ ...run, work }, context)
   }
 
   /** Makes a run available to the workers of its schedule's queue. */
-  #dispatch(run: WorkerRun, context: ServiceContext): SchedulerDecision {
+  #dispatch(run: WorkerRun, context: ServiceContext): RunDecision {
     const stored = this.#scheduleOf(run.id)
     const { worker } = stored.definition.target
     // The run's timer writes the record, because one decision cannot finish several buffered runs.
@@ -288,7 +290,7 @@ export class RunLeases implements WorkSource {
   }
 
   /** Completes a queued run whose schedule now targets a topic or webhook. */
-  #writeRecord(run: WorkerRun, context: ServiceContext): SchedulerDecision {
+  #writeRecord(run: WorkerRun, context: ServiceContext): RunDecision {
     const stored = this.#scheduleOf(run.id)
     const record = runRecord(stored.definition.target, stored.id, run)
     const effect = scheduleDenialReason(stored, context.denialOf) ?? runEffect(stored, record, context)
@@ -297,7 +299,7 @@ export class RunLeases implements WorkSource {
   }
 }
 
-function postpone(run: WorkerRun, retryMs: number, error: string | null): SchedulerDecision {
+function postpone(run: WorkerRun, retryMs: number, error: string | null): RunDecision {
   return { events: [runUpdatedEvent(withState(run, 'retrying', { retryMs, error }))] }
 }
 
@@ -305,7 +307,7 @@ function runUpdatedEvent(run: WorkerRun): RunEvent {
   return { kind: 'run-updated', schedule: scheduleIdOfRun(run.id), run }
 }
 
-function runLeaseTimer({ id, work }: WorkerRun): SchedulerTimer {
+function runLeaseTimer({ id, work }: WorkerRun): JobTimer {
   return leaseTimer(work.worker, id, work)
 }
 

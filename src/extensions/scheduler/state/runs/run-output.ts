@@ -1,15 +1,12 @@
 import type { Uuid } from '../../../../base/uuid.ts'
-import { RUNS_TOPIC } from '../../../../model/formats/runs-topic.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../../model/formats/scheduled-webhook-records.ts'
-import type { Owner } from '../../../../model/security/owner.ts'
 import { type DenialOf, SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
 import type {
   Effect,
   EffectRecord,
-  PartitionId,
   ServiceContext,
 } from '../../../../state-machine/service/service-machine.ts'
-import { deadLetterEffect } from '../../../jobs/state/topic-effects.ts'
+import { deadLetterEffect, topicEffect } from '../../../jobs/state/topic-effects.ts'
 import type { NamedSchedule } from '../../definition.ts'
 import { scheduleOwnerPermissions } from '../../permissions.ts'
 import type { ScheduleState } from '../commands.ts'
@@ -32,26 +29,6 @@ export function scheduleDenialReason(
   denialOf: DenialOf,
 ): string | null {
   return denialOf(owner, definition, scheduleOwnerPermissions)
-}
-
-/**
- * Returns the effect (outbox entry) that writes a record to a topic on behalf of `owner`, or an error
- * message.
- */
-export function topicEffect(
-  topic: string,
-  record: EffectRecord,
-  owner: Owner | undefined,
-  context: ServiceContext,
-): Effect | string {
-  if (topic === RUNS_TOPIC || topic === WEBHOOK_CALLS_TOPIC)
-    return `target topic ${topic} is internal, so only brokers can write to it`
-  const route: PartitionId | string = context.routeOf(topic, record, owner)
-  if (typeof route === 'object') return { target: route, records: [record], user: owner?.name }
-  if (route === 'denied') return `the schedule's owner may not write to topic ${topic}`
-  return route === 'no-topic'
-    ? `target topic ${topic} does not exist`
-    : `target topic ${topic} requires a record key`
 }
 
 /**

@@ -81,8 +81,6 @@ export type RunEvent =
   | { readonly kind: 'run-updated'; readonly schedule: string; readonly run: Run }
   /** Replaces all stored runs of a schedule. Written by checkpoints. */
   | { readonly kind: 'runs'; readonly schedule: string; readonly runs: readonly Run[] }
-  /** Records the highest fencing token issued so far. */
-  | { readonly kind: 'token'; readonly token: number }
 
 /** The maximum number of finished runs retained per schedule. */
 export const FINISHED_RUNS_MAX = 10
@@ -168,10 +166,6 @@ export class RunStore {
   }
 
   apply(event: RunEvent): void {
-    if (event.kind === 'token') {
-      this.#leaseIndex.observeToken(event.token)
-      return
-    }
     const { schedule } = event
     const list = this.#listOf(schedule)
     if (event.kind === 'runs') {
@@ -225,7 +219,6 @@ export class RunStore {
   }
 
   *checkpoint(): Generator<RunEvent, void, undefined> {
-    yield { kind: 'token', token: this.#leaseIndex.lastToken }
     for (const [schedule, { runs }] of this.#runs.checkpointEntries()) yield { kind: 'runs', schedule, runs }
   }
 
@@ -283,11 +276,6 @@ export function runWakeTimeMs({ work, lastNotified }: Run): number | null {
   const { deadlineMs, retryMs } = work
   if (deadlineMs === null || retryMs === null) return deadlineMs ?? retryMs
   return Math.min(deadlineMs, retryMs)
-}
-
-/** Distinguishes the ID of a schedule run from the ID of a job. */
-export function isRunId(id: string): boolean {
-  return id.includes('@')
 }
 
 /** Extracts the schedule name from a run ID. */

@@ -1,46 +1,30 @@
 import { RUNS_TOPIC } from '../../../../model/formats/runs-topic.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../../model/formats/scheduled-webhook-records.ts'
-import { type Actor, SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
+import { SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
 import {
-  type Effect,
   type EffectRecord,
   NO_CHANGE,
   type ServiceContext,
 } from '../../../../state-machine/service/service-machine.ts'
-import { queueOfDeadLetter } from '../../../jobs/state/job-dead-letters.ts'
-import type { QueueStore } from '../../../jobs/state/queue-store.ts'
-import type { ScheduleStore } from '../schedules/schedule-store.ts'
-import type { SchedulerDecision } from '../state-transition-result.ts'
-import { isRunHistoryRecord, type RunHistory } from './run-history.ts'
-import { runDeadLetterEffect, topicEffect } from './run-output.ts'
+import { rerouteDeadLetter, routeOrCreateTopic, topicEffect } from '../../../jobs/state/topic-effects.ts'
+import type { SchedulerDecision } from '../commands.ts'
+import type { SchedulerStores } from '../scheduler-stores.ts'
+import { isRunHistoryRecord } from './run-history.ts'
+import { runDeadLetterEffect } from './run-output.ts'
 import { isDeadLetter, isWebhookCall, parseRunRecord } from './run-record.ts'
-import { INITIAL_WORK_STATE, type RunStore, scheduleIdOfRun, type WorkerRun } from './run-store.ts'
-
-/** The scheduler state needed to handle a record that could not be written. */
-interface SchedulerStores {
-  readonly schedules: ScheduleStore
-  readonly runs: RunStore
-  readonly queues: QueueStore
-  readonly history: RunHistory
-}
+import { INITIAL_WORK_STATE, scheduleIdOfRun, type WorkerRun } from './run-store.ts'
 
 /**
  * Handles a scheduler record whose topic was deleted before the record was written. Reroutes the record if a
  * topic with that name exists now. Otherwise it creates an internal or dead-letter topic, or fails the run.
  */
 export function handleUndeliverableRecord(
-  { records }: Effect,
+  record: EffectRecord,
   stores: SchedulerStores,
   context: ServiceContext,
 ): SchedulerDecision {
-  const record = records[0]!
   if (isRunHistoryRecord(record)) return routeOrCreateTopic(RUNS_TOPIC, record, SERVICE_ACTOR, context)
   if (isWebhookCall(record)) return routeOrCreateTopic(WEBHOOK_CALLS_TOPIC, record, SERVICE_ACTOR, context)
-  const queue = queueOfDeadLetter(record)
-  if (queue !== undefined) {
-    const { settings, owner } = stores.queues.get(queue)?.stored ?? {}
-    return rerouteDeadLetter(settings?.dead_letter, record, owner, context)
-  }
   const run = parseRunRecord(record)
   const schedule = scheduleIdOfRun(run.id)
   const stored = stores.schedules.get(schedule)
@@ -62,28 +46,4 @@ export function handleUndeliverableRecord(
     effects: deadLetter === null ? [] : [deadLetter],
   }
   return stores.history.recordTransitions(decision, context)
-}
-
-/** Discards a dead letter only if a client has deleted its schedule or queue, or removed `dead_letter`. */
-function rerouteDeadLetter(
-  topic: string | undefined,
-  record: EffectRecord,
-  owner: Actor,
-  context: ServiceContext,
-): SchedulerDecision {
-  return topic === undefined ? NO_CHANGE : routeOrCreateTopic(topic, record, owner, context)
-}
-
-/** Routes a record to a topic, or requests the topic's creation if it does not exist. */
-function routeOrCreateTopic(
-  topic: string,
-  record: EffectRecord,
-  actor: Actor,
-  context: ServiceContext,
-): SchedulerDecision {
-  const target = context.routeOf(topic, record, actor)
-  const user = actor === SERVICE_ACTOR ? undefined : actor?.name
-  return typeof target === 'object'
-    ? { events: [], effects: [{ target, records: [record], user }] }
-    : { events: [], missingTopic: { name: topic, actor } }
 }

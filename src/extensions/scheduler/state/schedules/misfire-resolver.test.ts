@@ -40,10 +40,10 @@ it.each([
   ['0 0 0 1 1 ? 2020', 'all of its run times have passed'],
 ])('the schedule %s, which has long passed, is rejected', (pattern, detail) => {
   expect(fixture.put('a', { pattern })).toMatchObject({
-    reason: 'past',
+    reason: 'bad-request',
     detail: expect.stringContaining(detail),
   })
-  expect(fixture.query({ kind: 'show', id: 'a' }).kind).toBe('unknown')
+  expect(fixture.query({ kind: 'show', id: 'a' })).toMatchObject({ reason: 'not-found' })
 })
 
 it('applies an explicit misfire policy to a time that has long passed', () => {

@@ -5,10 +5,12 @@ import type { PageRequest } from '../../../../base/page-collector.ts'
 import { SortedStringSet } from '../../../../base/sorted-string-set.ts'
 import { StateMap } from '../../../../state-machine/state-map.ts'
 import type { NamedTimers } from '../../../../state-machine/timers/named-timers.ts'
+import { dueTime } from '../../cron/next-run.ts'
+import type { ParsedSchedule } from '../../cron/parsed-schedule.ts'
 import type { NamedSchedule } from '../../definition.ts'
 import { DependencyGraph, type DependencyJoin } from '../dag/dependencies.ts'
 import type { FiredRun } from '../runs/run-store.ts'
-import type { FiredRange } from './fired-ranges.ts'
+import { type FiredRange, nextUnfiredRun } from './fired-ranges.ts'
 
 /** The runtime state of a schedule: its next run, counters and queued work. Times are Unix milliseconds. */
 export interface ScheduleProgress {
@@ -86,6 +88,16 @@ export function rewindProgress(progress: ScheduleProgress, fromMs: number, nowMs
   return { ...progress, sinceMs: Math.min(sinceMs, fromMs), catchUpUntilMs: Math.min(catchUpUntilMs, fromMs) }
 }
 
+/** Returns `progress` with the next run set to the first scheduled time after `atMs` that has not fired yet. */
+export function advanceAfter(
+  parsed: ParsedSchedule,
+  progress: ScheduleProgress,
+  atMs: number,
+): ScheduleProgress {
+  const nextMs = nextUnfiredRun(parsed, progress.firedRanges ?? [], Math.max(atMs, progress.sinceMs))
+  return { ...progress, nextMs, dueMs: nextMs === null ? null : dueTime(parsed, nextMs) }
+}
+
 /** A backfill in progress: the remaining range of past times that a schedule runs for, one at a time. */
 interface Backfill {
   readonly nextMs: number
@@ -107,6 +119,10 @@ export type ScheduleEvent =
   | { readonly kind: 'schedule-saved'; readonly schedule: StoredSchedule }
   | { readonly kind: 'progress-updated'; readonly id: string; readonly progress: ScheduleProgress }
   | { readonly kind: 'schedule-deleted'; readonly id: string }
+
+export function progressEvent({ id }: StoredSchedule, progress: ScheduleProgress): ScheduleEvent {
+  return { kind: 'progress-updated', id, progress }
+}
 
 /** The estimated memory of a schedule and its recent runs, excluding strings. */
 const OVERHEAD_BYTES = 4_500

@@ -1,0 +1,109 @@
+import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
+import type { DefinitionStatus, DenialOf } from '../../../state-machine/service/service-access.ts'
+import {
+  type EffectRecord,
+  replyWith,
+  type ServiceContext,
+} from '../../../state-machine/service/service-machine.ts'
+import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
+import type { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
+import { JOB_COUNTERS, JOBS_METRIC } from '../metrics.ts'
+import type { DispatchCommand, JobCommand, JobDecision, JobQuery, JobReply, Steps } from './job-commands.ts'
+import { queueDenialReason, queueOfDeadLetter } from './job-dead-letters.ts'
+import { JobLeases } from './job-leases.ts'
+import { JobQueues } from './job-queues.ts'
+import type { LeaseIndex } from './leases/lease-index.ts'
+import type { WaitingWorkers } from './leases/waiting-workers.ts'
+import { WorkDispatcher } from './leases/work-dispatcher.ts'
+import type { WorkSource } from './leases/work-source.ts'
+import { QueueMaintenance } from './queue-maintenance.ts'
+import { QueueStore } from './queue-store.ts'
+import { rerouteDeadLetter } from './topic-effects.ts'
+
+/** What the job queues share with the schedule runs in the same partition. */
+interface SharedState<RunEvent> {
+  readonly runs: WorkSource<RunEvent>
+  readonly timers: NamedTimers
+  readonly index: LeaseIndex
+  readonly waiting: WaitingWorkers
+}
+
+/**
+ * The job queues of one partition, as a part of the state machine that hosts them. Every command and timer
+ * concerns one queue. `RunEvent` is the type of the events with which the host changes its schedule runs.
+ */
+export class JobMachine<RunEvent> {
+  readonly store: QueueStore
+  readonly maintenance: QueueMaintenance
+  readonly #queues: JobQueues
+  readonly #leases: JobLeases
+  readonly #dispatcher: WorkDispatcher<RunEvent>
+
+  constructor(memory: PartitionMemory, { runs, timers, index, waiting }: SharedState<RunEvent>) {
+    this.store = new QueueStore(memory, index)
+    this.maintenance = new QueueMaintenance(this.store, timers)
+    this.#queues = new JobQueues(this.store, this.maintenance)
+    this.#leases = new JobLeases(this.store, index)
+    this.#dispatcher = new WorkDispatcher(runs, this.#leases, this.maintenance, waiting, index)
+  }
+
+  *decide(
+    command: JobCommand | DispatchCommand,
+    requestId: number,
+    context: ServiceContext,
+  ): Steps<void, RunEvent> {
+    switch (command.kind) {
+      case 'poll':
+        return yield* this.#dispatcher.poll(
+          { poll: command, requestId, user: context.principal, statuses: [] },
+          context,
+        )
+      case 'continue-poll':
+        return yield* this.#dispatcher.poll(command, context)
+      case 'wait-timeout':
+        return yield* this.#dispatcher.endWait(command.queue, command.request)
+      case 'withdraw':
+        yield* this.#dispatcher.withdraw(command.queue, command.takeId, context)
+        yield replyWith(requestId, { kind: 'polled', statuses: [], jobs: [] })
+        break
+      case 'expire':
+        yield this.#dispatcher.sourceOf(command.id).expire(command.queue, command.id, command.token, context)
+        break
+      case 'sweep':
+        this.maintenance.onSweepTimer(command.queue)
+        break
+      case 'recover':
+        yield this.maintenance.recover(command.queue, command.after, context)
+        break
+      case 'offer':
+        break
+      default:
+        yield this.#queues.decide(command, requestId, context)
+    }
+    // An idle worker's lease is committed together with the change that made the work available.
+    yield* this.#dispatcher.offer(command.queue, context)
+  }
+
+  query(query: JobQuery, context: ServiceContext): JobReply {
+    return this.#queues.query(query, context)
+  }
+
+  /** Reroutes a job's dead letter whose topic was deleted. Returns null for any other record. */
+  undeliverable(record: EffectRecord, context: ServiceContext): JobDecision | null {
+    const queue = queueOfDeadLetter(record)
+    if (queue === undefined) return null
+    const { settings, owner } = this.store.get(queue)?.stored ?? {}
+    return rerouteDeadLetter(settings?.dead_letter, record, owner, context)
+  }
+
+  *statuses(denialOf: DenialOf): Iterable<DefinitionStatus> {
+    for (const { stored } of [...this.store.from()])
+      yield [`queue ${stored.name}`, queueDenialReason(stored, denialOf)]
+  }
+
+  samples(metric: string): Iterable<ServiceSample> {
+    if (metric === JOBS_METRIC.name) return this.#queues.samples()
+    const counts = { ...this.#leases.counts, enqueuedJobs: this.#queues.enqueuedCount }
+    return [{ labels: {}, value: counts[JOB_COUNTERS.find(({ name }) => name === metric)!.field] }]
+  }
+}

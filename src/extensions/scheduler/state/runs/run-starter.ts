@@ -1,0 +1,228 @@
+import { NO_CHANGE, type ServiceContext } from '../../../../state-machine/service/service-machine.ts'
+import { BLOCKED_RETRY_MS } from '../../../jobs/state/leases/attempts.ts'
+import { dueTime, nextRun } from '../../cron/next-run.ts'
+import type { OverlapPolicy } from '../../definition.ts'
+import type { SchedulerDecision, SchedulerEvent } from '../commands.ts'
+import { applyUpstreamRun } from '../dag/dependencies.ts'
+import type { SchedulerStores } from '../scheduler-stores.ts'
+import { withFiredTime } from '../schedules/fired-ranges.ts'
+import {
+  MISFIRE_THRESHOLD_MS,
+  type MisfireResolution,
+  MisfireResolver,
+} from '../schedules/misfire-resolver.ts'
+import {
+  advanceAfter,
+  type PendingRun,
+  progressEvent,
+  type ScheduleProgress,
+  type StoredSchedule,
+  withPendingRun,
+} from '../schedules/schedule-store.ts'
+import type { RunLeases } from './run-leases.ts'
+import { isDeadLetterOutboxFull, OUTBOX_FULL_REASON, runEffect, scheduleDenialReason } from './run-output.ts'
+import { runIdOf, runRecord } from './run-record.ts'
+import { isActiveRun, type Run, scheduleIdOfRun } from './run-store.ts'
+
+/**
+ * Starts the runs of schedules: when they are due, for a backfill or trigger, and after their dependencies. A run
+ * and the schedule's next run time are logged atomically, so each scheduled time produces only one run, even
+ * across crashes and failovers.
+ */
+export class RunStarter {
+  readonly #stores: SchedulerStores
+  readonly #leases: RunLeases
+  readonly #misfires = new MisfireResolver()
+  /** The totals since this broker became the leader. */
+  readonly counts = { runs: 0, missed: 0, latenessMs: 0 }
+
+  constructor(stores: SchedulerStores, leases: RunLeases) {
+    this.#stores = stores
+    this.#leases = leases
+  }
+
+  /**
+   * Returns a stable name for a timer, used to recognize a timer whose handler has thrown. The name includes
+   * the state of the schedule or run, which may have changed since the exception.
+   */
+  timerName(name: string): string {
+    const stored = this.#stores.schedules.get(name)
+    if (stored !== undefined) {
+      const { backfill, pendingRuns } = stored.progress
+      const { nextMs } = backfill ?? stored.progress
+      return `${name} ${stored.version} ${nextMs} ${pendingRuns?.[0]?.id}`
+    }
+    const { state, work, lastNotified } = this.#stores.runs.get(name)!
+    return `${name} ${state} ${work?.attempt} ${lastNotified}`
+  }
+
+  /** Handles the timer of the schedule or run that `name` identifies. */
+  handleTimer(name: string, timerId: number, context: ServiceContext): SchedulerDecision {
+    const stored = this.#stores.schedules.get(name)
+    if (stored === undefined) {
+      const run = this.#stores.runs.get(name)!
+      return run.lastNotified === undefined
+        ? this.withNotifications(this.#leases.handleTimer(name, timerId, context))
+        : this.#notifyNextDependent(run, timerId, context)
+    }
+    const { progress } = stored
+    const isDue = progress.dueMs !== null && progress.dueMs <= context.wallMs
+    if (!isDue && progress.pendingRuns?.length) return this.#startPendingRun(stored, timerId, context)
+    if (!isDue && progress.backfill !== null) return this.#startNextBackfillRun(stored, timerId, context)
+    const [nextMs, dueMs] = [progress.nextMs!, progress.dueMs!]
+    // A timer fires early if the clock has stepped back.
+    if (!isDue) return this.#postpone(timerId, dueMs)
+    const parsed = this.#stores.parsedSchedules.get(stored)
+    const id = runIdOf(stored.id, nextMs, this.#stores.formatTime)
+    const started = this.#startRun(stored, { id, scheduledMs: nextMs }, context)
+    if (typeof started === 'string') return this.#postpone(timerId, context.wallMs + BLOCKED_RETRY_MS)
+    if (nextMs > progress.catchUpUntilMs && context.wallMs - dueMs > MISFIRE_THRESHOLD_MS) {
+      const resolution = this.#misfires.resolve(stored, parsed, context)
+      if (resolution !== null) return { events: [this.#applyMisfireResolution(stored, resolution)] }
+      return this.#postpone(timerId, context.wallMs)
+    }
+    if (started !== null && nextMs > progress.catchUpUntilMs) this.counts.latenessMs += context.wallMs - dueMs
+    const firedRanges = withFiredTime(parsed, progress.firedRanges ?? [], nextMs)
+    const updated = { ...this.#countRun(progress, started), lastMs: nextMs, firedRanges }
+    return withProgress(started, stored, advanceAfter(parsed, updated, nextMs))
+  }
+
+  /** Starts a run outside the timetable. Returns a reason if the target is blocked, or null if runs overlap. */
+  startExtraRun(stored: StoredSchedule, run: PendingRun, context: ServiceContext) {
+    const started = this.#startRun(stored, run, context)
+    if (typeof started === 'string' || started === null) return started
+    return withProgress(started, stored, this.#countRun(stored.progress, started))
+  }
+
+  #postpone(timerId: number, untilMs: number): SchedulerDecision {
+    this.#stores.timers.reschedule(untilMs, timerId)
+    return NO_CHANGE
+  }
+
+  /** Starts the oldest run that was waiting for the schedule's target to become writable. */
+  #startPendingRun(stored: StoredSchedule, timerId: number, context: ServiceContext): SchedulerDecision {
+    const [run, ...pendingRuns] = stored.progress.pendingRuns!
+    const started = this.#startRun(stored, run!, context)
+    if (typeof started === 'string') return this.#postpone(timerId, context.wallMs + BLOCKED_RETRY_MS)
+    const progress = this.#countRun(stored.progress, started)
+    return withProgress(started, stored, { ...progress, lastMs: run!.scheduledMs, pendingRuns })
+  }
+
+  #startNextBackfillRun(stored: StoredSchedule, timerId: number, context: ServiceContext): SchedulerDecision {
+    const backfill = stored.progress.backfill!
+    const { nextMs, endMs, name } = backfill
+    const run = { id: `${runIdOf(stored.id, nextMs)}-${name}`, scheduledMs: nextMs }
+    const started = this.#startRun(stored, run, context, 'buffer_all')
+    // The run may fit in the queue once earlier runs have finished.
+    if (typeof started === 'string' || started === null)
+      return this.#postpone(timerId, context.wallMs + BLOCKED_RETRY_MS)
+    const followingMs = nextRun(this.#stores.parsedSchedules.get(stored), nextMs)
+    const isFinished = followingMs === null || followingMs >= endMs
+    const remaining = isFinished ? null : { ...backfill, nextMs: followingMs }
+    return withProgress(started, stored, { ...this.#countRun(stored.progress, started), backfill: remaining })
+  }
+
+  /**
+   * Returns the decision that starts a run, the reason why the run must wait, or null if the run is skipped
+   * because of unfinished runs.
+   */
+  #startRun(
+    stored: StoredSchedule,
+    { id, scheduledMs }: PendingRun,
+    context: ServiceContext,
+    overlap?: OverlapPolicy,
+  ): SchedulerDecision | string | null {
+    const run = { id, scheduledMs, firedMs: context.wallMs }
+    const denial = scheduleDenialReason(stored, context.denialOf)
+    if (denial !== null) return denial
+    const { target } = stored.definition
+    if (target.worker !== undefined) {
+      if (isDeadLetterOutboxFull(stored, context)) return OUTBOX_FULL_REASON
+      const decision = this.#leases.startRun(stored, run, context, overlap)
+      return decision === null ? null : this.withNotifications(decision)
+    }
+    const effect = runEffect(stored, runRecord(target, stored.id, run, {}, this.#stores.formatTime), context)
+    if (typeof effect === 'string') return effect
+    const event = { kind: 'run-updated', schedule: stored.id, run: { ...run, state: 'completed' } } as const
+    return { events: [this.#markForNotification(event)], effects: [effect] }
+  }
+
+  /**
+   * Reports a finished run to the next dependent schedule, and starts that schedule's run if its dependencies
+   * are now met.
+   */
+  #notifyNextDependent(run: Run, timerId: number, context: ServiceContext): SchedulerDecision {
+    const { lastNotified = '', ...notifiedRun } = run
+    const schedule = scheduleIdOfRun(run.id)
+    const child = this.#stores.schedules.dependents.next(schedule, lastNotified)
+    if (child === undefined) return { events: [{ kind: 'run-updated', schedule, run: notifiedRun }] }
+    this.#stores.timers.reschedule(context.wallMs, timerId)
+    const event = { kind: 'run-updated', schedule, run: { ...run, lastNotified: child } } as const
+    const stored = this.#stores.schedules.get(child)!
+    const dependencies = stored.definition.depends_on!
+    const { joins, shouldRun } = applyUpstreamRun(dependencies, stored.progress.joins, schedule, run)
+    const progress = { ...stored.progress, joins }
+    if (!shouldRun || progress.isPaused) {
+      const isMissed =
+        !progress.isPaused && this.#stores.dependencyChecker.blockedReason(stored, context) !== null
+      return { events: [event, progressEvent(stored, isMissed ? this.#countRun(progress, null) : progress)] }
+    }
+    // A triggered or backfilled run has a unique ID suffix, which its downstream runs inherit.
+    const childRun = { id: `${child}${run.id.slice(schedule.length)}`, scheduledMs: run.scheduledMs }
+    const started = progress.pendingRuns?.length ? '' : this.#startRun(stored, childRun, context)
+    if (typeof started === 'string') {
+      const queued = withPendingRun(progress, childRun)
+      this.counts.missed += queued.missed - progress.missed
+      return { events: [event, progressEvent(stored, queued)] }
+    }
+    const updated = { ...this.#countRun(progress, started), lastMs: run.scheduledMs }
+    const { events, ...rest } = withProgress(started, stored, updated)
+    return { ...rest, events: [event, ...events] }
+  }
+
+  /** If the event finishes a run, marks the run so that dependent schedules are notified. */
+  #markForNotification(event: SchedulerEvent): SchedulerEvent {
+    if (event.kind !== 'run-updated' || isActiveRun(event.run)) return event
+    if (!this.#stores.schedules.dependents.has(event.schedule)) return event
+    return { ...event, run: { ...event.run, lastNotified: '' } }
+  }
+
+  /** Returns `decision` with the runs that it finishes marked for the notification of dependent schedules. */
+  withNotifications(decision: SchedulerDecision): SchedulerDecision {
+    if (!decision.events.some(({ kind }) => kind === 'run-updated')) return decision
+    return { ...decision, events: decision.events.map((event) => this.#markForNotification(event)) }
+  }
+
+  #countRun(progress: ScheduleProgress, started: SchedulerDecision | null): ScheduleProgress {
+    if (started === null) {
+      this.counts.missed++
+      return { ...progress, missed: progress.missed + 1 }
+    }
+    this.counts.runs++
+    return { ...progress, runs: progress.runs + 1 }
+  }
+
+  #applyMisfireResolution(
+    stored: StoredSchedule,
+    { missed, catchUpRange, lastMs }: MisfireResolution,
+  ): SchedulerEvent {
+    this.counts.missed += missed
+    const progress = { ...stored.progress, missed: stored.progress.missed + missed }
+    if (catchUpRange === null)
+      return progressEvent(stored, advanceAfter(this.#stores.parsedSchedules.get(stored), progress, lastMs))
+    const [nextMs, catchUpUntilMs] = catchUpRange
+    const dueMs = dueTime(this.#stores.parsedSchedules.get(stored), nextMs)
+    return progressEvent(stored, { ...progress, nextMs, dueMs, catchUpUntilMs })
+  }
+}
+
+/**
+ * Adds a schedule's new progress to the decision that starts a run. `started` is null if the run was skipped.
+ */
+function withProgress(
+  started: SchedulerDecision | null,
+  stored: StoredSchedule,
+  progress: ScheduleProgress,
+): SchedulerDecision {
+  return { ...started, events: [progressEvent(stored, progress), ...(started?.events ?? [])] }
+}

@@ -1,0 +1,192 @@
+import { validateVersionCondition } from '../../../../endpoint/version-condition.ts'
+import { isSameOwner } from '../../../../model/security/owner.ts'
+import { replyWith, type ServiceContext } from '../../../../state-machine/service/service-machine.ts'
+import { isSameTiming, type NamedSchedule } from '../../definition.ts'
+import { blockingDependent } from '../../permissions.ts'
+import {
+  type ScheduleCommand,
+  type SchedulerDecision,
+  type SchedulerReply,
+  scheduleNotFound,
+} from '../commands.ts'
+import { validateDependencyGraph } from '../dag/dependencies.ts'
+import { checkTargetTopics, describeSchedule, scheduleDenialReason } from '../runs/run-output.ts'
+import { formatRunTime, runIdOf } from '../runs/run-record.ts'
+import type { RunStarter } from '../runs/run-starter.ts'
+import type { SchedulerStores } from '../scheduler-stores.ts'
+import { CLOCK_CHECK_TIMER } from './clock-recovery.ts'
+import { resolvePastRun } from './misfire-resolver.ts'
+import {
+  advanceAfter,
+  INITIAL_PROGRESS,
+  progressEvent,
+  type ScheduleProgress,
+  type StoredSchedule,
+} from './schedule-store.ts'
+
+/** Handles the commands with which clients save, delete, pause, trigger and backfill schedules. */
+export class ScheduleEditor {
+  readonly #stores: SchedulerStores
+  readonly #starter: RunStarter
+
+  constructor(stores: SchedulerStores, starter: RunStarter) {
+    this.#stores = stores
+    this.#starter = starter
+  }
+
+  decide(command: ScheduleCommand, requestId: number, context: ServiceContext): SchedulerDecision {
+    if (command.kind === 'put') return this.#put(command, requestId, context)
+    const existing = this.#stores.schedules.get(command.id)
+    if (command.kind === 'delete' && command.condition !== undefined) {
+      const error = validateVersionCondition(command.condition, existing?.version ?? null)
+      if (error !== null) return replyWith(requestId, { kind: 'version-conflict', error })
+    }
+    if (existing === undefined) return replyWith(requestId, scheduleNotFound(command.id))
+    const startsRuns = command.kind === 'trigger' || command.kind === 'backfill'
+    const denial = startsRuns ? scheduleDenialReason(existing, context.denialOf) : null
+    if (denial !== null) return reject(requestId, 'owner-denied', denial)
+    switch (command.kind) {
+      case 'delete': {
+        const { dependents } = this.#stores.schedules
+        const dependent = blockingDependent(existing.id, dependents, command.client, context.denialOf)
+        if (dependent !== undefined) {
+          const detail = `cannot delete schedule ${existing.id} because ${dependent} depends on it: delete or change ${dependent} first`
+          return replyWith(requestId, { kind: 'rejected', reason: 'dependency-conflict', detail, dependent })
+        }
+        const reply = { kind: 'schedule', state: describeSchedule(existing, context) } as const
+        return { events: [{ kind: 'schedule-deleted', id: existing.id }], replies: [{ requestId, reply }] }
+      }
+      case 'trigger':
+        return this.#trigger(existing, requestId, context)
+      case 'pause':
+      case 'resume':
+        return this.#setPaused(existing, command.kind === 'pause', requestId, context)
+      case 'backfill':
+        return startBackfill(existing, command, requestId, context)
+    }
+  }
+
+  #put(
+    { schedules, condition }: Extract<ScheduleCommand, { kind: 'put' }>,
+    requestId: number,
+    context: ServiceContext,
+  ): SchedulerDecision {
+    const changed: StoredSchedule[] = []
+    const saved: StoredSchedule[] = []
+    let newCount = 0
+    for (const named of schedules) {
+      const existing = this.#stores.schedules.get(named.id)
+      const error =
+        condition === undefined ? null : validateVersionCondition(condition, existing?.version ?? null)
+      if (error !== null) return replyWith(requestId, { kind: 'version-conflict', error })
+      // The route has authorized the owner. If this broker's ACLs lag behind, the schedule starts paused.
+      const targetError =
+        scheduleDenialReason(named, context.denialOf) === null ? checkTargetTopics(named, context) : null
+      if (targetError !== null)
+        return reject(requestId, 'invalid-target', `schedule ${named.id}: ${targetError}`)
+      const stored = this.#toStoredSchedule(named, existing, context)
+      const schedule = resolvePastRun(stored, existing, this.#stores.parsedSchedules, context.wallMs)
+      if (typeof schedule === 'string') return reject(requestId, 'bad-request', schedule)
+      saved.push(schedule)
+      if (schedule !== existing) changed.push(schedule)
+      if (existing === undefined) newCount++
+    }
+    const error = validateDependencyGraph(schedules, (id) => this.#stores.schedules.get(id))
+    if (error !== null) return reject(requestId, 'dependency-conflict', error)
+    const detail = this.#stores.schedules.capacityError(schedules)
+    if (detail !== null) return reject(requestId, 'too-many-schedules', detail)
+    // The dependencies of a schedule in a batch may not be stored yet.
+    const states = saved.map((schedule) =>
+      describeSchedule(schedule, context, saved.length === 1 ? this.#stores.dependencyChecker : undefined),
+    )
+    return {
+      events: changed.map((schedule) => ({ kind: 'schedule-saved', schedule })),
+      replies: [{ requestId, reply: { kind: 'put', newCount, states } }],
+      timers: this.#stores.schedules.count === 0 ? [CLOCK_CHECK_TIMER] : [],
+    }
+  }
+
+  /** Builds the stored form of a schedule definition. Returns `existing` if nothing has changed. */
+  #toStoredSchedule(
+    named: NamedSchedule,
+    existing: StoredSchedule | undefined,
+    context: ServiceContext,
+  ): StoredSchedule {
+    const { wallMs } = context
+    const advance = (from: ScheduleProgress) =>
+      advanceAfter(this.#stores.parsedSchedules.get(named), { ...from, sinceMs: wallMs }, wallMs)
+    if (existing === undefined)
+      return { ...named, version: context.uniqueId(), progress: advance(INITIAL_PROGRESS) }
+    if (JSON.stringify(existing.definition) === JSON.stringify(named.definition))
+      return isSameOwner(existing.owner, named.owner) ? existing : { ...existing, owner: named.owner }
+    const [before, after] = [existing, named].map((item) => JSON.stringify(item.definition.depends_on))
+    const progress = before === after ? existing.progress : { ...existing.progress, joins: [] }
+    const changed = { ...named, version: context.uniqueId(), progress }
+    if (isSameTiming(existing, named) || progress.isPaused) return changed
+    const { nextMs } = progress
+    // Keep the next run. Its scheduled time has passed, and only jitter or broker downtime has delayed it.
+    if (nextMs !== null && nextMs <= wallMs)
+      return { ...changed, progress: { ...progress, sinceMs: wallMs, catchUpUntilMs: nextMs } }
+    return { ...changed, progress: advance(progress) }
+  }
+
+  #trigger(stored: StoredSchedule, requestId: number, context: ServiceContext): SchedulerDecision {
+    const { wallMs } = context
+    const run = { id: `${runIdOf(stored.id, wallMs)}-${context.uniqueId()}`, scheduledMs: wallMs }
+    const started = this.#starter.startExtraRun(stored, run, context)
+    if (typeof started === 'string') return reject(requestId, 'invalid-target', started)
+    if (started === null) {
+      const detail = `cannot trigger schedule ${stored.id}: an earlier run is unfinished and no more runs can be queued; wait, or change the overlap policy`
+      return reject(requestId, 'already-running', detail)
+    }
+    return { ...started, replies: [{ requestId, reply: { kind: 'triggered', runId: run.id } }] }
+  }
+
+  /** Pauses or resumes a schedule. Runs skipped during a pause do not count as missed. */
+  #setPaused(
+    stored: StoredSchedule,
+    isPaused: boolean,
+    requestId: number,
+    context: ServiceContext,
+  ): SchedulerDecision {
+    let { progress } = stored
+    if (isPaused !== progress.isPaused) {
+      const restarted = { ...progress, isPaused, sinceMs: context.wallMs }
+      // Resuming clears the fired ranges, so the schedule also runs for times that fired early because a
+      // clock was ahead.
+      progress = isPaused
+        ? { ...restarted, nextMs: null, dueMs: null, pendingRuns: [] }
+        : advanceAfter(
+            this.#stores.parsedSchedules.get(stored),
+            { ...restarted, firedRanges: [] },
+            context.wallMs,
+          )
+    }
+    const reply = { kind: 'schedule', state: describeSchedule({ ...stored, progress }, context) } as const
+    const events = progress === stored.progress ? [] : [progressEvent(stored, progress)]
+    return { events, replies: [{ requestId, reply }] }
+  }
+}
+
+/** Starts running a schedule for a range of past times. A schedule has at most one backfill in progress. */
+function startBackfill(
+  stored: StoredSchedule,
+  { firstMs, endMs }: Extract<ScheduleCommand, { kind: 'backfill' }>,
+  requestId: number,
+  context: ServiceContext,
+): SchedulerDecision {
+  const { progress } = stored
+  if (progress.backfill !== null) {
+    const detail = `a backfill up to ${formatRunTime(progress.backfill.endMs)} is already in progress for this schedule: wait for it to finish`
+    return reject(requestId, 'already-running', detail)
+  }
+  const updated = { ...progress, backfill: { nextMs: firstMs, endMs, name: context.uniqueId() } }
+  const state = describeSchedule({ ...stored, progress: updated }, context)
+  return replyWith(requestId, { kind: 'schedule', state }, [progressEvent(stored, updated)])
+}
+
+type RejectionReason = Extract<SchedulerReply, { kind: 'rejected' }>['reason']
+
+function reject(requestId: number, reason: RejectionReason, detail: string): SchedulerDecision {
+  return replyWith(requestId, { kind: 'rejected', reason, detail })
+}
