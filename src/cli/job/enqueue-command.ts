@@ -3,7 +3,7 @@ import { usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { splitLines } from '../common/io/split-lines.ts'
-import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
+import { parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
 
 interface EnqueueOptions {
   readonly text?: boolean
@@ -86,7 +86,7 @@ export function defineJobEnqueueCommand(command: CliCommand): void {
     .description('add jobs to a queue and print their IDs')
     .option('--text', 'treat each payload as a string instead of JSON')
     .option('--delay <duration>', 'time before a worker can take the job', parseDurationMs)
-    .option('--priority <number>', 'priority from 0 to 9; higher runs first (default: 0)', parseCount)
+    .option('--priority <number>', 'priority from 0 to 9; higher runs first (default: 0)', parseNonNegative)
     .option('--deduplication-id <id>', 'add no job if an unfinished or recent job has this ID')
     .httpAction(jobEnqueue)
     .details('The payload is any JSON value. If you omit it, each line of stdin becomes one job.')

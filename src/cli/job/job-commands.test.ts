@@ -17,7 +17,7 @@ it('creates, shows, lists and deletes a queue', async () => {
   expect(jsonOf(await cli('queue show mail --json'))).toMatchObject([
     { retry: { attempts: 5 }, retention_ms: 3_600_000 },
   ])
-  await cli('job enqueue mail 1 --delay 1h')
+  await cli('job enqueue mail 1 --delay 1h --priority 0')
   expect((await cli('queue list --prefix mail')).out).toMatch(/WAITING +DELAYED.*\nmail +0 +1 /)
   expect((await cli('queue delete mail')).notes).toEqual(['deleted queue mail'])
   expect((await cli('job enqueue mail 1')).exitCode).toBe(3)

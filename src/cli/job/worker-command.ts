@@ -25,19 +25,14 @@ interface WorkerOptions {
 const GRACE_FRACTION = 1 / 8
 
 async function runWorker(context: HttpContext, queue: string, options: WorkerOptions): Promise<void> {
-  const {
-    io: { environment },
-    output,
-    http,
-    interruptSignal,
-  } = context
+  const { io, output, http, interruptSignal } = context
   // The worker retries forever, so detect a wrong address first.
   await http
     .POST('/v1/queues/{queue}/reports', { params: { path: { queue } }, body: { reports: [] } })
     .catch((error) => {
       if (!hasHttpStatus(error, 503)) throw error
     })
-  const transport = new Transport(http.sdkOptions, environment, parseLeases)
+  const transport = new Transport(http.sdkOptions, io.environment, parseLeases)
   const worker = new ShellWorker(context, options, interruptSignal())
   output.info(`worker ${queue} is waiting for jobs`)
   try {

@@ -36,9 +36,10 @@ interface ExplainOptions extends ScheduleTimingOptions {
  */
 async function scheduleExplain(
   { io, output }: CommandContext,
-  pattern: string,
+  words: string[],
   { year: requestedYear, ...options }: ExplainOptions,
 ): Promise<void> {
+  const pattern = words.join(' ')
   const schedule = scheduleFromOptions(pattern, options)
   const { zone, timetable } = schedule
   if (timetable.kind !== 'cron') {
@@ -118,8 +119,6 @@ export function addScheduleExplainCommand(group: CliCommand): void {
   withPatternOptions(group.command('explain-dst <pattern...>'))
     .description('show how daylight saving time changes affect a cron pattern')
     .option('--year <year>', 'the year to examine (default: the current year)', parseCount)
-    .localAction((context, args: string[], options: ExplainOptions) =>
-      scheduleExplain(context, args.join(' '), options),
-    )
+    .localAction(scheduleExplain)
     .examples("millrace schedule explain-dst '30 2 * * *' --zone America/New_York --year 2026")
 }

@@ -1,4 +1,4 @@
-import type { Run, Schedule } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { Run } from '../../../sdk/javascript/src/generated/paths.ts'
 import { RUN_STATES } from '../../extensions/scheduler/state/runs/run-store.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -37,12 +37,9 @@ async function scheduleList(context: HttpContext, { prefix, count }: ListOptions
 async function scheduleGet({ output, http }: HttpContext, ids: readonly string[]): Promise<void> {
   for (const id of ids) {
     const { data } = await http.GET('/v1/schedules/{id}', { params: { path: { id } } })
-    await output.data(data, formatSchedule(data))
+    const { id: _, state, ...definition } = data
+    await output.data(data, formatFields(id, { ...definition, ...state }))
   }
-}
-
-function formatSchedule({ id, state, ...definition }: Schedule): string {
-  return formatFields(id, { ...definition, ...state })
 }
 
 /** Implements `schedule next`: prints a schedule's upcoming run times. */

@@ -38,10 +38,10 @@ interface PreviewOptions extends ScheduleTimingOptions {
  */
 async function schedulePreview(
   { io, json, output }: CommandContext,
-  pattern: string,
+  words: string[],
   { count = COUNT_DEFAULT, from, ...options }: PreviewOptions,
 ): Promise<void> {
-  const schedule = scheduleFromOptions(pattern, options)
+  const schedule = scheduleFromOptions(words.join(' '), options)
   const { zone, jitterMs } = schedule
   const rows: { atMs: number; utc: string; due: string | undefined; notes: string[] }[] = []
   let lastMs = (from === undefined ? io.environment.wallMs() : parseZonedTime(from, zone, '--from')) - 1
@@ -101,9 +101,7 @@ export function addSchedulePreviewCommand(group: CliCommand): void {
     .description('show the next run times of a cron pattern; needs no broker')
     .option('--count <count>', `number of run times to show (default: ${COUNT_DEFAULT})`, parseCount)
     .option('--from <time>', 'show run times starting at this time (default: now)')
-    .localAction((context, args: string[], options: PreviewOptions) =>
-      schedulePreview(context, args.join(' '), options),
-    )
+    .localAction(schedulePreview)
     .details(
       "Quote the cron pattern so that the shell does not expand *. A time without a UTC offset, such as 2026-03-28T12:00, is read in the pattern's time zone.",
     )

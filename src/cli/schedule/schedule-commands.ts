@@ -1,5 +1,5 @@
 import { TimeZone } from '../../base/time-zone.ts'
-import { dependenciesOf } from '../../extensions/scheduler/state/dag/dependencies.ts'
+import { upstreamIdsOf } from '../../extensions/scheduler/state/dag/dependencies.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -19,10 +19,7 @@ async function dependentsFirst(http: BrokerHttpClient, ids: readonly string[]): 
   const parents = new Map<string, readonly string[]>()
   for (const id of ids) {
     const { data: schedule } = await http.GET('/v1/schedules/{id}', { params: { path: { id } } })
-    parents.set(
-      id,
-      dependenciesOf(schedule.depends_on ?? {}).map((dependency) => dependency.id),
-    )
+    parents.set(id, upstreamIdsOf(schedule))
   }
   const seen = new Set<string>()
   const ordered: string[] = []
@@ -64,23 +61,6 @@ async function scheduleDelete({ output, http }: HttpContext, ids: readonly strin
   }
 }
 
-/**
- * Registers `schedule trigger`, `pause`, `resume` and `delete`. `createCommand` creates a subcommand with the
- * group's common options.
- */
-function addScheduleChangeCommands(createCommand: (usage: string) => CliCommand): void {
-  for (const [name, description, action] of [
-    ['trigger', 'run schedules now, even if they are paused', scheduleTrigger],
-    ['pause', 'pause schedules until they are resumed', schedulePause],
-    ['resume', 'resume paused schedules, skipping the runs that were due during the pause', scheduleResume],
-    ['delete', 'delete schedules', scheduleDelete],
-  ] as const)
-    createCommand(`${name} <name...>`)
-      .description(description)
-      .httpAction(action)
-      .examples(`millrace schedule ${name} report`)
-}
-
 interface BackfillOptions {
   readonly from: string
   readonly until?: string
@@ -108,9 +88,14 @@ async function scheduleBackfill(
   await output.status(data, `backfilling ${formatCount(data.runs, 'run')} of schedule ${id}`)
 }
 
-/** Defines the options, help and action of `schedule backfill` on a subcommand that the caller created. */
-function defineScheduleBackfillCommand(command: CliCommand): void {
-  command
+/** Registers the `schedule` command and its subcommands. */
+export function addScheduleCommands(program: CliCommand): void {
+  const group = program.command('schedule').description('manage cron schedules')
+  const command = (usage: string): CliCommand => withHttpOption(group.command(usage))
+  const fencedCommand = (usage: string): CliCommand => withLockOptions(command(usage))
+  defineScheduleSetCommand(fencedCommand('set <name> [pattern...]'))
+  addScheduleListCommands(command)
+  fencedCommand('backfill <name>')
     .description('create the runs of a cron schedule for a past time range')
     .requiredOption(
       '--from <time>',
@@ -119,17 +104,16 @@ function defineScheduleBackfillCommand(command: CliCommand): void {
     .option('--until <time>', 'end of the time range to backfill, exclusive (default: now)')
     .httpAction(scheduleBackfill)
     .examples('millrace schedule backfill report --from 2026-12-01 --until 2026-12-24')
-}
-
-/** Registers the `schedule` command and its subcommands. */
-export function addScheduleCommands(program: CliCommand): void {
-  const group = program.command('schedule').description('manage cron schedules')
-  const command = (usage: string): CliCommand => withHttpOption(group.command(usage))
-  const fencedCommand = (usage: string): CliCommand => withLockOptions(command(usage))
-  defineScheduleSetCommand(fencedCommand('set <name> [pattern...]'))
-  addScheduleListCommands(command)
-  defineScheduleBackfillCommand(fencedCommand('backfill <name>'))
-  addScheduleChangeCommands(fencedCommand)
+  for (const [name, description, action] of [
+    ['trigger', 'run schedules now, even if they are paused', scheduleTrigger],
+    ['pause', 'pause schedules until they are resumed', schedulePause],
+    ['resume', 'resume paused schedules, skipping the runs that were due during the pause', scheduleResume],
+    ['delete', 'delete schedules', scheduleDelete],
+  ] as const)
+    fencedCommand(`${name} <name...>`)
+      .description(description)
+      .httpAction(action)
+      .examples(`millrace schedule ${name} report`)
   defineScheduleImportCommand(fencedCommand('import <file>'))
   addSchedulePreviewCommand(group)
   addScheduleExplainCommand(group)

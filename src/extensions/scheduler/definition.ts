@@ -16,7 +16,7 @@ import { parseSchedule } from './cron/parse-schedule.ts'
 import { DST_MODES, type ParsedSchedule } from './cron/parsed-schedule.ts'
 import { ScheduleError } from './cron/schedule-error.ts'
 import type { TimeZoneCache } from './cron/time-zone-cache.ts'
-import { DEPENDENCIES_SCHEMA, dependenciesOf, type ScheduleDependencies } from './state/dag/dependencies.ts'
+import { DEPENDENCIES_SCHEMA, type ScheduleDependencies, upstreamIdsOf } from './state/dag/dependencies.ts'
 
 /**
  * The policies for runs that were missed because no broker was available:
@@ -261,7 +261,7 @@ function validateDependsOn(id: string, dependencies: ScheduleDependencies | unde
   if (dependencies === undefined) return null
   if ((dependencies.all === undefined) === (dependencies.any === undefined))
     return "a schedule's depends_on must have exactly one of all and any"
-  const ids = dependenciesOf(dependencies).map((dependency) => dependency.id)
+  const ids = upstreamIdsOf({ depends_on: dependencies })
   return new Set(ids).size === ids.length
     ? null
     : `depends_on of ${id} lists the same schedule more than once`

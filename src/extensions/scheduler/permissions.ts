@@ -2,33 +2,23 @@ import { autoCreatedTopicPermissions, type Owner } from '../../model/security/ow
 import type { Permission } from '../../model/security/permissions.ts'
 import type { DenialOf } from '../../state-machine/service/service-access.ts'
 import type { ScheduleDefinition } from './definition.ts'
-import { type DependencyGraph, dependenciesOf } from './state/dag/dependencies.ts'
-
-/**
- * Returns the permission to create or replace one schedule of a bulk request. The route checks
- * `scheduleOwnerPermissions` separately.
- */
-export function putSchedulePermission({ id = '' }: { readonly id?: string }): Permission {
-  return { operation: 'alter', type: 'schedule', name: id }
-}
+import { type DependencyGraph, upstreamIdsOf } from './state/dag/dependencies.ts'
 
 /**
  * Returns the permissions that a schedule's owner needs for every run: on the target, the dead-letter topic
  * and upstream schedules.
  */
-export function scheduleOwnerPermissions({
-  target,
-  ...definition
-}: ScheduleDefinition): readonly Permission[] {
-  const { topic, webhook, worker } = target
-  const { dead_letter: deadLetterTopic, depends_on: dependencies } = definition
-  const upstream = dependencies === undefined ? [] : dependenciesOf(dependencies)
+export function scheduleOwnerPermissions(definition: ScheduleDefinition): readonly Permission[] {
+  const { topic, webhook, worker } = definition.target
+  const { dead_letter: deadLetterTopic } = definition
   return [
     ...(topic === undefined ? [] : [{ operation: 'write', type: 'topic', name: topic } as const]),
     ...(deadLetterTopic === undefined ? [] : autoCreatedTopicPermissions(deadLetterTopic)),
     ...(webhook === undefined ? [] : [{ operation: 'write', type: 'webhook', name: webhook } as const]),
     ...(worker === undefined ? [] : [{ operation: 'write', type: 'queue', name: worker } as const]),
-    ...upstream.map(({ id }): Permission => ({ operation: 'describe', type: 'schedule', name: id })),
+    ...upstreamIdsOf(definition).map(
+      (name): Permission => ({ operation: 'describe', type: 'schedule', name }),
+    ),
   ]
 }
 

@@ -11,10 +11,9 @@ import {
   string,
 } from '../../../endpoint/json-schemas.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
-import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
+import { isRejected } from '../../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import type { SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
-import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import { DELAYED_COPIES_TOPIC, delayQueueKey } from '../manifest.ts'
 import type { DelayedCommand, DelayedReply, PendingRecordsQuery } from '../state/delayed-machine.ts'
 import { DELAYED_ROUTE_DOCS } from './route-docs.ts'
@@ -29,11 +28,6 @@ const DELAY_TOPIC_PARAMETER = {
 const SCHEDULE_ID = string(
   'The ID of a delayed record: its `schedule-id` header. If it has none, its partition and offset, such as `0-17`.',
 )
-
-const DELAYED_RECORD_PARAMETERS = {
-  ...DELAY_TOPIC_PARAMETER,
-  schedule_id: SCHEDULE_ID,
-} as const
 
 /** Pagination parameters for listing pending delayed records. */
 const DELAYED_LIST_QUERY = {
@@ -119,9 +113,15 @@ const listDelayed = defineRoute('GET', '/v1/delayed/:topic', {
   async handle({ parameters: { topic }, query: { cursor, limit } }, port: DelayedPort) {
     const { topicId, partitionCount, owner, denial } = findDelayTopic(port, topic)
     const [fromPartition, fromOffset] = cursor === '' ? [0, 0] : cursor.split('-').map(Number)
-    const read = async (partition: number, from: number, countMax: number) => {
-      const page = await queryPartition(port, { topicId, partition }, from, countMax)
-      return isRejected(page) ? failWith(unavailable(topic)) : page
+    const read = async (partition: number, from: number, countMax: number): Promise<PartitionPage> => {
+      const queue = { topicId, partition }
+      // The log start offset excludes deleted records, even if the state machine has not processed the deletion.
+      const end =
+        (await port.sourceTopics!.endOf(queue, Number.MAX_SAFE_INTEGER)) ?? failWith(unavailable(topic))
+      if (await port.isUnused()) return { count: 0, records: [] }
+      const query = { queue, startOffset: end.startOffset, fromOffset: from, countMax }
+      const page = await port.query(delayQueueKey(queue), query)
+      return isRejected(page) ? failWith(unavailable(topic)) : (page as PartitionPage)
     }
     const totals = await Promise.all(Array.from({ length: partitionCount }, (_, index) => read(index, 0, 0)))
     const waiting = totals.reduce((sum, { count }) => sum + count, 0)
@@ -144,24 +144,9 @@ const listDelayed = defineRoute('GET', '/v1/delayed/:topic', {
   },
 })
 
-async function queryPartition(
-  port: DelayedPort,
-  queue: PartitionId,
-  fromOffset: number,
-  countMax: number,
-): Promise<PartitionPage | Rejected> {
-  // Get the log start offset to exclude deleted records, even if the state machine has not processed the
-  // deletion yet.
-  const end = await port.sourceTopics!.endOf(queue, Number.MAX_SAFE_INTEGER)
-  if (end === null) return { rejected: 'not-leader' }
-  if (await port.isUnused()) return { count: 0, records: [] }
-  const query = { queue, startOffset: end.startOffset, fromOffset, countMax }
-  return (await port.query(delayQueueKey(queue), query)) as PartitionPage | Rejected
-}
-
 const cancelDelayed = defineRoute('DELETE', '/v1/delayed/:topic/:schedule_id', {
   requires: { operation: 'write', type: 'topic', nameParameter: 'topic' },
-  parameters: DELAYED_RECORD_PARAMETERS,
+  parameters: { ...DELAY_TOPIC_PARAMETER, schedule_id: SCHEDULE_ID },
   responseSchemas: { 200: CANCELLED_RECORD_SCHEMA },
   async handle(request, port: DelayedPort) {
     const { topic, schedule_id: name } = request.parameters

@@ -28,6 +28,8 @@ export class DelayQueue {
   /** The routing key of this partition; see `delayQueueKey`. */
   readonly key: string
   readonly topic: string
+  /** The part of a timer ID that identifies this partition. See `DelayQueueRegistry`. */
+  readonly number: number
   /**
    * Due times of the pending delayed records, by offset. Excludes records that were copied to an internal
    * topic to outlive retention.
@@ -51,10 +53,11 @@ export class DelayQueue {
   #account: MemoryAccount | null = null
   #chargedBytes = 0
 
-  constructor(id: PartitionId, topic: string, copies: OffsetTable) {
+  constructor(id: PartitionId, topic: string, number: number, copies: OffsetTable) {
     this.id = id
     this.key = delayQueueKey(id)
     this.topic = topic
+    this.number = number
     this.#timerIdsByCopyOffset = copies
   }
 
@@ -277,7 +280,6 @@ const QUEUES_MAX = 2 ** 17
  */
 export class DelayQueueRegistry {
   readonly #queues = new Map<string, DelayQueue>()
-  readonly #numbers = new Map<DelayQueue, number>()
   readonly #byNumber: (DelayQueue | undefined)[] = []
   #nextNumber = 0
   /** This state machine's partition of the copies topic, or null if no record has been copied yet. */
@@ -285,19 +287,18 @@ export class DelayQueueRegistry {
   /** The timer ID of each copied record, by its offset in the copies topic. */
   readonly timerIdsByCopyOffset = new OffsetTable()
 
-  get({ topicId, partition }: PartitionId): DelayQueue | undefined {
-    return this.#queues.get(partitionKey({ topicId, partition }))
+  get(id: PartitionId): DelayQueue | undefined {
+    return this.#queues.get(partitionKey(id))
   }
 
   getOrCreate(id: PartitionId, topic: string): DelayQueue {
     const existing = this.get(id)
     if (existing !== undefined) return existing
-    const queue = new DelayQueue(id, topic, this.timerIdsByCopyOffset)
-    this.#queues.set(partitionKey(id), queue)
     while (this.#byNumber[this.#nextNumber] !== undefined)
       this.#nextNumber = (this.#nextNumber + 1) % QUEUES_MAX
-    this.#numbers.set(queue, this.#nextNumber)
-    this.#byNumber[this.#nextNumber] = queue
+    const queue = new DelayQueue(id, topic, this.#nextNumber, this.timerIdsByCopyOffset)
+    this.#queues.set(partitionKey(id), queue)
+    this.#byNumber[queue.number] = queue
     this.#nextNumber = (this.#nextNumber + 1) % QUEUES_MAX
     return queue
   }
@@ -308,8 +309,7 @@ export class DelayQueueRegistry {
     // A checkpoint in progress may still be iterating over this queue.
     queue.clear()
     this.#queues.delete(partitionKey(id))
-    this.#byNumber[this.#numbers.get(queue)!] = undefined
-    this.#numbers.delete(queue)
+    this.#byNumber[queue.number] = undefined
   }
 
   markCopied(queue: DelayQueue, { id, offsets }: RecordCopies): void {
@@ -339,7 +339,7 @@ export class DelayQueueRegistry {
 
   /** Returns the ID of a record's delivery timer, composed of the queue's number and the offset. */
   timerId(queue: DelayQueue, offset: number): number {
-    return this.#numbers.get(queue)! * TIMER_IDS_PER_QUEUE + (offset % TIMER_IDS_PER_QUEUE)
+    return queue.number * TIMER_IDS_PER_QUEUE + (offset % TIMER_IDS_PER_QUEUE)
   }
 
   /**

@@ -15,12 +15,6 @@ import type { OffsetTable } from './offset-table.ts'
 import { toCopiedRecord } from './relocated-record.ts'
 
 /**
- * Number of state machines that share the delay topic partitions. Must never change, because the assignment
- * of partitions to state machines depends on it.
- */
-const DELAYED_PARTITION_COUNT = delayedManifest.partitionCount
-
-/**
  * Pending delayed records are copied out of an offset range that retention would delete only if at most one
  * in this many is still pending. Copying then frees more space than it uses.
  */
@@ -94,7 +88,8 @@ export class RecordRelocator {
     const copy = toCopiedRecord(record, queue.id, offset)
     const route = context.routeOf(DELAYED_COPIES_TOPIC, copy, SERVICE_ACTOR)
     if (typeof route === 'object') {
-      const target = { topicId: route.topicId, partition: partitionOfKey(queue.key, DELAYED_PARTITION_COUNT) }
+      const partition = partitionOfKey(queue.key, delayedManifest.partitionCount)
+      const target = { topicId: route.topicId, partition }
       // The next retention pass reschedules a skipped copy.
       return context.isBlocked(target) ? NO_CHANGE : { events: [], effects: [{ target, records: [copy] }] }
     }

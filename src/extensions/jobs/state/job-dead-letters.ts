@@ -1,5 +1,5 @@
-import { textHeader } from '../../../protocol/record-fields.ts'
 import { QUEUE_HEADER } from '../../../model/formats/job-headers.ts'
+import { textHeader } from '../../../protocol/record-fields.ts'
 import type { DenialOf } from '../../../state-machine/service/service-access.ts'
 import {
   type Effect,

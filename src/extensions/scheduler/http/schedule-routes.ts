@@ -10,7 +10,7 @@ import { dueTime } from '../cron/next-run.ts'
 import { ScheduleError } from '../cron/schedule-error.ts'
 import { TimeZoneCache } from '../cron/time-zone-cache.ts'
 import { type NamedSchedule, nextRuns, parseStoredSchedule, validateSchedule } from '../definition.ts'
-import { putSchedulePermission, scheduleOwnerPermissions } from '../permissions.ts'
+import { scheduleOwnerPermissions } from '../permissions.ts'
 import { runJson } from '../run-json.ts'
 import type { ScheduleState } from '../state/commands.ts'
 import { formatRunTime, runIdOf } from '../state/runs/run-record.ts'
@@ -89,7 +89,8 @@ const putSchedules = defineRoute('POST', '/v1/schedules', {
   requires: 'authentication',
   body: SCHEDULE_BATCH_SCHEMA,
   responseSchemas: { 200: SCHEDULE_BATCH_RESPONSE_SCHEMA },
-  extraPermissions: ({ body }) => body.schedules.map(putSchedulePermission),
+  extraPermissions: ({ body }) =>
+    body.schedules.map(({ id }) => ({ operation: 'alter', type: 'schedule', name: id })),
   async handle(request, schedules: SchedulerFacade) {
     const { states } = await saveAll(schedules, request, request.body.schedules)
     return jsonResponse(200, { schedules: states.map(scheduleBody) })
@@ -151,29 +152,30 @@ function saveAll(
   inputs: ScheduleInputs,
   condition: ReturnType<typeof parseVersionCondition> = {},
 ) {
-  const named = validateSchedules(inputs)
-  if (typeof named === 'string') failWith(schedulerProblem('bad-request', named))
-  const owned = named.map((schedule) => {
+  const owned = validateSchedules(inputs).map((schedule) => {
     const owner = schedules.port.authorize(request, scheduleOwnerPermissions(schedule.definition))
     return owner === undefined ? schedule : { ...schedule, owner }
   })
   return schedules.submit({ kind: 'put', schedules: owned, ...condition }, 'put', request)
 }
 
-/** Validates the schedules of a request. Returns them, or the message of the first error. */
-function validateSchedules(inputs: ScheduleInputs): readonly NamedSchedule[] | string {
+/** Validates the schedules of a request. Ends the request at the first error. */
+function validateSchedules(inputs: ScheduleInputs): readonly NamedSchedule[] {
+  const reject = (detail: string) => failWith(schedulerProblem('bad-request', detail))
   const limits = inputs.reduce((sum, { limit = 0 }) => sum + limit, 0)
   if (limits > RUN_LIMIT_SUM_MAX)
-    return `the limit fields (maximum number of runs) of the schedules in this request add up to ${limits} runs, but the maximum is ${RUN_LIMIT_SUM_MAX}; split the request`
+    return reject(
+      `the limit fields (maximum number of runs) of the schedules in this request add up to ${limits} runs, but the maximum is ${RUN_LIMIT_SUM_MAX}; split the request`,
+    )
   const zones = new TimeZoneCache()
   const byId = new Map<string, NamedSchedule>()
   for (const { id, state: _, ...definition } of inputs) {
     const named = validateSchedule(id, definition, zones)
     if (named instanceof ScheduleError) {
       const location = named.position === null ? '' : ` (at character ${named.position + 1} of the pattern)`
-      return `schedule ${id}: ${named.message}${location}`
+      return reject(`schedule ${id}: ${named.message}${location}`)
     }
-    if (byId.has(id)) return `schedule ${id} appears more than once in the request`
+    if (byId.has(id)) return reject(`schedule ${id} appears more than once in the request`)
     byId.set(id, named)
   }
   return [...byId.values()]

@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../../../base/collections.ts'
 import { definitionName, enumOf, exactObject, type JsonOf } from '../../../../endpoint/json-schemas.ts'
 import type { Run } from '../runs/run-store.ts'
 
@@ -59,8 +60,13 @@ export interface DependencyJoin {
  */
 const JOINS_MAX = 100
 
-export function dependenciesOf(dependencies: ScheduleDependencies): readonly Dependency[] {
+function dependenciesOf(dependencies: ScheduleDependencies): readonly Dependency[] {
   return dependencies.all ?? dependencies.any ?? []
+}
+
+/** Returns the names of the schedules that a schedule depends on. */
+export function upstreamIdsOf(definition?: Dependent['definition']): string[] {
+  return dependenciesOf(definition?.depends_on ?? {}).map(({ id }) => id)
 }
 
 /**
@@ -119,15 +125,13 @@ export class DependencyGraph {
    */
   replace(before: Dependent | null, after: Dependent | null): void {
     if (before?.definition.depends_on === after?.definition.depends_on) return
-    for (const { id } of dependenciesOf(before?.definition.depends_on ?? {})) {
+    for (const id of upstreamIdsOf(before?.definition)) {
       const children = this.#children.get(id)!
       children.delete(before!.id)
       if (children.size === 0) this.#children.delete(id)
     }
-    for (const { id } of dependenciesOf(after?.definition.depends_on ?? {})) {
-      const children = this.#children.get(id) ?? new Set()
-      this.#children.set(id, children.add(after!.id))
-    }
+    for (const id of upstreamIdsOf(after?.definition))
+      getOrCreate(this.#children, id, () => new Set()).add(after!.id)
   }
 
   has(id: string): boolean {
@@ -167,7 +171,7 @@ export function validateDependencyGraph(
   const changedById = new Map(changed.map((item) => [item.id, item]))
   const parentsOf = (id: string): string[] | undefined => {
     const dependent = changedById.get(id) ?? find(id)
-    return dependent && dependenciesOf(dependent.definition.depends_on ?? {}).map((item) => item.id)
+    return dependent && upstreamIdsOf(dependent.definition)
   }
   const visited = new Set<string>()
   for (const { id: first } of changed) {

@@ -3,7 +3,7 @@ import { nextRun } from '../../cron/next-run.ts'
 import { formatRunTime } from '../runs/run-record.ts'
 import type { ParsedScheduleCache } from '../schedules/parsed-schedule-cache.ts'
 import type { ScheduleStore, StoredSchedule } from '../schedules/schedule-store.ts'
-import { dependenciesOf } from './dependencies.ts'
+import { upstreamIdsOf } from './dependencies.ts'
 
 /**
  * The limits of one search for a time that all upstream schedules share. A step finds the next time of one
@@ -150,5 +150,5 @@ export class DependencyChecker {
 }
 
 function parentsOf({ definition }: StoredSchedule): readonly string[] {
-  return dependenciesOf(definition.depends_on ?? {}).map(({ id }) => id)
+  return upstreamIdsOf(definition)
 }

@@ -1,11 +1,11 @@
-import { textHeader } from '../../../../protocol/record-fields.ts'
 import { getOrCreate } from '../../../../base/collections.ts'
 import { SCHEDULE_ID } from '../../../../model/formats/delay-headers.ts'
 import {
   WEBHOOK_ENDPOINT_HEADER,
   WEBHOOK_ID_HEADER,
 } from '../../../../model/formats/scheduled-webhook-records.ts'
-import { type EffectRecord } from '../../../../state-machine/service/service-machine.ts'
+import { textHeader } from '../../../../protocol/record-fields.ts'
+import type { EffectRecord } from '../../../../state-machine/service/service-machine.ts'
 import { ERROR_HEADER } from '../../../jobs/state/topic-effects.ts'
 import type { ScheduleTarget } from '../../definition.ts'
 import { type FiredRun, scheduleIdOfRun, type WorkerRun } from './run-store.ts'
