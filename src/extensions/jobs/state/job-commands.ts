@@ -1,10 +1,8 @@
 import type { PageRequest } from '../../../base/page-collector.ts'
 import type { VersionCondition } from '../../../endpoint/version-condition.ts'
 import type { Owner } from '../../../model/security/owner.ts'
-import type { ServiceDecision, StoredValue } from '../../../state-machine/service/service-machine.ts'
-import type { TimerChange } from '../../../state-machine/state-machine.ts'
+import type { StoredValue } from '../../../state-machine/service/service-machine.ts'
 import type { QueueSettings } from '../queue-settings.ts'
-import type { QueueEvent } from './queue-store.ts'
 
 /** The states of a job. A job that waits for a retry is `delayed`. The last three are finished. */
 export const JOB_STATES = ['waiting', 'delayed', 'running', 'completed', 'failed', 'cancelled'] as const
@@ -180,11 +178,3 @@ export type JobReply =
       readonly statuses: readonly ReportStatus[]
       readonly jobs: readonly LeasedJob[]
     }
-
-/** One step of a decision about a queue. `RunEvent` is the type of the events that change schedule runs. */
-export type JobDecision<RunEvent = never> = ServiceDecision<DispatchCommand, QueueEvent | RunEvent, JobReply>
-
-export type JobTimer = TimerChange<DispatchCommand>
-
-/** The steps of one atomic decision. The events of each step are applied before the generator continues. */
-export type Steps<Result = void, RunEvent = never> = Generator<JobDecision<RunEvent>, Result, undefined>

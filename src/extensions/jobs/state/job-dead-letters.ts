@@ -8,7 +8,7 @@ import {
   type ServiceContext,
 } from '../../../state-machine/service/service-machine.ts'
 import { queueOwnerPermissions } from '../queue-settings.ts'
-import type { JobDecision } from './job-commands.ts'
+import type { JobDecision } from './job-decision.ts'
 import { type Job, jobIdOf, outcomeKey, payloadKey } from './job-row.ts'
 import { jobEvents, type Queue, type StoredQueue } from './queue-store.ts'
 import { deadLetterEffect, ERROR_HEADER } from './topic-effects.ts'

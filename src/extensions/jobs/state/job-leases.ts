@@ -3,7 +3,8 @@ import {
   type ServiceContext,
   type ValueWrite,
 } from '../../../state-machine/service/service-machine.ts'
-import type { JobDecision, JobReport, JobTimer, LeasedJob, ReportStatus, Steps } from './job-commands.ts'
+import type { JobReport, LeasedJob, ReportStatus } from './job-commands.ts'
+import type { JobDecision, JobTimer, Steps } from './job-decision.ts'
 import { isRunning, type Job, jobIdOf, outcomeKey, payloadKey } from './job-row.ts'
 import {
   cancelLeaseTimer,

@@ -8,8 +8,9 @@ import {
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import type { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
 import { JOB_COUNTERS, JOBS_METRIC } from '../metrics.ts'
-import type { DispatchCommand, JobCommand, JobDecision, JobQuery, JobReply, Steps } from './job-commands.ts'
+import type { DispatchCommand, JobCommand, JobQuery, JobReply } from './job-commands.ts'
 import { queueDenialReason, queueOfDeadLetter } from './job-dead-letters.ts'
+import type { JobDecision, Steps } from './job-decision.ts'
 import { JobLeases } from './job-leases.ts'
 import { JobQueues } from './job-queues.ts'
 import type { LeaseIndex } from './leases/lease-index.ts'
@@ -20,7 +21,7 @@ import { QueueMaintenance } from './queue-maintenance.ts'
 import { QueueStore } from './queue-store.ts'
 import { rerouteDeadLetter } from './topic-effects.ts'
 
-/** What the job queues share with the schedule runs in the same partition. */
+/** The state that the job queues share with the schedule runs in the same partition. */
 interface SharedState<RunEvent> {
   readonly runs: WorkSource<RunEvent>
   readonly timers: NamedTimers

@@ -10,7 +10,6 @@ import type { ServiceSample } from '../../../state-machine/service/status/servic
 import { deduplicationHasher, holdsDeduplicationId } from './deduplication.ts'
 import type {
   JobCommand,
-  JobDecision,
   JobQuery,
   JobRejection,
   JobReply,
@@ -19,6 +18,7 @@ import type {
   QueueState,
 } from './job-commands.ts'
 import { queueDenialReason } from './job-dead-letters.ts'
+import type { JobDecision } from './job-decision.ts'
 import {
   type DeduplicationHash,
   isFinished,

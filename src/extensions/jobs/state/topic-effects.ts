@@ -10,7 +10,7 @@ import {
   NO_CHANGE,
   type ServiceContext,
 } from '../../../state-machine/service/service-machine.ts'
-import type { JobDecision } from './job-commands.ts'
+import type { JobDecision } from './job-decision.ts'
 
 /** The header of a dead letter that holds the error message, as in Kafka Connect. */
 export const ERROR_HEADER = '__connect.errors.exception.message'

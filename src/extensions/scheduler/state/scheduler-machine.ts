@@ -15,7 +15,7 @@ import {
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
-import type { Steps } from '../../jobs/state/job-commands.ts'
+import type { Steps } from '../../jobs/state/job-decision.ts'
 import { JobMachine } from '../../jobs/state/job-machine.ts'
 import { LeaseIndex } from '../../jobs/state/leases/lease-index.ts'
 import { WaitingWorkers } from '../../jobs/state/leases/waiting-workers.ts'

@@ -1,6 +1,7 @@
 import { backoffMs } from '../../../../base/backoff.ts'
 import type { QueueSettings } from '../../queue-settings.ts'
-import type { JobReport, JobTimer, ReportStatus } from '../job-commands.ts'
+import type { JobReport, ReportStatus } from '../job-commands.ts'
+import type { JobTimer } from '../job-decision.ts'
 import type { Lease } from './lease-index.ts'
 
 const DEFAULT_ATTEMPTS = 3

@@ -1,6 +1,7 @@
 import { getOrCreate } from '../../../../base/collections.ts'
 import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
-import type { JobTimer, ReportStatus, TakeRequest } from '../job-commands.ts'
+import type { ReportStatus, TakeRequest } from '../job-commands.ts'
+import type { JobTimer } from '../job-decision.ts'
 
 /** The maximum number of waiting workers per worker queue. */
 const WAITERS_MAX = 1_000

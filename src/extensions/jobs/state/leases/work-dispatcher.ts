@@ -5,14 +5,8 @@ import {
   timerOnly,
 } from '../../../../state-machine/service/service-machine.ts'
 import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
-import type {
-  DispatchCommand,
-  JobDecision,
-  JobReport,
-  LeasedJob,
-  ReportStatus,
-  Steps,
-} from '../job-commands.ts'
+import type { DispatchCommand, JobReport, LeasedJob, ReportStatus } from '../job-commands.ts'
+import type { JobDecision, Steps } from '../job-decision.ts'
 import { jobRejection, queueNotFound } from '../job-queues.ts'
 import type { QueueMaintenance } from '../queue-maintenance.ts'
 import type { LeaseIndex } from './lease-index.ts'

@@ -1,5 +1,6 @@
 import type { ServiceContext } from '../../../../state-machine/service/service-machine.ts'
-import type { JobDecision, JobReport, LeasedJob, ReportStatus, Steps } from '../job-commands.ts'
+import type { JobReport, LeasedJob, ReportStatus } from '../job-commands.ts'
+import type { JobDecision, Steps } from '../job-decision.ts'
 import type { Lease } from './lease-index.ts'
 
 /** The maximum size of the payloads that one request leases. Any single payload is smaller. */

@@ -1,13 +1,7 @@
 import { NO_CHANGE, type ServiceContext } from '../../../../state-machine/service/service-machine.ts'
 import type { NamedTimers } from '../../../../state-machine/timers/named-timers.ts'
-import type {
-  JobDecision,
-  JobReport,
-  JobTimer,
-  LeasedJob,
-  ReportStatus,
-  Steps,
-} from '../../../jobs/state/job-commands.ts'
+import type { JobReport, LeasedJob, ReportStatus } from '../../../jobs/state/job-commands.ts'
+import type { JobDecision, JobTimer, Steps } from '../../../jobs/state/job-decision.ts'
 import {
   BLOCKED_RETRY_MS,
   cancelLeaseTimer,

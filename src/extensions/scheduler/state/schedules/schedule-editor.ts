@@ -151,16 +151,13 @@ export class ScheduleEditor {
   ): SchedulerDecision {
     let { progress } = stored
     if (isPaused !== progress.isPaused) {
+      const parsed = this.#stores.parsedSchedules.get(stored)
       const restarted = { ...progress, isPaused, sinceMs: context.wallMs }
       // Resuming clears the fired ranges, so the schedule also runs for times that fired early because a
       // clock was ahead.
       progress = isPaused
         ? { ...restarted, nextMs: null, dueMs: null, pendingRuns: [] }
-        : advanceAfter(
-            this.#stores.parsedSchedules.get(stored),
-            { ...restarted, firedRanges: [] },
-            context.wallMs,
-          )
+        : advanceAfter(parsed, { ...restarted, firedRanges: [] }, context.wallMs)
     }
     const reply = { kind: 'schedule', state: describeSchedule({ ...stored, progress }, context) } as const
     const events = progress === stored.progress ? [] : [progressEvent(stored, progress)]
