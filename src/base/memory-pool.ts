@@ -19,18 +19,23 @@ export interface PoolLimits {
 /** The user that is charged for state without a known owner. */
 export const NO_USER = ''
 
-/** The limits of a pool that never fills. */
-export const UNLIMITED_POOL: PoolLimits = {
-  capacityBytes: () => Number.POSITIVE_INFINITY,
-  userPercent: () => 100,
-  resourcePercent: () => 100,
-  reject: () => 'out of memory',
+/** Returns the limits of a pool whose size never changes, and whose callers word their own errors. */
+export function fixedLimits(
+  capacityBytes: number,
+  userPercent: PoolLimits['userPercent'] = () => 100,
+): PoolLimits {
+  return {
+    capacityBytes: () => capacityBytes,
+    userPercent,
+    resourcePercent: () => 100,
+    reject: () => 'out of memory',
+  }
 }
 
 /**
- * The memory of one service partition for one purpose, divided between users. A user may take a percentage of
- * what the other users leave free, so some memory stays free for the next user (dynamic thresholds: Choudhury
- * and Hahne, IEEE/ACM ToN 6(2), 1998).
+ * Memory for one purpose, divided between users. A user may take a percentage of what the other users leave
+ * free, so some memory stays free for the next user (dynamic thresholds: Choudhury and Hahne, IEEE/ACM ToN
+ * 6(2), 1998). Bytes that are added to the pool itself count towards no user's share.
  *
  * `add` never fails, so existing state always loads. Check `fits` in `decide`, and call `add` in `apply`.
  */
@@ -44,7 +49,7 @@ export class MemoryPool extends ByteAccount {
    * Creates a memory pool that is divided between users.
    * @param reservePercent The part of the pool that only existing state may use. See `MemoryAccount.canGrow`.
    */
-  constructor(limits: PoolLimits = UNLIMITED_POOL, reservePercent = 0) {
+  constructor(limits = fixedLimits(Number.POSITIVE_INFINITY), reservePercent = 0) {
     super(Number.POSITIVE_INFINITY)
     this.limits = limits
     this.#newStateShare = 1 - reservePercent / 100
@@ -53,6 +58,10 @@ export class MemoryPool extends ByteAccount {
   /** The bytes that are left for new state. Negative if the pool is over its limit. */
   get freeBytes(): number {
     return this.limits.capacityBytes() * this.#newStateShare - this.usedBytes
+  }
+
+  override fits(bytes: number): boolean {
+    return bytes <= 0 || bytes <= this.freeBytes
   }
 
   /**
@@ -150,5 +159,42 @@ export class MemoryAccount extends ByteAccount {
       parent === null ? [this.#pool.users, this.user] : [parent.#resources!, this.#resource]
     if (wasEmpty) siblings.set(name, this)
     else siblings.delete(name)
+  }
+}
+
+/**
+ * The memory of one object whose user is not stored, such as a Kafka group. Until `chargeTo` names the user, its
+ * bytes count only towards the pool. Unlike a `MemoryAccount`, it stays valid while it is empty.
+ */
+export class ClaimableAccount extends ByteAccount {
+  readonly #pool: MemoryPool
+  #user: string | undefined
+
+  /** `parent` is a further limit, which must not itself charge the pool. */
+  constructor(pool: MemoryPool, capacityBytes = Number.POSITIVE_INFINITY, parent: ByteAccount | null = null) {
+    super(capacityBytes, parent)
+    this.#pool = pool
+  }
+
+  /** Charges the account's current and future bytes to a user. Only the first call has an effect. */
+  chargeTo(user: string): void {
+    if (this.#user !== undefined) return
+    this.#user = user
+    this.#pool.add(-this.usedBytes)
+    this.#pool.of(user).add(this.usedBytes)
+  }
+
+  /** If the account has no user yet, the bytes must fit in the share of `claimant`. */
+  override fits(bytes: number, claimant?: string): boolean {
+    return super.fits(bytes) && this.#shareOf(this.#user ?? claimant).fits(bytes)
+  }
+
+  override add(bytes: number): void {
+    super.add(bytes)
+    this.#shareOf(this.#user).add(bytes)
+  }
+
+  #shareOf(user: string | undefined): ByteAccount {
+    return user === undefined ? this.#pool : this.#pool.of(user)
   }
 }

@@ -82,7 +82,7 @@ export class GroupCoordinator {
     this.#topics = topics
     this.#environment = options.environment
     this.#steps = new RoundRobin(options.environment, STEPS_TIME_SLICE_MS)
-    this.memory = GroupMemory.create(config.memoryBytesMax, config.userMemoryPercent)
+    this.memory = new GroupMemory(config.memoryBytesMax, config.userMemoryPercent)
     this.host = new MachineHost({
       ...common,
       name: 'group coordinator',

@@ -1,6 +1,6 @@
-import { ByteAccount } from '../../base/byte-account.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { fixedLimits, MemoryPool } from '../../base/memory-pool.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { ErrorName } from '../../protocol/error-codes.ts'
 import type { InternalTopic } from '../../state-machine/internal-topic.ts'
@@ -30,7 +30,6 @@ import type {
   TransactionAdmissionResult,
   TransactionVerifier,
 } from './transactions/transaction-verifier.ts'
-import { UserShares } from './user-shares.ts'
 
 interface TransactionCoordinatorOptions {
   readonly topic: InternalTopic
@@ -73,13 +72,12 @@ export class TransactionCoordinator implements TransactionVerifier {
     TransactionMachine
   >
   /** Tracks the memory used by all transactional IDs on this broker. */
-  readonly memory: ByteAccount
+  readonly memory: MemoryPool
 
   constructor(options: TransactionCoordinatorOptions) {
     const { topic, config, environment, logger, batchBytesMax, topics } = options
     this.#options = options
-    this.memory = new ByteAccount(config.memoryBytesMax)
-    const shares = new UserShares(this.memory, config.userMemoryPercent)
+    this.memory = new MemoryPool(fixedLimits(config.memoryBytesMax, config.userMemoryPercent))
     this.host = new MachineHost({
       name: 'transaction coordinator',
       topic,
@@ -88,7 +86,7 @@ export class TransactionCoordinator implements TransactionVerifier {
       logger,
       batchBytesMax,
       createMachine: (coordinatorEpoch, { submit }) => {
-        const machine = new TransactionMachine(config, shares, topics.hasId)
+        const machine = new TransactionMachine(config, this.memory, topics.hasId)
         const onMarkersWritten = (effect: CompletionEffect) => reportMarkersWritten(effect, submit)
         const markerSender = new TransactionMarkerSender({ ...options, coordinatorEpoch, onMarkersWritten })
         const close = (): void => {

@@ -1,6 +1,6 @@
 import { AssertionError } from '../../base/assert.ts'
-import { addTo } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
+import { fixedLimits, MemoryPool } from '../../base/memory-pool.ts'
 import {
   ANONYMOUS,
   BROKER_PRINCIPAL,
@@ -100,8 +100,7 @@ export class EnvelopeReceiver {
   readonly #environment: Environment
   readonly #dispatch: Dispatch
   readonly #transfers = new WeakMap<RequesterConnection, Map<number, Transfer>>()
-  readonly #heldBytesByUser = new Map<string, number>()
-  #heldBytes = 0
+  readonly #memory = new MemoryPool(fixedLimits(HELD_BYTES_MAX))
 
   constructor(environment: Environment, dispatch: Dispatch) {
     this.#environment = environment
@@ -166,13 +165,12 @@ export class EnvelopeReceiver {
   /** Accounts for a change in the size of one transfer. Throws if it grows beyond a limit. */
   #resize({ name }: Principal, oldBytes: number, newBytes: number): void {
     const bytes = newBytes - oldBytes
-    const otherBytes = (this.#heldBytesByUser.get(name) ?? 0) - oldBytes
-    if (bytes > 0 && (this.#heldBytes + bytes > HELD_BYTES_MAX || otherBytes >= USER_HELD_BYTES_MAX))
+    const account = this.#memory.of(name)
+    if (bytes > 0 && (!account.fits(bytes) || account.usedBytes - oldBytes >= USER_HELD_BYTES_MAX))
       throw new PeerRequestRejection(
         'overloaded',
         'the memory limit for forwarded requests was reached: retry shortly',
       )
-    this.#heldBytes += bytes
-    addTo(this.#heldBytesByUser, name, bytes)
+    account.add(bytes)
   }
 }

@@ -95,7 +95,7 @@ export const coordinatorOptions = {
   ),
   'group.share.memory.max.bytes': long(
     '134217728',
-    'Memory limit for share sessions and for the in-flight records of the partitions that this broker leads, in bytes. New sessions and share-partitions are rejected at half of it.',
+    'Memory limit for share sessions and for the in-flight records of the partitions that this broker leads, in bytes. New sessions and share-partitions are rejected at 75% of it.',
     { min: 1048576, isMillraceOnly: true },
   ),
   'group.share.state.memory.max.bytes': long(

@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { fixedLimits, MemoryPool } from '../../base/memory-pool.ts'
 import { withTimeout } from '../../base/timing.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { HandlersFor } from '../net/handler.ts'
@@ -7,12 +8,14 @@ import { groupSettingsLookup } from '../options/group-settings.ts'
 import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
 import { ShareCounters } from './share-counters.ts'
 import type { ShareDelivery } from './share-delivery.ts'
-import { ShareMemory } from './share-memory.ts'
 import type { ShareHandlerOptions } from './share-request.ts'
 import type { LazyShareState } from './state/lazy-share-state.ts'
 
 /** The longest time that an acknowledgement waits for the controller. */
 const BARRIER_WAIT_MS_MAX = 250
+const USER_MEMORY_PERCENT = 100 / 3
+/** New sessions and share-partitions cannot use this part of the memory, so that windows in use can grow. */
+const WINDOW_RESERVE_PERCENT = 25
 
 interface Dependencies {
   readonly options: BrokerOptions
@@ -25,14 +28,17 @@ interface Dependencies {
 /** The entry point to record delivery for share groups. Loads its code with the first request (ADR 55). */
 export class LazyShareDelivery {
   readonly counters = new ShareCounters()
-  readonly memory: ShareMemory
+  readonly memory: MemoryPool
   readonly #dependencies: Dependencies
   #delivery: ShareDelivery | null = null
   #isClosed = false
 
   constructor(dependencies: Dependencies) {
     this.#dependencies = dependencies
-    this.memory = new ShareMemory(dependencies.options.get('group.share.memory.max.bytes'))
+    const { options } = dependencies
+    const userPercent = options.get('authorizer.class.name') === '' ? 100 : USER_MEMORY_PERCENT
+    const limits = fixedLimits(options.get('group.share.memory.max.bytes'), () => userPercent)
+    this.memory = new MemoryPool(limits, WINDOW_RESERVE_PERCENT)
     dependencies.shareState.onDeadLettersWaiting = async (groupId, partition, stateEpoch) =>
       (this.#delivery ?? (await this.#load())).ensureLoaded(groupId, partition, stateEpoch)
   }

@@ -1,6 +1,7 @@
-import { type ByteAccount, textBytes } from '../../base/byte-account.ts'
+import { textBytes } from '../../base/byte-account.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
+import type { MemoryAccount, MemoryPool } from '../../base/memory-pool.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { PeriodicTask, sleep } from '../../base/timing.ts'
@@ -10,7 +11,6 @@ import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
 import type { Partition } from '../partition/partition.ts'
 import { PartitionShareLog, ShareReadContext } from './partition-share-log.ts'
 import type { ShareCounters } from './share-counters.ts'
-import { canAdmit, type ShareMemory } from './share-memory.ts'
 import { SharePartition, type SharePartitionOptions } from './share-partition.ts'
 import { partitionKey } from './share-sessions.ts'
 import type { ShareStateStore, ShareStateWrite } from './state/share-state-store.ts'
@@ -23,12 +23,12 @@ export interface SharePartitionCacheOptions {
   readonly environment: Environment
   readonly batchThreads: BatchWorkerPool
   readonly counters: ShareCounters
-  readonly memory: ShareMemory
+  readonly memory: MemoryPool
 }
 
 interface Entry {
   /** The account of the user whose fetch loaded the share-partition. */
-  readonly memory: ByteAccount
+  readonly memory: MemoryAccount
   /** Null while the state is loading. */
   share: SharePartition | null
   loaded: Promise<ApiError | null> | null
@@ -98,10 +98,10 @@ export class SharePartitionCache {
     for (const entries of this.#groups.values()) for (const { share } of entries.values()) share?.close()
   }
 
-  #add(groupId: string, partition: Partition, memory: ByteAccount): Promise<ApiError | null> | ApiError {
+  #add(groupId: string, partition: Partition, memory: MemoryAccount): Promise<ApiError | null> | ApiError {
     const { counters } = this.#options
     const bytes = ENTRY_BYTES + textBytes(groupId)
-    if (!canAdmit(memory, bytes)) return NO_MEMORY
+    if (!memory.fits(bytes)) return NO_MEMORY
     const key = partitionKey(partition.topicId, partition.index)
     const entries = getOrCreate(this.#groups, groupId, () => new Map())
     const entry: Entry = { memory, share: null, loaded: null, isUsed: true, isInvalidated: false }

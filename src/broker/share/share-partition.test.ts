@@ -1,8 +1,8 @@
 import { setImmediate as settle } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { ByteAccount } from '../../base/byte-account.ts'
 import { EMPTY_SOURCE } from '../../base/byte-source.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
+import { fixedLimits, MemoryPool } from '../../base/memory-pool.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { staticGroupSettings } from '../options/group-settings.ts'
 import { DelayedFetch } from '../partition/purgatory.ts'
@@ -15,7 +15,7 @@ const { accept, release, reject } = ACKNOWLEDGE_TYPE
 
 function setUp(configs = {}, passBarrier = async () => true) {
   const environment = new ManualEnvironment()
-  const memory = new ByteAccount(1000)
+  const memory = new MemoryPool(fixedLimits(1000)).of('alice')
   const writes: (ShareStateWrite & { resolve(result: ShareWriteResult): void })[] = []
   const log: ShareLog = {
     isLeader: true,

@@ -1,7 +1,7 @@
-import type { ByteAccount } from '../../base/byte-account.ts'
 import { type ByteSource, EMPTY_SOURCE, releaseSource } from '../../base/byte-source.ts'
 import { sumBy } from '../../base/collections.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
+import type { MemoryAccount } from '../../base/memory-pool.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { sleep } from '../../base/timing.ts'
 import { type ApiError, apiError, ERROR_CODES } from '../../protocol/error-codes.ts'
@@ -51,7 +51,7 @@ export interface SharePartitionOptions {
   readonly environment: Pick<Environment, 'monotonicMs' | 'setTimer'>
   readonly counters: ShareCounters
   /** Charged for the window. The share-partition closes if its window grows beyond the capacity. */
-  readonly memory: ByteAccount
+  readonly memory: MemoryAccount
   readonly settings: () => ShareGroupSettings
   /** Resolves to whether `settings` is confirmed to be current (ADR 36). */
   readonly passBarrier: () => Promise<boolean>
@@ -304,7 +304,7 @@ export class SharePartition {
 
   #onChanged(): void {
     const bytes = this.#window.runCount * RUN_BYTES
-    if (!this.#options.memory.fits(bytes - this.#chargedBytes)) this.close()
+    if (bytes > this.#chargedBytes && !this.#options.memory.canGrow(bytes - this.#chargedBytes)) this.close()
     if (this.#isClosed) return
     this.#changeCount++
     this.#account(bytes, this.#window.lockedCount)

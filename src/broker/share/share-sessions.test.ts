@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest'
+import { fixedLimits, MemoryPool } from '../../base/memory-pool.ts'
 import { ZERO_UUID } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { ShareCounters } from './share-counters.ts'
-import { ShareMemory } from './share-memory.ts'
 import { SESSION_PARTITIONS_MAX, type ShareSession, ShareSessions } from './share-sessions.ts'
 
 const LIMIT_REACHED = { errorCode: ERROR_CODES.SHARE_SESSION_LIMIT_REACHED }
 
 function setUp(capacityBytes = 1e9) {
-  const memory = new ShareMemory(capacityBytes)
+  const memory = new MemoryPool(fixedLimits(capacityBytes), 50)
   const abandoned: ShareSession[] = []
   const options = { sessionsMax: 2, memory, counters: new ShareCounters() }
   const sessions = new ShareSessions(options, (session) => abandoned.push(session))

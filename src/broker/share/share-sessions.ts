@@ -1,11 +1,11 @@
-import { type ByteAccount, textBytes } from '../../base/byte-account.ts'
+import { textBytes } from '../../base/byte-account.ts'
 import { getOrCreate } from '../../base/collections.ts'
+import type { MemoryAccount, MemoryPool } from '../../base/memory-pool.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { type ApiError, apiError } from '../../protocol/error-codes.ts'
 import type { ConnectionInfo } from '../net/handler.ts'
 import { FetchPurgatory } from '../partition/purgatory.ts'
 import type { ShareCounters } from './share-counters.ts'
-import { canAdmit, type ShareMemory } from './share-memory.ts'
 
 /** The share session epoch of a request that opens a session. */
 export const OPENING_EPOCH = 0
@@ -60,7 +60,7 @@ export interface ShareSession {
   readonly owner: string
   /** The user that is charged for the session, or null if the broker has no authorizer. */
   readonly user: string | null
-  readonly memory: ByteAccount
+  readonly memory: MemoryAccount
   readonly targets: Map<string, ShareTarget>
   /** The waiting fetches, which are woken when the session closes. */
   readonly waiters: FetchPurgatory
@@ -71,7 +71,7 @@ export interface ShareSession {
 
 interface ShareSessionsOptions {
   readonly sessionsMax: number
-  readonly memory: ShareMemory
+  readonly memory: MemoryPool
   readonly counters: ShareCounters
 }
 
@@ -123,7 +123,7 @@ export class ShareSessions {
     for (const target of added) if (!targets.has(target.key)) targets.set(target.key, target)
     for (const key of forgottenKeys) targets.delete(key)
     const addedBytes = (targets.size - previousCount) * TARGET_BYTES
-    const fits = canAdmit(memory, addedBytes)
+    const fits = memory.fits(addedBytes)
     memory.add(addedBytes)
     if (fits && targets.size <= SESSION_PARTITIONS_MAX) return null
     this.#abandon(session)
@@ -141,7 +141,7 @@ export class ShareSessions {
     const memory = this.#options.memory.of(user)
     const bytes = sessionBytes(groupId, owner)
     if (replaced !== undefined) this.#close(replaced)
-    else if (!canAdmit(memory, bytes)) return LIMIT_ERRORS.memory
+    else if (!memory.fits(bytes)) return LIMIT_ERRORS.memory
     else if (this.#sessions.size >= sessionsMax && !this.#evictFor(user)) return LIMIT_ERRORS.sessions
     const session: ShareSession = {
       groupId,

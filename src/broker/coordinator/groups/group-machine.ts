@@ -103,17 +103,17 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
    */
   constructor(
     config: GroupConfig,
-    memory: GroupMemory = GroupMemory.create(config.memoryBytesMax),
+    memory: GroupMemory = new GroupMemory(config.memoryBytesMax),
     catalog = EMPTY_CATALOG,
   ) {
     this.#catalog = catalog
     this.#config = config
-    this.#memory = memory.createChild()
+    this.#memory = memory
   }
 
   /** Releases this state machine's share of the group memory account. */
   close(): void {
-    this.#memory.clear()
+    for (const group of this.#groups.values()) group.releaseMemory()
   }
 
   decide(

@@ -241,7 +241,7 @@ describe('memory of committed offsets', () => {
 })
 
 test('the state machines of a broker share the memory limit and free their part on close', () => {
-  const memory = GroupMemory.create(MEMORY_BYTES)
+  const memory = new GroupMemory(MEMORY_BYTES)
   const machines = [0, 1].map(() => new GroupMachine(GROUP_CONFIG_DEFAULTS, memory))
   const context = new GroupMachineFixture().now()
   for (const machine of machines) machine.decide(joinOf(), 0, context)
@@ -338,5 +338,5 @@ test('one user cannot take the memory that other users need to join and commit',
   expect(fixture.memory.total.usedBytes / MEMORY_BYTES).toBeCloseTo(0.5, 1)
   expect([join('mallory'), join('ann'), commit('ann')]).toEqual(['COORDINATOR_NOT_AVAILABLE', 'NONE', 'NONE'])
   fixture.machine.close()
-  expect(fixture.memory.users.fits('mallory', MEMORY_BYTES / 2)).toBe(true)
+  expect(fixture.memory.total.of('mallory').fits(MEMORY_BYTES / 2)).toBe(true)
 })

@@ -1,6 +1,6 @@
 import { ByteAccount } from '../../../base/byte-account.ts'
+import { ClaimableAccount, fixedLimits, MemoryPool, type PoolLimits } from '../../../base/memory-pool.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
-import { type UserPercent, UserShares } from '../user-shares.ts'
 import type { Member } from './classic/member.ts'
 import type { CommittedOffset, GroupRecord } from './group-types.ts'
 
@@ -38,75 +38,23 @@ const CHARACTER_BYTES = 2
  * limits. A user's groups may take a percentage of the memory that other users leave free (ADR 49).
  */
 export class GroupMemory {
-  readonly total: ByteAccount
+  readonly total: MemoryPool
   /** The account for committed offsets, which also count towards the broker's total. */
   readonly offsets: ByteAccount
-  readonly users: UserShares
 
-  private constructor(total: ByteAccount, offsets: ByteAccount, users: UserShares) {
-    this.total = total
-    this.offsets = offsets
-    this.users = users
-  }
-
-  /** Creates the root account for all consumer groups of a broker. */
-  static create(bytesMax: number, userPercent?: UserPercent): GroupMemory {
-    const total = new ByteAccount(bytesMax)
-    const offsets = new ByteAccount(bytesMax * OFFSETS_SHARE, total)
-    return new GroupMemory(total, offsets, new UserShares(total, userPercent))
-  }
-
-  /**
-   * Creates a child account for one state machine, which `clear()` releases in one step. The child's `total`
-   * excludes offsets.
-   */
-  createChild(): GroupMemory {
-    const total = new ByteAccount(Number.POSITIVE_INFINITY, this.total)
-    const offsets = new ByteAccount(Number.POSITIVE_INFINITY, this.offsets)
-    return new GroupMemory(total, offsets, this.users.createChild())
+  constructor(bytesMax: number, userPercent?: PoolLimits['userPercent']) {
+    this.total = new MemoryPool(fixedLimits(bytesMax, userPercent))
+    this.offsets = new ByteAccount(bytesMax * OFFSETS_SHARE)
   }
 
   /** Creates the memory accounts of one group: for its members, its committed offsets, and everything else. */
-  createGroupAccounts(): Readonly<Record<'members' | 'offsets' | 'overhead', GroupAccount>> {
-    const { capacityBytes } = this.users.total
+  createGroupAccounts(): Readonly<Record<'members' | 'offsets' | 'overhead', ClaimableAccount>> {
+    const capacityBytes = this.total.limits.capacityBytes()
     return {
-      members: new GroupAccount(capacityBytes * GROUP_MEMBERS_SHARE, this.total, this.users),
-      offsets: new GroupAccount(capacityBytes * GROUP_OFFSETS_SHARE, this.offsets, this.users),
-      overhead: new GroupAccount(Number.POSITIVE_INFINITY, this.total, this.users),
+      members: new ClaimableAccount(this.total, capacityBytes * GROUP_MEMBERS_SHARE),
+      offsets: new ClaimableAccount(this.total, capacityBytes * GROUP_OFFSETS_SHARE, this.offsets),
+      overhead: new ClaimableAccount(this.total),
     }
-  }
-
-  clear(): void {
-    this.total.clear()
-    this.offsets.clear()
-    this.users.clear()
-  }
-}
-
-/** A memory account of one group, which also counts towards a user's share once that user is known. */
-export class GroupAccount extends ByteAccount {
-  readonly #users: UserShares
-  #user: string | undefined
-
-  constructor(capacityBytes: number, parent: ByteAccount, users: UserShares) {
-    super(capacityBytes, parent)
-    this.#users = users
-  }
-
-  /** Charges the account's current and future bytes to a user. Only the first call has an effect. */
-  chargeTo(user: string): void {
-    if (this.#user !== undefined) return
-    this.#user = user
-    this.#users.add(user, this.usedBytes)
-  }
-
-  override fits(bytes: number): boolean {
-    return super.fits(bytes) && this.#users.fits(this.#user, bytes)
-  }
-
-  override add(bytes: number): void {
-    super.add(bytes)
-    this.#users.add(this.#user, bytes)
   }
 }
 

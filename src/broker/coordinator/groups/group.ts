@@ -1,5 +1,6 @@
 import { assert } from '../../../base/assert.ts'
 import type { ByteAccount } from '../../../base/byte-account.ts'
+import type { ClaimableAccount } from '../../../base/memory-pool.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import { type GroupChurn, type JoinPhase, NO_CHURN } from './classic/join-phase.ts'
 import { type Member, memberFromRecord, protocolMetadata, toMemberRecord } from './classic/member.ts'
@@ -7,7 +8,6 @@ import { PendingMembers } from './classic/pending-members.ts'
 import { CONSUMER_PROTOCOL_TYPE, parseSubscribedTopics } from './classic/subscription.ts'
 import type { GroupDecisionBuilder } from './group-decision-builder.ts'
 import {
-  type GroupAccount,
   type GroupMemory,
   groupBytes,
   groupRecordBytes,
@@ -100,7 +100,7 @@ export class Group {
   #record: GroupRecord | null = null
   /** The memory account for the group object, its persisted record and its subscribed topics. */
   readonly #overheadMemory: ByteAccount
-  readonly #accounts: readonly GroupAccount[]
+  readonly #accounts: readonly ClaimableAccount[]
 
   constructor(id: string, memory: GroupMemory) {
     this.id = id

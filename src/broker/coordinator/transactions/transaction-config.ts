@@ -1,5 +1,3 @@
-import type { UserPercent } from '../user-shares.ts'
-
 /** The configuration of the transaction coordinator. */
 export interface TransactionConfig {
   /** The longest transaction timeout that a producer may request (transaction.max.timeout.ms). */
@@ -27,7 +25,7 @@ export interface TransactionConfig {
    */
   readonly memoryBytesMax: number
   /** Limits each user's share of `memoryBytesMax`. Default: no limit. */
-  readonly userMemoryPercent?: UserPercent
+  readonly userMemoryPercent?: (user: string) => number
 }
 
 export const TRANSACTION_CONFIG_DEFAULTS: TransactionConfig = {

@@ -1,9 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { TransactionFixture } from '../../../../test/support/fixtures/transaction-fixture.ts'
 import { until } from '../../../../test/support/runtime/wait.ts'
-import { ByteAccount } from '../../../base/byte-account.ts'
+import { MemoryPool } from '../../../base/memory-pool.ts'
 import { encodeBatch } from '../../../protocol/records.ts'
-import { UserShares } from '../user-shares.ts'
 import { transactionCodec } from './transaction-codec.ts'
 import { TRANSACTION_CONFIG_DEFAULTS } from './transaction-config.ts'
 import { TransactionMachine } from './transaction-machine.ts'
@@ -497,8 +496,8 @@ describe('memory of transactional IDs', () => {
   })
 
   it('is freed when an ID expires and when the state machine closes', async () => {
-    const memory = new ByteAccount(1_000_000)
-    const machine = new TransactionMachine(TRANSACTION_CONFIG_DEFAULTS, new UserShares(memory))
+    const memory = new MemoryPool()
+    const machine = new TransactionMachine(TRANSACTION_CONFIG_DEFAULTS, memory)
     const fixture = await TransactionFixture.start()
     await fixture.init()
     const record = fixture.machine.records.get('t')!

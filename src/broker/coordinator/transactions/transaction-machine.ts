@@ -1,11 +1,10 @@
 import { unreachable } from '../../../base/assert.ts'
-import { ByteAccount } from '../../../base/byte-account.ts'
 import { getOrCreate } from '../../../base/collections.ts'
+import { ClaimableAccount, fixedLimits, MemoryPool } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import type { HostedDecision, HostedMachine } from '../../../state-machine/hosted-machine.ts'
 import type { DecisionContext, RequestReply, TimerChange } from '../../../state-machine/state-machine.ts'
-import { UserShares } from '../user-shares.ts'
 import type { TransactionConfig } from './transaction-config.ts'
 import { transactionBytes } from './transaction-memory.ts'
 import type {
@@ -103,10 +102,9 @@ export class TransactionMachine
    */
   readonly #epochChanges = new Map<string, EpochChange>()
   readonly #waiters = new Map<string, Waiter[]>()
-  readonly #memory: ByteAccount
-  readonly #shares: UserShares
-  /** The user that is charged for each transactional ID. Not stored, so unknown after a coordinator change. */
-  readonly #users = new Map<string, string>()
+  readonly #memory: MemoryPool
+  /** The memory of each transactional ID. Its user is not stored, so is unknown after a coordinator change. */
+  readonly #accounts = new Map<string, ClaimableAccount>()
   readonly #isKnownTopic: (topicId: Uuid) => boolean
   /**
    * The transactional IDs whose transaction may have written to a topic that this broker's metadata does not
@@ -121,19 +119,17 @@ export class TransactionMachine
    */
   constructor(
     config: TransactionConfig,
-    shares = new UserShares(new ByteAccount(config.memoryBytesMax), config.userMemoryPercent),
+    memory = new MemoryPool(fixedLimits(config.memoryBytesMax, config.userMemoryPercent)),
     isKnownTopic: (topicId: Uuid) => boolean = () => true,
   ) {
     this.#isKnownTopic = isKnownTopic
     this.#config = config
-    this.#memory = new ByteAccount(Number.POSITIVE_INFINITY, shares.total)
-    this.#shares = shares.createChild()
+    this.#memory = memory
   }
 
   /** Releases this state machine's share of the transaction memory account. */
   close(): void {
-    this.#memory.clear()
-    this.#shares.clear()
+    for (const account of this.#accounts.values()) account.clear()
   }
 
   decide(command: TransactionCommand, requestId: number, context: DecisionContext): TransactionDecision {
@@ -149,10 +145,9 @@ export class TransactionMachine
 
   apply({ transactionalId, record }: TransactionEvent): void {
     const growthBytes = this.#growthBytes(transactionalId, record ?? undefined)
-    this.#memory.add(growthBytes)
-    this.#shares.add(this.#users.get(transactionalId), growthBytes)
+    this.#accountOf(transactionalId).add(growthBytes)
     if (record === null) {
-      this.#users.delete(transactionalId)
+      this.#accounts.delete(transactionalId)
       this.#records.delete(transactionalId)
       this.#ongoingStartMs.delete(transactionalId)
       this.#epochChanges.delete(transactionalId)
@@ -355,14 +350,17 @@ export class TransactionMachine
    */
   #hasMemoryFor(transactionalId: string, record: TransactionRecord, newUser?: string): boolean {
     const bytes = this.#growthBytes(transactionalId, record)
-    return this.#memory.fits(bytes) && this.#shares.fits(this.#users.get(transactionalId) ?? newUser, bytes)
+    const account = this.#accounts.get(transactionalId) ?? new ClaimableAccount(this.#memory)
+    return account.fits(bytes, newUser)
   }
 
   /** Charges a transactional ID's current and future memory to the first user that initializes it. */
   #assignUser(transactionalId: string, user: string | undefined): void {
-    if (user === undefined || this.#users.has(transactionalId)) return
-    this.#users.set(transactionalId, user)
-    this.#shares.add(user, transactionBytes(transactionalId, this.#records.get(transactionalId)))
+    if (user !== undefined) this.#accountOf(transactionalId).chargeTo(user)
+  }
+
+  #accountOf(transactionalId: string): ClaimableAccount {
+    return getOrCreate(this.#accounts, transactionalId, () => new ClaimableAccount(this.#memory))
   }
 
   #growthBytes(id: string, record: TransactionRecord | undefined): number {

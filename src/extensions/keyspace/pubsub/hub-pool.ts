@@ -1,9 +1,11 @@
-import { sumBy } from '../../../base/collections.ts'
+import { fixedLimits, MemoryPool } from '../../../base/memory-pool.ts'
 import type { KeyspacePort } from '../state/keyspace-command.ts'
 import { SubscriptionHub } from './subscription-hub.ts'
 
 /** Each hub in use has a mailbox on the leader, so this number limits the leader's memory. */
 const HUB_COUNT = 8
+const SUBSCRIPTION_BYTES_MAX = 16 * 1024 * 1024
+const USER_PERCENT = 25
 
 /**
  * The subscription hubs of one broker. While there are enough, each user has its own, so that a flood of
@@ -13,8 +15,8 @@ export class HubPool {
   readonly #hubs: readonly SubscriptionHub[]
 
   constructor(port: KeyspacePort) {
-    const totalBytes = () => sumBy(this.#hubs, ({ bytes }) => bytes)
-    this.#hubs = Array.from({ length: HUB_COUNT }, () => new SubscriptionHub(port, totalBytes))
+    const memory = new MemoryPool(fixedLimits(SUBSCRIPTION_BYTES_MAX, () => USER_PERCENT))
+    this.#hubs = Array.from({ length: HUB_COUNT }, () => new SubscriptionHub(port, memory))
   }
 
   /** Returns the hub that serves the user, or else the one with the fewest users. */

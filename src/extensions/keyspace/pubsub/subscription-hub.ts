@@ -1,4 +1,5 @@
-import { addTo, getOrCreate, sumBy } from '../../../base/collections.ts'
+import { getOrCreate, sumBy } from '../../../base/collections.ts'
+import type { MemoryPool } from '../../../base/memory-pool.ts'
 import { sleep, withTimeout } from '../../../base/timing.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import { type KeyspacePort, MACHINE_KEY } from '../state/keyspace-command.ts'
@@ -10,8 +11,6 @@ const RETRY_MS = 20
 /** How long a change may wait for a leader. */
 const HOLD_MS = 10_000
 const POLL_CHANGES_MAX = 512
-const TOTAL_BYTES_MAX = 16 * 1024 * 1024
-const USER_BYTES_MAX = TOTAL_BYTES_MAX / 4
 const CHANNEL_OVERHEAD_BYTES = 256
 /**
  * Every PUBLISH of every user is matched against every pattern. A pattern is therefore charged this much for
@@ -49,13 +48,10 @@ interface Waiter {
 export class SubscriptionHub {
   /** The users with subscriptions, including those whose last messages are still being delivered. */
   readonly users = new Set<string>()
-  /** The memory that the subscriptions are charged. */
-  bytes = 0
   readonly #port: KeyspacePort
-  readonly #totalBytes: () => number
+  readonly #memory: MemoryPool
   readonly #entries = new Map<Selector, Entry>()
   readonly #receivers = new Map<Selector, Set<Receiver>>()
-  readonly #userBytes = new Map<string, number>()
   /** The selectors whose count must be sent, oldest first. */
   #changed = new Set<Selector>()
   readonly #waiters = new Set<Waiter>()
@@ -64,21 +60,19 @@ export class SubscriptionHub {
   #isRunning = false
   #isWaiting = false
 
-  /** `totalBytes` returns the sum of `bytes` for all hubs of the broker. */
-  constructor(port: KeyspacePort, totalBytes: () => number) {
-    this.#totalBytes = totalBytes
+  /** `memory` is shared by all hubs of the broker. */
+  constructor(port: KeyspacePort, memory: MemoryPool) {
+    this.#memory = memory
     this.#port = port
   }
 
   /** Counts one subscription for each of the distinct selectors. Returns an error instead if it cannot. */
   add(user: string, selectors: readonly Selector[]): string | null {
     const bytes = sumBy(selectors, (selector) => (this.#entries.has(selector) ? 0 : bytesOf(selector)))
-    if (
-      this.#totalBytes() + bytes > TOTAL_BYTES_MAX ||
-      (this.#userBytes.get(user) ?? 0) + bytes > USER_BYTES_MAX
-    )
+    const account = this.#memory.of(user)
+    if (!account.canGrow(bytes))
       return 'OOM too many different channels and patterns are subscribed on this broker: unsubscribe from some, or use fewer wildcards'
-    this.#charge(user, bytes)
+    account.add(bytes)
     this.users.add(user)
     for (const selector of selectors) {
       getOrCreate(this.#entries, selector, () => ({ user, count: 0 })).count++
@@ -92,7 +86,7 @@ export class SubscriptionHub {
     this.#changed.add(selector)
     if (--entry.count > 0) return
     this.#entries.delete(selector)
-    this.#charge(entry.user, -bytesOf(selector))
+    this.#memory.of(entry.user).add(-bytesOf(selector))
   }
 
   /** Starts or stops the delivery of a selector's messages to a receiver. */
@@ -120,18 +114,12 @@ export class SubscriptionHub {
     if (!this.#isRunning) void this.#run()
   }
 
-  #charge(user: string, bytes: number): void {
-    this.bytes += bytes
-    addTo(this.#userBytes, user, bytes)
-  }
-
   async #run(): Promise<void> {
     const environment = this.#port.environment!
     this.#sender ||= environment.randomBytes(9).toString('base64url')
     this.#isRunning = true
     for (let isFirst = true; this.#entries.size + this.#changed.size + this.#waiters.size > 0; ) {
       isFirst = !(await this.#poll(isFirst))
-      for (const user of this.users) if (!this.#userBytes.has(user)) this.users.delete(user)
       if (!isFirst) continue
       await sleep(environment, RETRY_MS)
       this.#changed = new Set(this.#entries.keys())

@@ -1,4 +1,4 @@
-import { MemoryPool, UNLIMITED_POOL } from '../../../base/memory-pool.ts'
+import { MemoryPool } from '../../../base/memory-pool.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
@@ -36,9 +36,10 @@ export class LimitChecker {
     this.#port = port
     // A full cache rejects nothing: the check goes to the leader. Each domain counts as a user.
     const limits = {
-      ...UNLIMITED_POOL,
-      capacityBytes: () => port.cacheBytes / 2,
       userPercent: () => DOMAIN_PERCENT,
+      resourcePercent: () => 100,
+      reject: () => 'out of memory',
+      capacityBytes: () => port.cacheBytes / 2,
     }
     this.#usageMemory = new MemoryPool(limits)
     this.#reportMemory = new MemoryPool(limits)
