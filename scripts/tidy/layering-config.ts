@@ -449,10 +449,8 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:fs/promises'],
     calls: ['process'],
   },
-  {
-    files: ['src/backup/repository/manifest.ts', 'src/backup/repository/json-document.ts'],
-    modules: ['node:zlib'],
-  },
+  { files: ['src/backup/repository/manifest.ts'], modules: ['node:zlib'] },
+  { files: ['src/backup/repository/json-document.ts'], modules: ['node:module', 'node:zlib'] },
   { files: ['src/backup/store/encrypted-store.ts'], modules: ['node:crypto'] },
   { files: ['src/backup/repository/pack-file-writer.ts'], modules: ['node:crypto', 'node:zlib'] },
   { files: ['src/backup/repository/pack-reader.ts'], modules: ['node:crypto'] },

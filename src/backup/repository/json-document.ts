@@ -1,4 +1,7 @@
+import { createRequire } from 'node:module'
 import { gunzipSync } from 'node:zlib'
+import type { Ajv } from 'ajv'
+import type { JsonSchema } from '../../endpoint/json-schemas.ts'
 import { StoreError } from '../store/object-store.ts'
 
 /** The largest manifest or pack index, stored or decompressed. Enough for about a million partitions. */
@@ -7,56 +10,59 @@ export const DOCUMENT_BYTES_MAX = 64 * 1024 * 1024
  * The highest offset that a backup may contain. Leaves space below 2^53 for the offsets that a restore skips.
  */
 export const BACKUP_OFFSET_MAX = 2 ** 52
-export const PARTITION_INDEX_MAX = 2 ** 31 - 1
-export const TOPIC_ID_PATTERN = /^[A-Za-z0-9_-]{22}$/
-export const SHA256_HEX_PATTERN = /^[0-9a-f]{64}$/
+
+/** Returns the schema of an integer. In all backup schemas, `title` names the field in errors. */
+export function integer(title: string, minimum = 0, maximum = Number.MAX_SAFE_INTEGER) {
+  return { title, type: 'integer', minimum, maximum } as const
+}
+
+export function matching(title: string, { source }: RegExp) {
+  return { title, type: 'string', pattern: source } as const
+}
+
+export function list(title: string, items: JsonSchema) {
+  return { title, type: 'array', items } as const
+}
+
+export function tuple(title: string, items: readonly JsonSchema[]) {
+  return { title, type: 'array', items, minItems: items.length, maxItems: items.length } as const
+}
+
+export const TOPIC_ID_SCHEMA = matching('topic ID', /^[A-Za-z0-9_-]{22}$/)
+export const PARTITION_INDEX_SCHEMA = integer('partition number', 0, 2 ** 31 - 1)
+export const SHA256_SCHEMA = matching('checksum', /^[0-9a-f]{64}$/)
+
+const require = createRequire(import.meta.url)
+let ajv: Ajv | undefined
 
 /**
- * Validates the JSON of one backup repository object. Checksums do not make the JSON trustworthy, because an
- * attacker who can write to an unencrypted repository can recompute them. Every method throws StoreError
- * `corrupt`, and no message repeats the input.
+ * Validates JSON from the backup repository object `name`. Checksums do not make it trustworthy, because an
+ * attacker who can write to an unencrypted repository can recompute them.
+ * @throws StoreError `corrupt`, with a message that never repeats the input
  */
-export class UntrustedJson {
-  readonly #name: string
+export function validateDocument<Document>(name: string, schema: JsonSchema, value: unknown): Document {
+  // Every CLI command imports this module, so Ajv loads on first use.
+  const library: typeof import('ajv') = require('ajv')
+  ajv ??= new library.Ajv({ verbose: true, meta: false, validateSchema: false })
+  if (ajv.validate<Document>(schema, value)) return value
+  throw invalidFieldError(name, ajv.errors![0]!.parentSchema!['title'])
+}
 
-  /**
-   * Creates a validator for the JSON of one backup repository object. `name` identifies the object in errors.
-   */
-  constructor(name: string) {
-    this.#name = name
+/** Like `validateDocument`, for gzipped JSON. */
+export function parseDocument<Document>(name: string, schema: JsonSchema, bytes: Buffer): Document {
+  let value: unknown
+  try {
+    value = JSON.parse(gunzipSync(bytes, { maxOutputLength: DOCUMENT_BYTES_MAX }).toString())
+  } catch (error) {
+    throw invalidFieldError(
+      name,
+      `content (expected gzipped JSON of at most ${DOCUMENT_BYTES_MAX} bytes)`,
+      error,
+    )
   }
+  return validateDocument(name, schema, value)
+}
 
-  invalid(field: string, cause?: unknown): StoreError {
-    return new StoreError('corrupt', `${this.#name} is corrupt: invalid ${field}`, { cause })
-  }
-
-  /** Decompresses and parses a gzipped document. */
-  parse(bytes: Buffer): unknown {
-    try {
-      return JSON.parse(gunzipSync(bytes, { maxOutputLength: DOCUMENT_BYTES_MAX }).toString())
-    } catch (error) {
-      throw this.invalid(`content (expected gzipped JSON of at most ${DOCUMENT_BYTES_MAX} bytes)`, error)
-    }
-  }
-
-  object(value: unknown, field: string): Readonly<Record<string, unknown>> {
-    if (typeof value !== 'object' || value === null || Array.isArray(value)) throw this.invalid(field)
-    return value as Record<string, unknown>
-  }
-
-  array(value: unknown, field: string): readonly unknown[] {
-    if (!Array.isArray(value)) throw this.invalid(field)
-    return value
-  }
-
-  integer(value: unknown, field: string, min = 0, max = Number.MAX_SAFE_INTEGER): number {
-    if (typeof value !== 'number' || !Number.isInteger(value) || value < min || value > max)
-      throw this.invalid(field)
-    return value
-  }
-
-  string(value: unknown, field: string, pattern: RegExp): string {
-    if (typeof value !== 'string' || !pattern.test(value)) throw this.invalid(field)
-    return value
-  }
+export function invalidFieldError(name: string, field: string, cause?: unknown): StoreError {
+  return new StoreError('corrupt', `${name} is corrupt: invalid ${field}`, { cause })
 }

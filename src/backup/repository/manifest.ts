@@ -1,14 +1,21 @@
 import { gzipSync } from 'node:zlib'
 import { FORMAT_VERSION, unsupportedFormatMessage } from '../../base/format-version.ts'
 import { validateTopicName } from '../../broker/metadata/topic-name.ts'
+import { exactObject } from '../../endpoint/json-schemas.ts'
 import { StoreError } from '../store/object-store.ts'
 import {
   BACKUP_OFFSET_MAX,
   DOCUMENT_BYTES_MAX,
-  PARTITION_INDEX_MAX,
-  SHA256_HEX_PATTERN,
-  TOPIC_ID_PATTERN,
-  UntrustedJson,
+  integer,
+  invalidFieldError,
+  list,
+  matching,
+  PARTITION_INDEX_SCHEMA,
+  parseDocument,
+  SHA256_SCHEMA,
+  TOPIC_ID_SCHEMA,
+  tuple,
+  validateDocument,
 } from './json-document.ts'
 import { PACK_NAME, type PackRef, type PartitionRef, sha256Hex } from './pack-file-writer.ts'
 
@@ -87,6 +94,55 @@ export const BACKUP_EPOCH_MAX = 2 ** 31 - 1_000_000
  */
 const OFFSET_COUNT_MAX = 2 ** 46
 
+const HEADER_SCHEMA = exactObject('header', {
+  properties: {
+    sequence: integer('backup number', 1, 10 ** SEQUENCE_DIGITS - 1),
+    clusterId: matching('cluster ID', PRINTABLE),
+    takenAtMs: integer('creation time', 0, TIME_MS_MAX),
+    partitionCount: integer('partition count'),
+    byteLength: integer('size'),
+    newBytes: integer('size'),
+    behindCount: integer('partition count'),
+    behind: list('partition list', matching('partition name', PRINTABLE)),
+  },
+})
+
+const PARTITION_SCHEMA = tuple('partition', [
+  PARTITION_INDEX_SCHEMA,
+  integer('leader epoch', 0, BACKUP_EPOCH_MAX),
+  integer('start offset', 0, BACKUP_OFFSET_MAX),
+  integer('end offset', 0, BACKUP_OFFSET_MAX),
+  integer('pack order'),
+  integer('leader epoch', -1, BACKUP_EPOCH_MAX),
+  integer('partition state', 0, 1),
+])
+const TOPIC_SCHEMA = tuple('topic', [
+  matching('topic name', PRINTABLE),
+  TOPIC_ID_SCHEMA,
+  list('partition list', PARTITION_SCHEMA),
+])
+const PACK_SCHEMA = exactObject('pack', {
+  properties: {
+    name: matching('pack name', PACK_NAME),
+    order: integer('pack order'),
+    level: integer('pack level'),
+    byteLength: integer('pack size', 0, BACKUP_OFFSET_MAX),
+    indexLength: integer('pack index size', 1, DOCUMENT_BYTES_MAX),
+    indexDigest: SHA256_SCHEMA,
+  },
+})
+const BODY_SCHEMA = exactObject('content', {
+  properties: {
+    topics: list('topic list', TOPIC_SCHEMA),
+    packs: list('pack list', PACK_SCHEMA),
+    sweptAtMs: integer('sweep time', 0, TIME_MS_MAX),
+  },
+})
+
+type PartitionRow = [number, number, number, number, number, number, number]
+type TopicEntry = [topic: string, topicId: string, rows: PartitionRow[]]
+type ManifestBody = Pick<BackupManifest, 'packs' | 'sweptAtMs'> & { readonly topics: readonly TopicEntry[] }
+
 /** Returns the object key of a backup's manifest. Keys sort in creation order, independently of any clock. */
 export function manifestKey(sequence: number): string {
   return `${MANIFESTS_PREFIX}${String(sequence).padStart(SEQUENCE_DIGITS, '0')}`
@@ -115,18 +171,16 @@ export function summarizeBehindPartitions(
 
 /**
  * Encodes a manifest as one JSON header line followed by a gzipped JSON body. The body groups partitions by
- * topic: `[topic, id, [[partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch], …]]`. A row
- * ends with an extra 1 if `isBehind` is set.
+ * topic: `[topic, id, [[partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch, isBehind], …]]`.
+ * `isBehind` is 0 or 1.
  */
 export function encodeManifest({ partitions, packs, sweptAtMs, ...header }: BackupManifest): Buffer {
-  const topics = new Map<string, [topic: string, topicId: string, rows: number[][]]>()
+  const topics = new Map<string, TopicEntry>()
   for (const { topic, topicId, partition, leaderEpoch, startOffset, endOffset, ...rest } of partitions) {
     const entry = topics.get(topicId) ?? [topic, topicId, []]
     topics.set(topicId, entry)
-    entry[2].push([
-      ...[partition, leaderEpoch, startOffset, endOffset, rest.packOrderMin, rest.lastEpoch],
-      ...(rest.isBehind ? [1] : []),
-    ])
+    const { packOrderMin, lastEpoch, isBehind } = rest
+    entry[2].push([partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch, Number(isBehind)])
   }
   const body = gzipSync(JSON.stringify({ topics: [...topics.values()], packs, sweptAtMs }))
   const line = JSON.stringify({
@@ -167,22 +221,9 @@ export function decodeManifestHeader(
     )
   if (format !== FORMAT_VERSION || headDigest !== headerDigestOf(line))
     throw new StoreError('corrupt', `${name} is corrupt: header checksum mismatch`)
-  const json = new UntrustedJson(name)
-  const { sequence, clusterId, takenAtMs, partitionCount, byteLength, newBytes, behindCount, behind } = line
-  const header = {
-    sequence: json.integer(sequence, 'backup number', 1, 10 ** SEQUENCE_DIGITS - 1),
-    clusterId: json.string(clusterId, 'cluster ID', PRINTABLE),
-    takenAtMs: json.integer(takenAtMs, 'creation time', 0, TIME_MS_MAX),
-    partitionCount: json.integer(partitionCount, 'partition count'),
-    byteLength: json.integer(byteLength, 'size'),
-    newBytes: json.integer(newBytes, 'size'),
-    behindCount: json.integer(behindCount, 'partition count'),
-    behind: json
-      .array(behind, 'partition list')
-      .map((entry) => json.string(entry, 'partition name', PRINTABLE)),
-  }
+  const header = validateDocument<ManifestHeader>(name, HEADER_SCHEMA, line)
   // Pruning deletes by this number, so a copied manifest must not stand for another backup.
-  if (manifestKey(header.sequence) !== key) throw json.invalid('backup number')
+  if (manifestKey(header.sequence) !== key) throw invalidFieldError(name, 'backup number')
   return { header, end, bodyDigest }
 }
 
@@ -203,49 +244,30 @@ export function decodeManifest(bytes: Buffer, url: string, key: string): BackupM
   const { header, end, bodyDigest } = decodeManifestHeader(bytes, url, key)
   const body = bytes.subarray(end)
   if (sha256Hex(body) !== bodyDigest) throw new StoreError('corrupt', `${name} is corrupt: checksum mismatch`)
-  const json = new UntrustedJson(name)
-  const { topics, packs: refs, sweptAtMs } = json.object(json.parse(body), 'content')
-  const partitions = json.array(topics, 'topic list').flatMap((topic) => parseTopicEntry(json, topic))
-  const packs = json.array(refs, 'pack list').map((pack) => parsePackRef(json, pack))
+  const { topics, packs, sweptAtMs } = parseDocument<ManifestBody>(name, BODY_SCHEMA, body)
+  const partitions = topics.flatMap((topic) => partitionsOf(name, topic))
   if (new Set(partitions.map(({ topicId, partition }) => `${topicId}-${partition}`)).size < partitions.length)
-    throw json.invalid('partition list')
-  if (new Set(packs.map((pack) => pack.name)).size < packs.length) throw json.invalid('pack list')
-  return { ...header, partitions, packs, sweptAtMs: json.integer(sweptAtMs, 'sweep time', 0, TIME_MS_MAX) }
+    throw invalidFieldError(name, 'partition list')
+  if (new Set(packs.map((pack) => pack.name)).size < packs.length) throw invalidFieldError(name, 'pack list')
+  return { ...header, partitions, packs, sweptAtMs }
 }
 
-function parseTopicEntry(json: UntrustedJson, entry: unknown): ManifestPartition[] {
-  const [topic, id, rows] = json.array(entry, 'topic')
-  if (typeof topic !== 'string' || validateTopicName(topic) !== null) throw json.invalid('topic name')
-  const topicId = json.string(id, 'topic ID', TOPIC_ID_PATTERN)
-  return json.array(rows, 'partition list').map((row) => {
-    const [partition, leaderEpoch, start, end, packOrderMin, lastEpoch, isBehind] = json.array(
-      row,
-      'partition',
-    )
-    const startOffset = json.integer(start, 'start offset', 0, BACKUP_OFFSET_MAX)
-    const endOffsetMax = Math.min(BACKUP_OFFSET_MAX, startOffset + OFFSET_COUNT_MAX)
+function partitionsOf(name: string, [topic, topicId, rows]: TopicEntry): ManifestPartition[] {
+  if (validateTopicName(topic) !== null) throw invalidFieldError(name, 'topic name')
+  return rows.map(([partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch, state]) => {
+    if (endOffset < startOffset || endOffset > startOffset + OFFSET_COUNT_MAX)
+      throw invalidFieldError(name, 'end offset')
+    const isBehind = state === 1
     return {
       topic,
       topicId,
-      partition: json.integer(partition, 'partition number', 0, PARTITION_INDEX_MAX),
-      leaderEpoch: json.integer(leaderEpoch, 'leader epoch', 0, BACKUP_EPOCH_MAX),
+      partition,
+      leaderEpoch,
       startOffset,
-      endOffset: json.integer(end, 'end offset', startOffset, endOffsetMax),
-      packOrderMin: json.integer(packOrderMin, 'pack order'),
-      lastEpoch: json.integer(lastEpoch, 'leader epoch', -1, BACKUP_EPOCH_MAX),
-      isBehind: isBehind === 1,
+      endOffset,
+      packOrderMin,
+      lastEpoch,
+      isBehind,
     }
   })
-}
-
-function parsePackRef(json: UntrustedJson, entry: unknown): PackRef {
-  const { name, order, level, byteLength, indexLength, indexDigest } = json.object(entry, 'pack')
-  return {
-    name: json.string(name, 'pack name', PACK_NAME),
-    order: json.integer(order, 'pack order'),
-    level: json.integer(level, 'pack level'),
-    byteLength: json.integer(byteLength, 'pack size', 0, BACKUP_OFFSET_MAX),
-    indexLength: json.integer(indexLength, 'pack index size', 1, DOCUMENT_BYTES_MAX),
-    indexDigest: json.string(indexDigest, 'pack checksum', SHA256_HEX_PATTERN),
-  }
 }

@@ -4,10 +4,14 @@ import { type ObjectStore, StoreError } from '../store/object-store.ts'
 import { ByteChannel } from './byte-channel.ts'
 import {
   BACKUP_OFFSET_MAX,
-  PARTITION_INDEX_MAX,
-  SHA256_HEX_PATTERN,
-  TOPIC_ID_PATTERN,
-  UntrustedJson,
+  integer,
+  invalidFieldError,
+  list,
+  PARTITION_INDEX_SCHEMA,
+  parseDocument,
+  SHA256_SCHEMA,
+  TOPIC_ID_SCHEMA,
+  tuple,
 } from './json-document.ts'
 
 /** Identifies a partition by topic ID and partition number. */
@@ -70,6 +74,20 @@ type IndexRow = readonly [
   byteLength: number,
   digest: string,
 ]
+
+const OFFSET_SCHEMA = integer('offset', 0, BACKUP_OFFSET_MAX)
+const INDEX_SCHEMA = list(
+  'index',
+  tuple('extent', [
+    TOPIC_ID_SCHEMA,
+    PARTITION_INDEX_SCHEMA,
+    OFFSET_SCHEMA,
+    OFFSET_SCHEMA,
+    integer('extent position'),
+    integer('extent size'),
+    SHA256_SCHEMA,
+  ]),
+)
 
 /**
  * Streams a backup pack file to an object store. A pack holds the batches of many partitions, sorted by
@@ -153,22 +171,15 @@ export class PackWriter {
 export async function readExtents(store: ObjectStore, pack: PackRef): Promise<Extent[]> {
   const index = await store.get(`${PACKS_PREFIX}${pack.name}`, pack.byteLength, pack.indexLength)
   if (sha256Hex(index) !== pack.indexDigest) throw corruptPackError(store, pack, 'its index')
-  const json = new UntrustedJson(`${store.url}/${PACKS_PREFIX}${pack.name}`)
+  const name = `${store.url}/${PACKS_PREFIX}${pack.name}`
   let end = 0
-  return json.array(json.parse(index), 'index').map((row) => {
-    const [topicId, partition, from, to, position, byteLength, digest] = json.array(row, 'extent')
+  return parseDocument<IndexRow[]>(name, INDEX_SCHEMA, index).map((row) => {
+    const [topicId, partition, from, to, position, byteLength, digest] = row
     // Extents must not overlap, or a small pack could expand without limit.
-    const start = json.integer(position, 'extent position', end, pack.byteLength)
-    end = start + json.integer(byteLength, 'extent size', 0, pack.byteLength - start)
-    return {
-      topicId: json.string(topicId, 'topic ID', TOPIC_ID_PATTERN),
-      partition: json.integer(partition, 'partition number', 0, PARTITION_INDEX_MAX),
-      from: json.integer(from, 'offset', 0, BACKUP_OFFSET_MAX),
-      to: json.integer(to, 'offset', 0, BACKUP_OFFSET_MAX),
-      position: start,
-      byteLength: end - start,
-      digest: json.string(digest, 'extent checksum', SHA256_HEX_PATTERN),
-    }
+    if (position < end) throw invalidFieldError(name, 'extent position')
+    end = position + byteLength
+    if (end > pack.byteLength) throw invalidFieldError(name, 'extent size')
+    return { topicId, partition, from, to, position, byteLength, digest }
   })
 }
 
