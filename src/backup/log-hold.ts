@@ -8,7 +8,7 @@ const RENEWAL_INTERVAL_MS = 15_000
 
 /**
  * Delays the trimming of the brokers' state machine logs until the returned function is called. Errors are
- * ignored: older brokers have no holds, and a backup detects a trimmed log when it reads.
+ * ignored, because a backup detects a trimmed log when it reads.
  */
 export async function holdLogs(
   api: ClusterSnapshotApi,

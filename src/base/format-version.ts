@@ -2,7 +2,7 @@
  * The version of Millrace's own formats in data directories, metadata records and backups. Raising it rejects
  * all existing data (ADR 53). A change that must allow a rolling upgrade uses a feature level instead.
  */
-export const FORMAT_VERSION = 3
+export const FORMAT_VERSION = 4
 
 /** Returns the error message for `subject`, such as "the backup", whose format version is not supported. */
 export function unsupportedFormatMessage(subject: string, version: number, adviceIfOlder: string): string {
@@ -10,6 +10,6 @@ export function unsupportedFormatMessage(subject: string, version: number, advic
     // tidy: allow version-name: this is a storage format, not an API version
     version > FORMAT_VERSION
       ? 'It was written by a newer version of Millrace: upgrade to read it'
-      : `It was written by an older version of Millrace: ${adviceIfOlder} (see docs/operations/upgrades.md)`
+      : `It was written by an older version of Millrace: ${adviceIfOlder}`
   return `${subject} has format version ${version}, but this release supports only version ${FORMAT_VERSION}. ${advice}`
 }

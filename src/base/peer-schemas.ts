@@ -25,7 +25,7 @@ export function truncatePeerMessage(value: unknown): string {
   return typeof value === 'string' ? value.slice(0, TEXT_LENGTH_MAX) : ''
 }
 
-/** A type guard that validates an untrusted value from another broker. */
+/** A type guard that validates an untrusted MessagePack value, from another broker or the metadata log. */
 export type PeerSchema<Type> = (value: unknown) => value is Type
 
 /** The type of the values that a `PeerSchema` accepts. */
@@ -69,7 +69,7 @@ export function optional<Type>(schema: PeerSchema<Type>): PeerSchema<Type | unde
 /** Returns a schema for arrays that have exactly one element for each of `schemas`. */
 export function tupleOf<Tuple extends readonly unknown[]>(
   ...schemas: { [Index in keyof Tuple]: PeerSchema<Tuple[Index]> }
-): PeerSchema<Tuple> {
+): PeerSchema<Readonly<Tuple>> {
   return (value): value is Tuple =>
     Array.isArray(value) &&
     value.length === schemas.length &&

@@ -28,7 +28,7 @@ it('drops broker metadata, and resets topics to default replication unless a fac
       isFenced: false,
       features: [],
     },
-    ...{ directoryId: OLD, firstDirectoryId: OLD },
+    directoryId: OLD,
   }
   const topic = (
     name: string,
@@ -37,7 +37,7 @@ it('drops broker metadata, and resets topics to default replication unless a fac
     hasDefaultReplication: boolean,
   ): MetadataEvent => ({
     ...{ kind: 'topic-created', name, id: uuidFromRandom(Buffer.alloc(16, id)), internal: false },
-    replicaIds: [['1', '2', '3'].slice(0, replicas)],
+    replicaIds: [[1, 2, 3].slice(0, replicas).map((node) => replicaIdOf(node, OLD, 0))],
     configs: [['retention.ms', '5']],
     hasDefaultReplication,
   })

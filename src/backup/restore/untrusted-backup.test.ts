@@ -1,10 +1,11 @@
 import { gzipSync } from 'node:zlib'
 import { expect, it } from 'vitest'
 import { MemoryBackups } from '../../../test/support/fixtures/memory-backups.ts'
+import { replicaOn } from '../../../test/support/fixtures/metadata-state-machine-fixture.ts'
 import { openDirectory, TOPIC_ID } from '../../../test/support/fixtures/storage.ts'
 import { uuidToString } from '../../base/uuid.ts'
 import { METADATA_TOPIC, METADATA_TOPIC_ID } from '../../broker/metadata/internal-topics.ts'
-import { metadataEventCodec } from '../../broker/metadata/metadata-event.ts'
+import { metadataEventCodec } from '../../broker/metadata/metadata-codec.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
 import { DOCUMENT_BYTES_MAX } from '../repository/json-document.ts'
@@ -33,11 +34,19 @@ function batchWith(value: Buffer | null, baseOffset = 0, leaderEpoch = 1): Buffe
 
 async function restoreForged(forgery: Forgery): Promise<MemoryFileSystem> {
   const backups = new MemoryBackups()
-  const range = { partition: 0, leaderEpoch: 1, startOffset: 0, endOffset: 1, packOrderMin: 1, lastEpoch: 1 }
+  const range = {
+    partition: 0,
+    leaderEpoch: 1,
+    startOffset: 0,
+    endOffset: 1,
+    packOrderMin: 1,
+    lastEpoch: 1,
+    isBehind: false,
+  }
   const metadata = { topic: METADATA_TOPIC, topicId: uuidToString(METADATA_TOPIC_ID), ...range }
   const orders = { topic: 'orders', topicId: uuidToString(TOPIC_ID), ...range }
   const created = metadataEventCodec.encode({
-    ...{ kind: 'topic-created', name: 'orders', id: TOPIC_ID, internal: false, replicaIds: [['1']] },
+    ...{ kind: 'topic-created', name: 'orders', id: TOPIC_ID, internal: false, replicaIds: [[replicaOn(1)]] },
     ...{ configs: [], hasDefaultReplication: true, ...forgery.topic },
   })
   const writer = new PackWriter(backups.store, (count) => Buffer.alloc(count), 1)

@@ -2,11 +2,10 @@ import { chunksOf } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { type Infer, integerInRange, isUuid, listOf, objectOf } from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
-import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
+import { isReplicaId, nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
-import { isReplicaIdValue } from './metadata-command-schema.ts'
 
 const REQUEST = 'transfer-leaderships'
 const TRANSFERS_PER_REQUEST_MAX = 1000
@@ -24,7 +23,7 @@ const POLL_INTERVAL_MS = 5
 /** A partition and the replica that should become its leader. */
 export type LeadershipTransfer = Infer<typeof isTransfer>
 
-const isTransfer = objectOf({ topicId: isUuid, index: integerInRange(0), successor: isReplicaIdValue })
+const isTransfer = objectOf({ topicId: isUuid, index: integerInRange(0), successor: isReplicaId })
 const isRequest = objectOf({
   transfers: listOf(isTransfer, TRANSFERS_PER_REQUEST_MAX),
   timeoutMs: integerInRange(0),

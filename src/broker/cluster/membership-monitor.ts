@@ -3,8 +3,8 @@ import { boundedString, type Infer, isUuid, listOf, objectOf } from '../../base/
 import { PeriodicTask } from '../../base/timing.ts'
 import { HANDSHAKE_FEATURES, validateHandshakeFeatures } from '../metadata/features.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { ReleaseTooOldError } from '../metadata/metadata-record-error.ts'
 import { NotAMemberError } from '../metadata/not-a-member-error.ts'
-import { ReleaseTooOldError } from '../metadata/release-too-old-error.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import type { AddressBook } from './address-book.ts'
 import type { PeerBroker } from './cluster-join.ts'
@@ -60,7 +60,7 @@ export function serveMembership(peers: PeerNetwork, metadata: Pick<MetadataNode,
     if (tooOld !== null) return { tooOld }
     const broker = brokers.get(nodeId)
     if (broker === undefined) return 'removed'
-    return broker.directoryId === null || broker.directoryId === directoryId ? 'member' : 'replaced'
+    return broker.directoryId === directoryId ? 'member' : 'replaced'
   })
 }
 

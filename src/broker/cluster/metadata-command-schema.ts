@@ -12,7 +12,7 @@ import {
   type PeerSchema,
   tupleOf,
 } from '../../base/peer-schemas.ts'
-import { isReplicaId, type ReplicaId } from '../../raft/model/replica-id.ts'
+import { isReplicaId } from '../../raft/model/replica-id.ts'
 import type { PeerAddress } from '../metadata/broker-image.ts'
 import type { FeatureRange } from '../metadata/features.ts'
 import type { CommandOf, MetadataCommand } from '../metadata/metadata-command.ts'
@@ -40,8 +40,6 @@ const isFeatureName = boundedString(FEATURE_LENGTH_MAX)
 const isFeatureLevel = integerInRange(0, FEATURE_LEVEL_MAX)
 const BROKER_FIELDS = { brokerId: isNodeId, brokerEpoch: integerInRange(-1) }
 const isNodeList = listOf(isInt32, REPLICAS_MAX)
-export const isReplicaIdValue: PeerSchema<ReplicaId> = (value): value is ReplicaId =>
-  typeof value === 'string' && isReplicaId(value)
 
 /** Validates the feature level ranges that a broker claims to support. */
 export const isFeatureRangeList = listOf<FeatureRange>(
@@ -138,8 +136,8 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
         partition: isIndex,
         leaderEpoch: isIndex,
         minor: integerInRange(0),
-        voters: listOf(isReplicaIdValue, REPLICAS_MAX),
-        learners: optional(listOf(isReplicaIdValue, REPLICAS_MAX)),
+        voters: listOf(isReplicaId, REPLICAS_MAX),
+        learners: optional(listOf(isReplicaId, REPLICAS_MAX)),
         isr: listOf(isNodeId, REPLICAS_MAX),
       }),
       ITEMS_MAX,

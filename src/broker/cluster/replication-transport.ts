@@ -148,7 +148,7 @@ export class ReplicationTransport implements ReplicaNetwork, PausableCommits {
 
   isReachable(replica: ReplicaId): boolean {
     const directoryId = this.#peers?.directoryOf(nodeOfReplica(replica)) ?? null
-    return directoryId !== null && isReplicaInDirectory(replica, directoryId) !== false
+    return directoryId !== null && isReplicaInDirectory(replica, directoryId)
   }
 
   /**

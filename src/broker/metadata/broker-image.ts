@@ -24,13 +24,8 @@ export interface BrokerImage {
   readonly epoch: number
   readonly rack: string | null
   readonly endpoints: readonly BrokerEndpoint[]
-  /** The id of the broker's data directory, or null if the registration predates cluster support. */
-  readonly directoryId: Uuid | null
-  /**
-   * The first data directory registered under this broker id. Replica ids without a directory refer to this
-   * one.
-   */
-  readonly firstDirectoryId: Uuid | null
+  /** The id of the broker's data directory. */
+  readonly directoryId: Uuid
   /** The address of the broker's inter-broker listener, or null if it has none. */
   readonly peerAddress: PeerAddress | null
   /**
@@ -51,9 +46,8 @@ export interface BrokerImage {
  * Whether a replica belongs to the broker's current data directory. If not, its log was lost with an earlier
  * directory.
  */
-export function isInCurrentDirectory({ directoryId, firstDirectoryId }: BrokerImage, id: ReplicaId): boolean {
-  if (directoryId === null) return true
-  return isReplicaInDirectory(id, directoryId) ?? firstDirectoryId === directoryId
+export function isInCurrentDirectory({ directoryId }: BrokerImage, id: ReplicaId): boolean {
+  return isReplicaInDirectory(id, directoryId)
 }
 
 /**

@@ -30,7 +30,7 @@ export function planRegistration(
   if (!Number.isInteger(id) || id < 0 || id > BROKER_ID_MAX)
     return reject('INVALID_REGISTRATION', `Broker id ${id} is out of range`)
   const existing = state.brokers.get(id)
-  const hasOtherDirectory = existing !== undefined && existing !== owner && existing.directoryId !== null
+  const hasOtherDirectory = existing !== undefined && existing !== owner
   if (hasOtherDirectory && !existing.isFenced)
     return reject(
       'DUPLICATE_BROKER_REGISTRATION',
@@ -48,10 +48,10 @@ export function planRegistration(
     incarnation,
     epoch,
     rack,
-    endpoints,
+    // Unknown fields in a peer's command must not reach the log.
+    endpoints: endpoints.map(({ listener, host, port }) => ({ listener, host, port })),
     directoryId,
-    firstDirectoryId: existing?.firstDirectoryId ?? directoryId,
-    peerAddress,
+    peerAddress: peerAddress && { host: peerAddress.host, port: peerAddress.port },
     isFenced: command.isJoining === true,
     features,
     isDiskLow: command.isDiskLow || undefined,

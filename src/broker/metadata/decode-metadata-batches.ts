@@ -1,6 +1,7 @@
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { visitEventBatch } from '../../state-machine/log-replay.ts'
-import { type MetadataEvent, metadataEventCodec } from './metadata-event.ts'
+import { metadataEventCodec } from './metadata-codec.ts'
+import type { MetadataEvent } from './metadata-event.ts'
 
 /** Decodes the events in whole batches of the metadata log, skipping those before `fromOffset`. */
 export function decodeMetadataBatches(bytes: Buffer, fromOffset?: number): MetadataEvent[] {

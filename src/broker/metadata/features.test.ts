@@ -6,8 +6,8 @@ import {
 } from '../../../test/support/fixtures/metadata-state-machine-fixture.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { isAtLevel, SUPPORTED_FEATURE_RANGES } from './features.ts'
-import { metadataEventCodec } from './metadata-event.ts'
-import { ReleaseTooOldError } from './release-too-old-error.ts'
+import { metadataEventCodec } from './metadata-codec.ts'
+import { ReleaseTooOldError } from './metadata-record-error.ts'
 
 /** Creates a controller that supports level 2, and three brokers that do not yet. */
 function clusterBeforeUpgrade(): MetadataCluster {

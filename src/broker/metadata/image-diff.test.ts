@@ -9,7 +9,8 @@ import {
 import type { Uuid } from '../../base/uuid.ts'
 import { BrokerOptions } from '../options/broker-options.ts'
 import { diffImages } from './image-diff.ts'
-import { type MetadataEvent, metadataEventCodec } from './metadata-event.ts'
+import { metadataEventCodec } from './metadata-codec.ts'
+import type { MetadataEvent } from './metadata-event.ts'
 import { type MetadataChange, MetadataState, type TopicImage } from './metadata-image.ts'
 import { MetadataMachine } from './metadata-machine.ts'
 

@@ -49,7 +49,6 @@ const broker = {
   rack: null,
   endpoints: [],
   directoryId: DIRECTORY_ID,
-  firstDirectoryId: DIRECTORY_ID,
   peerAddress: null,
   isFenced: false,
   features: [],

@@ -355,12 +355,12 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
     const events: MetadataEvent[] = []
     const names = new Set<string>()
     const ids = new Set<string>()
-    // An adopted log stores no replica id, like a log that predates cluster support.
-    const replicaId = replicaIdOf(command.brokerId, null, FIRST_GENERATION)
+    const broker = this.state.brokers.get(command.brokerId)
     const topics = command.topics.map((discovered): 'known' | 'adopted' | 'conflict' => {
       const status = this.#adoptionStatusOf(discovered)
       if (status !== 'new') return status
-      if (names.has(discovered.name) || ids.has(discovered.id)) return 'conflict'
+      if (broker === undefined || names.has(discovered.name) || ids.has(discovered.id)) return 'conflict'
+      const replicaId = replicaIdOf(broker.id, broker.directoryId, FIRST_GENERATION)
       names.add(discovered.name)
       ids.add(discovered.id)
       events.push({

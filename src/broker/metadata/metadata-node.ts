@@ -15,6 +15,7 @@ import { SUPPORTED_FEATURE_RANGES } from './features.ts'
 import { diffImages } from './image-diff.ts'
 import { effectiveOverrides } from './internal-topic-configs.ts'
 import { internalTopicSpec } from './internal-topics.ts'
+import { metadataEventCodec } from './metadata-codec.ts'
 import {
   type CommandOf,
   type DiscoveredTopic,
@@ -24,13 +25,13 @@ import {
   type OutcomeOf,
   type TopicCreation,
 } from './metadata-command.ts'
-import { type MetadataEvent, metadataEventCodec } from './metadata-event.ts'
+import type { MetadataEvent } from './metadata-event.ts'
 import { type MetadataChange, type MetadataImage, MetadataState, type TopicImage } from './metadata-image.ts'
 import { MetadataMachine } from './metadata-machine.ts'
+import { ReleaseTooOldError } from './metadata-record-error.ts'
 import { isVoterBeingReplaced } from './metadata-voters.ts'
 import { NotAMemberError } from './not-a-member-error.ts'
 import { ReadBarrier } from './read-barrier.ts'
-import { ReleaseTooOldError } from './release-too-old-error.ts'
 import { TopicDeletions } from './topic-deletions.ts'
 
 /** The controller did not accept the command, or its outcome is unknown. */

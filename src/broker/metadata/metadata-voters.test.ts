@@ -8,8 +8,7 @@ const directory = (name: string): Uuid => name.padEnd(16, '.') as Uuid
 
 function broker(id: number, overrides: Partial<BrokerImage> = {}): BrokerImage {
   const directoryId = directory(`d${id}`)
-  const firstDirectoryId = overrides.directoryId ?? directoryId
-  const identity = { id, incarnation: directory('run'), epoch: id, directoryId, firstDirectoryId }
+  const identity = { id, incarnation: directory('run'), epoch: id, directoryId }
   return {
     ...identity,
     rack: null,
@@ -55,8 +54,6 @@ describe('metadata voter selection', () => {
   it('keeps healthy voters', () => {
     const current = [voter(3), voter(4), voter(5)]
     expect(voters(current, ...[1, 2, 3, 4, 5].map((id) => broker(id)))).toBe(current)
-    const legacyVoters = ['1']
-    expect(voters(legacyVoters, broker(1), broker(2))).toBe(legacyVoters)
   })
 
   it('replaces a fenced voter only if an unfenced broker is available', () => {

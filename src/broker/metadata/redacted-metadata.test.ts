@@ -2,7 +2,8 @@ import { expect, it } from 'vitest'
 import { isBatchCrcValid } from '../../protocol/record-batch.ts'
 import { EventBatcher } from '../../state-machine/event-batcher.ts'
 import { decodeEvents } from '../../state-machine/log-replay.ts'
-import { type MetadataEvent, metadataEventCodec } from './metadata-event.ts'
+import { metadataEventCodec } from './metadata-codec.ts'
+import type { MetadataEvent } from './metadata-event.ts'
 import { CLUSTER_KEY_ENTRY, redactMetadata } from './redacted-metadata.ts'
 
 function eventsWith(secret: string): MetadataEvent[] {

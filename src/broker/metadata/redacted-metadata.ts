@@ -6,7 +6,7 @@ import {
   writeBatchCrc,
 } from '../../protocol/record-batch.ts'
 import { RecordCursor } from '../../protocol/record-cursor.ts'
-import { metadataEventCodec } from './metadata-event.ts'
+import { metadataEventCodec } from './metadata-codec.ts'
 
 /**
  * The name of the access table entry that holds the cluster key, the only metadata value that is itself a

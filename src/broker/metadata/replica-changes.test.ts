@@ -326,7 +326,7 @@ describe('automatic replica management', () => {
     expect(reconcile(cluster).changedCount).toBe(0)
   })
 
-  it('maps legacy replica IDs to the first directory of their broker', () => {
+  it('replaces the replica of an imported topic after its disk is lost', () => {
     const cluster = MetadataCluster.of(THREE_BROKERS)
     cluster.submit({
       kind: 'adopt-topics',
@@ -335,11 +335,11 @@ describe('automatic replica management', () => {
     })
     cluster.report('old', 1)
     reconcile(cluster)
-    expect(cluster.partition('old').replicaIds).toContain('1')
+    expect(cluster.partition('old').replicaIds).toContain(replicaOn(1))
     cluster.fence(1)
     cluster.register(1, { directoryId: directoryOf('new disk') })
     reconcile(cluster)
     expect(cluster.partition('old').replicaIds).toContain(replicaOn(1, 2, 'new disk'))
-    expect(cluster.partition('old').replicaIds).not.toContain('1')
+    expect(cluster.partition('old').replicaIds).not.toContain(replicaOn(1))
   })
 })

@@ -48,7 +48,7 @@ export function initialReplicaIds(assignment: BrokerAssignment, state: MetadataS
 }
 
 function newReplicaId(node: number, generation: number, { brokers }: MetadataState): ReplicaId {
-  return replicaIdOf(node, brokers.get(node)?.directoryId ?? null, generation)
+  return replicaIdOf(node, brokers.get(node)!.directoryId, generation)
 }
 
 /**

@@ -17,8 +17,8 @@ import { PeerRejectedError } from './peer-rejected-error.ts'
 /** Identifies the inter-broker protocol in the first frame of a connection. */
 const MAGIC = 'millrace-peer'
 /** The range of inter-broker protocol versions that this release supports. */
-const VERSION_MIN = 3
-const VERSION_MAX = 3
+const VERSION_MIN = 4
+const VERSION_MAX = 4
 
 export const NONCE_BYTES = 32
 const CLUSTER_ID_LENGTH_MAX = 100
@@ -91,13 +91,9 @@ export function decodeHello(fields: readonly unknown[]): { readonly hello: Hello
   if (versionMin > VERSION_MAX || versionMax < VERSION_MIN) {
     // Both brokers log this message, so it cannot refer to "this broker".
     const versions = `the rejected broker supports ${versionMin} to ${versionMax}, its peer ${VERSION_MIN} to ${VERSION_MAX}`
-    const advice =
-      versionMax <= 2
-        ? 'run the same release on all brokers; older development builds have no rolling upgrade (see docs/operations/upgrades.md)'
-        : 'upgrade the older broker'
     throw new PeerRejectedError(
       'no-common-version',
-      `no common inter-broker protocol version (${versions}): ${advice}`,
+      `no common inter-broker protocol version (${versions}): upgrade the older broker`,
     )
   }
   const [clusterId, nodeId, directoryId, incarnation, features, channel, pairId, nonce] = values.slice(2)

@@ -18,7 +18,7 @@ import { AddressClaimReceiver, rejectIfMarked } from '../cluster/peer-address-co
 import type { ReplicationTransport } from '../cluster/replication-transport.ts'
 import type { BrokerEndpoint, BrokerImage } from '../metadata/broker-image.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
-import { metadataEventCodec } from '../metadata/metadata-event.ts'
+import { metadataEventCodec } from '../metadata/metadata-codec.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { formatHostAndPort, isLoopback, parseHostAndPort } from '../options/host-and-port.ts'
 import { isWildcard } from '../options/listeners.ts'

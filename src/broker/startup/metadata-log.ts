@@ -34,7 +34,7 @@ export async function openMetadata(
   const { directory, registry, member } = components
   const { clusterId, directoryId } = directory
   const { hasJoined } = components.identity
-  const self = localReplicaId(directory, options.nodeId)
+  const self = localReplicaId(directory)
   await verifyMetadataLog(directory)
   const partition = await registry.openPrivate({
     name: METADATA_TOPIC,
@@ -111,7 +111,7 @@ async function verifyMetadataLog(directory: DataDirectory): Promise<void> {
     if (!isCorruptOrUnreadable(error)) throw error
     log.replica.markDamaged(error)
   }
-  if (log.damage !== null && isDamagedSoleReplica(log, localReplicaId(directory, directory.nodeId)))
+  if (log.damage !== null && isDamagedSoleReplica(log, localReplicaId(directory)))
     throw new StorageError(
       'corrupt',
       log.path,
@@ -121,15 +121,10 @@ async function verifyMetadataLog(directory: DataDirectory): Promise<void> {
 
 /**
  * Returns the replica ID of the local metadata log. The controller derives the ID of a non-voter from its
- * directory ID, so an imported log gets that ID too. Only a log that already has a legacy ID, based on the
- * node ID alone, keeps it.
+ * directory ID, so an imported log gets that ID too.
  */
-function localReplicaId(directory: DataDirectory, nodeId: number): ReplicaId {
-  const replica = directory.get(METADATA_TOPIC, 0)?.replica
-  const legacyId = replicaIdOf(nodeId, null, FIRST_GENERATION)
-  const isLegacy =
-    replica?.id === '' ? replica.marks.last().voters.includes(legacyId) : replica?.id === legacyId
-  return isLegacy ? legacyId : replicaIdOf(nodeId, directory.directoryId, FIRST_GENERATION)
+function localReplicaId({ nodeId, directoryId }: DataDirectory): ReplicaId {
+  return replicaIdOf(nodeId, directoryId, FIRST_GENERATION)
 }
 
 /**

@@ -2,8 +2,9 @@ import { type Uuid, uuidToString } from '../../base/uuid.ts'
 import { groupCodec } from '../../broker/coordinator/groups/group-codec.ts'
 import { transactionCodec } from '../../broker/coordinator/transactions/transaction-codec.ts'
 import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
-import { type MetadataEvent, metadataEventCodec } from '../../broker/metadata/metadata-event.ts'
-import { MetadataRecordError } from '../../broker/metadata/metadata-field-reader.ts'
+import { metadataEventCodec } from '../../broker/metadata/metadata-codec.ts'
+import type { MetadataEvent } from '../../broker/metadata/metadata-event.ts'
+import { MetadataRecordError } from '../../broker/metadata/metadata-record-error.ts'
 import { bytesToJson } from '../../kafka-client/json-record.ts'
 import { MalformedError } from '../../protocol/reader.ts'
 import type { DecodedRecord } from '../../protocol/records.ts'
@@ -16,7 +17,7 @@ const CODECS: Readonly<Record<string, EventCodec<unknown>>> = {
   [METADATA_TOPIC]: metadataEventCodec as EventCodec<unknown>,
 }
 /** Names of event fields that hold a 16-byte UUID. */
-const ID_FIELDS = new Set(['id', 'topicId', 'incarnation', 'directoryId', 'firstDirectoryId'])
+const ID_FIELDS = new Set(['id', 'topicId', 'incarnation', 'directoryId'])
 
 /** Matches the names of access control entries whose values are credentials, or would allow guessing them. */
 const SECRET_ENTRY_PATTERN = /^(?:user|delegation-token|api-key|cluster-key):/

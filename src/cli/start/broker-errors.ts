@@ -1,7 +1,7 @@
 import { ClusterBootstrapError } from '../../broker/cluster/cluster-bootstrap.ts'
 import { AddressConflictError } from '../../broker/cluster/peer-address-conflicts.ts'
+import { ReleaseTooOldError } from '../../broker/metadata/metadata-record-error.ts'
 import { NotAMemberError } from '../../broker/metadata/not-a-member-error.ts'
-import { ReleaseTooOldError } from '../../broker/metadata/release-too-old-error.ts'
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { PeerRejectedError } from '../../broker/peers/peer-rejected-error.ts'
 import { PeerRequestError } from '../../broker/peers/peer-requests.ts'

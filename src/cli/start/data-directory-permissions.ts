@@ -9,8 +9,8 @@ const WORLD_PERMISSION_BITS = 0o007
 const STICKY_BIT = 0o1000
 
 /**
- * Changes a world-accessible data directory to mode 0700, the mode of a new one, because earlier versions
- * created world-readable files. Does nothing if the directory holds unrelated data, or if the operator has
+ * Changes a world-accessible data directory to mode 0700, the mode of a new one, because an operator may
+ * have created it with mkdir. Does nothing if the directory holds unrelated data, or if the operator has
  * already restricted it (for example to 0750).
  */
 export function restrictDataDirectory(path: string, logger: Logger): void {

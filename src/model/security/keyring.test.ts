@@ -10,6 +10,7 @@ it('a secret decrypts only with its key, in its context, and unmodified', () => 
   expect(keyring.decrypt(stored, 'a')).toBe('pässword')
   expect(new Keyring([second, first]).decrypt(stored, 'a')).toBe('pässword')
   expect(new Keyring([second]).decrypt(stored, 'a')).toBeNull()
+  expect(keyring.decrypt('pässword', 'a')).toBeNull()
   expect(keyring.decrypt(stored, 'b')).toBeNull()
   expect(keyring.decrypt(`${stored.slice(0, -8)}AAAAAAAA`, 'a')).toBeNull()
   expect(keyring.decrypt(stored.slice(0, 40), 'a')).toBeNull()

@@ -82,11 +82,10 @@ export class Keyring {
 
   /**
    * Decrypts a stored secret. Returns null if the key is missing, or if the value was modified or belongs to
-   * another context. An unencrypted value is returned unchanged.
+   * another context. An unencrypted value counts as modified.
    */
   decrypt(stored: string, context: string): string | null {
     const keyId = keyIdOf(stored)
-    if (keyId === null) return stored
     const key = this.#keys.find(({ id }) => id === keyId)
     const bytes = Buffer.from(stored.slice(PREFIX.length + ID_LENGTH + 1), 'base64url')
     if (key === undefined || bytes.length < NONCE_BYTES + TAG_BYTES) return null

@@ -1,4 +1,4 @@
-import type { Uuid } from '../../base/uuid.ts'
+import { integerInRange, isUuid, oneOf } from '../../base/peer-schemas.ts'
 import type { LogPosition } from '../model/log-position.ts'
 import type {
   CoalescedHeartbeat,
@@ -10,8 +10,10 @@ import type {
 /** The number of fields per group in the flattened lists of a heartbeat. */
 const ANNOUNCEMENT_FIELDS = 10
 const UPDATE_FIELDS = 5
-const UUID_LENGTH = 16
 const REPLICA_ID_LENGTH_MAX = 256
+
+const isNonNegativeInteger = integerInRange(0)
+const isFlag = oneOf(0, 1)
 
 /**
  * Encodes a heartbeat as arrays of numbers and strings: [sequence, isReset (0 or 1), groupCount, announced,
@@ -77,9 +79,8 @@ function decodeAnnouncement(fields: readonly unknown[], index: number): GroupAnn
   if (!isNonNegativeInteger(handle) || !isNonNegativeInteger(partition) || !isNonNegativeInteger(term))
     return null
   if (commit === null || !isNonNegativeInteger(startOffset)) return null
-  if (!isReplicaId(from) || !isReplicaId(to) || typeof topicId !== 'string' || topicId.length !== UUID_LENGTH)
-    return null
-  return { handle, topicId: topicId as Uuid, partition, from, to, term, commit, startOffset }
+  if (!isReplicaId(from) || !isReplicaId(to) || !isUuid(topicId)) return null
+  return { handle, topicId, partition, from, to, term, commit, startOffset }
 }
 
 /**
@@ -91,14 +92,6 @@ function decodePosition(fields: readonly unknown[], index: number): LogPosition 
   return isNonNegativeInteger(term) && isNonNegativeInteger(minor) && isNonNegativeInteger(offset)
     ? { term, minor, offset }
     : null
-}
-
-function isNonNegativeInteger(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0
-}
-
-function isFlag(value: unknown): value is 0 | 1 {
-  return value === 0 || value === 1
 }
 
 function isReplicaId(value: unknown): value is string {

@@ -1,12 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { uuidFromString } from '../../base/uuid.ts'
-import {
-  FIRST_GENERATION,
-  isReplicaId,
-  isReplicaInDirectory,
-  nodeOfReplica,
-  replicaIdOf,
-} from './replica-id.ts'
+import { isReplicaId, isReplicaInDirectory, nodeOfReplica, replicaIdOf } from './replica-id.ts'
 
 const directory = uuidFromString('WDaQ5WweSme_JX9wox9y8g')!
 const otherDirectory = uuidFromString('oH176UQURRyAzQosf6Vl1g')!
@@ -22,20 +16,10 @@ describe('replica ID', () => {
     ])
   })
 
-  it('has only the broker ID in the legacy single-broker format', () => {
-    const id = replicaIdOf(12, null, FIRST_GENERATION)
-    expect([id, isReplicaId(id), nodeOfReplica(id), isReplicaInDirectory(id, directory)]).toEqual([
-      '12',
-      true,
-      12,
-      null,
-    ])
-    expect(() => replicaIdOf(12, null, 1)).toThrow()
-  })
-
   it('rejects malformed IDs', () => {
     for (const text of [
       '',
+      '1',
       '-1',
       '1.',
       '1.short.0',

@@ -1,14 +1,13 @@
-import { assert } from '../../base/assert.ts'
 import { type Uuid, uuidFromString, uuidToString } from '../../base/uuid.ts'
 
 /**
  * Identifies one replica of a partition, and is never reused, even on the same broker. Raft identifies voters
  * by this ID, so a broker whose disk was wiped returns as a new member. The format is private to this file:
- * `NODE.DIRECTORY.GENERATION`, or `NODE` for a log that predates cluster support.
+ * `NODE.DIRECTORY.GENERATION`.
  */
 export type ReplicaId = string
 
-const REPLICA_ID = /^\d{1,10}(?:\.[A-Za-z0-9_-]{22}\.\d{1,16})?$/
+const REPLICA_ID = /^\d{1,10}\.[A-Za-z0-9_-]{22}\.\d{1,16}$/
 
 /**
  * The size of the cache of formatted directory IDs. A cluster has few, and scans over partitions format them
@@ -20,19 +19,14 @@ const prefixCache = new Map<Uuid, string>()
 /** The generation of a partition's initial replicas. Replicas added later have higher generations. */
 export const FIRST_GENERATION = 0
 
-/**
- * Builds the ID of a replica in a broker's data directory. `directoryId` is null for the single replica of a
- * log that predates cluster support.
- */
-export function replicaIdOf(node: number, directoryId: Uuid | null, generation: number): ReplicaId {
-  if (directoryId !== null) return `${node}.${uuidToString(directoryId)}.${generation}`
-  assert(generation === FIRST_GENERATION, 'a replica added after partition creation must have a directory id')
-  return String(node)
+/** Builds the ID of a replica in a broker's data directory. */
+export function replicaIdOf(node: number, directoryId: Uuid, generation: number): ReplicaId {
+  return `${node}.${uuidToString(directoryId)}.${generation}`
 }
 
-/** Returns whether `text` is a well-formed replica ID. */
-export function isReplicaId(text: string): boolean {
-  return REPLICA_ID.test(text)
+/** Returns whether `value` is a well-formed replica ID. */
+export function isReplicaId(value: unknown): value is ReplicaId {
+  return typeof value === 'string' && REPLICA_ID.test(value)
 }
 
 /** Returns the ID of the broker that hosts the replica. */
@@ -45,21 +39,16 @@ export function nodeOfReplica(id: ReplicaId): number {
  * replica.
  */
 export function generationOfReplica(id: ReplicaId): number {
-  return Number(id.split('.')[2] ?? FIRST_GENERATION)
+  return Number(id.split('.')[2])
 }
 
-/** Returns the ID of a replica's data directory, or null if the replica ID contains none. */
+/** Returns the ID of a replica's data directory, or null for an imported log that has no replica ID yet. */
 export function directoryOfReplica(id: ReplicaId): Uuid | null {
   return uuidFromString(id.split('.')[1] ?? '')
 }
 
-/**
- * Returns whether a replica belongs to the given data directory, or null if the replica ID contains no
- * directory.
- */
-export function isReplicaInDirectory(id: ReplicaId, directoryId: Uuid): boolean | null {
-  const end = id.indexOf('.')
-  return end === -1 ? null : id.startsWith(directoryPrefix(directoryId), end + 1)
+export function isReplicaInDirectory(id: ReplicaId, directoryId: Uuid): boolean {
+  return id.startsWith(directoryPrefix(directoryId), id.indexOf('.') + 1)
 }
 
 /** Returns the formatted directory ID followed by a dot. */

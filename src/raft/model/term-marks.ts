@@ -294,8 +294,8 @@ function areVotersEqual(a: readonly ReplicaId[] | null, b: readonly ReplicaId[] 
 }
 
 /**
- * Returns whether a term mark lists a voter other than `self`. `self` is '' for a log that predates replica
- * IDs, in which a single voter is the local replica.
+ * Returns whether a term mark lists a voter other than `self`. `self` is '' for an imported log without a
+ * replica ID, in which a single voter is the local replica.
  */
 export function hasOtherVoters({ voters, oldVoters }: Mark, self: ReplicaId): boolean {
   if (self === '') return voters.length > 1

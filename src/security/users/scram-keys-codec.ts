@@ -24,13 +24,10 @@ export function decodeScramKeys(mechanism: ScramMechanism, text: string | undefi
  * deleted together with the last one.
  */
 export function withAccountId(text: string, accountId: string): string {
-  return accountId === '' ? text : `${text}:${accountId}`
+  return `${text}:${accountId}`
 }
 
-/**
- * Returns the account ID in encoded SCRAM keys, or an empty string for a user created before accounts had
- * IDs.
- */
+/** Returns the account ID that `withAccountId` appended. */
 export function accountIdOf(text: string): string {
-  return text.split(':')[4] ?? ''
+  return text.slice(text.lastIndexOf(':') + 1)
 }

@@ -13,7 +13,7 @@ import { nullIfDamaged, StorageError } from '../files/storage-error.ts'
 
 /**
  * The name of the file that holds a data directory's format version and the CRC-32C of its digits, on one
- * line. Version 1 had no such file.
+ * line.
  */
 const FORMAT_FILE_NAME = 'format-version'
 /** The prefix of Millrace's internal topics, which a Kafka data directory does not have. */
@@ -32,13 +32,16 @@ export async function checkDirectoryFormat(fileSystem: FileSystem, path: string)
   const version = (await readFormatFile(fileSystem, path)) ?? (await inferVersion(fileSystem, path))
   if (version === null || version === FORMAT_VERSION) return
   const advice = 'run that version, or start with an empty --data directory and copy the records over'
-  const message = unsupportedFormatMessage('the data directory', version, advice)
+  const message =
+    version === 'unknown'
+      ? `the data directory has an unknown format version, because it has no ${FORMAT_FILE_NAME} file and no readable metadata log: restore that file, or start with an empty --data directory`
+      : unsupportedFormatMessage('the data directory', version, advice)
   throw new StorageError('unsupported-format', path, `${message}. No data was changed`)
 }
 
 /**
  * Writes `format-version` if it is missing or corrupt. The directory must have passed `checkDirectoryFormat`.
- * Call it before creating any log, so that a crash cannot leave a directory that resembles version 1.
+ * Call it before creating any log, so that a crash cannot leave a directory of an unknown version.
  */
 export async function ensureFormatFile(fileSystem: FileSystem, path: string): Promise<void> {
   if ((await readFormatFile(fileSystem, path)) === null)
@@ -74,7 +77,7 @@ async function readFormatFile(fileSystem: FileSystem, path: string): Promise<num
  * Determines the version of a directory without a valid `format-version` file. Returns null if the directory
  * has no trace of an internal topic.
  */
-async function inferVersion(fileSystem: FileSystem, path: string): Promise<number | null> {
+async function inferVersion(fileSystem: FileSystem, path: string): Promise<number | 'unknown' | null> {
   const names = await fileSystem.list(path)
   const metadataPath = `${path}/${METADATA_DIRECTORY}`
   for (const name of names.includes(METADATA_DIRECTORY) ? await fileSystem.list(metadataPath) : []) {
@@ -82,13 +85,14 @@ async function inferVersion(fileSystem: FileSystem, path: string): Promise<numbe
     const version = metadataFormatVersion(await readOrEmpty(fileSystem, `${metadataPath}/${name}`))
     if (version !== null) return version
   }
-  // Even a corrupt file rules out version 1.
+  // Both the file and the metadata log are damaged, which must not prevent a repair.
   if (names.includes(FORMAT_FILE_NAME)) return FORMAT_VERSION
   for (const name of names) {
-    if (name.startsWith(INTERNAL_PREFIX)) return 1
+    if (name.startsWith(INTERNAL_PREFIX)) return 'unknown'
     // Searching the bytes also works for a journal that is too damaged to load.
     const isJournal = name.startsWith(JOURNAL_NAME) || name.startsWith(JOURNAL_SNAPSHOT_NAME)
-    if (isJournal && (await readOrEmpty(fileSystem, `${path}/${name}`)).includes(INTERNAL_PREFIX)) return 1
+    if (isJournal && (await readOrEmpty(fileSystem, `${path}/${name}`)).includes(INTERNAL_PREFIX))
+      return 'unknown'
   }
   return null
 }

@@ -63,7 +63,7 @@ interface OpenLogRequest {
   /** The offset up to which the log has been compacted, or null if it never was. */
   readonly cleanedEnd: number | null
   /**
-   * The offset up to which Kafka or an older build may have purged tombstones and markers without a journal
+   * The offset up to which Kafka may have purged tombstones and markers without a journal
    * record.
    */
   readonly purgedEnd: number

@@ -47,13 +47,16 @@ it.each<[string, (disk: MemoryFileSystem) => unknown]>([
   const records = [{ timestamp: 1, key: null, value: pack([1, 'producer-ids-allocated', 1, 1000]) }]
   await writeFileAndSync(disk, SEGMENT, encodeBatch({ baseOffset: 0, leaderEpoch: 1, records }))
   await damage(disk)
-  await expectRejected(disk, /has format version 1, .* only version 3.*empty --data directory/)
+  await expectRejected(
+    disk,
+    /has (format version 1, .* only version 4|an unknown format version).*empty --data directory/,
+  )
 })
 
 it('rejects a directory of a newer version without changes', async () => {
   const disk = await stoppedBrokerDisk()
-  await writeFileAndSync(disk, FORMAT_FILE, encodeFormatFile(4))
-  await expectRejected(disk, /has format version 4, .*upgrade/)
+  await writeFileAndSync(disk, FORMAT_FILE, encodeFormatFile(5))
+  await expectRejected(disk, /has format version 5, .*upgrade/)
 })
 
 it.each(['lost', 'corrupt'])('rewrites a %s format-version file', async (state) => {
@@ -61,10 +64,10 @@ it.each(['lost', 'corrupt'])('rewrites a %s format-version file', async (state) 
   if (state === 'lost') await fileSystem.unlink(FORMAT_FILE)
   else fileSystem.poke(FORMAT_FILE, 0, Buffer.from('3'))
   await (await MemoryBroker.start({}, { fileSystem })).stop()
-  expect(fileSystem.peek(FORMAT_FILE)).toEqual(encodeFormatFile(3))
+  expect(fileSystem.peek(FORMAT_FILE)).toEqual(encodeFormatFile(4))
 })
 
-it.each([1, 2, 4])('does not skip, restore or prune a backup of format version %i', async (format) => {
+it.each([1, 3, 5])('does not skip, restore or prune a backup of format version %i', async (format) => {
   const backups = new MemoryBackups()
   const { store, repository } = backups
   const writer = new PackWriter(store, (count) => Buffer.alloc(count), 1)
@@ -78,8 +81,8 @@ it.each([1, 2, 4])('does not skip, restore or prune a backup of format version %
   expect(await store.list('packs/')).toHaveLength(1)
 })
 
-it('rejects a version 2 directory without changes', async () => {
+it('rejects a version 3 directory without changes', async () => {
   const disk = await stoppedBrokerDisk()
-  await writeFileAndSync(disk, FORMAT_FILE, encodeFormatFile(2))
-  await expectRejected(disk, /has format version 2, .*empty --data directory/)
+  await writeFileAndSync(disk, FORMAT_FILE, encodeFormatFile(3))
+  await expectRejected(disk, /has format version 3, .*empty --data directory/)
 })

@@ -8,7 +8,7 @@ import { Random } from '../../fuzz/random.ts'
 import { SimulatedClock, SimulatedProcess } from '../cluster/clock.ts'
 import { BEHAVIOURS, Subscriber, type SubscriberContext } from './delivery-checker.ts'
 import { Receivers } from './receivers.ts'
-import { SimulatedLeader } from './simulated-leader.ts'
+import { SimulatedLeader, storedSecret } from './simulated-leader.ts'
 import { type Log, Topics } from './topics.ts'
 
 const TOPICS = ['orders', 'bills', 'mails']
@@ -127,7 +127,7 @@ export class DeliverySimulation implements SubscriberContext {
     }
     subscriber.definitions.push({ definition, sinceMs: this.nowMs })
     subscriber.changedMs = this.nowMs
-    this.leader.command({ kind: 'put', id, definition, secret: 'secret', starts })
+    this.leader.command({ kind: 'put', id, definition, secret: storedSecret(id), starts })
     this.trackNewPartitions()
   }
 

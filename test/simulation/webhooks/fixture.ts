@@ -4,7 +4,7 @@ import type { WebhookDefinition } from '../../../src/extensions/webhooks/definit
 import type { Effect } from '../../../src/state-machine/service/service-machine.ts'
 import { Random } from '../../fuzz/random.ts'
 import { SimulatedClock } from '../cluster/clock.ts'
-import { SimulatedLeader } from './simulated-leader.ts'
+import { SimulatedLeader, storedSecret } from './simulated-leader.ts'
 import { Topics } from './topics.ts'
 
 export const OK: OutboundResponse = { status: 204, headers: {}, body: '' }
@@ -50,7 +50,7 @@ export class DeliveryFixture {
       breaker: null,
       ...overrides,
     }
-    this.leader.command({ kind: 'put', id, definition, secret: 'secret', starts: [] })
+    this.leader.command({ kind: 'put', id, definition, secret: storedSecret(id), starts: [] })
   }
 
   write(count = 1, key = 'key', value = Buffer.from('{}')): void {

@@ -6,6 +6,7 @@ import type {
   WebhookReply,
 } from '../../../src/extensions/webhooks/state/commands.ts'
 import { WebhookMachine } from '../../../src/extensions/webhooks/state/webhook-machine.ts'
+import { WebhookCipher } from '../../../src/extensions/webhooks/webhook-cipher.ts'
 import { WebhookWorker } from '../../../src/extensions/webhooks/worker/webhook-worker.ts'
 import { Keyring } from '../../../src/model/security/keyring.ts'
 import type { Rejected } from '../../../src/state-machine/pending-requests.ts'
@@ -23,6 +24,13 @@ import type { Random } from '../../fuzz/random.ts'
 import { type SimulatedClock, SimulatedProcess } from '../cluster/clock.ts'
 import type { Receivers } from './receivers.ts'
 import type { Topics } from './topics.ts'
+
+const KEYRING = new Keyring([Buffer.alloc(32)])
+
+/** Returns a signing secret that a simulated leader can decrypt. */
+export function storedSecret(webhookId: string): string {
+  return new WebhookCipher(KEYRING).encryptSecret(webhookId, 'secret')
+}
 
 /** The webhook state machine's output for one command, as a log entry that may be uncommitted. */
 interface Entry {
@@ -134,7 +142,7 @@ export class SimulatedLeader {
       submit: (command) => this.#submit(process, command),
       ...this.#topics.portsFor(process),
       sender: this.#receivers.senderFor(process, () => process !== this.process || this.#worker === null),
-      keyring: new Keyring(),
+      keyring: KEYRING,
       access: UNRESTRICTED_ACCESS,
       environment: process,
       logger: silentLogger,

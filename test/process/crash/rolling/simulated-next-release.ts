@@ -19,14 +19,9 @@ export const NEXT_RELEASE: Mutant = {
       "'features-finalized': 1, 'report-logged': 2,",
     ),
     edit(
-      `${METADATA}/metadata-event.js`,
-      "case 'features-finalized':\n            return [event.epoch",
-      "case 'report-logged':\n            return [event.leader];\n        case 'features-finalized':\n            return [event.epoch",
-    ),
-    edit(
-      `${METADATA}/metadata-event.js`,
-      'default:\n            throw',
-      "case 'report-logged':\n            return { kind, leader: fields.integer() };\n        default:\n            throw",
+      `${METADATA}/metadata-codec.js`,
+      'const SCHEMAS = {',
+      "const SCHEMAS = { 'report-logged': objectOf({ leader: integer }),",
     ),
     edit(
       `${METADATA}/metadata-image.js`,

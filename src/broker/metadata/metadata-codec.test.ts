@@ -2,10 +2,11 @@ import { Packr } from 'msgpackr'
 import { describe, expect, it } from 'vitest'
 import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { type Uuid, uuidFromBytes, uuidFromString } from '../../base/uuid.ts'
-import { FIRST_GENERATION, nodeOfReplica, replicaIdOf } from '../../raft/model/replica-id.ts'
-import { type MetadataEvent, metadataEventCodec } from './metadata-event.ts'
-import { MetadataRecordError } from './metadata-field-reader.ts'
+import { nodeOfReplica, replicaIdOf } from '../../raft/model/replica-id.ts'
+import { metadataEventCodec } from './metadata-codec.ts'
+import type { MetadataEvent } from './metadata-event.ts'
 import { METADATA_BATCH_BYTES_MAX } from './metadata-node.ts'
+import { MetadataRecordError } from './metadata-record-error.ts'
 import { applyPartitionReport, applyReassignment, createPartitionImage } from './partition-image.ts'
 
 const id = fc
@@ -13,12 +14,7 @@ const id = fc
   .map((bytes): Uuid => uuidFromBytes(Buffer.from(bytes), 0))
 const safeNat = fc.nat({ max: Number.MAX_SAFE_INTEGER })
 const node = fc.nat({ max: 2 ** 31 - 1 })
-const replicaId = fc.oneof(
-  node.map((broker) => replicaIdOf(broker, null, FIRST_GENERATION)),
-  fc
-    .tuple(node, id, safeNat)
-    .map(([broker, directory, generation]) => replicaIdOf(broker, directory, generation)),
-)
+const replicaId = fc.tuple(node, id, safeNat).map((parts) => replicaIdOf(...parts))
 const replicas = fc.array(replicaId, { minLength: 1, maxLength: 3 })
 const replicaIds = fc.array(replicas, { maxLength: 9 })
 const topicArbitraries = {
@@ -99,8 +95,7 @@ const events: fc.Arbitrary<MetadataEvent> = fc.oneof(
       endpoints: fc.array(
         fc.record({ listener: fc.string(), host: fc.string(), port: fc.nat({ max: 65535 }) }),
       ),
-      directoryId: fc.option(id),
-      firstDirectoryId: fc.option(id),
+      directoryId: id,
       peerAddress: fc.option(fc.record({ host: fc.string(), port: fc.nat({ max: 65535 }) })),
       isFenced: fc.boolean(),
       features: fc.array(fc.tuple(fc.string(), safeNat, safeNat)),
@@ -128,11 +123,11 @@ describe('metadata event codec', () => {
 
   it('writes the version as the first field', () => {
     const { value } = metadataEventCodec.encode({ kind: 'producer-ids-allocated', brokerId: 1, end: 1000 })
-    expect(packr.unpack(value!)).toEqual([3, 'producer-ids-allocated', 1, 1000])
+    expect(packr.unpack(value!)).toEqual([4, { kind: 'producer-ids-allocated', brokerId: 1, end: 1000 }, []])
   })
 
   it('fits 10,000 partitions in one batch, even with one topic per partition', () => {
-    const directory = uuidFromString('WDaQ5WweSme_JX9wox9y8g')
+    const directory = uuidFromString('WDaQ5WweSme_JX9wox9y8g')!
     const voters = [2_000_000_001, 2_000_000_002, 2_000_000_003].map((brokerId) =>
       replicaIdOf(brokerId, directory, 999_999),
     )
@@ -164,14 +159,19 @@ describe('metadata event codec', () => {
       expect(metadataEventCodec.encode(event).value!.length).toBeLessThan(METADATA_BATCH_BYTES_MAX)
   })
 
-  it('rejects records of format version 1', () => {
-    const value = packr.pack([1, 'producer-ids-allocated', 1, 1000])
-    expect(() => metadataEventCodec.decode(null, value)).toThrow('the metadata log has format version 1')
-  })
-
-  it('throws on records from a newer release instead of skipping them', () => {
-    for (const record of [[4, 'topic-deleted'], [3, 'topic-renamed', 'a'], []])
-      expect(() => metadataEventCodec.decode(null, packr.pack(record))).toThrow(MetadataRecordError)
+  const added = { kind: 'partitions-added', id: 'x'.repeat(16), from: 1, replicaIds: [[0]] }
+  it.each([
+    ['record of format version 3', [3, 'producer-ids-allocated', 1, 1000]],
+    ['record of format version 5', [5, added, []]],
+    ['record of type topic-renamed', [4, { kind: 'topic-renamed' }, []]],
+    ['invalid format version', []],
+    ['invalid topic-deleted event', [4, { kind: 'topic-deleted', name: 'a' }, []]],
+    ['invalid partitions-added event', [4, added, ['1']]],
+    ['invalid replica index', [4, added, []]],
+  ])('throws instead of skipping a record: %s', (message, record) => {
+    const decode = () => metadataEventCodec.decode(null, packr.pack(record))
+    expect(decode).toThrow(MetadataRecordError)
+    expect(decode).toThrow(message)
   })
 
   it('throws only MetadataRecordError on corrupt bytes', () => {
