@@ -5,7 +5,10 @@ import type { FromSchema, JSONSchema } from 'json-schema-to-ts'
  * alternative form that is also accepted. Only Millrace's own client uses that form, because a union would
  * force generated clients to wrap every value.
  */
-export type JsonSchema = Readonly<Record<string, unknown>> & { readonly [OPENAPI_SCHEMA]?: JsonSchema }
+export type JsonSchema = Readonly<Record<string, unknown>> & {
+  readonly [OPENAPI_SCHEMA]?: JsonSchema
+  readonly [REQUIREMENT]?: string
+}
 
 /**
  * The key under which a validation schema stores its replacement for the OpenAPI document. Validation uses
@@ -13,6 +16,8 @@ export type JsonSchema = Readonly<Record<string, unknown>> & { readonly [OPENAPI
  * alternative.
  */
 export const OPENAPI_SCHEMA = Symbol('described as')
+/** The key under which `withRequirement` stores its text. */
+export const REQUIREMENT = Symbol('requirement')
 
 /** JSON Schemas by field or parameter name. */
 type Properties = Readonly<Record<string, JsonSchema>>
@@ -169,4 +174,12 @@ export function definitionName(noun: string) {
 /** Returns `schema` for validation and typing, and publishes `documented` in the OpenAPI document instead. */
 export function documentedAs<const Schema>(schema: Schema, documented: JsonSchema): Schema {
   return { ...schema, [OPENAPI_SCHEMA]: documented }
+}
+
+/**
+ * Replaces the error message for values that violate `schema`, for example to explain a pattern. `requirement`
+ * follows the word "must".
+ */
+export function withRequirement<const Schema>(schema: Schema, requirement: string): Schema {
+  return { ...schema, [REQUIREMENT]: requirement }
 }

@@ -5,7 +5,6 @@ import { elementHash } from '../../src/base/sketch/element-hash.ts'
 import { HyperLogLog } from '../../src/base/sketch/hyperloglog.ts'
 import { quantileBucketOf } from '../../src/base/sketch/quantile-sketch.ts'
 import { parseIncrement, validateIncrements } from '../../src/extensions/counters/counter-increment.ts'
-import { parseIncrements } from '../../src/extensions/counters/http/parse-increments.ts'
 import type {
   CounterChange,
   CounterChangeResult,
@@ -45,7 +44,6 @@ const AMOUNTS = [
   ...['9223372036854775807', '-9223372036854775808', '9223372036854775808', '1e3', '0x10', ' 1', '', '+'],
   ...['1.5', '--1', '\u0663', '00000000000000000001', '1'.repeat(300)],
 ]
-const NUMBERS = [1, 2, -3, 0, -0, 1.5, 2 ** 53, Number.MAX_SAFE_INTEGER, Number.NaN, 1e300]
 const INT64_MIN = -(2n ** 63n)
 const INT64_MAX = 2n ** 63n - 1n
 
@@ -65,7 +63,7 @@ export const counters: FuzzTarget = {
       const requests = Array.from({ length: random.below(BATCH_REQUESTS_MAX) }, () => randomChanges(random))
       history.push(requests)
       inputs.set('said', Buffer.from(JSON.stringify(history)))
-      model.submitBatch(requests.filter((changes) => typeof changes !== 'string'))
+      model.submitBatch(requests)
       for (const changes of requests) outcomes.add(typeof changes === 'string' ? 'refused' : 'counted')
       if (random.chance(0.3))
         model.consume(Array.from({ length: 1 + random.below(8) }, () => randomRecord(random)))
@@ -441,37 +439,20 @@ class CounterModel {
   }
 }
 
-/** Generates the changes of one request, or returns the validation error if the request is invalid. */
-function randomChanges(random: Random): readonly CounterChange[] | string {
+/** Generates the changes of one request. */
+function randomChanges(random: Random): readonly CounterChange[] {
   const name = random.pick(NAMES)
   if (random.chance(0.3)) return [{ kind: random.pick(['reset', 'delete', 'get'] as const), name }]
   if (random.chance(0.3))
     return Array.from({ length: 1 + random.below(20) }, () => randomSketchUpdate(random, name))
   if (random.chance(0.2))
     return Array.from({ length: 1 + random.below(3) }, () => randomTtlChange(random, name))
-  const isList = random.chance(0.5)
-  const list = Array.from({ length: isList ? random.below(6) : 1 }, () => randomAddition(random))
-  const additions = parseIncrements(isList ? list : list[0])
-  if (typeof additions !== 'string') return additions.map(({ name, by }) => ({ kind: 'add', name, by }))
-  invariant(
-    additions.length > 10 && additions.length < 500,
-    'a rejection must have an error message of reasonable length',
-  )
-  return additions
-}
-
-function randomAddition(random: Random): unknown {
-  if (random.chance(0.02)) return random.pick([null, 7, 'a', [], [[]]])
-  const isValid = random.chance(0.9)
-  const amounts = isValid
-    ? AMOUNTS.filter((text) => parseInt64(text) !== null)
-    : [...AMOUNTS, ...NUMBERS, null]
-  return {
-    name: isValid ? random.pick(NAMES) : random.pick<unknown>([...NAMES, ...INVALID_NAMES]),
-    ...(random.chance(0.8) ? { by: random.pick<unknown>(amounts) } : {}),
-    ...(random.chance(0.3) ? { get: true } : {}),
-    ...(random.chance(0.02) ? { [random.pick(['times', 'constructor', 'toString'])]: 1 } : {}),
-  }
+  const amounts = AMOUNTS.flatMap((text) => parseInt64(text) ?? [])
+  return Array.from({ length: random.chance(0.5) ? 1 + random.below(5) : 1 }, () => ({
+    kind: 'add',
+    name: random.pick(NAMES),
+    by: random.chance(0.8) ? random.pick(amounts) : 1,
+  }))
 }
 
 /** Generates an operation that sets, clears or reads a counter's TTL. */

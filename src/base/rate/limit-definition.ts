@@ -76,7 +76,7 @@ const PARTS_DEFAULT = 60
 /** Matches a duration such as `500ms` or `10s`. */
 export const DURATION_PATTERN = /^([1-9]\d{0,8})(ms|s|m|h|d)$/
 const DURATION_MS_MAX = 366 * UNIT_MS.d
-const DURATION_REQUIREMENT = 'be a duration such as 500ms, 10s, 1m, 1h or 1d, up to 366d'
+export const DURATION_REQUIREMENT = 'be a duration such as 500ms, 10s, 1m, 1h or 1d, up to 366d'
 
 /** Validates one field of untrusted input. */
 interface FieldValidator {

@@ -156,7 +156,7 @@ describe('millrace counter', () => {
     ['configure plain --zone Europe/Berlin', 2, 'the counter namespace setting "zone" requires "windows"'],
     ['configure a/b', 2, 'a counter namespace must be a valid topic name'],
     ['top web nowhere', 3, 'counter nowhere does not exist'],
-    ['quantile web home --add many', 2, 'numbers between -1e15 and 1e15'],
+    ['quantile web home --add many', 2, 'a number between -1e15 and 1e15'],
     ['uniq web nowhere', 3, 'counter nowhere does not exist'],
     ['get web nowhere', 3, 'counter nowhere does not exist in namespace web'],
     ['get web ..', 2, 'a counter name must have'],

@@ -11,7 +11,7 @@ export function reportFormError(error: unknown, form: HTMLFormElement): string {
     return 'This name is already in use. Choose another name.'
   if (error.detail.startsWith('If-Match failed'))
     return 'This item was changed or deleted after you opened the dialog. Cancel, review it, and try again.'
-  const [, field = '', rule = ''] = /^([\w.]+) (must .*)/s.exec(error.detail) ?? []
+  const [, field = '', rule = ''] = /^(?:the request body at )?([\w.]+) (must .*)/s.exec(error.detail) ?? []
   const control = form.querySelector<HTMLInputElement>(`[data-field="${field}"]`)
   if (control === null) return errorMessage(error)
   control.closest('details')?.setAttribute('open', '')

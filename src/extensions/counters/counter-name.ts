@@ -6,10 +6,10 @@ import { COUNTER_NAME } from './counter-increment.ts'
  * its name as their namespace.
  */
 export const COUNTER_NAMESPACE_PATTERN = /^(?!\.{1,2}$)[A-Za-z0-9._-]{1,249}$/
-const INVALID_NAMESPACE_MESSAGE =
-  'a counter namespace must be a valid topic name: 1 to 249 letters, digits, dots, hyphens or underscores'
-export const INVALID_COUNTER_NAME_MESSAGE =
-  'a counter name must have 1 to 200 valid Unicode characters, contain no control characters, and not be "." or ".."'
+export const NAMESPACE_REQUIREMENT =
+  'be a valid topic name: 1 to 249 letters, digits, dots, hyphens or underscores'
+export const COUNTER_NAME_REQUIREMENT =
+  'have 1 to 200 valid Unicode characters, contain no control characters, and not be "." or ".."'
 
 /**
  * The number of partitions, each with one state machine, across which counters are sharded. Must never
@@ -29,6 +29,8 @@ export function counterMachineKey(namespace: string, name: string): string {
 
 /** Returns an error message if the namespace or counter name is invalid, or null if both are valid. */
 export function validateCounterName(namespace: string, name?: string): string | null {
-  if (!COUNTER_NAMESPACE_PATTERN.test(namespace)) return INVALID_NAMESPACE_MESSAGE
-  return name === undefined || COUNTER_NAME.test(name) ? null : INVALID_COUNTER_NAME_MESSAGE
+  if (!COUNTER_NAMESPACE_PATTERN.test(namespace)) return `a counter namespace must ${NAMESPACE_REQUIREMENT}`
+  return name === undefined || COUNTER_NAME.test(name)
+    ? null
+    : `a counter name must ${COUNTER_NAME_REQUIREMENT}`
 }

@@ -100,7 +100,7 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
     schemaController: {
       compilersFactory: { buildValidator: unusedCompiler, buildSerializer: unusedCompiler },
     },
-    schemaErrorFormatter: ([error], location) => new Error(formatValidationError(error!, location)),
+    schemaErrorFormatter: (errors, location) => new Error(formatValidationError(errors, location)),
   })
   parseJsonInSlices(app)
   const validatorCompiler = createValidatorCompiler(options.isRouterPreloaded === true)

@@ -1,5 +1,6 @@
 import type { HttpRoute } from '../../endpoint/http-route.ts'
 import type { JsonSchema } from '../../endpoint/json-schemas.ts'
+import { REQUIREMENT } from '../../endpoint/json-schemas.ts'
 
 /**
  * A Fastify schema that rejects all query parameters. A mutating request must not ignore them, because the
@@ -60,6 +61,7 @@ function coerceValue(value: unknown, type: unknown): unknown {
 interface ValidationError {
   readonly keyword: string
   readonly instancePath: string
+  readonly schemaPath: string
   readonly params: Readonly<Record<string, unknown>>
   readonly message?: string
   /** The schema that the value violates. */
@@ -75,13 +77,16 @@ const LOCATION_NAMES: Readonly<Record<string, string>> = {
 /**
  * Formats a schema validation error as a message that names the invalid part of the request and the reason.
  */
-export function formatValidationError(error: ValidationError, location: string): string {
+export function formatValidationError(errors: readonly ValidationError[], location: string): string {
+  // Of several alternatives, report the one that has the value's type.
+  const error = errors.find(({ schemaPath }) => !/anyOf(\/\d+\/type)?$/.test(schemaPath)) ?? errors[0]!
   const { keyword, instancePath, params, message, parentSchema = {} } = error
   const fieldPath = instancePath.slice(1)
   const isParameter = fieldPath !== '' && location !== 'body'
   const subject = isParameter
     ? fieldPath
     : `${LOCATION_NAMES[location] ?? location}${fieldPath === '' ? '' : ` at ${fieldPath}`}`
+  if (REQUIREMENT in parentSchema) return `${subject} must ${parentSchema[REQUIREMENT]}`
   if (keyword === 'additionalProperties')
     return `${subject} has an unknown field '${params['additionalProperty']}': ${describeAllowedFields(parentSchema)}`
   if (keyword === 'required') return `${subject} is missing the required field '${params['missingProperty']}'`

@@ -103,17 +103,17 @@ describe('counter HTTP API', () => {
   })
 
   it.each([
-    ['POST', 'a', { by: 1 }, 'name is required'],
-    ['POST', 'a', { name: '..' }, 'a counter name must have'],
+    ['POST', 'a', { by: 1 }, "missing the required field 'name'"],
+    ['POST', 'a', { name: '..' }, 'name must have 1 to 200'],
     ['POST', 'a', { name: 'a', by: 1.5 }, 'by must be a signed 64-bit integer'],
     ['POST', 'a', { name: 'a', by: '9223372036854775808' }, 'by must be a signed 64-bit integer'],
-    ['POST', 'a', [{ name: 'a' }, { name: 'a', times: 2 }], 'increment at index 1: unknown field "times"'],
-    ['POST', 'a', [], 'a batch must contain 1 to 1000 counter increments; got 0'],
-    ['POST', 'a%20b', { name: 'a' }, 'a counter namespace must be a valid topic name'],
+    ['POST', 'a', [{ name: 'a' }, { name: 'a', times: 2 }], "at 1 has an unknown field 'times'"],
+    ['POST', 'a', [], 'fewer than 1 items'],
+    ['POST', 'a%20b', { name: 'a' }, 'namespace must be a valid topic name'],
     ['POST', 'a', { name: '\ud83d' }, 'valid Unicode characters, contain no control characters'],
     ['GET', 'a/100%', undefined, 'write a literal % as %25'],
     ['GET', 'a/a?window=soon', undefined, 'window must be a duration'],
-    ['GET', `a/${'a'.repeat(201)}`, undefined, 'a counter name must have'],
+    ['GET', `a/${'a'.repeat(201)}`, undefined, 'name must have 1 to 200'],
   ])('rejects an invalid request: %s %s %j', async (method, path, body, detail) => {
     const response = await request(method, path, body)
     expect(response).toMatchObject({ status: 400, body: { detail: expect.stringContaining(detail) } })

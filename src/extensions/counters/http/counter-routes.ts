@@ -1,4 +1,5 @@
 import type { Int64 } from '../../../base/int64.ts'
+import { parseInt64 } from '../../../base/int64.ts'
 import { parseLimitDurationMs } from '../../../base/rate/limit-definition.ts'
 import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
@@ -13,6 +14,7 @@ import type { CounterChangeError, CounterChangeResult } from '../state/counter-c
 import type { CounterQuery, CounterValue } from '../state/counter-command.ts'
 import { type CounterPort, CounterRouter } from './counter-router.ts'
 import {
+  AMOUNT_REQUIREMENT,
   COUNTER_DETAILS_SCHEMA,
   COUNTER_PAGE_SCHEMA,
   COUNTER_PARAMETERS,
@@ -24,24 +26,13 @@ import {
   NAMESPACE_PARAMETER,
   PREVIOUS_COUNTER_SCHEMA,
 } from './counter-schemas.ts'
-import { parseIncrements } from './parse-increments.ts'
-import {
-  counterNotFound,
-  counterProblem,
-  countersUnavailableProblem,
-  unwrap,
-  validNames,
-} from './problems.ts'
+import { counterNotFound, counterProblem, countersUnavailableProblem, unwrap } from './problems.ts'
 import { COUNTER_ROUTE_DOCS } from './route-docs.ts'
 
 /**
- * Returns the required ACL permission and path parameters for an HTTP route of a counter namespace. Such
- * routes validate names and bodies themselves.
+ * Returns the required ACL permission and path parameters for an HTTP route of a counter namespace.
  */
-export const namespaceAccess = resourceAccess('counter', 'namespace', {
-  parameters: NAMESPACE_PARAMETER,
-  isSelfValidating: true,
-})
+export const namespaceAccess = resourceAccess('counter', 'namespace', { parameters: NAMESPACE_PARAMETER })
 
 /**
  * Returns the required ACL permission and path parameters for an HTTP route of one counter. ACLs apply to its
@@ -90,13 +81,14 @@ const addToCounters = defineRoute('POST', '/v1/counters/:namespace', {
   body: INCREMENT_REQUEST_SCHEMA,
   responseSchemas: { 200: INCREMENT_RESPONSE_SCHEMA },
   async handle(request, counters: CounterRouter) {
-    const { namespace } = validNames(request.parameters)
-    const increments = parseIncrements(request.body)
-    if (typeof increments === 'string') return counterProblem('bad-request', increments)
-    const changes = increments.map(({ name, by }) => ({ kind: 'add', name, by }) as const)
+    const { namespace } = request.parameters
+    const increments = 'name' in request.body ? [request.body] : request.body
+    const changes = increments.map(
+      ({ name, by = 1 }) => ({ kind: 'add', name, by: parseAmount(by) }) as const,
+    )
     const changeResults = await counters.change(namespace, changes, request)
     if (isRejected(changeResults)) return countersUnavailableProblem(changeResults, retryAdvice(request))
-    const results = increments.map(({ name, get }, index) =>
+    const results = increments.map(({ name, get = false }, index) =>
       incrementResultBody(name, get, changeResults[index]!),
     )
     if (Array.isArray(request.body)) return jsonResponse(200, { results })
@@ -104,6 +96,11 @@ const addToCounters = defineRoute('POST', '/v1/counters/:namespace', {
     return error === undefined ? jsonResponse(200, result) : counterProblem('not-counted', error)
   },
 })
+
+function parseAmount(by: number | string): Int64 {
+  if (typeof by === 'number') return by
+  return parseInt64(by) ?? failWith(counterProblem('bad-request', `by must ${AMOUNT_REQUIREMENT}`))
+}
 
 /**
  * Returns the retry hint for a failed increment request. Some partitions may already have applied their share
@@ -125,7 +122,7 @@ const listCounters = defineRoute('GET', '/v1/counters/:namespace', {
   query: pageQuery('counters'),
   responseSchemas: { 200: COUNTER_PAGE_SCHEMA },
   async handle(request, counters: CounterRouter) {
-    const { namespace } = validNames(request.parameters)
+    const { namespace } = request.parameters
     const { prefix, cursor, limit } = request.query
     const found = await counters.page(namespace, prefix, cursor, limit + 1, request)
     const { items, next } = unwrap(trimPage(found, limit, ([name]) => name))
@@ -138,7 +135,7 @@ const getCounter = defineRoute('GET', '/v1/counters/:namespace/:name', {
   query: GET_COUNTER_QUERY,
   responseSchemas: { 200: COUNTER_DETAILS_SCHEMA },
   async handle({ parameters, query, isAllowed }, counters: CounterRouter) {
-    const { namespace, name } = validNames(parameters)
+    const { namespace, name } = parameters
     const windowS = parseWindowSeconds(query.window)
     const { value, offsets, window } = await readCounter(counters, parameters, {
       mode: query.mode,
@@ -177,10 +174,9 @@ interface ReadOptions extends Partial<Pick<CounterQuery, 'sketch' | 'sinceS' | '
  */
 export async function readCounter(
   counters: CounterRouter,
-  names: { readonly namespace: string; readonly name: string },
+  { namespace, name }: { readonly namespace: string; readonly name: string },
   { mode, isAllowed, windowS = null, ...options }: ReadOptions,
 ): Promise<CounterValue> {
-  const { namespace, name } = validNames(names)
   if (mode === 'exact' && !unwrap(await counters.catchUp(namespace, name))) {
     const detail = `timed out waiting for the counters to catch up with topic ${namespace}, which feeds them; try again, or omit mode=exact to read a possibly stale value`
     failWith(counterProblem('not-ready', detail))
@@ -203,7 +199,7 @@ function resetOrDelete(method: HttpRoute['method'], path: string, kind: 'reset' 
     ...counterAccess('delete'),
     responseSchemas: { 200: PREVIOUS_COUNTER_SCHEMA },
     async handle(request, counters: CounterRouter) {
-      const { namespace, name } = validNames(request.parameters)
+      const { namespace, name } = request.parameters
       const result = unwrap(await counters.change(namespace, [{ kind, name }], request))[0]!
       if (!('value' in result)) return counterNotFound(namespace, name)
       return jsonResponse(200, { name, value: String(result.value) })
@@ -217,7 +213,7 @@ const watchCounter = defineRoute('GET', '/v1/counters/:namespace/:name/watch', {
   responseSchemas: { 200: COUNTER_STREAM_SCHEMA },
   longPolls: true,
   async handle({ parameters, aborted }, counters: CounterRouter) {
-    const { namespace, name } = validNames(parameters)
+    const { namespace, name } = parameters
     const { value } = unwrap(await counters.value(namespace, name))
     if (value === null) return counterNotFound(namespace, name)
     return eventStreamResponse(valueEvents(counters, namespace, name, value, aborted))

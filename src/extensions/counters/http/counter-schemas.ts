@@ -1,7 +1,8 @@
-import { DURATION_PATTERN } from '../../../base/rate/limit-definition.ts'
+import { DURATION_PATTERN, DURATION_REQUIREMENT } from '../../../base/rate/limit-definition.ts'
 import {
   arrayOf,
   boolean,
+  documentedAs,
   enumOf,
   eventStream,
   exactObject,
@@ -11,23 +12,22 @@ import {
   object,
   ownershipProperties,
   string,
+  withRequirement,
 } from '../../../endpoint/json-schemas.ts'
 import { COUNTER_NAME } from '../counter-increment.ts'
-import { COUNTER_NAMESPACE_PATTERN } from '../counter-name.ts'
+import {
+  COUNTER_NAME_REQUIREMENT,
+  COUNTER_NAMESPACE_PATTERN,
+  NAMESPACE_REQUIREMENT,
+} from '../counter-name.ts'
 import { NAMESPACE_SETTINGS_SCHEMA } from '../state/settings/namespace-settings.ts'
 
-/*
- * These JSON schemas serve the API documentation and client generators. The route handlers validate requests
- * themselves, with their own error messages.
- */
-
-export const COUNTER_NAME_SCHEMA = {
-  type: 'string',
+export const COUNTER_NAME_SCHEMA = documentedAs(
+  withRequirement(string('The counter name.', { pattern: COUNTER_NAME.source }), COUNTER_NAME_REQUIREMENT),
   // Drop the surrogate range: UTF-8 cannot carry lone surrogates, and regular expressions in other languages
   // do not support them.
-  pattern: COUNTER_NAME.source.replace('\\uD800-\\uDFFF', ''),
-  description: 'The counter name.',
-} as const
+  string('The counter name.', { pattern: COUNTER_NAME.source.replace('\\uD800-\\uDFFF', '') }),
+)
 const COUNTER_VALUE_SCHEMA = string(
   'A signed 64-bit integer, encoded as a string because many JSON parsers lose precision above 2^53.',
   { pattern: '^-?\\d{1,19}$' },
@@ -36,7 +36,7 @@ const COUNTER_VALUE_SCHEMA = string(
 export const NAMESPACE_PARAMETER = {
   namespace: string(
     'The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores.',
-    { pattern: COUNTER_NAMESPACE_PATTERN.source },
+    withRequirement({ pattern: COUNTER_NAMESPACE_PATTERN.source }, NAMESPACE_REQUIREMENT),
   ),
 } as const
 
@@ -47,13 +47,23 @@ export const COUNTER_PARAMETERS = {
 
 export const INCREMENTS_PER_REQUEST_MAX = 1_000
 
+export const AMOUNT_REQUIREMENT =
+  'be a signed 64-bit integer (send it as a string if it has more than 15 digits)'
+const AMOUNT_SCHEMA = withRequirement(
+  { type: ['integer', 'string'], minimum: Number.MIN_SAFE_INTEGER, maximum: Number.MAX_SAFE_INTEGER },
+  AMOUNT_REQUIREMENT,
+)
+
 const INCREMENT_SCHEMA = exactObject('Increment', {
   description: 'An increment of one counter. The counter is created if it does not exist.',
   properties: {
     name: COUNTER_NAME_SCHEMA,
-    by: integer(
-      'The amount to add to the counter, which can be negative. Send a number of more than 15 digits as a string. Default: 1.',
-      { 'x-also': { type: 'string', pattern: '^[+-]?\\d{1,19}$' } },
+    by: documentedAs(
+      AMOUNT_SCHEMA,
+      integer(
+        'The amount to add to the counter, which can be negative. Send a number of more than 15 digits as a string. Default: 1.',
+        { 'x-also': { type: 'string', pattern: '^[+-]?\\d{1,19}$' } },
+      ),
     ),
     get: boolean("If true, the response includes the counter's new value."),
   },
@@ -112,9 +122,10 @@ export const GET_COUNTER_QUERY = {
     'For a counter that counts the records of a topic (`counter.enable=true`), `exact` waits up to 5 seconds until all current records are counted. `latest` does not wait.',
     { default: 'latest' },
   ),
-  window: string('Also return the amount added to the counter in this recent time window, such as `5m`.', {
-    pattern: DURATION_PATTERN.source,
-  }),
+  window: string(
+    'Also return the amount added to the counter in this recent time window, such as `5m`.',
+    withRequirement({ pattern: DURATION_PATTERN.source }, DURATION_REQUIREMENT),
+  ),
 } as const
 
 /** The response fields that report how far a counter's source topic has been counted. */

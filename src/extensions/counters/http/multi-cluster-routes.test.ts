@@ -39,12 +39,12 @@ it('returns the local and imported parts of a counter, including after a restart
 
 it.each([
   [{ ...PART, origin: 'a b' }, 'origin must have 1 to 249 letters'],
-  [{ ...PART, epoch: -1 }, 'epoch must be an integer'],
+  [{ ...PART, epoch: -1 }, 'epoch must be >= 0'],
   [{ ...PART, up: 12 }, 'up must be a string that contains a non-negative integer'],
   [{ ...PART, down: '-2' }, 'down must be a string that contains a non-negative integer'],
-  [{ origin: 'berlin', epoch: 1, up: '1' }, 'down is required'],
-  [{ ...PART, value: '3' }, 'unknown field "value"'],
-  [[PART], 'expected a JSON object'],
+  [{ origin: 'berlin', epoch: 1, up: '1' }, "missing the required field 'down'"],
+  [{ ...PART, value: '3' }, "unknown field 'value'"],
+  [[PART], 'body must be of type object'],
 ])('rejects an invalid counter part: %j', async (body, detail) => {
   expect(await request('web/other/parts', body)).toMatchObject({
     status: 400,

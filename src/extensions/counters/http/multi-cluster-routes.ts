@@ -1,12 +1,11 @@
-import { type FieldValidators, integerField, parseFields } from '../../../base/rate/limit-definition.ts'
 import { bindRoutes, defineRoute } from '../../../endpoint/define-route.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import {
   exactObject,
-  type JsonOf,
   nonNegativeInteger,
   object,
   string,
+  withRequirement,
 } from '../../../endpoint/json-schemas.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import { COUNTER_NAMESPACE_PATTERN, counterMachineKey } from '../counter-name.ts'
@@ -15,20 +14,18 @@ import { addAmounts, type Contribution } from '../state/multi-cluster/contributi
 import { type CounterPort, CounterRouter } from './counter-router.ts'
 import { changeErrorMessage, counterAccess } from './counter-routes.ts'
 import { COUNTER_NAME_SCHEMA, COUNTER_SCHEMA } from './counter-schemas.ts'
-import {
-  counterNotFound,
-  counterProblem,
-  countersUnavailableProblem,
-  unwrap,
-  validNames,
-} from './problems.ts'
+import { counterNotFound, counterProblem, countersUnavailableProblem, unwrap } from './problems.ts'
 import { COUNTER_ROUTE_DOCS } from './route-docs.ts'
 
-const AMOUNT_SCHEMA = { type: 'string', pattern: '^\\d{1,40}$' } as const
+const AMOUNT_SCHEMA = withRequirement(
+  { type: 'string', pattern: '^\\d{1,40}$' },
+  'be a string that contains a non-negative integer',
+)
 
 const CONTRIBUTION_PROPERTIES = {
   epoch: nonNegativeInteger(
     "Increases when the counter is reset. In a merge, a cluster's contribution with a higher epoch replaces its earlier one.",
+    { maximum: Number.MAX_SAFE_INTEGER - 1 },
   ),
   up: {
     ...AMOUNT_SCHEMA,
@@ -68,7 +65,10 @@ const MERGE_REQUEST_SCHEMA = exactObject('ImportedPart', {
   properties: {
     origin: string(
       'Your name for the cluster whose counter contribution you are merging. Use the same name in every merge.',
-      { pattern: COUNTER_NAMESPACE_PATTERN.source },
+      withRequirement(
+        { pattern: COUNTER_NAMESPACE_PATTERN.source },
+        'have 1 to 249 letters, digits, dots, hyphens or underscores',
+      ),
     ),
     ...CONTRIBUTION_PROPERTIES,
   },
@@ -79,20 +79,6 @@ const MERGE_REQUEST_SCHEMA = exactObject('ImportedPart', {
 const MERGE_RESPONSE_SCHEMA = {
   ...COUNTER_SCHEMA,
   description: "The counter after another cluster's contribution was merged into it.",
-}
-
-const AMOUNT_FIELD = {
-  isValid: (value: unknown) => typeof value === 'string' && /^\d{1,40}$/.test(value),
-  requirement: 'be a string that contains a non-negative integer',
-}
-const FIELDS: FieldValidators<'origin' | keyof Contribution> = {
-  origin: {
-    isValid: (value) => typeof value === 'string' && COUNTER_NAMESPACE_PATTERN.test(value),
-    requirement: 'have 1 to 249 letters, digits, dots, hyphens or underscores',
-  },
-  epoch: integerField(0, Number.MAX_SAFE_INTEGER - 1),
-  up: AMOUNT_FIELD,
-  down: AMOUNT_FIELD,
 }
 
 /**
@@ -107,7 +93,7 @@ const getCounterParts = defineRoute('GET', '/v1/counters/:namespace/:name/parts'
   ...counterAccess('read'),
   responseSchemas: { 200: CONTRIBUTIONS_SCHEMA },
   async handle({ parameters }, port: CounterPort) {
-    const { namespace, name } = validNames(parameters)
+    const { namespace, name } = parameters
     if (await port.isUnused()) return counterNotFound(namespace, name)
     const key = counterMachineKey(namespace, name)
     const reply = unwrap(await port.submit(key, { kind: 'parts', namespace, name }, null))
@@ -129,17 +115,10 @@ const mergeCounterPart = defineRoute('POST', '/v1/counters/:namespace/:name/part
   body: MERGE_REQUEST_SCHEMA,
   responseSchemas: { 200: MERGE_RESPONSE_SCHEMA },
   async handle(request, port: CounterPort) {
-    const { namespace, name } = validNames(request.parameters)
-    const input = parseFields<JsonOf<typeof MERGE_REQUEST_SCHEMA>>(request.body, FIELDS)
-    if (typeof input === 'string') return counterProblem('bad-request', input)
-    const missing = MERGE_REQUEST_SCHEMA.required.find((field) => input[field] === undefined)
-    if (missing !== undefined)
-      return counterProblem(
-        'bad-request',
-        `${missing} is required: merging another cluster's contribution to a counter needs the fields origin, epoch, up and down`,
-      )
-    const part = { epoch: input.epoch!, up: addAmounts(input.up!, 0), down: addAmounts(input.down!, 0) }
-    const change = { kind: 'merge', name, origin: input.origin!, part } as const
+    const { namespace, name } = request.parameters
+    const { origin, epoch, up, down } = request.body
+    const part = { epoch, up: addAmounts(up, 0), down: addAmounts(down, 0) }
+    const change = { kind: 'merge', name, origin, part } as const
     const results = await new CounterRouter(port).change(namespace, [change], request)
     if (isRejected(results))
       return countersUnavailableProblem(

@@ -1,13 +1,7 @@
-import {
-  defineProblems,
-  failWith,
-  PERMISSION_DENIED,
-  type ProblemResponse,
-} from '../../../endpoint/http-problem.ts'
+import { defineProblems, PERMISSION_DENIED, type ProblemResponse } from '../../../endpoint/http-problem.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import { replyUnwrapper } from '../../../state-machine/service/requests/crud-routes.ts'
 import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
-import { validateCounterName } from '../counter-name.ts'
 
 const REJECTIONS = rejectionMessages('counters', 'the counter service is overloaded')
 
@@ -27,14 +21,6 @@ export function countersUnavailableProblem({ rejected }: Rejected, advice = 'try
 
 /** Returns a reply of the counter service, or ends the HTTP request with 503 if it is unavailable. */
 export const unwrap = replyUnwrapper(countersUnavailableProblem)
-
-/** Returns a namespace and an optional counter name, or ends the HTTP request with 400 if one is invalid. */
-export function validNames<Names extends { namespace: string; name?: string | undefined }>(
-  names: Names,
-): Names {
-  const error = validateCounterName(names.namespace, names.name)
-  return error === null ? names : failWith(counterProblem('bad-request', error))
-}
 
 export function counterNotFound(namespace: string, name: string): ProblemResponse {
   return counterProblem('not-found', `counter ${name} does not exist in namespace ${namespace}`)

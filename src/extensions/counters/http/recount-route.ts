@@ -10,12 +10,13 @@ import { type RecountInput, type RecountResult, recount } from '../worker/recoun
 import { type CounterPort, CounterRouter } from './counter-router.ts'
 import { namespaceAccess } from './counter-routes.ts'
 import type { NAMESPACE_PARAMETER } from './counter-schemas.ts'
-import { counterNotFound, counterProblem, unwrap, validNames } from './problems.ts'
+import { COUNTER_NAME_SCHEMA } from './counter-schemas.ts'
+import { counterNotFound, counterProblem, unwrap } from './problems.ts'
 import { COUNTER_ROUTE_DOCS } from './route-docs.ts'
 
 /** The query parameters that select which counters a recount verifies. */
 const RECOUNT_QUERY = {
-  name: string('Verify only this counter.'),
+  name: { ...COUNTER_NAME_SCHEMA, description: 'Verify only this counter.' },
   prefix: string('Verify only counters whose name starts with this prefix.'),
 } as const
 
@@ -45,7 +46,6 @@ export function recountRoute(port: CounterPort): HttpRoute {
     responseSchemas: { 200: RECOUNT_STREAM_SCHEMA },
     longPolls: true,
     async handle(request) {
-      validNames({ ...request.parameters, name: request.query.name })
       const user = request.principal.name
       if (running.has(user) || running.size === CONCURRENT_RECOUNTS_MAX)
         return counterProblem(

@@ -81,8 +81,8 @@ describe('counter namespace settings HTTP API', () => {
     [{ ttl: '1500ms' }, 'ttl must be a duration'],
     [{ zone: 'Mars/Olympus', windows: true }, 'zone must be an IANA time zone name'],
     [{ zone: 'Europe/Berlin' }, 'the counter namespace setting "zone" requires "windows"'],
-    [{ window: true }, 'unknown field "window"'],
-    [[], 'expected a JSON object'],
+    [{ window: true }, "unknown field 'window'"],
+    [[], 'body must be of type object'],
   ])('rejects invalid settings: %j', async (body, detail) => {
     const response = await request('PUT', 'counter-namespaces/web', body)
     expect(response).toMatchObject({ status: 400, body: { detail: expect.stringContaining(detail) } })

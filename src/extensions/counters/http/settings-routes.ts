@@ -2,6 +2,7 @@ import { parseVersionCondition, preconditionFailedResponse } from '../../../endp
 import { bindRoutes, type RequestOf } from '../../../endpoint/define-route.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
 import type { HttpRoute } from '../../../endpoint/http-route.ts'
+import { documentedAs } from '../../../endpoint/json-schemas.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import { defineCrudRoutes } from '../../../state-machine/service/requests/crud-routes.ts'
@@ -17,7 +18,7 @@ import type { SettingsReply } from '../state/settings/settings-command.ts'
 import type { CounterPort } from './counter-router.ts'
 import { namespaceAccess } from './counter-routes.ts'
 import type { NAMESPACE_PARAMETER } from './counter-schemas.ts'
-import { counterProblem, unwrap, validNames } from './problems.ts'
+import { counterProblem, unwrap } from './problems.ts'
 import { COUNTER_ROUTE_DOCS } from './route-docs.ts'
 
 type SuccessReply = Extract<SettingsReply, { revision: number }>
@@ -43,10 +44,13 @@ export function counterSettingsRoutes(port: CounterPort): readonly HttpRoute[] {
 
 const crud = defineCrudRoutes('/v1/counter-namespaces/:namespace', {
   access: namespaceAccess,
-  body: NAMESPACE_SETTINGS_SCHEMA,
+  body: documentedAs(
+    { ...NAMESPACE_SETTINGS_SCHEMA, additionalProperties: false },
+    NAMESPACE_SETTINGS_SCHEMA,
+  ),
   schema: NAMESPACE_SETTINGS_SCHEMA,
   async read(request, port: CounterPort) {
-    const { namespace } = validNames(request.parameters)
+    const { namespace } = request.parameters
     if (await port.isUnused()) failNotFound(namespace)
     const reply = unwrap(await port.submit(PRIMARY_MACHINE_KEY, { kind: 'settings', namespace }, request))
     const { before, denial } = settingsReplyOf(reply) as SuccessReply
@@ -80,7 +84,7 @@ async function updateSettings(
   request: RequestOf<typeof NAMESPACE_PARAMETER>,
   config: NamespaceSettings | null,
 ): Promise<SuccessReply> {
-  const { namespace } = validNames(request.parameters)
+  const { namespace } = request.parameters
   if (config === null && (await port.isUnused())) failNotFound(namespace)
   const owner = config === null ? undefined : port.authorize(request, settingsPermissions(namespace, config))
   const command = { kind: 'configure', namespace, config, owner, ...parseVersionCondition(request) } as const

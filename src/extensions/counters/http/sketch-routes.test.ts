@@ -78,21 +78,21 @@ describe('distinct count HTTP API', () => {
 
   it.each([
     ['GET', 'a/uniques?window=5', undefined, 'window must be a duration such as 10s'],
-    ['POST', 'a/top', ['a', { item: 'b', by: 0 }], 'an array of 1 to 1000 items, each'],
-    ['POST', 'a/top', [{ item: 'b', times: 2 }], 'an array of 1 to 1000 items, each'],
-    ['POST', 'a/top', [null], 'an array of 1 to 1000 items, each'],
-    ['POST', 'a/quantiles', ['7'], 'an array of 1 to 1000 numbers'],
-    ['POST', 'a/quantiles', [1e16], 'an array of 1 to 1000 numbers'],
+    ['POST', 'a/top', ['a', { item: 'b', by: 0 }], 'at 1/by must be >= 1'],
+    ['POST', 'a/top', [{ item: 'b', times: 2 }], "unknown field 'times'"],
+    ['POST', 'a/top', [null], 'at 0 must be a string of 1 to 200'],
+    ['POST', 'a/quantiles', ['7'], 'at 0 must be a number between'],
+    ['POST', 'a/quantiles', [1e16], 'at 0 must be a number between'],
     [
       'GET',
       'a/quantiles?q=0.5,2',
       undefined,
       'q must be a comma-separated list of 1 to 20 quantiles from 0 to 1',
     ],
-    ['POST', 'a/uniques', { name: 'ann' }, 'an array of 1 to 1000 strings'],
-    ['POST', 'a/uniques', [], 'an array of 1 to 1000 strings'],
-    ['POST', 'a/uniques', [7], 'an array of 1 to 1000 strings'],
-    ['POST', `${'a'.repeat(201)}/uniques`, ['ann'], 'a counter name must have'],
+    ['POST', 'a/uniques', { name: 'ann' }, 'must be of type array'],
+    ['POST', 'a/uniques', [], 'fewer than 1 items'],
+    ['POST', 'a/uniques', [7], 'at 0 must be of type string'],
+    ['POST', `${'a'.repeat(201)}/uniques`, ['ann'], 'name must have 1 to 200'],
     ['GET', 'a/uniques?names=%25', undefined, 'names must be a comma-separated list of up to 100'],
     [
       'GET',
@@ -100,7 +100,7 @@ describe('distinct count HTTP API', () => {
       undefined,
       'names must be a comma-separated list of up to 100',
     ],
-    ['GET', 'a/uniques?names=a,', undefined, 'a counter name must have'],
+    ['GET', 'a/uniques?names=a,', undefined, 'name must have 1 to 200'],
   ])('rejects an invalid request: %s %s %j', async (method, path, body, detail) => {
     const response = await request(method, `seen/${path}`, body)
     expect(response).toMatchObject({ status: 400, body: { detail: expect.stringContaining(detail) } })

@@ -1,13 +1,15 @@
-import { QuantileSketch } from '../../../base/sketch/quantile-sketch.ts'
+import { elementHash } from '../../../base/sketch/element-hash.ts'
+import { QuantileSketch, quantileBucketOf } from '../../../base/sketch/quantile-sketch.ts'
 import { TopKSketch } from '../../../base/sketch/top-k-sketch.ts'
 import { bindRoutes, defineRoute, type RequestOf } from '../../../endpoint/define-route.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
-import type { JsonSchema } from '../../../endpoint/json-schemas.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
+import { validateCounterName } from '../counter-name.ts'
 import type { CounterChangeResult } from '../state/counter-change-batch.ts'
 import type { CounterValue } from '../state/counter-command.ts'
 import type { SketchKind } from '../state/sketches/sketch-kind.ts'
+import type { SketchUpdate } from '../state/sketches/sketch-store.ts'
 import { SketchMerger } from '../worker/sketch-merger.ts'
 import { type CounterPort, CounterRouter } from './counter-router.ts'
 import {
@@ -18,8 +20,7 @@ import {
   retryAdvice,
 } from './counter-routes.ts'
 import type { COUNTER_PARAMETERS } from './counter-schemas.ts'
-import { parseDistinctElements, parseQuantileValues, parseTopItems } from './parse-sketch-updates.ts'
-import { counterNotFound, counterProblem, countersUnavailableProblem, validNames } from './problems.ts'
+import { counterNotFound, counterProblem, countersUnavailableProblem } from './problems.ts'
 import { COUNTER_ROUTE_DOCS } from './route-docs.ts'
 import {
   ADD_ELEMENTS_REQUEST_SCHEMA,
@@ -52,9 +53,9 @@ export function sketchRoutes(port: CounterPort): readonly HttpRoute[] {
   return bindRoutes('Counters', COUNTER_ROUTE_DOCS, new CounterRouter(port), {
     addElements,
     countUniques: countUniques(new SketchMerger(port)),
-    addItems: updateRoute('top', ADD_ITEMS_REQUEST_SCHEMA, parseTopItems),
+    addItems,
     getTopItems,
-    addValues: updateRoute('quantiles', ADD_VALUES_REQUEST_SCHEMA, parseQuantileValues),
+    addValues,
     getQuantiles,
   })
 }
@@ -64,34 +65,46 @@ const addElements = defineRoute('POST', '/v1/counters/:namespace/:name/uniques',
   body: ADD_ELEMENTS_REQUEST_SCHEMA,
   responseSchemas: { 200: ADD_ELEMENTS_RESPONSE_SCHEMA },
   async handle(request, counters: CounterRouter) {
-    const results = await updateSketch(counters, request, parseDistinctElements)
+    const updates = request.body.map((element) => ({ key: elementHash(Buffer.from(element)), by: 1 }))
+    const results = await updateSketch(counters, request, 'uniques', updates)
     const changed = results.some((result) => 'value' in result && result.value === 1)
     return jsonResponse(200, { name: request.parameters.name, changed })
   },
 })
 
-function updateRoute(sketch: SketchKind, body: JsonSchema, parse: typeof parseTopItems) {
-  return defineRoute('POST', `/v1/counters/:namespace/:name/${sketch}`, {
-    ...counterAccess('write'),
-    body,
-    responseSchemas: { 200: SKETCH_UPDATE_RESPONSE_SCHEMA },
-    async handle(request, counters: CounterRouter) {
-      await updateSketch(counters, request, parse)
-      return jsonResponse(200, { name: request.parameters.name })
-    },
-  })
-}
+const addItems = defineRoute('POST', '/v1/counters/:namespace/:name/top', {
+  ...counterAccess('write'),
+  body: ADD_ITEMS_REQUEST_SCHEMA,
+  responseSchemas: { 200: SKETCH_UPDATE_RESPONSE_SCHEMA },
+  async handle(request, counters: CounterRouter) {
+    const updates = request.body.map((entry) =>
+      typeof entry === 'string' ? { key: entry, by: 1 } : { key: entry.item, by: entry.by ?? 1 },
+    )
+    await updateSketch(counters, request, 'top', updates)
+    return jsonResponse(200, { name: request.parameters.name })
+  },
+})
+
+const addValues = defineRoute('POST', '/v1/counters/:namespace/:name/quantiles', {
+  ...counterAccess('write'),
+  body: ADD_VALUES_REQUEST_SCHEMA,
+  responseSchemas: { 200: SKETCH_UPDATE_RESPONSE_SCHEMA },
+  async handle(request, counters: CounterRouter) {
+    const updates = request.body.map((value) => ({ key: quantileBucketOf(value), by: 1 }))
+    await updateSketch(counters, request, 'quantiles', updates)
+    return jsonResponse(200, { name: request.parameters.name })
+  },
+})
 
 /** Applies the updates in a request body to a counter's sketch. Ends the HTTP request on failure. */
 async function updateSketch(
   counters: CounterRouter,
   request: RequestOf<typeof COUNTER_PARAMETERS>,
-  parse: typeof parseTopItems,
+  sketch: SketchKind,
+  updates: readonly Pick<SketchUpdate, 'key' | 'by'>[],
 ): Promise<readonly CounterChangeResult[]> {
-  const { namespace, name } = validNames(request.parameters)
-  const updates = parse(request.body)
-  if (typeof updates === 'string') failWith(counterProblem('bad-request', updates))
-  const changes = updates.map((update) => ({ kind: 'sketch-update', name, ...update }) as const)
+  const { namespace, name } = request.parameters
+  const changes = updates.map((update) => ({ kind: 'sketch-update', name, sketch, ...update }) as const)
   const results = await counters.change(namespace, changes, request)
   if (isRejected(results)) failWith(countersUnavailableProblem(results, retryAdvice(request)))
   const failure = results.find((result) => 'error' in result)
@@ -164,6 +177,10 @@ function countUniques(merger: SketchMerger) {
           'bad-request',
           `names must be a comma-separated list of up to ${UNION_COUNTERS_MAX} URL-encoded counter names`,
         )
+      for (const other of others) {
+        const error = validateCounterName(namespace, other)
+        if (error !== null) return counterProblem('bad-request', error)
+      }
       const windowS = parseWindowSeconds(query.window)
       const readAll = async (sinceS: number) => {
         const options = { mode: query.mode, sketch: 'uniques', windowS, sinceS, isAllowed } as const

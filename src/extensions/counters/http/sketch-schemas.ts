@@ -1,13 +1,17 @@
+import { QUANTILE_VALUE_MAX } from '../../../base/sketch/quantile-sketch.ts'
 import {
   arrayOf,
   boolean,
+  documentedAs,
   exactObject,
   integer,
   nonNegativeInteger,
   number,
   object,
   string,
+  withRequirement,
 } from '../../../endpoint/json-schemas.ts'
+import { TOP_K_ITEM_PATTERN } from '../counter-sketch-headers.ts'
 import {
   COUNTER_NAME_SCHEMA,
   GET_COUNTER_QUERY,
@@ -76,9 +80,15 @@ export const SKETCH_UPDATE_RESPONSE_SCHEMA = object('SketchUpdateResult', {
   properties: { name: COUNTER_NAME_SCHEMA },
 })
 
-const ITEM_SCHEMA = string(
-  "An item in a counter's top-k list, such as a search term: a string without control characters.",
-  { minLength: 1, maxLength: 200 },
+const ITEM_SCHEMA = documentedAs(
+  withRequirement(
+    { type: 'string', pattern: TOP_K_ITEM_PATTERN.source },
+    'be a string of 1 to 200 characters, without control characters',
+  ),
+  string("An item in a counter's top-k list, such as a search term: a string without control characters.", {
+    minLength: 1,
+    maxLength: 200,
+  }),
 )
 
 /** The request body for adding items to a top-k list. */
@@ -97,6 +107,7 @@ export const ADD_ITEMS_REQUEST_SCHEMA = {
           item: ITEM_SCHEMA,
           by: integer('The number of occurrences of the item to add to the top-k list. Default: 1.', {
             minimum: 1,
+            maximum: Number.MAX_SAFE_INTEGER,
           }),
         },
         required: ['item'],
@@ -136,7 +147,10 @@ export const TOP_ITEMS_SCHEMA = object('TopItems', {
 
 /** The request body for adding values to a quantile sketch. */
 export const ADD_VALUES_REQUEST_SCHEMA = arrayOf(
-  { type: 'number', minimum: -1e15, maximum: 1e15 },
+  withRequirement(
+    { type: 'number', minimum: -QUANTILE_VALUE_MAX, maximum: QUANTILE_VALUE_MAX },
+    'be a number between -1e15 and 1e15',
+  ),
   "Up to 1,000 values to add to a counter's quantile sketch.",
   { minItems: 1, maxItems: INCREMENTS_PER_REQUEST_MAX },
 )

@@ -1,14 +1,18 @@
+import { DURATION_PATTERN, parseLimitDurationMs } from '../../../../base/rate/limit-definition.ts'
+import { isTimeZone } from '../../../../base/time-zone.ts'
 import {
-  DURATION_PATTERN,
-  type FieldValidators,
-  LIMIT_FIELDS,
-  parseFields,
-  parseLimitDurationMs,
-} from '../../../../base/rate/limit-definition.ts'
-import { boolean, type JsonOf, ownershipProperties, string } from '../../../../endpoint/json-schemas.ts'
+  boolean,
+  type JsonOf,
+  ownershipProperties,
+  string,
+  withRequirement,
+} from '../../../../endpoint/json-schemas.ts'
 import type { Owner } from '../../../../model/security/owner.ts'
 import type { Permission } from '../../../../model/security/permissions.ts'
 import type { DenialOf } from '../../../../state-machine/service/service-access.ts'
+
+const DURATION_REQUIREMENT = 'be a duration such as 10s, 5m, 1h or 30d, up to 366d'
+const DURATION = withRequirement({ pattern: DURATION_PATTERN.source }, DURATION_REQUIREMENT)
 
 export const NAMESPACE_SETTINGS_SCHEMA = {
   type: 'object',
@@ -17,12 +21,10 @@ export const NAMESPACE_SETTINGS_SCHEMA = {
       'If true, totals for recent time windows, such as the last 5 minutes, are tracked for every counter in the namespace, starting with its first increment.',
     ),
     zone: string('The IANA time zone for day boundaries in the time windows of counters. Default: UTC.'),
-    ttl: string('Counters that have not changed for this duration, such as `30d`, are deleted.', {
-      pattern: DURATION_PATTERN.source,
-    }),
+    ttl: string('Counters that have not changed for this duration, such as `30d`, are deleted.', DURATION),
     history_retention: string(
       'The minimum time to keep the increment history of counters, such as `30d`. A recount uses this history to verify counter values.',
-      { pattern: DURATION_PATTERN.source },
+      DURATION,
     ),
     ...ownershipProperties('expiry'),
   },
@@ -35,29 +37,19 @@ export type NamespaceSettings = Omit<JsonOf<typeof NAMESPACE_SETTINGS_SCHEMA>, '
 
 const SECOND_MS = 1_000
 
-const DURATION_FIELD = {
-  isValid: (value: unknown) => parseSeconds(value) !== null,
-  requirement: 'be a duration such as 10s, 5m, 1h or 30d, up to 366d',
-}
 /**
- * Validator for a read-only field of counter namespace settings, such as `owner`. It is accepted and ignored,
- * so that a client can send back settings as it has read them.
+ * Returns the settings in a request body, or an error message. Read-only fields are ignored, so that a client can
+ * send back settings as it has read them.
  */
-const READ_ONLY_FIELD = { isValid: (value: unknown) => typeof value === 'string', requirement: 'be a string' }
-const FIELDS: FieldValidators<keyof NamespaceSettings | 'owner' | 'blocked_reason'> = {
-  owner: READ_ONLY_FIELD,
-  blocked_reason: READ_ONLY_FIELD,
-  windows: { isValid: (value) => typeof value === 'boolean', requirement: 'be true or false' },
-  zone: LIMIT_FIELDS.zone,
-  ttl: DURATION_FIELD,
-  history_retention: DURATION_FIELD,
-}
-
-/** Parses counter namespace settings from a request body. Returns an error message if the body is invalid. */
-export function parseNamespaceSettings(body: unknown): NamespaceSettings | string {
-  const input = parseFields<JsonOf<typeof NAMESPACE_SETTINGS_SCHEMA>>(body, FIELDS)
-  if (typeof input === 'string') return input
-  const { owner: _, blocked_reason: _reason, ...settings } = input
+export function parseNamespaceSettings(
+  body: JsonOf<typeof NAMESPACE_SETTINGS_SCHEMA>,
+): NamespaceSettings | string {
+  const { owner: _, blocked_reason: _reason, ...settings } = body
+  for (const field of ['ttl', 'history_retention'] as const)
+    if (field in settings && parseSeconds(settings[field]) === null)
+      return `${field} must ${DURATION_REQUIREMENT}`
+  if (settings.zone !== undefined && !isTimeZone(settings.zone))
+    return 'zone must be an IANA time zone name, such as Europe/Berlin'
   if (settings.zone !== undefined && settings.windows !== true)
     return 'the counter namespace setting "zone" requires "windows" to be enabled, because it sets the day boundaries of time windows'
   return settings
