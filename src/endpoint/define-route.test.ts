@@ -29,18 +29,6 @@ it('types the request of a handler from the schemas', () => {
   })
 })
 
-it('leaves the body of a self-validating route unknown', () => {
-  defineRoute('PUT', '/items', {
-    requires: 'nothing',
-    body: ITEM,
-    isSelfValidating: true,
-    handle({ body }) {
-      expectTypeOf(body).toBeUnknown()
-      return jsonResponse(200, {})
-    },
-  })
-})
-
 it('does not compile a response that violates its schema', () => {
   const route = { requires: 'nothing', responseSchemas: { 200: ITEM } } as const
   defineRoute('GET', '/', { ...route, handle: () => jsonResponse(200, { name: 'a', note: undefined }) })

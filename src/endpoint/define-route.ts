@@ -19,9 +19,6 @@ export type RequestOf<Path, Query = NoParameters, Body = unknown> = HttpRequest<
   Validated<Body>
 >
 
-/** The schema that the listener enforces on a request body: none if the route validates the body itself. */
-export type EnforcedSchema<Body, IsSelfValidating> = IsSelfValidating extends true ? unknown : Body
-
 /**
  * An HTTP route whose handler also takes a context, such as the interface to a built-in service. `bindRoutes`
  * supplies the context.
@@ -37,12 +34,11 @@ interface RouteCallbacks<Request extends { readonly body: unknown }, Json, Conte
   readonly handle: (request: Request, context: Context) => HttpResponse<Json> | Promise<HttpResponse<Json>>
 }
 
-interface RouteSchemas<Path, Query, Body, Responses, IsSelfValidating> {
+interface RouteSchemas<Path, Query, Body, Responses> {
   readonly parameters?: Path
   readonly query?: Query
   readonly body?: Body
   readonly responseSchemas?: Responses
-  readonly isSelfValidating?: IsSelfValidating
 }
 
 type RouteOptions = Omit<
@@ -50,7 +46,7 @@ type RouteOptions = Omit<
   | 'method'
   | 'path'
   | keyof RouteCallbacks<never, never, never>
-  | keyof RouteSchemas<never, never, never, never, never>
+  | keyof RouteSchemas<never, never, never, never>
 >
 
 /**
@@ -63,15 +59,14 @@ export function defineRoute<
   const Path = NoParameters,
   const Query = NoParameters,
   const Body = unknown,
-  IsSelfValidating extends boolean = false,
   Context = void,
 >(
   method: HttpRoute['method'],
   path: string,
   definition: RouteOptions &
-    RouteSchemas<Path, Query, Body, Responses, IsSelfValidating> &
+    RouteSchemas<Path, Query, Body, Responses> &
     RouteCallbacks<
-      NoInfer<RequestOf<Path, Query, EnforcedSchema<Body, IsSelfValidating>>>,
+      NoInfer<RequestOf<Path, Query, Body>>,
       NoInfer<Serializable<Responses[keyof Responses]>>,
       Context
     >,

@@ -114,11 +114,6 @@ interface HttpRouteSchema {
   /** If true, a missing request body is treated as `{}`. */
   readonly isBodyOptional?: boolean
   /**
-   * If true, the handler validates the path, the body and string query parameters, in order to give better
-   * error messages. Their schemas are then only documentation.
-   */
-  readonly isSelfValidating?: boolean
-  /**
    * The response body schemas by status, excluding problem responses. A schema with a `title` is published
    * once, under that name.
    */
@@ -149,8 +144,7 @@ export interface HttpRoute extends HttpRouteSchema {
   readonly path: string
   readonly requires: RouteAccess
   /**
-   * Returns further required permissions, e.g. on resources named in the body. The body has been validated,
-   * unless the route has `isSelfValidating`.
+   * Returns further required permissions, e.g. on resources named in the body. The body has been validated.
    */
   extraPermissions?(request: HttpRequest): Iterable<Permission>
   /**

@@ -64,7 +64,7 @@ export const counters: FuzzTarget = {
       history.push(requests)
       inputs.set('said', Buffer.from(JSON.stringify(history)))
       model.submitBatch(requests)
-      for (const changes of requests) outcomes.add(typeof changes === 'string' ? 'refused' : 'counted')
+      if (requests.length > 0) outcomes.add('counted')
       if (random.chance(0.3))
         model.consume(Array.from({ length: 1 + random.below(8) }, () => randomRecord(random)))
       if (random.chance(0.2)) model.enableWindows()

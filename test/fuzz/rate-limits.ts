@@ -1,6 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
+import { Ajv } from 'ajv'
 import type { CheckResult } from '../../src/extensions/rate-limiter/checks/evaluate-check.ts'
 import { type LimitCheck, parseLimitCheck } from '../../src/extensions/rate-limiter/checks/limit-check.ts'
+import { CHECK_REQUEST_SCHEMA } from '../../src/extensions/rate-limiter/http/schemas.ts'
 import { parseLimitRule } from '../../src/extensions/rate-limiter/rules/limit-rule.ts'
 import {
   type LimiterCommand,
@@ -14,6 +16,8 @@ import type { ServiceContext } from '../../src/state-machine/service/service-mac
 import { fakeServiceContext } from '../support/fakes/service-context.ts'
 import type { Random } from './random.ts'
 import { type FuzzTarget, invariant } from './target.ts'
+
+const matchesCheckSchema = new Ajv().compile<object>(CHECK_REQUEST_SCHEMA)
 
 const DOMAIN = 'd'
 const NAMES = ['a', 'b', 'c']
@@ -122,13 +126,14 @@ class LimiterDriver {
   }
 
   /** Parses and submits the body of a limit definition or a check. Returns an outcome label. */
-  submit(body: unknown, isRule: boolean): string {
+  submit(body: object, isRule: boolean): string {
     if (isRule) {
       const rule = parseLimitRule(namedIn(body) ?? this.#random.pick(NAMES), body)
       if (typeof rule === 'string') return checkRejection(rule)
       this.#decide({ kind: 'set', domain: DOMAIN, rule })
       return `${rule.algorithm ?? 'bucket'} set`
     }
+    if (!matchesCheckSchema(body)) return 'refused'
     const check = parseLimitCheck(body)
     if (typeof check === 'string') return checkRejection(check)
     const checks: LimitCheck[] = Array.from({ length: 1 + this.#random.below(CHECKS_MAX) }, () => check)
@@ -197,12 +202,12 @@ function checkResult(result: CheckResult): void {
   )
 }
 
-function ruleBody(random: Random): unknown {
+function ruleBody(random: Random): object {
   const fields = random.chance(0.8) ? [] : [...RULE_FIELDS, ...MORE_RULE_FIELDS]
   return { ...random.pick(ALGORITHMS), ...randomFields(random, fields) }
 }
 
-function checkBody(random: Random): unknown {
+function checkBody(random: Random): object {
   const known = { name: random.pick(NAMES), key: 'ann', cost: random.pick(NUMBERS.slice(0, 6)) }
   const acting = random.chance(0.4) ? { ...known, ...random.pick(ACTIONS) } : known
   return random.chance(0.8) ? acting : { ...known, ...randomFields(random, CHECK_FIELDS) }

@@ -140,14 +140,6 @@ export function validateFields(value: unknown, fields: FieldValidators<string>):
   return null
 }
 
-/** Returns a JSON object once `validateFields` accepts it, and otherwise the error message. */
-export function parseFields<Fields>(
-  value: unknown,
-  fields: FieldValidators<string>,
-): Partial<Fields> | string {
-  return validateFields(value, fields) ?? (value as Partial<Fields>)
-}
-
 /** Formats an input value for an error message, truncated to 60 characters. */
 function formatValue(value: unknown): string {
   const isJson = typeof value === 'object' || typeof value === 'string'

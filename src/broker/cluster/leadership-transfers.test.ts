@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { replicaOn } from '../../../test/support/fixtures/metadata-state-machine-fixture.ts'
 import { ReplicaGroup } from '../../../test/support/fixtures/replica-group.ts'
 import { TOPIC_ID } from '../../../test/support/fixtures/storage.ts'
 import { promisesSettled } from '../../../test/support/runtime/wait.ts'
@@ -14,7 +15,7 @@ import { LeadershipTransfers } from './leadership-transfers.ts'
  * brokers.
  */
 async function createFixture(...disconnected: number[]) {
-  const group = await ReplicaGroup.open(['1', '2', '3'])
+  const group = await ReplicaGroup.open([replicaOn(1), replicaOn(2), replicaOn(3)])
   const [first, second] = group.replicas
   await group.elect(first!)
   const environment = new ManualEnvironment()
@@ -47,28 +48,28 @@ async function whenSettled<Outcome>(
 describe('leadership transfer', () => {
   it('moves leadership to an in-sync replica', async () => {
     const { group, successor, environment, pass } = await createFixture()
-    expect(await whenSettled(group, environment, pass('2'))).toEqual(['transferred'])
+    expect(await whenSettled(group, environment, pass(replicaOn(2)))).toEqual(['transferred'])
     expect(successor.partition!.replica.isReadyLeader).toBe(true)
-    expect(await pass('3')).toEqual(['retry'])
+    expect(await pass(replicaOn(3))).toEqual(['retry'])
   })
 
   it('rejects a successor that is disconnected, is not a replica or is missing committed records', async () => {
     const { group, leader, pass } = await createFixture(3)
-    expect(await pass('3')).toEqual(['ineligible'])
-    expect(await pass('4')).toEqual(['ineligible'])
+    expect(await pass(replicaOn(3))).toEqual(['ineligible'])
+    expect(await pass(replicaOn(4))).toEqual(['ineligible'])
     group.produce(leader, 'a record')
     await group.pass()
-    for (const message of group.messages.splice(0)) if (message.to !== '2') group.deliver(message)
+    for (const message of group.messages.splice(0)) if (message.to !== replicaOn(2)) group.deliver(message)
     await group.settle()
     expect(leader.partition!.replica.highWatermark).toBe(1)
-    expect(await pass('2')).toEqual(['ineligible'])
+    expect(await pass(replicaOn(2))).toEqual(['ineligible'])
     expect(leader.partition!.replica.isReadyLeader).toBe(true)
   })
 
   it('keeps the current leader if the successor does not catch up', async () => {
     const { group, leader, environment, pass } = await createFixture()
     group.produce(leader, 'a record')
-    const pendingTransfer = pass('2')
+    const pendingTransfer = pass(replicaOn(2))
     expect(() => group.produce(leader, 'another')).toThrow('NOT_LEADER_OR_FOLLOWER')
     for (let turn = 0; turn < 250; turn++) {
       environment.advance(5)
@@ -81,7 +82,7 @@ describe('leadership transfer', () => {
   it('validates and executes a transfer request from another broker', async () => {
     const { group, environment, handlers } = await createFixture()
     const { schema, handler } = handlers.get('transfer-leaderships')!
-    const transfer = { topicId: TOPIC_ID, index: 0, successor: '2' }
+    const transfer = { topicId: TOPIC_ID, index: 0, successor: replicaOn(2) }
     const malformed = [null, {}, { transfers: [null], timeoutMs: 1 }, { transfers: [transfer] }]
     for (const body of malformed) expect(schema(body)).toBe(false)
     const request = { transfers: [transfer], timeoutMs: 1000 }
@@ -93,7 +94,7 @@ describe('leadership transfer', () => {
   it('returns leadership to the preferred replica once its broker is unfenced and out of maintenance', async () => {
     const { group, leader, successor, environment, transfers } = await createFixture()
     const broker = { isFenced: true }
-    const topic = { partitions: [{ replicaIds: ['2', '1', '3'] }] }
+    const topic = { partitions: [{ replicaIds: [replicaOn(2), replicaOn(1), replicaOn(3)] }] }
     const brokers = new Map([1, 2, 3].map((id) => [id, broker]))
     let configs = new Map([['maintenance.brokers', '2']])
     const image = { brokers, topicsById: new Map([[TOPIC_ID, topic]]), brokerConfigs: () => configs }

@@ -141,7 +141,7 @@ describe('a partition report', () => {
         brokerId: 1,
         brokerEpoch,
         partitions: [
-          { topicId: id, partition: 0, leaderEpoch: 1, minor: 0, voters: ['1'], isr: [1], ...rest },
+          { topicId: id, partition: 0, leaderEpoch: 1, minor: 0, voters: [replicaOn(1)], isr: [1], ...rest },
         ],
       }).errorCode
     const { epoch } = cluster.state.brokers.get(1)!

@@ -201,7 +201,7 @@ it('counter merge continues after a failure, and ignores an origin claimed by th
   const own = { epoch: 1, up: '3', down: '0' }
   const parts: Readonly<Record<string, object>> = {
     huge: { ...own, up: '9'.repeat(30) },
-    odd: { up: 3 },
+    odd: { ...own, up: 3 },
     home: { ...own, origin: 'berlin' },
   }
   const other = createServer(({ url = '' }, response) => {
@@ -218,7 +218,7 @@ it('counter merge continues after a failure, and ignores an origin claimed by th
   expect(result.notes).toEqual([
     'failed to merge counter huge: the counter would overflow a signed 64-bit integer',
     expect.stringContaining(
-      'failed to merge counter odd: up must be a string that contains a non-negative integer',
+      'failed to merge counter odd: the request body at up must be a string that contains a non-negative integer',
     ),
     'error: failed to merge 2 of 3 counters',
   ])

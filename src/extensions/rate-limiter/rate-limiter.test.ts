@@ -64,19 +64,17 @@ describe('rate limit HTTP API', () => {
   })
 
   it.each([
-    ['limits/a', {}, 'limit is required'],
-    ['limits/a', [], 'expected a JSON object'],
+    ['limits/a', {}, "missing the required field 'limit'"],
+    ['limits/a', { limit: 1, envoy: { path: [{ value: 'a' }] } }, "missing the required field 'key'"],
+    ['limits/a', { limit: 1, envoy: null }, 'envoy must be of type object'],
+    ['limits/a', [], 'must be of type object'],
     [
       'limits/a',
       { limit: 1, window: '1m', match: { __proto: '*' } },
-      'match must be an object with 1 to 16 string values',
+      'each key of the request body at match must have 1 to 100 letters',
     ],
-    ['limits/a', { limit: 1, window: '1m', match: {} }, 'match must be an object with 1 to 16 string values'],
-    [
-      'limits/a',
-      { limit: 1, window: '1m', shares: { low: 2 } },
-      'shares must be an object that maps priorities to fractions',
-    ],
+    ['limits/a', { limit: 1, window: '1m', match: {} }, 'match must NOT have fewer than 1'],
+    ['limits/a', { limit: 1, window: '1m', shares: { low: 2 } }, 'shares/low must be <= 1'],
     [
       'limits/a',
       { limit: 1, window: '1m', sync: '1s' },
@@ -99,7 +97,7 @@ describe('rate limit HTTP API', () => {
       'the field "replaces" requires the field "match"',
     ],
     ['limits/watch', { limit: 1, window: '1m' }, 'is reserved for GET /v1/limits/watch'],
-    ['limits/__proto__', { limit: 1, window: '1m' }, 'the rate limit name must have 1 to 100 letters'],
+    ['limits/__proto__', { limit: 1, window: '1m' }, 'name must have 1 to 100 letters'],
     ['limits/a?domain=%20', { limit: 1, window: '1m' }, 'domain must have'],
   ])('rejects an invalid limit: %s %j', async (path, body, detail) => {
     const response = await send('PUT', path, body)
@@ -199,12 +197,12 @@ describe('POST /v1/limit-checks', () => {
 
   it.each([
     [{}, 'must have exactly one of the fields name, levels or descriptor'],
-    [{ name: 'login', cost: -1 }, 'cost must be an integer'],
-    [{ name: 'login', cost: 1e300 }, 'cost must be an integer'],
-    [{ name: 'login', colour: 'red' }, 'unknown field "colour"'],
+    [{ name: 'login', cost: -1 }, 'cost must be >= 0'],
+    [{ name: 'login', cost: 1e300 }, 'cost must be <= 1000000000'],
+    [{ name: 'login', colour: 'red' }, "unknown field 'colour'"],
     [{ name: 'login', action: 'block' }, 'the action "block" requires a "for" duration'],
-    [{ levels: [{ key: 'a' }] }, 'levels must be an array'],
-    [[{ name: 'login' }, 7], 'check at index 1: expected a JSON object'],
+    [{ levels: [{ key: 'a' }] }, 'levels/0 is missing the required field'],
+    [[{ name: 'login' }, 7], 'at 1 must be of type object'],
   ])('rejects an invalid check: %j', async (body, detail) => {
     const response = await check(body)
     expect(response).toMatchObject({ status: 400 })
@@ -217,7 +215,7 @@ describe('POST /v1/limit-checks', () => {
     const response = await fetch(`${broker.httpUrl}/v1/limit-checks`, { method: 'POST', body, headers })
     expect(await response.json()).toMatchObject({
       status: 400,
-      detail: expect.stringContaining('got a value that is nested too'),
+      detail: expect.stringContaining('name must have 1 to 100 letters'),
     })
   })
 })

@@ -9,31 +9,13 @@ import { REQUIREMENT } from '../../endpoint/json-schemas.ts'
 const EMPTY_QUERY = { querystring: { type: 'object', properties: {}, additionalProperties: false } }
 
 /** Returns the validation schemas of a route in Fastify's format. */
-export function fastifySchemaOf({
-  method,
-  parameters,
-  query,
-  body,
-  isSelfValidating,
-}: HttpRoute): Record<string, unknown> {
-  const isValidatedByRoute = isSelfValidating === true
-  const properties = isValidatedByRoute && query !== undefined ? withoutPatterns(query) : query
+export function fastifySchemaOf({ method, parameters, query, body }: HttpRoute): Record<string, unknown> {
   return {
-    ...(parameters === undefined || isValidatedByRoute
-      ? {}
-      : { params: { type: 'object', properties: parameters } }),
+    ...(parameters && { params: { type: 'object', properties: parameters } }),
     ...(method === 'GET' ? {} : EMPTY_QUERY),
-    ...(properties === undefined
-      ? {}
-      : { querystring: { type: 'object', properties, additionalProperties: false } }),
-    ...(body === undefined || isValidatedByRoute ? {} : { body }),
+    ...(query && { querystring: { type: 'object', properties: query, additionalProperties: false } }),
+    ...(body && { body }),
   }
-}
-
-function withoutPatterns(schemas: Readonly<Record<string, JsonSchema>>): Record<string, JsonSchema> {
-  return Object.fromEntries(
-    Object.entries(schemas).map(([name, { pattern: _, ...schema }]) => [name, schema]),
-  )
 }
 
 /**
@@ -83,9 +65,10 @@ export function formatValidationError(errors: readonly ValidationError[], locati
   const { keyword, instancePath, params, message, parentSchema = {} } = error
   const fieldPath = instancePath.slice(1)
   const isParameter = fieldPath !== '' && location !== 'body'
-  const subject = isParameter
+  const field = isParameter
     ? fieldPath
     : `${LOCATION_NAMES[location] ?? location}${fieldPath === '' ? '' : ` at ${fieldPath}`}`
+  const subject = 'propertyName' in error ? `each key of ${field}` : field
   if (REQUIREMENT in parentSchema) return `${subject} must ${parentSchema[REQUIREMENT]}`
   if (keyword === 'additionalProperties')
     return `${subject} has an unknown field '${params['additionalProperty']}': ${describeAllowedFields(parentSchema)}`

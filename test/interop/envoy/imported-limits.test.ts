@@ -111,8 +111,6 @@ it.each([
   ['a', { algorithm: 'sliding_log' }],
   ['a', { window: 'month' }],
   ['a', { envoy: { path: [] } }],
-  ['a', { envoy: { path: [{ value: 'a' }] } }],
-  ['a', { envoy: null }],
   ['envoy.counters', {}],
 ])('an imported limit %s cannot have %j', (name, fields) => {
   const valid = { algorithm: 'fixed_window', limit: 0, window: '1s', envoy: { path: [{ key: 'a' }] } }

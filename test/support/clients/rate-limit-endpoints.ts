@@ -32,7 +32,9 @@ export async function callRoute<Body>(
   route: HttpRoute,
   body: object,
 ): Promise<Body & { readonly status: number }> {
-  const response = await route.handle(httpRequest({ query: { headers: 'ratelimit' }, body }))
+  const response = await route.handle(
+    httpRequest({ query: { domain: 'default', headers: 'ratelimit' }, body }),
+  )
   return { ...(JSON.parse(String(response.body)) as Body), status: response.status }
 }
 

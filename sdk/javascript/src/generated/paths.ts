@@ -5504,7 +5504,7 @@ export interface Paths {
     /** Verify counters */
     get: {
       parameters: { query?: {
-        /** Verify only this counter. */
+        /** The counter name. */
         "name"?: string
         /** Verify only counters whose name starts with this prefix. */
         "prefix"?: string

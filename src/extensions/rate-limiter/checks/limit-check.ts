@@ -1,20 +1,5 @@
-import {
-  AMOUNT_MAX,
-  enumField,
-  type FieldValidators,
-  integerField,
-  parseFields,
-  parseLimitDurationMs,
-  validateFields,
-} from '../../../base/rate/limit-definition.ts'
+import { DURATION_REQUIREMENT, parseLimitDurationMs } from '../../../base/rate/limit-definition.ts'
 import type { RlsEntry } from '../envoy/rls-messages.ts'
-import {
-  isLimitKey,
-  isLimitName,
-  isRecordOf,
-  LIMIT_NAME_REQUIREMENT,
-  RULE_ENTRIES_MAX,
-} from '../rules/limit-rule.ts'
 
 /** Identifies an acquired slot of a `concurrency` limit, so that the client can release it. */
 export interface ConcurrencyLease {
@@ -60,11 +45,11 @@ export interface LimitCheck {
   readonly action: LimitAction
 }
 
-const LEVELS_MAX = 16
+export const LEVELS_MAX = 16
 const LEASE_PATTERN = /^([\w.-]+)@(\d{1,15}(?:\.\d{1,7})?)$/
 
 /** The JSON body of a rate limit check. */
-interface CheckBody {
+export interface CheckBody {
   readonly name?: string
   readonly key?: string
   readonly levels?: readonly { readonly name: string; readonly key?: string }[]
@@ -76,44 +61,8 @@ interface CheckBody {
   readonly lease?: string
 }
 
-const key = { isValid: isLimitKey, requirement: 'be a string of at most 256 characters' }
-const name = { isValid: isLimitName, requirement: LIMIT_NAME_REQUIREMENT }
-const cost = integerField(0, AMOUNT_MAX)
-
-const CHECK_FIELDS: FieldValidators<keyof CheckBody> = {
-  name,
-  key,
-  levels: {
-    isValid: (value) =>
-      Array.isArray(value) &&
-      value.length > 0 &&
-      value.length <= LEVELS_MAX &&
-      value.every((level) => validateFields(level, { name, key }) === null && isLimitName(level.name)),
-    requirement: `be an array of 1 to ${LEVELS_MAX} objects such as {"name":"per-user","key":"ann"}`,
-  },
-  descriptor: {
-    isValid: (value) => isRecordOf(value, isLimitKey),
-    requirement: `be an object with at most ${RULE_ENTRIES_MAX} string values, such as {"user":"ann"}`,
-  },
-  cost,
-  priority: name,
-  action: enumField(LIMIT_ACTIONS),
-  for: {
-    isValid: (value) => parseLimitDurationMs(value) !== null,
-    requirement: 'be a duration such as 10s or 1h',
-  },
-  lease: {
-    isValid: (value) => typeof value === 'string' && parseLeases(value) !== null,
-    requirement: 'be the lease string returned by an earlier check',
-  },
-}
-
-/**
- * Parses the JSON body of a rate limit check. Returns an error message for the client if the body is invalid.
- */
-export function parseLimitCheck(body: unknown): LimitCheck | string {
-  const input = parseFields<CheckBody>(body, CHECK_FIELDS)
-  if (typeof input === 'string') return input
+/** Converts a body that matches its schema to a check. Returns an error message if its fields conflict. */
+export function parseLimitCheck(input: CheckBody): LimitCheck | string {
   const target = parseTarget(input)
   if (typeof target === 'string') return target
   const action = parseAction(input)
@@ -137,8 +86,14 @@ function parseAction({ action: kind = 'check', for: duration, lease }: CheckBody
     return 'in a rate limit check, the action "block" requires a "for" duration, and no other action accepts one'
   if ((kind === 'release') !== (lease !== undefined))
     return 'in a rate limit check, the action "release" requires a "lease", and no other action accepts one'
-  if (kind === 'block') return { kind, durationMs: parseLimitDurationMs(duration)! }
-  if (kind === 'release') return { kind, leases: parseLeases(lease!)! }
+  if (kind === 'block') {
+    const durationMs = parseLimitDurationMs(duration)
+    return durationMs === null ? `for must ${DURATION_REQUIREMENT}` : { kind, durationMs }
+  }
+  if (kind === 'release') {
+    const leases = parseLeases(lease!)
+    return leases === null ? 'lease must be the lease string returned by an earlier check' : { kind, leases }
+  }
   return { kind }
 }
 

@@ -5,7 +5,9 @@ const TEXT = { type: 'string', minLength: 1, maxLength: IMPORTED_TEXT_MAX } as c
 
 const WILDCARD = exactObject('EnvoyWildcard', {
   properties: {
-    order: nonNegativeInteger('Among the wildcards of one level, the lowest that matches wins.'),
+    order: nonNegativeInteger('Among the wildcards of one level, the lowest that matches wins.', {
+      maximum: 1_000_000,
+    }),
     anywhere: boolean('If true, every `*` is a wildcard, instead of only the last character.'),
     shared: boolean('If true, all matching values share one counter.'),
   },

@@ -1,9 +1,4 @@
-import {
-  enumField,
-  type FieldValidators,
-  integerField,
-  validateFields,
-} from '../../../base/rate/limit-definition.ts'
+import { enumField, type FieldValidators, integerField } from '../../../base/rate/limit-definition.ts'
 import type { RlsUnit } from './rls-messages.ts'
 
 /** One level of a descriptor in a configuration of envoyproxy/ratelimit. */
@@ -57,54 +52,14 @@ export const UNIT_WINDOWS: Readonly<Record<RlsUnit, string>> = {
   YEAR: '365d',
 }
 
-const TEXT_FIELD = {
-  isValid: (value: unknown) => typeof value === 'string' && value !== '' && value.length <= IMPORTED_TEXT_MAX,
-  requirement: `be a string of 1 to ${IMPORTED_TEXT_MAX} characters`,
-}
-const BOOLEAN_FIELD = {
-  isValid: (value: unknown) => typeof value === 'boolean',
-  requirement: 'be true or false',
-}
-
-function isObjectWith(value: unknown, required: string, fields: FieldValidators<string>): boolean {
-  return validateFields(value, fields) === null && Object.hasOwn(value as object, required)
-}
-
-function arrayField(lengthMax: number, isValid: (value: unknown) => boolean) {
-  return {
-    isValid: (value: unknown) => Array.isArray(value) && value.length <= lengthMax && value.every(isValid),
-    requirement: `be an array of at most ${lengthMax} items`,
-  }
-}
-
-const WILDCARD_FIELDS = { order: integerField(0, 1_000_000), anywhere: BOOLEAN_FIELD, shared: BOOLEAN_FIELD }
-const STEP_FIELDS: FieldValidators<keyof DescriptorStep> = {
-  key: TEXT_FIELD,
-  value: TEXT_FIELD,
-  wildcard: {
-    isValid: (value) => isObjectWith(value, 'order', WILDCARD_FIELDS),
-    requirement: 'be an object',
-  },
-}
-const DESCRIPTOR_FIELDS: FieldValidators<keyof ImportedDescriptor> = {
-  path: arrayField(DESCRIPTOR_DEPTH_MAX, (step) => isObjectWith(step, 'key', STEP_FIELDS)),
-  name: TEXT_FIELD,
-  replaces: arrayField(REPLACES_MAX, TEXT_FIELD.isValid),
-  unlimited: BOOLEAN_FIELD,
-}
-
 /** Validators for the rule fields whose valid values differ in a limit imported from Envoy. */
-export const IMPORTED_FIELDS: FieldValidators<'algorithm' | 'limit' | 'window' | 'envoy'> = {
+export const IMPORTED_FIELDS: FieldValidators<'algorithm' | 'limit' | 'window'> = {
   algorithm: {
     isValid: (value: unknown) => value === 'fixed_window',
     requirement: 'be fixed_window in an imported limit',
   },
   limit: integerField(0, REQUESTS_PER_UNIT_MAX),
   window: enumField(Object.values(UNIT_WINDOWS)),
-  envoy: {
-    isValid: (value: unknown) => isObjectWith(value, 'path', DESCRIPTOR_FIELDS),
-    requirement: 'be an Envoy descriptor as `millrace limit import` writes it',
-  },
 }
 
 /**

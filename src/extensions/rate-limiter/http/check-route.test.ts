@@ -10,7 +10,9 @@ function routeOf(rules: Readonly<Record<string, object>>) {
   state.set(rules)
   const route = limitCheckRoute(new LimitChecker(state.port()))
   const request = async (body: unknown) => {
-    const response = await route.handle(httpRequest({ query: { headers: 'ratelimit' }, body }))
+    const response = await route.handle(
+      httpRequest({ query: { domain: 'default', headers: 'ratelimit' }, body }),
+    )
     const { status, headers = {} } = response
     return { status, headers, body: JSON.parse(String(response.body)) as object }
   }

@@ -2,9 +2,15 @@ import { bindRoutes, defineRoute } from '../../../endpoint/define-route.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
-import { formatLeases, type LimitAction, type LimitCheck, parseLimitCheck } from '../checks/limit-check.ts'
+import {
+  type CheckBody,
+  formatLeases,
+  type LimitAction,
+  type LimitCheck,
+  parseLimitCheck,
+} from '../checks/limit-check.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'
-import { limiterProblem, limiterUnavailableMessage, validDomain } from './problems.ts'
+import { limiterProblem, limiterUnavailableMessage } from './problems.ts'
 import { type RateLimitHeaderStyle, rateLimitHeaders } from './rate-limit-headers.ts'
 import { LIMITER_ROUTE_DOCS } from './route-docs.ts'
 import {
@@ -13,9 +19,6 @@ import {
   LIMIT_CHECK_QUERY,
   LIMIT_EXCEEDED_SCHEMA,
 } from './schemas.ts'
-
-/** Maximum checks per request. */
-const CHECKS_MAX = 1_000
 
 /** Returns the route `POST /v1/limit-checks`, which accepts one check or an array of checks. */
 export function limitCheckRoute(limits: LimitChecker): HttpRoute {
@@ -27,9 +30,8 @@ const checkLimits = defineRoute('POST', '/v1/limit-checks', {
   query: LIMIT_CHECK_QUERY,
   body: CHECK_REQUEST_SCHEMA,
   responseSchemas: { 200: CHECK_RESPONSE_SCHEMA, 429: LIMIT_EXCEEDED_SCHEMA },
-  isSelfValidating: true,
   async handle(request, limits: LimitChecker) {
-    const domain = validDomain(request)
+    const { domain } = request.query
     const isBatch = Array.isArray(request.body)
     const checks = parseChecks(request.body)
     if (typeof checks === 'string') return limiterProblem('bad-request', checks)
@@ -45,10 +47,8 @@ const checkLimits = defineRoute('POST', '/v1/limit-checks', {
   },
 })
 
-function parseChecks(body: unknown): LimitCheck[] | string {
-  const items: unknown[] = Array.isArray(body) ? body : [body]
-  if (items.length === 0 || items.length > CHECKS_MAX)
-    return `the request must contain one rate limit check or an array of 1 to ${CHECKS_MAX} checks`
+function parseChecks(body: CheckBody | readonly CheckBody[]): LimitCheck[] | string {
+  const items: readonly CheckBody[] = Array.isArray(body) ? body : [body]
   const checks: LimitCheck[] = []
   for (const [index, item] of items.entries()) {
     const check = parseLimitCheck(item)

@@ -1,9 +1,7 @@
-import { defineProblems, failWith } from '../../../endpoint/http-problem.ts'
-import type { HttpRequest } from '../../../endpoint/http-route.ts'
+import { defineProblems } from '../../../endpoint/http-problem.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import { replyUnwrapper } from '../../../state-machine/service/requests/crud-routes.ts'
 import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
-import { isLimitName, LIMIT_NAME_REQUIREMENT } from '../rules/limit-rule.ts'
 
 const REJECTION_MESSAGES = rejectionMessages('rate limits', 'the rate limiter is overloaded')
 
@@ -25,9 +23,3 @@ export function limiterUnavailableProblem(rejection: Rejected) {
 
 /** Returns the rate limiter's reply, or ends the HTTP request with 503 if the rate limiter is unavailable. */
 export const unwrap = replyUnwrapper(limiterUnavailableProblem)
-
-/** Returns the `domain` query parameter, or ends the HTTP request with 400 if it is invalid. */
-export function validDomain({ query: { domain = 'default' } }: HttpRequest): string {
-  if (isLimitName(domain)) return domain
-  failWith(limiterProblem('bad-request', `the rate limit domain must ${LIMIT_NAME_REQUIREMENT}`))
-}

@@ -1,7 +1,7 @@
 import { parseVersionCondition, preconditionFailedResponse } from '../../../endpoint/conditional-requests.ts'
-import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
+import { bindRoutes, defineRoute, type RequestOf, resourceAccess } from '../../../endpoint/define-route.ts'
 import { failWith, type ProblemResponse } from '../../../endpoint/http-problem.ts'
-import { type HttpRequest, type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
+import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { eventStreamResponse, type ServerSentEvent } from '../../../endpoint/server-sent-events.ts'
 import type { Operation } from '../../../model/security/access-control.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
@@ -15,7 +15,7 @@ import { rateLimiterManifest } from '../manifest.ts'
 import { limitOwnerPermissions, parseLimitRule, ruleVersion } from '../rules/limit-rule.ts'
 import type { LimiterCommand, LimiterReply, LimitState } from '../state/limiter-machine.ts'
 import { limitCheckRoute } from './check-route.ts'
-import { limiterProblem, limiterUnavailableProblem, unwrap, validDomain } from './problems.ts'
+import { limiterProblem, limiterUnavailableProblem, unwrap } from './problems.ts'
 import { LIMITER_ROUTE_DOCS } from './route-docs.ts'
 import {
   LIMIT_DEFINITION_SCHEMA,
@@ -43,7 +43,7 @@ export function limiterRoutes(port: Port, limits: LimitChecker): readonly HttpRo
  * Returns the required ACL permission and query schema for a rate limit route. ACLs apply to a domain (a
  * namespace of limits), not to individual limits.
  */
-const domainAccess = resourceAccess('limit', 'domain', { query: LIMIT_DOMAIN_QUERY, isSelfValidating: true })
+const domainAccess = resourceAccess('limit', 'domain', { query: LIMIT_DOMAIN_QUERY })
 
 const listLimits = defineRoute('GET', '/v1/limits', {
   ...domainAccess('describe'),
@@ -127,8 +127,12 @@ function stateBody({ rule, counts, owner, denial }: LimitState) {
 /** A command without its `domain` field, which comes from the request's query string. */
 type WithoutDomain<Command = LimiterCommand> = Command extends unknown ? Omit<Command, 'domain'> : never
 
-async function submit(port: Port, request: HttpRequest, command: WithoutDomain): Promise<LimiterReply> {
-  const domain = validDomain(request)
+async function submit(
+  port: Port,
+  request: RequestOf<unknown, typeof LIMIT_DOMAIN_QUERY>,
+  command: WithoutDomain,
+): Promise<LimiterReply> {
+  const { domain } = request.query
   // Only `set` may trigger the creation of the service's log.
   if (command.kind !== 'set' && (await port.isUnused())) return { limits: [] }
   const reply = unwrap(await port.submit(domain, { ...command, domain } as LimiterCommand, request))
@@ -140,7 +144,7 @@ const watchLimits = defineRoute('GET', '/v1/limits/watch', {
   responseSchemas: { 200: LIMIT_STREAM_SCHEMA },
   longPolls: true,
   async handle(request, port: Port) {
-    const domain = validDomain(request)
+    const { domain } = request.query
     if (await port.isUnused())
       return limiterProblem('not-found', 'there are no rate limits to watch; create a limit first')
     const first = unwrap(await port.submit(domain, { kind: 'list', domain, name: null }, null))

@@ -1,4 +1,10 @@
-import { ALGORITHMS, AMOUNT_MAX, DURATION_PATTERN } from '../../../base/rate/limit-definition.ts'
+import {
+  ALGORITHMS,
+  AMOUNT_MAX,
+  DURATION_PATTERN,
+  DURATION_REQUIREMENT,
+  LIMIT_FIELDS,
+} from '../../../base/rate/limit-definition.ts'
 import {
   arrayOf,
   boolean,
@@ -13,29 +19,29 @@ import {
   object,
   ownershipProperties,
   string,
+  withRequirement,
 } from '../../../endpoint/json-schemas.ts'
-import { LIMIT_ACTIONS } from '../checks/limit-check.ts'
+import { LEVELS_MAX, LIMIT_ACTIONS } from '../checks/limit-check.ts'
 import { IMPORTED_DESCRIPTOR_SCHEMA } from '../envoy/imported-descriptor-schema.ts'
 import { REQUESTS_PER_UNIT_MAX } from '../envoy/imported-rule.ts'
 import {
   LIMIT_KEY_LENGTH_MAX,
   LIMIT_MODES,
   LIMIT_NAME_PATTERN,
+  LIMIT_NAME_REQUIREMENT,
   RULE_ENTRIES_MAX,
 } from '../rules/limit-rule.ts'
 import { RATE_LIMIT_HEADER_STYLES } from './rate-limit-headers.ts'
 
-/*
- * These schemas serve documentation and client generators. Requests are validated by `parseLimitRule` and
- * `parseLimitCheck`, which also check combinations of fields.
- */
-
 const BOOLEAN = { type: 'boolean' } as const
 const STRING = { type: 'string' } as const
 
-const IDENTIFIER = { type: 'string', pattern: LIMIT_NAME_PATTERN.source } as const
+const IDENTIFIER = withRequirement(
+  { type: 'string', pattern: LIMIT_NAME_PATTERN.source },
+  LIMIT_NAME_REQUIREMENT,
+)
 const TEXT = { type: 'string', maxLength: LIMIT_KEY_LENGTH_MAX } as const
-const DURATION = { type: 'string', pattern: DURATION_PATTERN.source } as const
+const DURATION = withRequirement({ type: 'string', pattern: DURATION_PATTERN.source }, DURATION_REQUIREMENT)
 
 /** Returns the schema of an object with user-defined keys whose values match `values`. */
 function mapSchema<const Values>(values: Values, description: string) {
@@ -95,7 +101,10 @@ const RULE_PROPERTIES = {
   ),
   window: string(
     'The rate limit window: a duration such as `10s` or `1m`. The `fixed_window` algorithm also accepts a calendar `day`, `week`, `month` or `year`.',
-    { pattern: `${DURATION_PATTERN.source}|^(day|week|month|year)$` },
+    withRequirement(
+      { pattern: `${DURATION_PATTERN.source}|^(day|week|month|year)$` },
+      LIMIT_FIELDS.window.requirement,
+    ),
   ),
   zone: string("The IANA time zone of a rate limit's calendar window, such as `day`. Default: `UTC`."),
   burst: integer(
@@ -245,7 +254,7 @@ const CHECK = exactObject('Check', {
     levels: arrayOf(
       exactObject('CheckLevel', { properties: { name: IDENTIFIER, key: KEY }, required: ['name'] }),
       'Several rate limits to check atomically: either all are charged or none is.',
-      { minItems: 1, maxItems: 16 },
+      { minItems: 1, maxItems: LEVELS_MAX },
     ),
     descriptor: mapSchema(
       TEXT,

@@ -9,8 +9,8 @@ import {
   KEYS_DEFAULT,
   LIMIT_FIELDS,
   type LimitDefinition,
-  parseFields,
   parseLimitDurationMs,
+  validateFields,
   validateLimitDefinition,
   windowMsOf,
 } from '../../../base/rate/limit-definition.ts'
@@ -89,7 +89,7 @@ export function isLimitKey(value: unknown): value is string {
  * Returns whether a value is an object with at most `RULE_ENTRIES_MAX` entries, whose keys are valid names
  * and whose values pass `isValid`.
  */
-export function isRecordOf(value: unknown, isValid: (value: unknown) => boolean): boolean {
+function isRecordOf(value: unknown, isValid: (value: unknown) => boolean): boolean {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return false
   const entries = Object.entries(value)
   return (
@@ -98,10 +98,9 @@ export function isRecordOf(value: unknown, isValid: (value: unknown) => boolean)
   )
 }
 
-const RULE_FIELDS: FieldValidators<keyof LimitRule> = {
+const RULE_FIELDS: FieldValidators<Exclude<keyof LimitRule, 'envoy'>> = {
   ...LIMIT_FIELDS,
   name: { isValid: isLimitName, requirement: LIMIT_NAME_REQUIREMENT },
-  envoy: IMPORTED_FIELDS.envoy,
   match: {
     // An empty `match` would match nothing, although it appears to match everything.
     isValid: (value) => isRecordOf(value, isLimitKey) && Object.keys(value as object).length > 0,
@@ -138,22 +137,24 @@ const COUNTERS_FIELDS = { name: RULE_FIELDS.name, ...IMPORTED_FIELDS, events, on
 
 /**
  * Parses the JSON definition of the rate limit `name`. Returns an error message for the client if the
- * definition is invalid.
+ * definition is invalid. The CLI calls this without the HTTP schema, so it checks every field except `envoy`.
  */
-export function parseLimitRule(name: string, body: unknown): LimitRule | string {
+export function parseLimitRule(name: string, body: object): LimitRule | string {
   if (!isLimitName(name)) return `the rate limit name must ${LIMIT_NAME_REQUIREMENT}`
   if (name === RESERVED_NAME)
     return `the rate limit name "${RESERVED_NAME}" is reserved for GET /v1/limits/${RESERVED_NAME}; choose another name`
-  const isImported = typeof body === 'object' && body !== null && 'envoy' in body
+  const input: Partial<LimitRule> = body
+  const { envoy, ...fields } = input
+  const isImported = envoy !== undefined
   const importedFields = name === ENVOY_COUNTERS_NAME ? COUNTERS_FIELDS : IMPORTED_RULE_FIELDS
-  const input = parseFields<LimitRule>(body, isImported ? importedFields : RULE_FIELDS)
-  if (typeof input === 'string') return input
+  const error = validateFields(fields, isImported ? importedFields : RULE_FIELDS)
+  if (error !== null) return error
   if (input.name !== undefined && input.name !== name)
     return `the rate limit name in the request body must be omitted or equal the name in the path (${name})`
   if (input.replaces !== undefined && input.match === undefined)
     return 'in a rate limit, the field "replaces" requires the field "match", because it only overrides other limits that match the same request attributes'
   const definition = input as LimitDefinition
-  if ((name === ENVOY_COUNTERS_NAME) !== (input.envoy?.path.length === 0))
+  if ((name === ENVOY_COUNTERS_NAME) !== (envoy?.path.length === 0))
     return `the rate limit name "${ENVOY_COUNTERS_NAME}" and an empty envoy.path are reserved for \`millrace limit import\`, and require each other`
   if (isImported)
     return input.algorithm === undefined || input.limit === undefined || input.window === undefined

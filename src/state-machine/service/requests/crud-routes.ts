@@ -2,7 +2,6 @@ import type { PageRequest } from '../../../base/page-collector.ts'
 import { conditionalGetResponse, versionedResponse } from '../../../endpoint/conditional-requests.ts'
 import {
   defineRoute,
-  type EnforcedSchema,
   type NoParameters,
   type RequestOf,
   type UnboundRoute,
@@ -50,25 +49,12 @@ interface CrudSchemas<Shared, Body, Schema, SavedSchema> {
  * Defines the GET, PUT and DELETE routes of a versioned resource, which require the `describe`, `alter` and
  * `delete` permissions. `save` and `remove` must pass `parseVersionCondition(request)` to the state machine.
  */
-export function defineCrudRoutes<
-  Context,
-  Path,
-  Body,
-  Schema,
-  SavedSchema = Schema,
-  Query = NoParameters,
-  IsSelfValidating = false,
->(
+export function defineCrudRoutes<Context, Path, Body, Schema, SavedSchema = Schema, Query = NoParameters>(
   path: string,
-  resource: CrudSchemas<
-    { parameters: Path; query?: Query; isSelfValidating?: IsSelfValidating },
-    Body,
-    Schema,
-    SavedSchema
-  > &
+  resource: CrudSchemas<{ parameters: Path; query?: Query }, Body, Schema, SavedSchema> &
     CrudHandlers<
       NoInfer<RequestOf<Path, Query>>,
-      NoInfer<Validated<EnforcedSchema<Body, IsSelfValidating>>>,
+      NoInfer<Validated<Body>>,
       NoInfer<JsonOf<Schema>>,
       NoInfer<JsonOf<SavedSchema>>,
       Context

@@ -1,0 +1,17 @@
+import { expect, it } from 'vitest'
+import { ClaimableAccount, fixedLimits, MemoryPool } from './memory-pool.ts'
+
+it("limits a claimable account by the pool, and then by its first user's share", () => {
+  const pool = new MemoryPool(fixedLimits(100, () => 50))
+  const account = new ClaimableAccount(pool)
+  account.add(20)
+  expect([account.fits(80), account.fits(81), account.fits(41, 'ann')]).toEqual([true, false, false])
+  account.chargeTo('ann')
+  account.chargeTo('bob')
+  expect([account.fits(30), account.fits(31, 'bob'), pool.usedBytes]).toEqual([true, false, 20])
+  account.clear()
+  expect(pool.users.size).toBe(0)
+  pool.of('ann').add(10)
+  account.add(5)
+  expect(pool.of('ann').usedBytes).toBe(15)
+})
