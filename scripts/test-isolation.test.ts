@@ -6,7 +6,6 @@ import { packageRoot } from '../test/support/runtime/package-root.ts'
 const IMPORTS_TEST_FILE = /^await import\('[^']+\.test\.ts'\)$/m
 
 it('isolates test files that import other test files, because a shared module cache would skip those tests', () => {
-  const config = readFileSync(join(packageRoot, 'vitest.config.ts'), 'utf8')
   const importers = ['src', 'sdk/javascript/src', 'test', 'bin']
     .flatMap((folder) =>
       readdirSync(join(packageRoot, folder), { recursive: true }).map((name) => `${folder}/${name}`),
@@ -16,5 +15,5 @@ it('isolates test files that import other test files, because a shared module ca
         path.endsWith('.test.ts') && IMPORTS_TEST_FILE.test(readFileSync(join(packageRoot, path), 'utf8')),
     )
   expect(importers.length).toBeGreaterThan(1)
-  expect(importers.filter((path) => !config.includes(`'${path}'`))).toEqual([])
+  expect(importers.filter((path) => !path.endsWith('.isolated.test.ts'))).toEqual([])
 })

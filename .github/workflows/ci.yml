@@ -33,6 +33,7 @@ jobs:
       - run: npm ci --no-audit --no-fund
       - run: npm run check
       - run: npm test
+      - run: npm run test:slow -- src/ test/integration/
 
   full:
     name: External clients and harnesses
@@ -48,6 +49,4 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - name: Install venv for scripts/lint-deploy
-        run: apt-get update -qq && apt-get install -y -qq --no-install-recommends python3-venv
       - run: .ci/run

@@ -9,6 +9,22 @@ permissions:
   contents: read
 
 jobs:
+  tests:
+    name: Load harnesses, generated clients and deployment files
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: "26"
+          cache: npm
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq wrk
+      - run: npm ci --no-audit --no-fund
+      - run: npm run test:nightly
+
   mutants:
     name: Mutants of ${{ matrix.harness }}
     runs-on: ubuntu-24.04
@@ -27,6 +43,7 @@ jobs:
           - webhooks
           - sessions
           - owners
+          - crash --workload jobs --runs 3
     steps:
       - uses: actions/checkout@v5
         with:

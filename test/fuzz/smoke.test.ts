@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { harnessTests } from '../harness/harness-tests.ts'
 import { runCampaign } from './campaign.ts'
 
 const EXECUTIONS = 6000
@@ -38,3 +39,5 @@ test('a short fuzz campaign has no findings', async () => {
   ])
     expect([...report.outcomes.keys()].some((outcome) => outcome.startsWith(`${target}: `))).toBe(true)
 })
+
+harnessTests('fuzz --minutes 0.1 --seed 1 --untimed')

@@ -1,10 +1,8 @@
 import { spawnSync } from 'node:child_process'
-import { runUnchecked } from '../support/runtime/child-process.ts'
 import { helpRow, UsageError } from './options.ts'
 import { HARNESSES } from './registry.ts'
 
 const USAGE = `npm run harness -- NAME [options]     run one harness; --help lists its options
-npm run harness -- --short [NAME...]  do the short runs of these harnesses (default: all), as CI does
 npm run test:long -- [NAME...]        do the long runs of these harnesses (default: all)
 `
 
@@ -13,51 +11,30 @@ function entryOf(name: string) {
   return HARNESSES[name]!
 }
 
-/**
- * How many short harness runs execute at once. More processes than cores, because the harnesses that use real
- * brokers often wait.
- */
-const SHORT_RUN_CONCURRENCY = 3
-const SHORT_RUN_MS_MAX = 600_000
-
-/** Runs one command. A short run prints all output only if it fails, because others run at the same time. */
-async function runCommand(length: 'short' | 'long', command: string): Promise<boolean> {
-  const args = [process.argv[1]!, ...command.split(' ')]
-  if (length === 'long') {
-    console.log(`== npm run harness -- ${command}`)
-    return spawnSync(process.execPath, args, { stdio: 'inherit' }).status === 0
-  }
-  const startMs = performance.now()
-  const { code, stdout, stderr } = await runUnchecked(process.execPath, args, { timeoutMs: SHORT_RUN_MS_MAX })
-  console.log(`== npm run harness -- ${command} (${Math.round((performance.now() - startMs) / 1000)} s)`)
-  console.log(code === 0 ? stdout.trim().split('\n').at(-1) : stdout + stderr)
-  return code === 0
-}
-
-/** Starts a process for each short or long run of the named harnesses, and continues after a failure. */
-async function runAll(length: 'short' | 'long', names: readonly string[]): Promise<boolean> {
+/** Starts a process for each long run of the named harnesses, and continues after a failure. */
+function runLong(names: readonly string[]): boolean {
   const commands = names.flatMap((name) =>
-    (entryOf(name)[length] ?? ['']).map((args) => `${name} ${args}`.trim()),
+    (entryOf(name).long ?? ['']).map((args) => `${name} ${args}`.trim()),
   )
-  const queue = commands.values()
-  const failed: string[] = []
-  const work = async (): Promise<void> => {
-    for (const command of queue) if (!(await runCommand(length, command))) failed.push(command)
-  }
-  await Promise.all(Array.from({ length: length === 'short' ? SHORT_RUN_CONCURRENCY : 1 }, work))
+  const failed = commands.filter((command) => {
+    console.log(`== npm run harness -- ${command}`)
+    return (
+      spawnSync(process.execPath, [process.argv[1]!, ...command.split(' ')], { stdio: 'inherit' }).status !==
+      0
+    )
+  })
   for (const command of failed) console.log(`FAILED: npm run harness -- ${command}`)
-  console.log(`${commands.length - failed.length} of ${commands.length} ${length} runs passed`)
+  console.log(`${commands.length - failed.length} of ${commands.length} long runs passed`)
   return failed.length === 0
 }
 
 async function main(name: string, args: readonly string[]): Promise<boolean> {
-  const length = (['short', 'long'] as const).find((length) => name === `--${length}`)
-  if (name === '--help' || (length !== undefined && args.includes('--help'))) {
+  if (name === '--help' || (name === '--long' && args.includes('--help'))) {
     console.log(USAGE)
     for (const [key, { summary }] of Object.entries(HARNESSES)) console.log(helpRow(key, summary))
     return true
   }
-  if (length !== undefined) return await runAll(length, args.length > 0 ? args : Object.keys(HARNESSES))
+  if (name === '--long') return runLong(args.length > 0 ? args : Object.keys(HARNESSES))
   const { summary, load } = entryOf(name)
   const { harness } = await load()
   if (!args.includes('--help')) return await harness.run(args)

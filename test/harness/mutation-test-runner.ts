@@ -16,8 +16,8 @@ import { UsageError } from './options.ts'
 /** The compiler's output directory. Mutated copies go inside it so that they can resolve node_modules. */
 export const BUILD_DIRECTORY = fileURLToPath(new URL('../..', import.meta.url))
 /**
- * The directory for mutated copies of the build. Each process has its own, because CI runs several harnesses
- * at once.
+ * The directory for mutated copies of the build. Each process has its own, so that several harnesses can
+ * run at once.
  */
 const MUTANT_DIRECTORY = `${BUILD_DIRECTORY}mutant-${process.pid}/`
 

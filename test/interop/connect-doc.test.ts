@@ -12,7 +12,7 @@ import { findGo, findJava, findKcat, findPythonWith } from '../support/clients/e
 import { runCli } from '../support/clients/run-cli.ts'
 import { run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
-import { testDirectory } from '../support/runtime/test-directory.ts'
+import { applicationDirectory } from '../support/runtime/test-directory.ts'
 
 const page = readFileSync(join(packageRoot, 'docs/guides/connect.md'), 'utf8')
 const [, expected] = /^```text\n(.*?)^```/ms.exec(page)!
@@ -22,7 +22,7 @@ const [java, go, kcat] = [findJava(), findGo(), findKcat()]
 /** The test timeout. A first run downloads the client library, and for Go also compiles it. */
 const COLD_MS = 240_000
 // Inside the package, so that Node finds kafkajs.
-const directory = testDirectory(join(packageRoot, 'dist'))
+const directory = applicationDirectory()
 
 // Each program gets an empty broker, so it can only read the record that it produced itself.
 let broker: MemoryBroker

@@ -10,7 +10,7 @@ import { findCurl, findKcat, findPythonWith, findRedisCli } from '../support/cli
 import { FakeIo } from '../support/fakes/fake-cli-io.ts'
 import { run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
-import { testDirectory } from '../support/runtime/test-directory.ts'
+import { applicationDirectory, testDirectory } from '../support/runtime/test-directory.ts'
 
 const page = readFileSync(join(packageRoot, 'docs/operations/security.md'), 'utf8')
 const EXTRA_SETTINGS = {
@@ -123,7 +123,7 @@ it.skipIf(programs.some(({ missing }) => missing))(
       Array.from(clients!.matchAll(new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\``, 'gms')), ([, code]) =>
         localize(code!),
       ).join('')
-    const file = join(testDirectory(join(packageRoot, 'dist')), 'client.mjs')
+    const file = join(applicationDirectory(), 'client.mjs')
     writeFileSync(
       file,
       `import { readFileSync } from 'node:fs'

@@ -1,6 +1,9 @@
 import { Ajv, type ValidateFunction } from 'ajv'
 import type { FastifySchemaCompiler } from 'fastify'
 
+/** Validators by the JSON text of their schema. Routes share them, and so do the brokers of one process. */
+const validators = new Map<string, ValidateFunction>()
+
 /**
  * Returns the compiler for request schemas. Compiling them all would stall a broker that is serving clients, so
  * each is compiled on first use.
@@ -17,10 +20,15 @@ export function createValidatorCompiler(isEager: boolean): FastifySchemaCompiler
     // This pass only removes unused variables from the generated validators, and slows down compilation.
     code: { optimize: false },
   })
+  const compile = (schema: object): ValidateFunction => {
+    const text = JSON.stringify(schema)
+    if (!validators.has(text)) validators.set(text, ajv.compile(schema))
+    return validators.get(text)!
+  }
   return ({ schema }) => {
-    let validate: ValidateFunction | undefined = isEager ? ajv.compile(schema) : undefined
+    let validate = isEager ? compile(schema) : undefined
     return (value) => {
-      validate ??= ajv.compile(schema)
+      validate ??= compile(schema)
       return validate(value) || { error: validate.errors! }
     }
   }

@@ -47,7 +47,7 @@ beforeAll(async () => {
   schemas = [...schemasIn(description, '')]
 })
 
-// Client generators depend on these properties. See test/interop/generated-clients.test.ts.
+// Client generators depend on these properties. See test/interop/generated-clients.nightly.test.ts.
 describe('the OpenAPI document', () => {
   const pathsMatching = (matches: (schema: Schema) => boolean): readonly string[] =>
     schemas.filter(([, schema]) => matches(schema)).map(([path]) => path)

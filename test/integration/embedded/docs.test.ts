@@ -3,11 +3,11 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { run } from '../../support/runtime/child-process.ts'
 import { packageRoot } from '../../support/runtime/package-root.ts'
-import { testDirectory } from '../../support/runtime/test-directory.ts'
+import { applicationDirectory } from '../../support/runtime/test-directory.ts'
 
 const text = readFileSync(join(packageRoot, 'docs/guides/embedded.md'), 'utf8')
 // Inside the package, so that imports of `millrace` resolve to this build.
-const directory = testDirectory(join(packageRoot, 'dist'))
+const directory = applicationDirectory()
 for (const [, name, code] of text.matchAll(/^```js file=(\S+)\n(.*?)^```/gms))
   writeFileSync(join(directory, name!), code!)
 

@@ -3,10 +3,10 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { run } from '../../support/runtime/child-process.ts'
 import { packageRoot } from '../../support/runtime/package-root.ts'
-import { testDirectory } from '../../support/runtime/test-directory.ts'
+import { applicationDirectory } from '../../support/runtime/test-directory.ts'
 
 // Inside the package, so that imports of `millrace` resolve to this build.
-const directory = testDirectory(join(packageRoot, 'dist'))
+const directory = applicationDirectory()
 
 const PUBLISHED_PATHS = [
   /^dist\/bundle\/[\w-]+\.c?js$/,

@@ -1,5 +1,5 @@
 import { defineHarness } from '../../harness/define-harness.ts'
-import { rerunMutated, runMutants } from '../../harness/mutation-test-runner.ts'
+import { rerunMutated } from '../../harness/mutation-test-runner.ts'
 import { decimal, flag, integer, listOf, oneOf, text, type Values } from '../../harness/options.ts'
 import { runSeeds, seedOptions } from '../../harness/seeds.ts'
 import type { ClusterSimulation } from './cluster-simulation.ts'
@@ -31,19 +31,14 @@ const OPTIONS = {
   ),
   first: flag('stop at the first violation'),
   log: flag('print the event log'),
-  known: flag('like --mutants, for the quick mutants that CI checks'),
 }
 
 export const harness = defineHarness({
   details: 'Each seed draws a cluster size, workloads and faults. The options override parts of that choice.',
   options: OPTIONS,
-  run: (options) => (options.known ? runMutants(mutants(options), '') : run(options)),
-  mutants,
+  run,
+  mutants: () => ({ list: SIM_MUTANTS, detect }),
 })
-
-function mutants({ known }: Values<typeof OPTIONS>) {
-  return { list: SIM_MUTANTS.filter(({ isQuick }) => isQuick || !known), detect }
-}
 
 /**
  * Runs the cluster simulator on a build with a deliberate bug. Returns the finding if it is the violation

@@ -12,10 +12,6 @@ export interface SimMutant extends Mutant {
   readonly seed: number
   /** The violation that the mutant must cause. Default: any violation. */
   readonly symptom?: RegExp
-  /**
-   * Whether `--known`, and therefore CI, checks this mutant. Most seeds must detect it within a few seconds.
-   */
-  readonly isQuick?: boolean
 }
 
 /** Disables the broker's assertions, so that only a violated guarantee can reveal a mutant. */
@@ -26,7 +22,7 @@ const BASE_OPTIONS = { brokers: 3, hosts: 'none', workloads: 'none', disks: 'non
 
 function mutant(
   name: string,
-  run: Pick<SimMutant, 'seed' | 'symptom' | 'isQuick'> & {
+  run: Pick<SimMutant, 'seed' | 'symptom'> & {
     readonly options: Record<string, string | number>
   },
   ...edits: readonly Edit[]
@@ -144,7 +140,6 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
       seed: 1,
       options: { episode: 'link-down', workloads: 'transactions', minutes: 0 },
       symptom: /reading a transaction/,
-      isQuick: true,
     },
     edit('src/broker/metadata/read-barrier.js', 'if (this.#catchUp === null)', 'if (true)'),
   ),
@@ -154,7 +149,6 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
       seed: 1,
       options: { workloads: 'compaction', episode: 'broker-down', minutes: 0 },
       symptom: /table(-0)?:/,
-      isQuick: true,
     },
     edit('src/broker/partition/tombstone-purge-guard.js', 'purged.endOffset <= log.endOffset', 'true'),
   ),
@@ -178,7 +172,6 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
       seed: 2,
       options: { workloads: 'transactions', only: 'derived files', minutes: 0.6, faults: 10 },
       symptom: /serves|is aborted/,
-      isQuick: true,
     },
     edit('src/storage/log/transaction-index.js', 'verifiedEnd = Math.min(verifiedEnd, baseOffset);', ';'),
   ),
@@ -189,7 +182,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
   ),
   mutant(
     'brokers do not relay around a failed link',
-    { seed: 1, options: { episode: 'link-down', minutes: 0 }, symptom: /link-down: /, isQuick: true },
+    { seed: 1, options: { episode: 'link-down', minutes: 0 }, symptom: /link-down: / },
     edit('src/broker/peers/peer-network.js', 'id !== node && this.#relayPairOf(id) !== null', 'false'),
   ),
   mutant(
@@ -216,7 +209,6 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
       seed: 1,
       options: { episode: 'elections', minutes: 0 },
       symptom: /marks of an idle partition/,
-      isQuick: true,
     },
     edit(
       'src/storage/log/term-mark-writer.js',
@@ -229,13 +221,12 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
     { seed: 1, options: { episode: 'elections', minutes: 0 }, symptom: /state machines remain/ },
     edit('src/broker/partition/state-machine-partition.js', 'unsubscribe();', ';'),
   ),
-  ...JOB_MUTANTS.map(({ name, symptom, edits }, index) =>
+  ...JOB_MUTANTS.map(({ name, symptom, edits }) =>
     mutant(
       name,
       {
         seed: 1,
         symptom,
-        isQuick: index === 0,
         options: { hosts: 'jobs', only: 'kill', minutes: 0.5, faults: 6 },
       },
       ...edits,

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { harnessTests } from '../../harness/harness-tests.ts'
 import { scenarioOf } from './scenario.ts'
 import { simulate } from './simulate.ts'
 
@@ -38,3 +39,9 @@ describe('cluster simulation', () => {
       expect(states.counts.get(`jobs: ${name}`), name).toBeGreaterThan(0)
   }, 60_000)
 })
+
+harnessTests(
+  'cluster --runs 2',
+  'cluster --brokers 3 --hosts none --workloads consumer-group,share-group,dead-letters',
+  'cluster --brokers 3 --hosts jobs --workloads none',
+)

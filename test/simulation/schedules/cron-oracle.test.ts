@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import { harnessTests } from '../../harness/harness-tests.ts'
 import { checkSchedules } from './cron-oracle.ts'
 
 const SEED = Number(process.env['MILLRACE_SEED'] ?? 1)
@@ -24,3 +25,5 @@ it.each([
   const runs = checkSchedules({ zone, fromMs, untilMs, unit: 'second', patternCount: 20, seed: SEED })
   expect(runs).toBeGreaterThan(100)
 })
+
+harnessTests('schedules --years 1 --zones Lord_Howe --patterns 4')

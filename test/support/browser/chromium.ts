@@ -8,7 +8,9 @@ export const CHROMIUM_PATH =
   (process.env['PATH'] ?? '')
     .split(delimiter)
     .flatMap((directory) =>
-      ['chromium', 'chromium-browser', 'google-chrome'].map((name) => join(directory, name)),
+      ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome'].map((name) =>
+        join(directory, name),
+      ),
     )
     .find((path) => existsSync(path))
 

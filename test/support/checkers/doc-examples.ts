@@ -4,7 +4,7 @@ import { expect } from 'vitest'
 import { runCli } from '../clients/run-cli.ts'
 import { Child } from '../runtime/child-process.ts'
 import { packageRoot } from '../runtime/package-root.ts'
-import { testDirectory } from '../runtime/test-directory.ts'
+import { applicationDirectory } from '../runtime/test-directory.ts'
 
 /** A broker's Kafka port and HTTP URL. */
 interface BrokerAddresses {
@@ -88,7 +88,7 @@ async function runCommand(
 /** Runs a code block from a directory inside the package, so that it can import the package by name. */
 function startProgram(name: string, page: string, { port, httpUrl }: BrokerAddresses): Child {
   const [, code] = new RegExp(`^\`\`\`js file=${name}\\n(.*?)^\`\`\``, 'ms').exec(page)!
-  const file = join(testDirectory(join(packageRoot, 'dist')), name)
+  const file = join(applicationDirectory(), name)
   writeFileSync(file, code!.replaceAll('127.0.0.1:9092', `127.0.0.1:${port}`).replaceAll(ADDRESS, httpUrl))
   return new Child(process.execPath, [file])
 }

@@ -27,8 +27,16 @@ export function openApiFetch(
   }
 }
 
+/** Checkers by the text of their OpenAPI document, so that tests share the compiled schemas. */
+const checkers = new Map<string, ReturnType<typeof createChecker>>()
+
 async function checkerOf(url: URL, headers: Record<string, string>) {
-  const description = (await (await fetch(url, { headers })).json()) as OpenApiDocument
+  const text = await (await fetch(url, { headers })).text()
+  if (!checkers.has(text)) checkers.set(text, createChecker(JSON.parse(text)))
+  return checkers.get(text)!
+}
+
+function createChecker(description: OpenApiDocument) {
   const ajv = new Ajv2020({ strict: false, allErrors: true, validateFormats: false })
   ajv.addSchema(strictSchema(description) as object, 'api')
   const validators = new Map<string, ValidateFunction>()

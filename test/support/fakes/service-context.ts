@@ -10,7 +10,6 @@ import {
  */
 export function fakeServiceContext(wallMs = 0, target: PartitionId | null = null): ServiceContext {
   return {
-    ...NO_VALUES,
     wallMs,
     monotonicMs: 0,
     uniqueId: () => 'unique',
@@ -24,5 +23,7 @@ export function fakeServiceContext(wallMs = 0, target: PartitionId | null = null
     isOutboxFull: () => false,
     positionOf: () => null,
     positionsOf: () => null,
+    // V8 builds this object many times faster if the spread comes last.
+    ...NO_VALUES,
   }
 }

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import { harnessTests } from '../../../harness/harness-tests.ts'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
 import { runCounterRounds } from './crash-runner.ts'
 
@@ -14,3 +15,5 @@ it('applies every counter increment exactly once under kill -9', async () => {
   expect(report.violations).toEqual([])
   expect(report.completed).toBeGreaterThan(0)
 }, 120_000)
+
+harnessTests('crash --workload counters --brokers 3 --runs 2 --seed 12')

@@ -4,5 +4,5 @@ import { fixtureDefaults } from '../../../test/support/fixtures/net-fixture.ts'
 fixtureDefaults.readsDirectly = false
 await import('./connection.test.ts')
 await import('./connection-frames.test.ts')
-await import('./kafka-listener.test.ts')
+await import('./kafka-listener.isolated.test.ts')
 await import('./hostile-input.test.ts')
