@@ -244,7 +244,9 @@ export class EffectsSimulation {
     const kind = this.random.below(4)
     if (kind === 0) {
       const dueMs = this.clock.wallMs() + this.random.below(500)
-      void host.submit(word, { kind: 'later', word, dueMs })
+      // A burst of timers produces more than a small batch.
+      for (let count = this.random.chance(0.02) ? 12 : 1; count > 0; count--)
+        void host.submit(word, { kind: 'later', word, dueMs })
     } else if (kind === 1) {
       const to = this.random.pick(WORDS.filter((one) => partitionOfKey(one, MACHINES) === partition))
       if (to !== word) void host.submit(word, { kind: 'move', word, to })

@@ -18,6 +18,7 @@ const ACTIONS: readonly WeightedAction[] = [
   [2, depose],
   [1, closeStaleReader],
   [1, applyRetention],
+  [0.5, skipAhead],
   [0.5, rejectWritesTemporarily],
   [0.5, ({ random, leaderships }) => random.pick(leaderships).log.failNextAppend()],
   [0.3, ({ topics }) => topics.grow()],
@@ -86,6 +87,16 @@ function closeStaleReader(simulation: EffectsSimulation): void {
   if (newest.includes(reading)) return
   reading.reader.close()
   simulation.readers = simulation.readers.filter((other) => other !== reading)
+}
+
+/** Sends an empty slice at the end of a source, which must not move a position past unread records. */
+function skipAhead(simulation: EffectsSimulation): void {
+  const source = simulation.random.pick(simulation.sources)
+  if (simulation.oracle.consumedOffsetOf(source) === 0) return
+  const { index } = simulation.random.pick(simulation.machines)
+  const { id, startOffset, committedEnd } = source
+  const slice = { source: id, startOffset, fromOffset: committedEnd, endOffset: committedEnd }
+  void simulation.hostOf(index).input.consume(index, slice)
 }
 
 /** Deletes old source records, including unconsumed ones if `outrunsReaders` is set. */

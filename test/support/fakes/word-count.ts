@@ -105,7 +105,12 @@ export class WordCount implements ServiceMachine<WordCommand, WordEvent, WordRep
   }
 
   #changed(word: string, by: number, why: string, context: ServiceContext): Decision {
-    return { events: [this.#event(word, by)], effects: this.#effects(word, why, context) }
+    return {
+      events: [this.#event(word, by)],
+      replies: [],
+      timers: [],
+      effects: this.#effects(word, why, context),
+    }
   }
 
   #effects(word: string, why: string, context: ServiceContext): Effect[] {
