@@ -225,7 +225,12 @@ export class EffectsSimulation {
       positionOf: (partition, source) =>
         this.network.call(() => this.hostOf(partition).input.positionOf(partition, source), timeoutResult),
       consume: (partition, slice) =>
-        this.network.call(() => this.hostOf(partition).input.consume(partition, slice), timeoutResult),
+        this.network.call(() => {
+          const { input } = this.hostOf(partition)
+          // A leader for which the digest is a poison pill returns its unchanged position.
+          const isStuck = !this.network.isReliable && this.random.chance(0.01)
+          return isStuck ? input.positionOf(partition, slice.source) : input.consume(partition, slice)
+        }, timeoutResult),
     }
   }
 
