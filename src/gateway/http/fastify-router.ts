@@ -35,8 +35,6 @@ interface FastifyRouterOptions {
   readonly routes: Iterable<HttpRoute>
   readonly environment: Environment
   readonly logger: Logger
-  /** Whether the router is created before the broker serves clients. */
-  readonly isRouterPreloaded?: boolean
   readonly bodyBytesMax: number
   readonly isConsoleReadOnly?: boolean
   /** Provides the principal of each request. Requests are authenticated before they reach the router. */
@@ -103,7 +101,7 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
     schemaErrorFormatter: (errors, location) => new Error(formatValidationError(errors, location)),
   })
   parseJsonInSlices(app)
-  const validatorCompiler = createValidatorCompiler(options.isRouterPreloaded === true)
+  const validatorCompiler = createValidatorCompiler()
   for (const route of routes) {
     if (timeSlice.isExpired) await timeSlice.next()
     app.route<RouteTypes>({

@@ -5,18 +5,17 @@ import type { FastifySchemaCompiler } from 'fastify'
 const validators = new Map<string, ValidateFunction>()
 
 /**
- * Returns the compiler for request schemas. Compiling them all would stall a broker that is serving clients, so
- * each is compiled on first use.
- * @param isEager checks and compiles each schema immediately instead
+ * Returns the compiler for request schemas. Compiling them all takes about 250 ms, so each is compiled on
+ * first use. openapi.test.ts checks that they are valid.
  */
-export function createValidatorCompiler(isEager: boolean): FastifySchemaCompiler<object> {
+export function createValidatorCompiler(): FastifySchemaCompiler<object> {
   const ajv = new Ajv({
     useDefaults: true,
     addUsedSchema: false,
     allowUnionTypes: true,
     verbose: true,
-    meta: isEager,
-    validateSchema: isEager,
+    meta: false,
+    validateSchema: false,
     // This pass only removes unused variables from the generated validators, and slows down compilation.
     code: { optimize: false },
   })
@@ -26,7 +25,7 @@ export function createValidatorCompiler(isEager: boolean): FastifySchemaCompiler
     return validators.get(text)!
   }
   return ({ schema }) => {
-    let validate = isEager ? compile(schema) : undefined
+    let validate: ValidateFunction | undefined
     return (value) => {
       validate ??= compile(schema)
       return validate(value) || { error: validate.errors! }

@@ -1,7 +1,10 @@
+import { Ajv } from 'ajv'
 import { Ajv2020 } from 'ajv/dist/2020.js'
-import { beforeAll, describe, expect, it } from 'vitest'
+import { beforeAll, describe, expect, it, vi } from 'vitest'
 import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
+import { HttpRoutes } from '../../../src/gateway/http/http-routes.ts'
 import { OPENAPI_TAGS } from '../../../src/gateway/http/openapi-tags.ts'
+import { fastifySchemaOf } from '../../../src/gateway/http/request-validation.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { strictSchema } from '../../support/clients/openapi-fetch.ts'
 
@@ -40,8 +43,12 @@ function* schemasIn(part: unknown, path: string): Generator<readonly [string, Sc
 
 let description: OpenApiDocument
 let schemas: readonly (readonly [string, Schema])[]
+let routes: HttpRoutes
 beforeAll(async () => {
+  const add = vi.spyOn(HttpRoutes.prototype, 'add')
   const broker = await MemoryBroker.withServices(...BUILT_IN_SERVICES.map((service) => service.clone()))
+  routes = await (add.mock.contexts[0] as HttpRoutes).loadAll()
+  add.mockRestore()
   description = (await (await fetch(`${broker.httpUrl}/openapi.json`)).json()) as OpenApiDocument
   await broker.stop()
   schemas = [...schemasIn(description, '')]
@@ -145,4 +152,12 @@ describe.each(Object.keys(OPENAPI_TAGS))('the operations tagged %s', (tag) => {
     })
     expect(errors).toEqual([])
   })
+})
+
+it('has request schemas that compile, which the listener first tries when a request arrives', () => {
+  const ajv = new Ajv({ useDefaults: true, allowUnionTypes: true })
+  expect.hasAssertions()
+  for (const route of routes)
+    for (const schema of Object.values(fastifySchemaOf(route)))
+      expect(() => ajv.compile(schema as object), `${route.method} ${route.path}`).not.toThrow()
 })
