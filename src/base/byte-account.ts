@@ -4,7 +4,7 @@
  * `ByteBudget`, an account has no wait queue: the caller rejects what does not fit.
  */
 export class ByteAccount {
-  readonly capacityBytes: number
+  readonly #capacityBytes: number
   readonly #parent: ByteAccount | null
   readonly #guaranteedBytes: number
   #usedBytes = 0
@@ -14,9 +14,13 @@ export class ByteAccount {
    * `guaranteedBytes` fit even if the parent is full.
    */
   constructor(capacityBytes: number, parent: ByteAccount | null = null, guaranteedBytes = 0) {
-    this.capacityBytes = capacityBytes
+    this.#capacityBytes = capacityBytes
     this.#parent = parent
     this.#guaranteedBytes = guaranteedBytes
+  }
+
+  get capacityBytes(): number {
+    return this.#capacityBytes
   }
 
   get usedBytes(): number {

@@ -55,9 +55,13 @@ export class MemoryPool extends ByteAccount {
     this.#newStateShare = 1 - reservePercent / 100
   }
 
+  override get capacityBytes(): number {
+    return this.limits.capacityBytes()
+  }
+
   /** The bytes that are left for new state. Negative if the pool is over its limit. */
   get freeBytes(): number {
-    return this.limits.capacityBytes() * this.#newStateShare - this.usedBytes
+    return this.capacityBytes * this.#newStateShare - this.usedBytes
   }
 
   override fits(bytes: number): boolean {

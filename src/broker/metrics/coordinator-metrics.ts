@@ -61,7 +61,7 @@ function groupFamilies(
     gauge(
       'millrace_group_memory_limit_bytes',
       'Memory limit for consumer groups (group.coordinator.memory.max.bytes).',
-      () => coordinator.memory.total.limits.capacityBytes(),
+      () => coordinator.memory.total.capacityBytes,
     ),
     gaugeBy(['group'], 'millrace_group_members', 'Number of members in the group.', () =>
       [...coordinator.groups()].slice(0, limits.groupsMax).map(({ id, memberCount }) => [id, memberCount]),
@@ -131,7 +131,7 @@ function transactionFamilies(transactions: TransactionCoordinator): readonly Met
     gauge(
       'millrace_transaction_memory_limit_bytes',
       'Memory limit for transactional IDs (transaction.coordinator.memory.max.bytes).',
-      () => transactions.memory.limits.capacityBytes(),
+      () => transactions.memory.capacityBytes,
     ),
   ]
 }

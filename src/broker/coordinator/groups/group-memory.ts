@@ -49,7 +49,7 @@ export class GroupMemory {
 
   /** Creates the memory accounts of one group: for its members, its committed offsets, and everything else. */
   createGroupAccounts(): Readonly<Record<'members' | 'offsets' | 'overhead', ClaimableAccount>> {
-    const capacityBytes = this.total.limits.capacityBytes()
+    const { capacityBytes } = this.total
     return {
       members: new ClaimableAccount(this.total, capacityBytes * GROUP_MEMBERS_SHARE),
       offsets: new ClaimableAccount(this.total, capacityBytes * GROUP_OFFSETS_SHARE, this.offsets),
