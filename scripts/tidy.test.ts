@@ -184,7 +184,7 @@ describe('banned calls', () => {
 
   it('rejects await in pure files', () => {
     expect(lint('await x()\n', 'src/raft/raft.ts')).toEqual(['1 pure'])
-    expect(lint('await x()\n', 'src/state-machine/machine-runtime.ts')).toEqual([])
+    expect(lint('await x()\n', 'src/state-machine/command-processor.ts')).toEqual([])
   })
 })
 

@@ -6,7 +6,7 @@ import { silentLogger } from '../base/logger.ts'
 import type { Uuid } from '../base/uuid.ts'
 import type { Owner } from '../model/security/owner.ts'
 import { decodeRecords } from '../protocol/records.ts'
-import { ServiceHost } from '../state-machine/service/host/service-host.ts'
+import { ServiceRouter } from '../state-machine/service/host/service-router.ts'
 import { DEFAULT_SERVICE_SIZES } from '../state-machine/service/host/service-size-limits.ts'
 import { MemoryBudget } from '../state-machine/service/memory-budget.ts'
 import { messagePackCodec } from '../state-machine/service/message-pack-codec.ts'
@@ -48,7 +48,7 @@ async function hostMachine<Command, Event, Reply, Query>(
     userPercent: () => userPercent,
     resourcePercent: () => 100,
   }
-  const host = new ServiceHost<Command, Event, Reply, Query>({
+  const host = new ServiceRouter<Command, Event, Reply, Query>({
     name: 'test',
     topic: { ensure: async () => true, partitionCount: () => 1 },
     codec,

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest'
 import { MemoryMachineLog } from '../../test/support/fakes/memory-state-machine-log.ts'
 import { ManualEnvironment } from '../base/environment.ts'
 import { type LogFields, type Logger, silentLogger } from '../base/logger.ts'
+import { CommandProcessor } from './command-processor.ts'
 import type { Caller, HostedMachine } from './hosted-machine.ts'
-import { MachineRuntime } from './machine-runtime.ts'
 import { MachineSupervisor } from './machine-supervisor.ts'
 import type { EventCodec } from './state-machine.ts'
 
@@ -45,28 +45,28 @@ const codec: EventCodec<string> = {
   decode: (_key, value) => String(value),
 }
 
-async function startRuntime(log: MemoryMachineLog, pendingMax = 100) {
+async function startProcessor(log: MemoryMachineLog, pendingMax = 100) {
   const environment = new ManualEnvironment()
   const common = { codec, log, environment, logger: silentLogger, batchBytesMax: 1_000_000 }
   const machine = new EchoMachine()
   const overloads = { queue: 0, share: 0 }
-  const runtime = new MachineRuntime<string, string, string, never, string>({
+  const processor = new CommandProcessor<string, string, string, never, string>({
     ...common,
     machine,
     pendingMax,
     overloads,
   })
-  await runtime.start()
-  return { runtime, overloads, environment }
+  await processor.start()
+  return { processor, overloads, environment }
 }
 
 describe('a query', () => {
   test('does not return uncommitted state', async () => {
     const log = new MemoryMachineLog({ isAutoCommitting: false })
-    const { runtime } = await startRuntime(log)
-    void runtime.submit('one')
+    const { processor } = await startProcessor(log)
+    void processor.submit('one')
     let response: unknown = null
-    void runtime.query('').then((result) => {
+    void processor.query('').then((result) => {
       response = result
     })
     await new Promise((resolve) => setImmediate(resolve))
@@ -78,60 +78,60 @@ describe('a query', () => {
 
   test('writes nothing', async () => {
     const log = new MemoryMachineLog()
-    const { runtime } = await startRuntime(log)
-    await runtime.query('')
+    const { processor } = await startProcessor(log)
+    await processor.query('')
     expect(log.endOffset).toBe(0)
   })
 
   test('is rejected by a deposed leader that has not yet noticed the leader change', async () => {
     const log = new MemoryMachineLog()
-    const { runtime } = await startRuntime(log)
+    const { processor } = await startProcessor(log)
     log.confirmation = Promise.resolve(false)
-    expect(await runtime.query('')).toEqual({ rejected: 'not-leader' })
+    expect(await processor.query('')).toEqual({ rejected: 'not-leader' })
     log.confirmation = Promise.resolve(true)
-    expect(await runtime.query('')).toBe('')
+    expect(await processor.query('')).toBe('')
   })
 })
 
 describe('a command that writes no events', () => {
   test('is rejected by a deposed leader that has not yet noticed the leader change', async () => {
     const log = new MemoryMachineLog()
-    const { runtime } = await startRuntime(log)
-    await runtime.submit('one')
+    const { processor } = await startProcessor(log)
+    await processor.submit('one')
     log.confirmation = Promise.resolve(true)
-    expect(await runtime.submit('one')).toBe('again')
+    expect(await processor.submit('one')).toBe('again')
     log.confirmation = Promise.resolve(false)
-    expect(await runtime.submit('one')).toEqual({ rejected: 'not-leader' })
+    expect(await processor.submit('one')).toEqual({ rejected: 'not-leader' })
   })
 
   test('does not treat the commit of an earlier append as proof of leadership', async () => {
     const log = new MemoryMachineLog({ isAutoCommitting: false })
-    const { runtime } = await startRuntime(log)
+    const { processor } = await startProcessor(log)
     log.confirmation = Promise.resolve(false)
-    const first = runtime.submit('one')
+    const first = processor.submit('one')
     await new Promise((resolve) => setImmediate(resolve))
-    const second = runtime.submit('one')
+    const second = processor.submit('one')
     log.commitTo()
     expect([await first, await second]).toEqual(['one', { rejected: 'not-leader' }])
   })
 
   test('counts as pending while leadership is confirmed, and is rejected on close', async () => {
     const log = new MemoryMachineLog()
-    const { runtime } = await startRuntime(log, 1)
-    await runtime.submit('one')
+    const { processor } = await startProcessor(log, 1)
+    await processor.submit('one')
     log.confirmation = new Promise(() => {})
-    const waiting = runtime.submit('one')
-    expect(await runtime.submit('one')).toEqual({ rejected: 'overloaded' })
-    runtime.close('unavailable')
+    const waiting = processor.submit('one')
+    expect(await processor.submit('one')).toEqual({ rejected: 'overloaded' })
+    processor.close('unavailable')
     expect(await waiting).toEqual({ rejected: 'unavailable' })
   })
 
   test('skips the leadership confirmation if it waits for a later append', async () => {
     const log = new MemoryMachineLog()
-    const { runtime, environment } = await startRuntime(log)
+    const { processor, environment } = await startProcessor(log)
     log.confirmation = Promise.resolve(false)
     const replies: Promise<unknown>[] = []
-    environment.inOneIteration(() => replies.push(runtime.submit('one'), runtime.submit('one')))
+    environment.inOneIteration(() => replies.push(processor.submit('one'), processor.submit('one')))
     expect(await Promise.all(replies)).toEqual(['one', 'again'])
   })
 })
@@ -146,10 +146,10 @@ describe('an exception in endTransaction', () => {
       },
     })
     const common = { codec, log, environment, logger: silentLogger, batchBytesMax: 1_000_000 }
-    const runtime = new MachineRuntime<string, string, string, never, string>({ ...common, machine })
-    await runtime.start()
-    const ended = await runtime.endTransaction({ id: 1, epoch: 0 }, 0, true)
-    expect([ended, runtime.rejection]).toEqual([{ rejected: 'unavailable' }, 'unavailable'])
+    const processor = new CommandProcessor<string, string, string, never, string>({ ...common, machine })
+    await processor.start()
+    const ended = await processor.endTransaction({ id: 1, epoch: 0 }, 0, true)
+    expect([ended, processor.rejection]).toEqual([{ rejected: 'unavailable' }, 'unavailable'])
   })
 })
 
@@ -161,20 +161,20 @@ describe('per-client limit on pending requests', () => {
   })
 
   test('rejects a client that exceeds its share and still serves the others', async () => {
-    const { runtime, overloads } = await startRuntime(new MemoryMachineLog(), 16)
+    const { processor, overloads } = await startProcessor(new MemoryMachineLog(), 16)
     const greedy = callerOf({})
-    void runtime.submit('wait', greedy)
-    void runtime.submit('wait', greedy)
-    expect(await runtime.submit('wait', greedy)).toEqual({ rejected: 'overloaded' })
-    expect(await runtime.submit('hello', callerOf({}))).toBe('hello')
+    void processor.submit('wait', greedy)
+    void processor.submit('wait', greedy)
+    expect(await processor.submit('wait', greedy)).toEqual({ rejected: 'overloaded' })
+    expect(await processor.submit('hello', callerOf({}))).toBe('hello')
     expect(overloads).toEqual({ queue: 0, share: 1 })
   })
 
   test('frees a slot when a request completes', async () => {
-    const { runtime } = await startRuntime(new MemoryMachineLog(), 8)
+    const { processor } = await startProcessor(new MemoryMachineLog(), 8)
     const client = callerOf({})
-    expect(await runtime.submit('one', client)).toBe('one')
-    expect(await runtime.submit('two', client)).toBe('two')
+    expect(await processor.submit('one', client)).toBe('one')
+    expect(await processor.submit('two', client)).toBe('two')
   })
 })
 

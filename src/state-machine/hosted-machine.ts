@@ -44,7 +44,7 @@ export interface Caller<Command> {
 }
 
 /**
- * A state machine with the optional features that `MachineRuntime` supports: queries, effects, backpressure,
+ * A state machine with the optional features that `CommandProcessor` supports: queries, effects, backpressure,
  * checkpoints and transactions.
  */
 export interface HostedMachine<Command, Event, Reply, Effect = never, Query = never>

@@ -1,18 +1,18 @@
 import { AssertionError } from '../base/assert.ts'
 import { TimeSlice } from '../base/time-slice.ts'
 import { withTimeout } from '../base/timing.ts'
+import type { ProcessorSettings } from './command-processor.ts'
 import type { ProducerIdentity } from './event-batcher.ts'
 import type { Caller, HostedMachine } from './hosted-machine.ts'
 import type { InternalTopic } from './internal-topic.ts'
 import type { MachineLog } from './machine-log.ts'
-import type { RuntimeSettings } from './machine-runtime.ts'
-import { type InstanceRuntime, type MachineInstance, MachineSupervisor } from './machine-supervisor.ts'
+import { type MachineInstance, MachineSupervisor, type ProcessorHandle } from './machine-supervisor.ts'
 import { partitionOfKey } from './partition-of-key.ts'
 import { isRejected, type OverloadCounts, type Rejected } from './pending-requests.ts'
 import type { Rejection } from './state-machine.ts'
 
 interface MachineHostOptions<Command, Event, Reply, Effect, MachineType>
-  extends Omit<RuntimeSettings<Event>, 'log' | 'overloads'> {
+  extends Omit<ProcessorSettings<Event>, 'log' | 'overloads'> {
   /** The name of the state machine in log messages. */
   readonly name: string
   readonly topic: InternalTopic
@@ -24,7 +24,7 @@ interface MachineHostOptions<Command, Event, Reply, Effect, MachineType>
   /** Creates an empty state machine for one partition. Called before each replay of the partition's log. */
   createMachine(
     leaderEpoch: number,
-    runtime: InstanceRuntime<Command, Reply>,
+    processor: ProcessorHandle<Command, Reply>,
     partition: number,
     log: MachineLog,
   ): MachineInstance<MachineType, Effect>
@@ -71,7 +71,7 @@ export class MachineHost<
       overloads: this.overloads,
       log,
       logFields: { partition },
-      createMachine: (runtime) => createMachine(log.leaderEpoch, runtime, partition, log),
+      createMachine: (processor) => createMachine(log.leaderEpoch, processor, partition, log),
     })
     this.#supervisors.set(partition, supervisor)
     try {

@@ -1,11 +1,11 @@
 import { AssertionError } from '../base/assert.ts'
 import type { Timer } from '../base/environment.ts'
 import type { LogFields } from '../base/logger.ts'
+import { CommandProcessor, type ProcessorSettings } from './command-processor.ts'
 import type { ProducerIdentity } from './event-batcher.ts'
 import type { Caller, HostedMachine } from './hosted-machine.ts'
 import { ReplayError } from './log-replay.ts'
 import { type MachineLog, TransientLogError } from './machine-log.ts'
-import { MachineRuntime, type RuntimeSettings } from './machine-runtime.ts'
 import type { Rejected } from './pending-requests.ts'
 import { CodecNotLoadedError, type Rejection } from './state-machine.ts'
 
@@ -24,22 +24,22 @@ export interface MachineInstance<MachineType, Effect = never> {
 }
 
 /**
- * A handle to the runtime of one state machine instance, for the instance's helpers. Calls never reach a
+ * A handle to the processor of one state machine instance, for the instance's helpers. Calls never reach a
  * later instance of the same partition.
  */
-export interface InstanceRuntime<Command, Reply> {
+export interface ProcessorHandle<Command, Reply> {
   submit(command: Command): Promise<Reply | Rejected>
   /** Unloads the state machine so that it is rebuilt from its log. */
   restart(): void
 }
 
 interface MachineSupervisorOptions<Command, Event, Reply, Effect, MachineType>
-  extends RuntimeSettings<Event> {
+  extends ProcessorSettings<Event> {
   /** The name of the state machine in log messages. */
   readonly name: string
   readonly logFields?: LogFields
   /** Creates an empty state machine, into which the log is then replayed. */
-  createMachine(runtime: InstanceRuntime<Command, Reply>): MachineInstance<MachineType, Effect>
+  createMachine(processor: ProcessorHandle<Command, Reply>): MachineInstance<MachineType, Effect>
 }
 
 /** The delay before a state machine that became 'unavailable' is loaded again. */
@@ -59,7 +59,7 @@ export class MachineSupervisor<
   Query = never,
 > {
   readonly #options: MachineSupervisorOptions<Command, Event, Reply, Effect, MachineType>
-  #runtime: MachineRuntime<Command, Event, Reply, Effect, Query> | null = null
+  #processor: CommandProcessor<Command, Event, Reply, Effect, Query> | null = null
   #machine: MachineType | null = null
   #closeInstance: () => void = () => {}
   #reloadTimer: Timer | null = null
@@ -85,7 +85,7 @@ export class MachineSupervisor<
 
   /** Why all commands are currently rejected, or null if the state machine is serving. */
   get rejection(): Rejection | null {
-    return this.#runtime === null ? 'loading' : this.#runtime.rejection
+    return this.#processor === null ? 'loading' : this.#processor.rejection
   }
 
   /**
@@ -97,15 +97,15 @@ export class MachineSupervisor<
     const createdMs = environment.monotonicMs()
     let hasServed = false
     const instance = this.#options.createMachine({
-      submit: (command) => runtime.submit(command),
-      restart: () => runtime.restart(),
+      submit: (command) => processor.submit(command),
+      restart: () => processor.restart(),
     })
     let isInstanceClosed = false
     const closeInstance = (): void => {
       if (!isInstanceClosed) instance.close?.()
       isInstanceClosed = true
     }
-    const runtime = new MachineRuntime<Command, Event, Reply, Effect, Query>({
+    const processor = new CommandProcessor<Command, Event, Reply, Effect, Query>({
       ...this.#options,
       machine: instance.machine,
       onEffect: instance.onEffect,
@@ -119,11 +119,11 @@ export class MachineSupervisor<
         if (hasServed && rejection === 'unavailable') this.#scheduleReload()
       },
     })
-    this.#runtime = runtime
+    this.#processor = processor
     this.#machine = instance.machine
     this.#closeInstance = closeInstance
     try {
-      await runtime.start()
+      await processor.start()
       hasServed = true
       this.#replayErrorOffset = null
       // The instance may have been closed during the replay, or unloaded by its first decision.
@@ -131,7 +131,7 @@ export class MachineSupervisor<
         const ms = Math.round(environment.monotonicMs() - createdMs)
         logger.debug(`${name} loaded`, { ...logFields, endOffset: log.endOffset, ms })
         instance.onLoaded?.()
-      } else if (runtime.rejection === 'unavailable') this.#scheduleReload()
+      } else if (processor.rejection === 'unavailable') this.#scheduleReload()
     } catch (error) {
       if (error instanceof CodecNotLoadedError) {
         closeInstance()
@@ -169,12 +169,12 @@ export class MachineSupervisor<
 
   /** Submits a command to the current state machine instance. Resolves when the result is committed. */
   submit(command: Command, caller: Caller<Command> | null = null): Promise<Reply | Rejected> {
-    return this.#runtime?.submit(command, caller) ?? Promise.resolve({ rejected: 'loading' })
+    return this.#processor?.submit(command, caller) ?? Promise.resolve({ rejected: 'loading' })
   }
 
   /** Runs a linearizable read on the current state machine instance. */
   query(query: Query): Promise<Reply | Rejected> {
-    return this.#runtime?.query(query) ?? Promise.resolve({ rejected: 'loading' })
+    return this.#processor?.query(query) ?? Promise.resolve({ rejected: 'loading' })
   }
 
   /** Writes a transaction marker to the log. Resolves to null once the marker is committed. */
@@ -183,7 +183,7 @@ export class MachineSupervisor<
     coordinatorEpoch: number,
     isCommit: boolean,
   ): Promise<Rejected | null> {
-    const result = this.#runtime?.endTransaction(producer, coordinatorEpoch, isCommit)
+    const result = this.#processor?.endTransaction(producer, coordinatorEpoch, isCommit)
     return result ?? Promise.resolve({ rejected: 'loading' })
   }
 
@@ -191,7 +191,7 @@ export class MachineSupervisor<
   close(rejection: Rejection = 'not-leader'): void {
     this.#isClosed = true
     this.#reloadTimer?.cancel()
-    this.#runtime?.close(rejection)
+    this.#processor?.close(rejection)
     this.#closeInstance()
   }
 }

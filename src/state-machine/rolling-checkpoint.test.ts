@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest'
 import { MemoryMachineLog } from '../../test/support/fakes/memory-state-machine-log.ts'
 import { ManualEnvironment } from '../base/environment.ts'
 import { silentLogger } from '../base/logger.ts'
+import { CommandProcessor } from './command-processor.ts'
 import type { HostedMachine } from './hosted-machine.ts'
-import { MachineRuntime } from './machine-runtime.ts'
 import type { EventCodec } from './state-machine.ts'
 import { StateMap } from './state-map.ts'
 
@@ -38,17 +38,17 @@ const codec: EventCodec<Entry> = {
 async function start(log: MemoryMachineLog, machine = new KeyValueMachine()) {
   const environment = new ManualEnvironment()
   const options = { machine, codec, log, environment, logger: silentLogger, batchBytesMax: 1_000_000 }
-  const runtime = new MachineRuntime<Entry, Entry, string>(options)
-  await runtime.start()
-  return { machine, runtime, environment }
+  const processor = new CommandProcessor<Entry, Entry, string>(options)
+  await processor.start()
+  return { machine, processor, environment }
 }
 
 const KEYS = 64
 const VALUE = 'x'.repeat(10_000)
 
-async function putAll(runtime: MachineRuntime<Entry, Entry, string>, rounds: number): Promise<void> {
+async function putAll(processor: CommandProcessor<Entry, Entry, string>, rounds: number): Promise<void> {
   for (let round = 0; round < rounds; round++)
-    for (let key = 0; key < KEYS; key++) await runtime.submit([`key ${key}`, `${round} ${VALUE}`])
+    for (let key = 0; key < KEYS; key++) await processor.submit([`key ${key}`, `${round} ${VALUE}`])
 }
 
 function byteLengthOf(log: MemoryMachineLog): number {
@@ -58,9 +58,9 @@ function byteLengthOf(log: MemoryMachineLog): number {
 describe('a rolling checkpoint', () => {
   test('advances the log start offset, and a replay from there gives the same state', async () => {
     const log = new MemoryMachineLog()
-    const { machine, runtime } = await start(log)
-    await runtime.submit(['put once', 'and never again'])
-    await putAll(runtime, 30)
+    const { machine, processor } = await start(log)
+    await processor.submit(['put once', 'and never again'])
+    await putAll(processor, 30)
     expect(log.startOffset).toBeGreaterThan(0)
     const replayed = await start(log)
     expect([...replayed.machine.values.entries()].sort()).toEqual([...machine.values.entries()].sort())
@@ -71,33 +71,33 @@ describe('a rolling checkpoint', () => {
     const environment = new ManualEnvironment()
     const options = { codec, log, environment, logger: silentLogger, batchBytesMax: 1_000_000 }
     let reportedEnd = 0
-    const runtime = new MachineRuntime<Entry, Entry, string>({
+    const processor = new CommandProcessor<Entry, Entry, string>({
       ...options,
       machine: new KeyValueMachine(),
       commitSubscription: { fromOffset: () => 0, listener: (_, endOffset) => (reportedEnd = endOffset) },
     })
-    await runtime.start()
+    await processor.start()
     for (let count = 0; log.startOffset === 0; count++) {
-      await runtime.submit([`key ${count % KEYS}`, VALUE])
+      await processor.submit([`key ${count % KEYS}`, VALUE])
       expect(reportedEnd).toBe(log.endOffset)
     }
   })
 
   test('bounds the log size if the same keys keep changing', async () => {
     const log = new MemoryMachineLog()
-    const { runtime } = await start(log)
-    await putAll(runtime, 100)
+    const { processor } = await start(log)
+    await putAll(processor, 100)
     expect(log.batches.reduce((sum, batch) => sum + batch.length, 0)).toBeGreaterThan(60_000_000)
     expect(byteLengthOf(log)).toBeLessThan(10_000_000)
   })
 
   test('does not advance the log start offset until its last slice is committed', async () => {
     const log = new MemoryMachineLog()
-    const { runtime } = await start(log)
-    await putAll(runtime, 6)
+    const { processor } = await start(log)
+    await putAll(processor, 6)
     log.isAutoCommitting = false
     for (let round = 0; round < 4; round++)
-      for (let key = 0; key < KEYS; key++) void runtime.submit([`key ${key}`, VALUE])
+      for (let key = 0; key < KEYS; key++) void processor.submit([`key ${key}`, VALUE])
     const startOffset = log.startOffset
     log.commitTo(log.highWatermark)
     expect(log.startOffset).toBe(startOffset)
@@ -114,10 +114,10 @@ describe('a rolling checkpoint', () => {
       }
     }
     const log = new MemoryMachineLog()
-    const { runtime } = await start(log, new SparseMachine())
-    while (pauseCount === 0) await putAll(runtime, 1)
+    const { processor } = await start(log, new SparseMachine())
+    while (pauseCount === 0) await putAll(processor, 1)
     expect(pauseCount).toBeLessThan(500)
-    await putAll(runtime, 10)
+    await putAll(processor, 10)
     expect(log.startOffset).toBeGreaterThan(0)
   })
 
@@ -129,12 +129,12 @@ describe('a rolling checkpoint', () => {
       }
     }
     const log = new MemoryMachineLog()
-    const { runtime, environment } = await start(log, new FailingMachine())
-    await putAll(runtime, 6)
+    const { processor, environment } = await start(log, new FailingMachine())
+    await putAll(processor, 6)
     let response: Promise<unknown> | null = null
     for (let key = 0; key < KEYS; key++)
       environment.inOneIteration(() => {
-        response = runtime.submit([`key ${key}`, VALUE])
+        response = processor.submit([`key ${key}`, VALUE])
       })
     expect(await response).toBe('put')
     expect(log.startOffset).toBe(0)

@@ -88,7 +88,7 @@ export interface StateMachine<Command, Event, Reply> {
 }
 
 /**
- * Converts between a state machine's events and log records, with one record per event. The runtime sets each
+ * Converts between a state machine's events and log records, with one record per event. The processor sets each
  * record's timestamp to the wall-clock time.
  */
 export interface EventCodec<Event> {

@@ -3,14 +3,14 @@ import { silentLogger } from '../../src/base/logger.ts'
 import { uuidFromBytes } from '../../src/base/uuid.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
 import { visitEventBatch } from '../../src/state-machine/log-replay.ts'
-import { toValueBlocks } from '../../src/state-machine/service/values/value-block.ts'
-import { PoisonPills } from '../../src/state-machine/service/wrapper/poison-pills.ts'
-import { ServiceWrapper } from '../../src/state-machine/service/wrapper/service-wrapper.ts'
 import {
+  type AdapterEvent,
+  adapterCodec,
   type InternalEvent,
-  type WrapperEvent,
-  wrapperCodec,
-} from '../../src/state-machine/service/wrapper/wrapper-event.ts'
+} from '../../src/state-machine/service/adapter/adapter-event.ts'
+import { PoisonPills } from '../../src/state-machine/service/adapter/poison-pills.ts'
+import { ServiceAdapter } from '../../src/state-machine/service/adapter/service-adapter.ts'
+import { toValueBlocks } from '../../src/state-machine/service/values/value-block.ts'
 import { WordCount, type WordEvent, wordCodec } from '../support/fakes/word-count.ts'
 import { mutated } from './mutate-bytes.ts'
 import type { Random } from './random.ts'
@@ -20,7 +20,7 @@ const BATCH_BYTES_MAX = 1_000_000
 /** More events than a checkpoint of any generated log can contain. */
 const CHECKPOINT_EVENTS_MAX = 1_000
 
-const codec = wrapperCodec(wordCodec)
+const codec = adapterCodec(wordCodec)
 
 /**
  * Fuzzes state machine log replay with mutated records and a valid CRC. Replay may fail, but not with an
@@ -37,16 +37,16 @@ export const machineLogs: FuzzTarget = {
     })
     const batch = encodeBatch({ records })
     inputs.set('batch', batch)
-    const wrapper = new ServiceWrapper(
+    const adapter = new ServiceAdapter(
       new WordCount({ add: () => {} }),
       () => 'no-topic',
       new PoisonPills(silentLogger, 0),
       BATCH_BYTES_MAX,
     )
     try {
-      visitEventBatch(batch, codec, wrapper)
+      visitEventBatch(batch, codec, adapter)
       let eventCount = 0
-      for (const _ of wrapper.checkpoint())
+      for (const _ of adapter.checkpoint())
         invariant(++eventCount < CHECKPOINT_EVENTS_MAX, 'a checkpoint must be finite')
       return isMutated ? 'mutated log applied' : 'log applied'
     } catch (error) {
@@ -57,7 +57,7 @@ export const machineLogs: FuzzTarget = {
   },
 }
 
-function eventOf(random: Random): WrapperEvent<WordEvent> {
+function eventOf(random: Random): AdapterEvent<WordEvent> {
   if (random.chance(0.3))
     return { internal: null, event: { kind: 'count', word: `w${random.below(3)}`, count: 1 } }
   return { internal: ownEventOf(random), event: null }

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { ManualEnvironment } from '../../base/environment.ts'
-import type { SourceStart } from '../../state-machine/service/wrapper/wrapper-command.ts'
+import type { SourceStart } from '../../state-machine/service/adapter/adapter-command.ts'
 import { planConfigChanges } from '../metadata/config-validation.ts'
 import { topicConfigOf } from '../options/topic-config.ts'
 import type { Partition } from '../partition/partition.ts'

@@ -1,7 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
+import type { SourceStart } from '../../state-machine/service/adapter/adapter-command.ts'
 import type { ServiceSources } from '../../state-machine/service/define-service.ts'
 import type { InputClient } from '../../state-machine/service/input/input-client.ts'
-import type { SourceStart } from '../../state-machine/service/wrapper/wrapper-command.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { SourceReaderManager } from './source-reader-manager.ts'

@@ -1,7 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import { SERVICE_CALLS_TOPICS } from '../../extensions/service-topics-and-configs.ts'
+import type { SourceStart } from '../../state-machine/service/adapter/adapter-command.ts'
 import type { InputClient } from '../../state-machine/service/input/input-client.ts'
-import type { SourceStart } from '../../state-machine/service/wrapper/wrapper-command.ts'
 import type { OwnerAuthorizer } from '../auth/owner-authorizer.ts'
 import { isInternalTopic } from '../metadata/internal-topics.ts'
 import type { Partition } from '../partition/partition.ts'

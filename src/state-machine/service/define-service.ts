@@ -14,8 +14,8 @@ import type { SourceConfig } from '../../model/service-topic-option.ts'
 import type { Caller } from '../hosted-machine.ts'
 import type { Rejected } from '../pending-requests.ts'
 import type { EventCodec } from '../state-machine.ts'
-import type { ServiceHostOptions } from './host/service-host.ts'
-import { ServiceHost } from './host/service-host.ts'
+import type { ServiceRouterOptions } from './host/service-router.ts'
+import { ServiceRouter } from './host/service-router.ts'
 import { authorizedTopics } from './input/authorized-topics.ts'
 import type { DigestFactory } from './input/source-digest.ts'
 import type { SourceTopics } from './input/source-topics.ts'
@@ -145,7 +145,7 @@ export type CommandOrigin = Pick<HttpRequest, 'principal' | 'idempotency' | 'fen
  * service starts and after it stops, requests are rejected as 'loading' or 'not-leader'.
  */
 export class ServicePort<Command, Reply, Query = never> {
-  #host: AttachedHost<Command, Reply, Query> | null = null
+  #router: AttachedRouter<Command, Reply, Query> | null = null
   #sourceTopics: SourceTopics | null = null
   #sender: HttpSender | null = null
   #access: ServiceAccess | null = null
@@ -165,7 +165,7 @@ export class ServicePort<Command, Reply, Query = never> {
     caller: Caller<Command> | null = null,
   ): Promise<Reply | Rejected> {
     const principal = request?.principal.name
-    const result = this.#host?.submit(key, command, caller, request?.idempotency, request?.fence, principal)
+    const result = this.#router?.submit(key, command, caller, request?.idempotency, request?.fence, principal)
     return result ?? Promise.resolve({ rejected: 'loading' })
   }
 
@@ -185,7 +185,9 @@ export class ServicePort<Command, Reply, Query = never> {
    * that forwarding it delays only that user.
    */
   query(key: string, query: Query, request: CommandOrigin | null = null): Promise<Reply | Rejected> {
-    return this.#host?.query(key, query, request?.principal.name) ?? Promise.resolve({ rejected: 'loading' })
+    return (
+      this.#router?.query(key, query, request?.principal.name) ?? Promise.resolve({ rejected: 'loading' })
+    )
   }
 
   /**
@@ -193,7 +195,7 @@ export class ServicePort<Command, Reply, Query = never> {
    * so no broker has run a command yet.
    */
   isUnused(): Promise<boolean> {
-    return this.#host?.isUnused() ?? Promise.resolve(false)
+    return this.#router?.isUnused() ?? Promise.resolve(false)
   }
 
   /** The topics that the service consumes, or null before the service starts. */
@@ -203,7 +205,7 @@ export class ServicePort<Command, Reply, Query = never> {
 
   /** Returns true if this broker leads the partition that owns `key`. */
   isLeaderFor(key: string): boolean {
-    return this.#host?.isLeaderFor(key) ?? false
+    return this.#router?.isLeaderFor(key) ?? false
   }
 
   /**
@@ -211,12 +213,12 @@ export class ServicePort<Command, Reply, Query = never> {
    * service starts.
    */
   get environment(): Environment | null {
-    return this.#host?.environment ?? null
+    return this.#router?.environment ?? null
   }
 
   /** The memory that the service may use for a cache on this broker. Unlimited before the service starts. */
   get cacheBytes(): number {
-    return this.#host?.budget?.cacheBytes ?? Number.POSITIVE_INFINITY
+    return this.#router?.budget?.cacheBytes ?? Number.POSITIVE_INFINITY
   }
 
   /** The client for outbound HTTP requests, or null before the service starts. */
@@ -229,12 +231,12 @@ export class ServicePort<Command, Reply, Query = never> {
     return this.#keyring
   }
 
-  /** Connects the port to the host that handles its requests from now on. */
+  /** Connects the port to the router that handles its requests from now on. */
   attach(
-    host: AttachedHost<Command, Reply, Query>,
+    router: AttachedRouter<Command, Reply, Query>,
     dependencies: Partial<Pick<ServiceDependencies, 'access' | 'sourceTopics' | 'sender' | 'keyring'>> = {},
   ): void {
-    this.#host = host
+    this.#router = router
     this.#access = dependencies.access ?? UNRESTRICTED_ACCESS
     this.#sourceTopics =
       dependencies.sourceTopics === undefined
@@ -266,15 +268,15 @@ export interface RoutePort<Command, Reply, Query = never>
   ): Promise<Reply | Rejected>
 }
 
-/** The parts of `ServiceHost` that a `ServicePort` uses. */
-type AttachedHost<Command, Reply, Query> = Pick<
-  ServiceHost<Command, never, Reply, Query>,
+/** The parts of `ServiceRouter` that a `ServicePort` uses. */
+type AttachedRouter<Command, Reply, Query> = Pick<
+  ServiceRouter<Command, never, Reply, Query>,
   'environment' | 'isUnused' | 'isLeaderFor' | 'submit' | 'query'
 > & { readonly budget?: MemoryBudget }
 
 /** The dependencies that a broker provides when it starts a built-in service. */
 interface ServiceDependencies
-  extends Omit<ServiceHostOptions<never, never, never, never>, 'name' | 'codec' | 'createMachine'> {
+  extends Omit<ServiceRouterOptions<never, never, never, never>, 'name' | 'codec' | 'createMachine'> {
   readonly memory: MemoryConfig
 }
 
@@ -303,7 +305,7 @@ export interface TypedService<Command, Event, Reply, Query> extends BuiltInServi
 }
 
 /** The operations through which a broker controls and monitors a built-in service that it has started. */
-export type RunningService = Omit<ServiceHost<unknown, unknown, unknown, unknown>, 'submit' | 'query'>
+export type RunningService = Omit<ServiceRouter<unknown, unknown, unknown, unknown>, 'submit' | 'query'>
 
 /** Creates a built-in service from its manifest and its code. */
 export function defineService<
@@ -367,7 +369,7 @@ function createService<Command, Event, Reply, Query>(
     load: () => (loading ??= load()),
     lockTokensOf: (lock) => code().lockTokensOf!(port, lock),
     open(dependencies) {
-      const host = new ServiceHost<Command, Event, Reply, Query>({
+      const router = new ServiceRouter<Command, Event, Reply, Query>({
         ...dependencies,
         name,
         metrics,
@@ -380,8 +382,8 @@ function createService<Command, Event, Reply, Query>(
         cancellationOf: (command) => code().cancellationOf?.(command) ?? null,
         startWorker: (machine, context) => code().startWorker?.(machine, context, port),
       })
-      port.attach(host, dependencies)
-      return host as RunningService
+      port.attach(router, dependencies)
+      return router as RunningService
     },
     clone: () => createService(manifest, codeOrLoader),
   }

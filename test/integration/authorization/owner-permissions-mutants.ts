@@ -24,7 +24,7 @@ export const OWNER_MUTANTS: readonly (Mutant & { readonly scenario: string })[] 
   mutant(
     'a service writes without authorization',
     'a limit',
-    'src/state-machine/service/wrapper/service-context-factory.js',
+    'src/state-machine/service/adapter/service-context-factory.js',
     'if (!access.mayWrite(actor, topic))',
     'if (false)',
   ),

@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import type { Partition } from '../../../src/broker/partition/partition.ts'
-import { MachineRuntime } from '../../../src/state-machine/machine-runtime.ts'
+import { CommandProcessor } from '../../../src/state-machine/command-processor.ts'
 import type { ClusterSimulation } from './cluster-simulation.ts'
 import { tryCommitOffset } from './offset-commits.ts'
 import type { OpenReplicas } from './replica-inspector.ts'
@@ -80,15 +80,15 @@ async function transferLeadership(
 /** Returns weak references to the state machines that any broker starts during `work`. */
 async function machinesStartedBy(work: () => Promise<void>): Promise<readonly WeakRef<object>[]> {
   const machines: WeakRef<object>[] = []
-  const { start } = MachineRuntime.prototype
-  MachineRuntime.prototype.start = function () {
+  const { start } = CommandProcessor.prototype
+  CommandProcessor.prototype.start = function () {
     machines.push(new WeakRef(this))
     return start.call(this)
   }
   try {
     await work()
   } finally {
-    MachineRuntime.prototype.start = start
+    CommandProcessor.prototype.start = start
   }
   return machines
 }

@@ -3,7 +3,8 @@ import type { Uuid } from '../../../src/base/uuid.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { partitionOfKey } from '../../../src/state-machine/partition-of-key.ts'
 import type { Rejected } from '../../../src/state-machine/pending-requests.ts'
-import { ServiceHost } from '../../../src/state-machine/service/host/service-host.ts'
+import type { InternalEvent } from '../../../src/state-machine/service/adapter/adapter-event.ts'
+import { ServiceRouter } from '../../../src/state-machine/service/host/service-router.ts'
 import { DEFAULT_SERVICE_SIZES } from '../../../src/state-machine/service/host/service-size-limits.ts'
 import { type SourceConsumers, SourceReader } from '../../../src/state-machine/service/input/source-reader.ts'
 import type {
@@ -11,7 +12,6 @@ import type {
   OutboxProduceResult,
 } from '../../../src/state-machine/service/outbox/outbox-sender.ts'
 import { UNRESTRICTED_ACCESS } from '../../../src/state-machine/service/service-access.ts'
-import type { InternalEvent } from '../../../src/state-machine/service/wrapper/wrapper-event.ts'
 import { Random } from '../../fuzz/random.ts'
 import {
   type WordCommand,
@@ -30,7 +30,7 @@ import { type LeaderLog, MachinePartition } from './state-machine-partition.ts'
 import { simpleTimerQueues } from './timer-queues.ts'
 import { TargetTopics } from './topics.ts'
 
-type Host = ServiceHost<WordCommand, WordEvent, WordReply, WordQuery>
+type Host = ServiceRouter<WordCommand, WordEvent, WordReply, WordQuery>
 
 /** Settings that are drawn once per run, so that different runs stress different features. */
 interface RunProfile {
@@ -146,7 +146,7 @@ export class EffectsSimulation {
   }
 
   #newHost(): Host {
-    return new ServiceHost<WordCommand, WordEvent, WordReply, WordQuery>({
+    return new ServiceRouter<WordCommand, WordEvent, WordReply, WordQuery>({
       name: 'word count',
       topic: { ensure: async () => true, partitionCount: () => MACHINES },
       codec: wordCodec,

@@ -1,11 +1,11 @@
 import { edit, type Mutant } from '../../harness/mutant.ts'
 
-const RUNTIME = 'src/state-machine/machine-runtime.js'
+const PROCESSOR = 'src/state-machine/command-processor.js'
 const CYCLE = 'src/state-machine/rolling-checkpoint.js'
 const OUTBOX = 'src/state-machine/service/outbox/outbox.js'
 const STORED_REPLIES = 'src/state-machine/service/requests/idempotency-store.js'
-const WRAPPER = 'src/state-machine/service/wrapper/service-wrapper.js'
-const BUILDER = 'src/state-machine/service/wrapper/decision-builder.js'
+const ADAPTER = 'src/state-machine/service/adapter/service-adapter.js'
+const BUILDER = 'src/state-machine/service/adapter/decision-builder.js'
 const INPUT = 'src/state-machine/service/input/input-decisions.js'
 const SENDER = 'src/state-machine/service/outbox/outbox-sender.js'
 const READER = 'src/state-machine/service/input/source-reader.js'
@@ -34,7 +34,7 @@ const mutant = (name: string, file: string, find: string, replace: string): Muta
 export const MUTANTS: readonly Mutant[] = [
   mutant(
     'an effect is sent before its decision is committed',
-    RUNTIME,
+    PROCESSOR,
     'this.#effects.add(effect, this.#writer.endOffset)',
     'this.#effects.add(effect, 0)',
   ),
@@ -159,7 +159,7 @@ export const MUTANTS: readonly Mutant[] = [
     'if (ready.length < this.#states.length)',
     'if (false)',
   ),
-  mutant('a checkpoint omits source positions', WRAPPER, 'of this.inbox.checkpoint()', 'of []'),
+  mutant('a checkpoint omits source positions', ADAPTER, 'of this.inbox.checkpoint()', 'of []'),
   mutant(
     'a retry with the same idempotency key is executed again',
     STORED_REPLIES,
@@ -172,7 +172,7 @@ export const MUTANTS: readonly Mutant[] = [
     'function idOf({ user, key }) {',
     'function idOf({ user, key }) { return key;',
   ),
-  mutant('a checkpoint omits stored replies', WRAPPER, 'of this.#idempotency.checkpoint()', 'of []'),
+  mutant('a checkpoint omits stored replies', ADAPTER, 'of this.#idempotency.checkpoint()', 'of []'),
   mutant('a checkpoint omits sequence numbers', OUTBOX, 'yield toTargetEvent(target);', ''),
   mutant('a checkpoint omits pending effects', OUTBOX, 'yield effects;', ''),
   mutant(

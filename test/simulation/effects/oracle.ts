@@ -3,14 +3,14 @@ import { batchProducerId } from '../../../src/protocol/record-batch.ts'
 import { decodeRecords } from '../../../src/protocol/records.ts'
 import { decodeEvents } from '../../../src/state-machine/log-replay.ts'
 import { partitionOfKey } from '../../../src/state-machine/partition-of-key.ts'
-import type { PartitionId } from '../../../src/state-machine/service/service-machine.ts'
-import { PoisonPills } from '../../../src/state-machine/service/wrapper/poison-pills.ts'
-import { ServiceWrapper } from '../../../src/state-machine/service/wrapper/service-wrapper.ts'
 import {
+  type AdapterEvent,
+  adapterCodec,
   type InternalEvent,
-  type WrapperEvent,
-  wrapperCodec,
-} from '../../../src/state-machine/service/wrapper/wrapper-event.ts'
+} from '../../../src/state-machine/service/adapter/adapter-event.ts'
+import { PoisonPills } from '../../../src/state-machine/service/adapter/poison-pills.ts'
+import { ServiceAdapter } from '../../../src/state-machine/service/adapter/service-adapter.ts'
+import type { PartitionId } from '../../../src/state-machine/service/service-machine.ts'
 import { type WordEvent, wordCodec } from '../../support/fakes/word-count.ts'
 import { EffectHistory, keyOf } from './effect-history.ts'
 import { OUTPUT, ResendingWordCount } from './resending-word-count.ts'
@@ -18,7 +18,7 @@ import type { SourcePartition } from './source-partition.ts'
 import type { MachineObserver, MachinePartition } from './state-machine-partition.ts'
 import { Violation } from './violation.ts'
 
-export const codec = wrapperCodec(wordCodec)
+export const codec = adapterCodec(wordCodec)
 
 /** The value of a record that is written in advance, to set a producer's initial sequence number. */
 export const FILLER = 'filler'
@@ -223,9 +223,9 @@ export class Oracle implements MachineObserver {
 }
 
 /** Decoded events by batch. Most batches are replayed many times. */
-const eventCache = new WeakMap<Buffer, readonly WrapperEvent<WordEvent>[]>()
+const eventCache = new WeakMap<Buffer, readonly AdapterEvent<WordEvent>[]>()
 
-function eventsOf(batch: Buffer): readonly WrapperEvent<WordEvent>[] {
+function eventsOf(batch: Buffer): readonly AdapterEvent<WordEvent>[] {
   const cached = eventCache.get(batch)
   if (cached !== undefined) return cached
   const events = decodeEvents(batch, codec)
@@ -235,14 +235,14 @@ function eventsOf(batch: Buffer): readonly WrapperEvent<WordEvent>[] {
 
 function replay(batches: readonly Buffer[]) {
   const machine = new ResendingWordCount({ add: () => {} }, OUTPUT)
-  const wrapper = new ServiceWrapper(machine, () => 'no-topic', new PoisonPills(silentLogger, 0), 1)
-  for (const batch of batches) for (const event of eventsOf(batch)) wrapper.apply(event)
-  return { machine, wrapper }
+  const adapter = new ServiceAdapter(machine, () => 'no-topic', new PoisonPills(silentLogger, 0), 1)
+  for (const batch of batches) for (const event of eventsOf(batch)) adapter.apply(event)
+  return { machine, adapter }
 }
 
 /** Serializes the state after a replay of `batches`, as sorted checkpoint events. */
 function describe(batches: readonly Buffer[]): string {
-  const { wrapper } = replay(batches)
-  const events = [...wrapper.checkpoint()].map((event) => JSON.stringify(event))
-  return `${wrapper.outbox.byteLength} bytes pending, ${events.sort().join('\n')}`
+  const { adapter } = replay(batches)
+  const events = [...adapter.checkpoint()].map((event) => JSON.stringify(event))
+  return `${adapter.outbox.byteLength} bytes pending, ${events.sort().join('\n')}`
 }

@@ -111,7 +111,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'the metadata image skips commits that have no pending reply',
     edits: [
       edit(
-        'src/state-machine/machine-runtime.js',
+        'src/state-machine/command-processor.js',
         'this.#subscription?.onCommitted(highWatermark);',
         'if (this.#requests.count > 0) this.#subscription?.onCommitted(highWatermark); else this.#subscription?.clear();',
       ),

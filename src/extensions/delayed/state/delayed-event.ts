@@ -1,7 +1,7 @@
 import { Packr } from 'msgpackr'
 import { uuidFromBytes } from '../../../base/uuid.ts'
+import { encodePartitionId } from '../../../state-machine/service/adapter/adapter-event.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
-import { encodePartitionId } from '../../../state-machine/service/wrapper/wrapper-event.ts'
 import type { EventCodec } from '../../../state-machine/state-machine.ts'
 
 /** The locations of pending delayed records that were copied to the internal copies topic. */

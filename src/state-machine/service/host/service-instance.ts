@@ -6,9 +6,18 @@ import type { Keyring } from '../../../model/security/keyring.ts'
 import { idFloorForTerm } from '../../../raft/model/unsafe-recovery-term-gap.ts'
 import type { MachineHost } from '../../machine-host.ts'
 import type { MachineLog } from '../../machine-log.ts'
-import type { InstanceRuntime, MachineInstance } from '../../machine-supervisor.ts'
+import type { MachineInstance, ProcessorHandle } from '../../machine-supervisor.ts'
 import { isRejected } from '../../pending-requests.ts'
 import type { TimerListener, TimerQueueHandle } from '../../timers/timer-queue.ts'
+import type {
+  AdapterCommand,
+  AdapterQuery,
+  AdapterReply,
+  OutgoingEffects,
+} from '../adapter/adapter-command.ts'
+import type { AdapterEvent } from '../adapter/adapter-event.ts'
+import type { PoisonPills } from '../adapter/poison-pills.ts'
+import { ServiceAdapter } from '../adapter/service-adapter.ts'
 import { authorizedLookups, authorizedTopics } from '../input/authorized-topics.ts'
 import type { RecordLookups, SourceTopics } from '../input/source-topics.ts'
 import type { PartitionMemory } from '../memory-budget.ts'
@@ -18,15 +27,6 @@ import type { EffectRouter, MachineFactory, ServiceMachine } from '../service-ma
 import type { ServiceWorker, WorkerContext } from '../service-worker.ts'
 import { createMissingTopics, TimerDispatcher } from '../timers/timer-dispatcher.ts'
 import { ValueStore } from '../values/value-store.ts'
-import type { PoisonPills } from '../wrapper/poison-pills.ts'
-import { ServiceWrapper } from '../wrapper/service-wrapper.ts'
-import type {
-  OutgoingEffects,
-  WrapperCommand,
-  WrapperQuery,
-  WrapperReply,
-} from '../wrapper/wrapper-command.ts'
-import type { WrapperEvent } from '../wrapper/wrapper-event.ts'
 import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-size-limits.ts'
 
 /** Opens a timer queue for each state machine instance. Implemented by `TimerService`. */
@@ -81,18 +81,18 @@ export type ServicePartitions<
   Reply = unknown,
   Query = unknown,
 > = MachineHost<
-  WrapperCommand<Command>,
-  WrapperEvent<Event>,
-  Reply | WrapperReply,
+  AdapterCommand<Command>,
+  AdapterEvent<Event>,
+  Reply | AdapterReply,
   OutgoingEffects,
-  ServiceWrapper<Command, Event, Reply, Query>,
-  WrapperQuery<Query>
+  ServiceAdapter<Command, Event, Reply, Query>,
+  AdapterQuery<Query>
 >
 
 interface PartitionResources<Command> {
   readonly partition: number
   readonly log: MachineLog
-  readonly runtime: InstanceRuntime<WrapperCommand<Command>, unknown>
+  readonly processor: ProcessorHandle<AdapterCommand<Command>, unknown>
   readonly memory: PartitionMemory
   readonly poisonPills: PoisonPills
 }
@@ -108,11 +108,11 @@ const VALUE_CACHE_BYTES = 4 * 1024 * 1024
  * that perform its I/O. All of them stop when the machine is unloaded.
  */
 export class ServiceInstance<Command, Event, Reply, Query>
-  implements MachineInstance<ServiceWrapper<Command, Event, Reply, Query>, OutgoingEffects>
+  implements MachineInstance<ServiceAdapter<Command, Event, Reply, Query>, OutgoingEffects>
 {
-  readonly machine: ServiceWrapper<Command, Event, Reply, Query>
+  readonly machine: ServiceAdapter<Command, Event, Reply, Query>
   readonly #options: ServiceInstanceOptions<Command, Event, Reply, Query>
-  readonly #runtime: PartitionResources<Command>['runtime']
+  readonly #processor: PartitionResources<Command>['processor']
   readonly #timerQueue: TimerQueueHandle
   readonly #dispatcher: TimerDispatcher
   readonly #sender: OutboxSender
@@ -122,14 +122,14 @@ export class ServiceInstance<Command, Event, Reply, Query>
 
   constructor(
     options: ServiceInstanceOptions<Command, Event, Reply, Query>,
-    { partition, log, runtime, memory, poisonPills }: PartitionResources<Command>,
+    { partition, log, processor, memory, poisonPills }: PartitionResources<Command>,
   ) {
     const { access, batchBytesMax, createMachine, environment, lookups, routeOf, sizes } = options
     this.#options = options
-    this.#runtime = runtime
+    this.#processor = processor
     this.#timerQueue = options.timerService.open({
       onDue: (ids) => this.#dispatcher.dispatch(ids),
-      onLost: () => runtime.restart(),
+      onLost: () => processor.restart(),
     })
     // Each token takes at least one record, so this also exceeds the tokens in records that were lost.
     const machine = createMachine(this.#timerQueue, idFloorForTerm(log.leaderEpoch) + log.endOffset, memory)
@@ -146,7 +146,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
         write: (values) => this.#trySubmit({ kind: 'relocate', values }),
         fire: (id) => this.#dispatcher.dispatch([id]),
       })
-    this.machine = new ServiceWrapper(
+    this.machine = new ServiceAdapter(
       machine,
       routeOf,
       poisonPills,
@@ -159,7 +159,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
     if (options.isLossAccepted?.(partition, log.startOffset))
       this.machine.logStart.acceptLossBefore(log.startOffset)
     this.#dispatcher = new TimerDispatcher({
-      wrapper: this.machine,
+      adapter: this.machine,
       lookups,
       access,
       submit: this.#trySubmit,
@@ -187,8 +187,8 @@ export class ServiceInstance<Command, Event, Reply, Query>
   }
 
   /** Submits a command and resolves to whether it was committed. */
-  readonly #trySubmit = (command: WrapperCommand<Command>): Promise<boolean> =>
-    this.#runtime.submit(command).then((reply) => !isRejected(reply))
+  readonly #trySubmit = (command: AdapterCommand<Command>): Promise<boolean> =>
+    this.#processor.submit(command).then((reply) => !isRejected(reply))
 
   #createSender(): OutboxSender {
     const { targets, environment, logger, access, lookups, sizes = DEFAULT_SERVICE_SIZES } = this.#options
@@ -215,7 +215,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
   /** Notifies the state machine if one of its topics was deleted while the partition had no leader. */
   async #removeTopicIfDeleted(topicId: Uuid): Promise<void> {
     const isDeleted = await this.#options.isDeleted(topicId)
-    if (isDeleted === true) await this.#runtime.submit({ kind: 'topic-deleted', topicId })
+    if (isDeleted === true) await this.#processor.submit({ kind: 'topic-deleted', topicId })
     else if (isDeleted === null && !this.#isClosed)
       this.#options.environment.setTimer(DELETION_RETRY_MS, () => void this.#removeTopicIfDeleted(topicId))
   }
@@ -227,7 +227,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
     return startWorker?.(machine, {
       submit: (command) => {
         let decided: unknown
-        const committed = this.#runtime.submit({
+        const committed = this.#processor.submit({
           kind: 'command',
           command,
           onDecided: (reply) => (decided = reply),

@@ -1,8 +1,8 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import { StateMap } from '../../state-map.ts'
+import type { InternalEvent } from '../adapter/adapter-event.ts'
 import { partitionKey } from '../outbox/outbox.ts'
 import type { PartitionId } from '../service-machine.ts'
-import type { InternalEvent } from '../wrapper/wrapper-event.ts'
 
 /** How far a service's state machine has consumed an input partition. */
 export interface SourcePosition {

@@ -1,7 +1,7 @@
 import { isRejected, type Rejected } from '../../pending-requests.ts'
+import type { LimitsReply, PositionReply, RetentionReply, SourceStart } from '../adapter/adapter-command.ts'
 import type { ServicePartitions } from '../host/service-instance.ts'
 import type { PartitionId } from '../service-machine.ts'
-import type { LimitsReply, PositionReply, RetentionReply, SourceStart } from '../wrapper/wrapper-command.ts'
 import type { SourceLimit, SourcePosition, SourceSlice } from './inbox.ts'
 import type { ConsumeResult, SourceConsumers } from './source-reader.ts'
 

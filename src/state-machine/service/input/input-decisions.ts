@@ -1,23 +1,23 @@
 import { type DecisionContext, EMPTY_DECISION } from '../../state-machine.ts'
 import {
+  type AdapterDecision,
+  internalDecision,
+  type SourceStart,
+  serviceDecision,
+} from '../adapter/adapter-command.ts'
+import type { DecisionBuilder } from '../adapter/decision-builder.ts'
+import type { PoisonPills } from '../adapter/poison-pills.ts'
+import type { ProgressCommitter } from '../adapter/progress-committer.ts'
+import type { ServiceContextFactory } from '../adapter/service-context-factory.ts'
+import {
   type InputDecision,
   NO_CHANGE,
   type ServiceContext,
   type ServiceMachine,
 } from '../service-machine.ts'
-import type { DecisionBuilder } from '../wrapper/decision-builder.ts'
-import type { PoisonPills } from '../wrapper/poison-pills.ts'
-import type { ProgressCommitter } from '../wrapper/progress-committer.ts'
-import type { ServiceContextFactory } from '../wrapper/service-context-factory.ts'
-import {
-  internalDecision,
-  type SourceStart,
-  serviceDecision,
-  type WrapperDecision,
-} from '../wrapper/wrapper-command.ts'
 import type { Inbox, SourcePosition, SourceSlice } from './inbox.ts'
 
-/** The parts of a `ServiceWrapper` that consume input partitions. */
+/** The parts of a `ServiceAdapter` that consume input partitions. */
 interface InputParts<Command, Event, Reply> {
   readonly machine: ServiceMachine<Command, Event, Reply>
   readonly decisions: DecisionBuilder<Command, Event, Reply>
@@ -29,37 +29,37 @@ interface InputParts<Command, Event, Reply> {
 
 /** Passes a digest to the state machine. The new position is written in the same batch as the result. */
 export function consumeSlice<Command, Event, Reply>(
-  wrapper: InputParts<Command, Event, Reply>,
+  adapter: InputParts<Command, Event, Reply>,
   slice: SourceSlice,
   requestId: number,
   context: DecisionContext,
-): WrapperDecision<Command, Event, Reply> {
+): AdapterDecision<Command, Event, Reply> {
   const { source, fromOffset, endOffset, startOffset } = slice
-  const current = wrapper.inbox.positionOf(source)
+  const current = adapter.inbox.positionOf(source)
   const from = current?.offset ?? fromOffset
   const isGap = fromOffset > Math.max(from, startOffset)
   const isConsumed = current !== null && endOffset <= from
   const isPartlyConsumed = slice.digest !== undefined && from > fromOffset
-  const isPoison = slice.digest !== undefined && wrapper.poisonPills.has({ source, offset: fromOffset })
+  const isPoison = slice.digest !== undefined && adapter.poisonPills.has({ source, offset: fromOffset })
   if (isGap || isConsumed || isPartlyConsumed || isPoison)
     return { ...EMPTY_DECISION, replies: [{ requestId, reply: { position: current } }] }
-  const decision = slice.digest === undefined ? NO_CHANGE : consumeDigest(wrapper, slice, context)
+  const decision = slice.digest === undefined ? NO_CHANGE : consumeDigest(adapter, slice, context)
   if (decision === null)
     return { ...EMPTY_DECISION, replies: [{ requestId, reply: { position: current, isTooCoarse: true } }] }
   const missed = (current?.missed ?? 0) + Math.max(0, Math.min(startOffset, endOffset) - from)
   const position: SourcePosition = { source, offset: endOffset, missed }
   const replies = [{ requestId, reply: { position } }]
-  const outcome = wrapper.decisions.build(decision, context)
+  const outcome = adapter.decisions.build(decision, context)
   const hasEvents = outcome.events.length > 0
   if (hasEvents || current === null || missed > current.missed) {
     const next = (byteLength: number) => {
-      wrapper.decisions.checkSize(byteLength)
+      adapter.decisions.checkSize(byteLength)
       return { ...internalDecision([{ kind: 'position', ...position }]), replies }
     }
     return { ...outcome, next }
   }
-  wrapper.inbox.advance(position)
-  return { ...wrapper.progress.scheduleCommit(), replies }
+  adapter.inbox.advance(position)
+  return { ...adapter.progress.scheduleCommit(), replies }
 }
 
 /**
@@ -67,33 +67,33 @@ export function consumeSlice<Command, Event, Reply>(
  * machine needs one entry per record.
  */
 function consumeDigest<Command, Event, Reply>(
-  wrapper: InputParts<Command, Event, Reply>,
+  adapter: InputParts<Command, Event, Reply>,
   { source, fromOffset, digest }: SourceSlice,
   context: DecisionContext,
 ): InputDecision<Event> | null {
-  const serviceContext = wrapper.contextFactory.create(context, wrapper.contextFactory.userOf(source))
-  const decide = () => wrapper.machine.input!.consumeDigest(digest, serviceContext)
-  return wrapper.decisions.withInput({ source, offset: fromOffset }, decide)
+  const serviceContext = adapter.contextFactory.create(context, adapter.contextFactory.userOf(source))
+  const decide = () => adapter.machine.input!.consumeDigest(digest, serviceContext)
+  return adapter.decisions.withInput({ source, offset: fromOffset }, decide)
 }
 
 /** Reports a source's log start offset to the state machine, and replies with the first offset that it needs. */
 export function decideSourceStart<Command, Event, Reply>(
-  wrapper: InputParts<Command, Event, Reply>,
+  adapter: InputParts<Command, Event, Reply>,
   start: SourceStart,
   requestId: number,
   context: ServiceContext,
-): WrapperDecision<Command, Event, Reply> {
+): AdapterDecision<Command, Event, Reply> {
   const { source, startOffset, desiredStartOffset, isFormer, isClientDeletion = false, isPausedOnly } = start
   // Unconsumed records are still needed, unless the service no longer reads this source.
-  const consumedOffset = isFormer ? Number.POSITIVE_INFINITY : (wrapper.inbox.positionOf(source)?.offset ?? 0)
+  const consumedOffset = isFormer ? Number.POSITIVE_INFINITY : (adapter.inbox.positionOf(source)?.offset ?? 0)
   const neededFrom = Math.min(
     consumedOffset,
-    wrapper.machine.retention?.neededFrom(source, startOffset, isPausedOnly) ?? consumedOffset,
+    adapter.machine.retention?.neededFrom(source, startOffset, isPausedOnly) ?? consumedOffset,
   )
   const events =
-    wrapper.machine.retention?.references?.deletedBefore(source, startOffset, isClientDeletion) ?? []
+    adapter.machine.retention?.references?.deletedBefore(source, startOffset, isClientDeletion) ?? []
   const isPartial = events.length > 0
   if (neededFrom < desiredStartOffset)
-    wrapper.machine.retention?.references?.relocateRecords(source, startOffset, desiredStartOffset, context)
+    adapter.machine.retention?.references?.relocateRecords(source, startOffset, desiredStartOffset, context)
   return { ...serviceDecision(events), replies: [{ requestId, reply: { neededFrom, isPartial } }] }
 }

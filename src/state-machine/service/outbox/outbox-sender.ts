@@ -4,8 +4,8 @@ import type { Environment } from '../../../base/environment.ts'
 import type { Logger } from '../../../base/logger.ts'
 import { sleep } from '../../../base/timing.ts'
 import { encodeBatch } from '../../../protocol/records.ts'
+import type { OutgoingEffects } from '../adapter/adapter-command.ts'
 import { type PartitionId, partitionLogFields } from '../service-machine.ts'
-import type { OutgoingEffects } from '../wrapper/wrapper-command.ts'
 import type { Outbox, PendingSequenceRange } from './outbox.ts'
 
 /** The result of producing a batch of outbox records to a partition. */

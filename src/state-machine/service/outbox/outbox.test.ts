@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Uuid } from '../../../base/uuid.ts'
-import type { EffectsEvent } from '../wrapper/wrapper-event.ts'
+import type { EffectsEvent } from '../adapter/adapter-event.ts'
 import { Outbox } from './outbox.ts'
 
 const TARGET = { topicId: 'target-topic-id!' as Uuid, partition: 0 }

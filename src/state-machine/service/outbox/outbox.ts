@@ -2,8 +2,8 @@ import { getOrCreate, groupBy, partitionPoint, sumBy } from '../../../base/colle
 import { MemoryPool } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { StateMap } from '../../state-map.ts'
+import type { EffectsEvent, InternalEvent, OutboxTargetEvent } from '../adapter/adapter-event.ts'
 import type { Effect, EffectRecord, PartitionId } from '../service-machine.ts'
-import type { EffectsEvent, InternalEvent, OutboxTargetEvent } from '../wrapper/wrapper-event.ts'
 
 /**
  * The delivery state of one target partition. Its sequences are outbox sequences, which never wrap or reset.

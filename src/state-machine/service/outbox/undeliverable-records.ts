@@ -1,15 +1,15 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import { type DecisionContext, EMPTY_DECISION } from '../../state-machine.ts'
+import { type AdapterDecision, internalDecision, serviceDecision } from '../adapter/adapter-command.ts'
+import type { InternalEvent } from '../adapter/adapter-event.ts'
+import type { DecisionBuilder } from '../adapter/decision-builder.ts'
+import type { PoisonPills } from '../adapter/poison-pills.ts'
+import type { ProgressCommitter } from '../adapter/progress-committer.ts'
 import type { Actor } from '../service-access.ts'
 import type { ServiceContext, ServiceMachine } from '../service-machine.ts'
-import type { DecisionBuilder } from '../wrapper/decision-builder.ts'
-import type { PoisonPills } from '../wrapper/poison-pills.ts'
-import type { ProgressCommitter } from '../wrapper/progress-committer.ts'
-import { internalDecision, serviceDecision, type WrapperDecision } from '../wrapper/wrapper-command.ts'
-import type { InternalEvent } from '../wrapper/wrapper-event.ts'
 import { type Outbox, type OutboxRecord, partitionKey } from './outbox.ts'
 
-/** The parts of a `ServiceWrapper` that handle the deletion of an effect's target. */
+/** The parts of a `ServiceAdapter` that handle the deletion of an effect's target. */
 interface OutboxParts<Command, Event, Reply> {
   readonly machine: ServiceMachine<Command, Event, Reply>
   readonly decisions: DecisionBuilder<Command, Event, Reply>
@@ -31,20 +31,20 @@ const UNDELIVERABLE_RECORDS_MAX = 1_000
  * remain.
  */
 export function returnUndeliverable<Command, Event, Reply>(
-  wrapper: OutboxParts<Command, Event, Reply>,
+  adapter: OutboxParts<Command, Event, Reply>,
   topicId: Uuid,
   context: DecisionContext,
-): WrapperDecision<Command, Event, Reply> {
-  const pending = wrapper.outbox.pendingRecords(topicId, UNDELIVERABLE_RECORDS_MAX, (record) =>
-    wrapper.poisonPills.has(record),
+): AdapterDecision<Command, Event, Reply> {
+  const pending = adapter.outbox.pendingRecords(topicId, UNDELIVERABLE_RECORDS_MAX, (record) =>
+    adapter.poisonPills.has(record),
   )
   /** For each partition, the first sequence that stays in the outbox until a missing topic is created. */
   const heldFrom = new Map<string, number>()
-  return wrapper.decisions.decideEach(
+  return adapter.decisions.decideEach(
     pending,
     context,
     (entry, serviceContext) =>
-      wrapper.decisions.withInput(entry, () => returnRecord(wrapper, entry, heldFrom, serviceContext)),
+      adapter.decisions.withInput(entry, () => returnRecord(adapter, entry, heldFrom, serviceContext)),
     (from, end) => {
       const returned = pending
         .slice(from, end)
@@ -54,31 +54,31 @@ export function returnUndeliverable<Command, Event, Reply>(
         ({ target, sequence }): InternalEvent => ({ kind: 'delivered', target, sequence }),
       )
       if (end < pending.length) return internalDecision(settled)
-      return { ...internalDecision(settled), next: () => removeTopic(wrapper, topicId) }
+      return { ...internalDecision(settled), next: () => removeTopic(adapter, topicId) }
     },
   )
 }
 
 function returnRecord<Command, Event, Reply>(
-  wrapper: OutboxParts<Command, Event, Reply>,
+  adapter: OutboxParts<Command, Event, Reply>,
   { target, sequence, record }: OutboxRecord,
   heldFrom: Map<string, number>,
   context: ServiceContext,
 ) {
   if (heldFrom.has(partitionKey(target))) return undefined
-  const decision = wrapper.machine.outbox?.undeliverable({ target, records: [record] }, context)
+  const decision = adapter.machine.outbox?.undeliverable({ target, records: [record] }, context)
   if (decision?.missingTopic === undefined) return decision
-  wrapper.missingTopics.set(decision.missingTopic.name, decision.missingTopic.actor)
+  adapter.missingTopics.set(decision.missingTopic.name, decision.missingTopic.actor)
   heldFrom.set(partitionKey(target), sequence)
   return undefined
 }
 
 function removeTopic<Command, Event, Reply>(
-  wrapper: OutboxParts<Command, Event, Reply>,
+  adapter: OutboxParts<Command, Event, Reply>,
   topicId: Uuid,
-): WrapperDecision<Command, Event, Reply> {
-  if (wrapper.outbox.pendingRecords(topicId, 1).length > 0) return EMPTY_DECISION
-  wrapper.progress.onTopicDeleted(topicId)
-  const events = wrapper.machine.topics?.topicDeleted(topicId) ?? []
+): AdapterDecision<Command, Event, Reply> {
+  if (adapter.outbox.pendingRecords(topicId, 1).length > 0) return EMPTY_DECISION
+  adapter.progress.onTopicDeleted(topicId)
+  const events = adapter.machine.topics?.topicDeleted(topicId) ?? []
   return { ...internalDecision([{ kind: 'topic-deleted', topicId }]), next: () => serviceDecision(events) }
 }

@@ -3,7 +3,7 @@ import { createProblemResponse } from '../../../endpoint/http-problem.ts'
 import type { HttpResponse } from '../../../endpoint/http-route.ts'
 import type { Fence } from '../../../model/broker/fencing-token.ts'
 import { StateMap } from '../../state-map.ts'
-import type { FencingTokenEvent, InternalEvent } from '../wrapper/wrapper-event.ts'
+import type { FencingTokenEvent, InternalEvent } from '../adapter/adapter-event.ts'
 
 /**
  * A request's fencing token, together with the lock's smallest valid token (`floor`) when the request was

@@ -3,11 +3,11 @@ import { expectCheckpointEquivalence } from '../../../../test/support/checkers/c
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
 import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
 import { silentLogger } from '../../../base/logger.ts'
+import type { AdapterEvent } from '../adapter/adapter-event.ts'
+import { PoisonPills } from '../adapter/poison-pills.ts'
+import { ServiceAdapter } from '../adapter/service-adapter.ts'
 import { DEFAULT_SERVICE_SIZES } from '../host/service-size-limits.ts'
 import type { ServiceMachine } from '../service-machine.ts'
-import { PoisonPills } from '../wrapper/poison-pills.ts'
-import { ServiceWrapper } from '../wrapper/service-wrapper.ts'
-import type { WrapperEvent } from '../wrapper/wrapper-event.ts'
 import { IdempotencyStore } from './idempotency-store.ts'
 
 const DAY_MS = 86_400_000
@@ -44,10 +44,10 @@ class Counter implements ServiceMachine<string, string, number> {
   }
 }
 
-function createFixture(events: readonly WrapperEvent<string>[] = [], memory = limitedMemory(1_000_000)) {
+function createFixture(events: readonly AdapterEvent<string>[] = [], memory = limitedMemory(1_000_000)) {
   const machine = new Counter()
   const pills = new PoisonPills(silentLogger, 0)
-  const wrapper = new ServiceWrapper(
+  const adapter = new ServiceAdapter(
     machine,
     () => 'no-topic',
     pills,
@@ -55,11 +55,11 @@ function createFixture(events: readonly WrapperEvent<string>[] = [], memory = li
     DEFAULT_SERVICE_SIZES,
     memory,
   )
-  for (const event of events) wrapper.apply(event)
+  for (const event of events) adapter.apply(event)
   const log = [...events]
   let requestId = 0
-  const applyDecision = (decision: ReturnType<typeof wrapper.decide>) => {
-    for (const event of decision.events) wrapper.apply(event)
+  const applyDecision = (decision: ReturnType<typeof adapter.decide>) => {
+    for (const event of decision.events) adapter.apply(event)
     log.push(...decision.events)
     return decision.replies
   }
@@ -67,15 +67,15 @@ function createFixture(events: readonly WrapperEvent<string>[] = [], memory = li
   const submit = (key: string, command = 'now', wallMs = 0, principal = 'ann') => {
     const idempotency = { key, requestHash: command }
     return applyDecision(
-      wrapper.decide(
+      adapter.decide(
         { kind: 'command', command, idempotency, principal },
         requestId++,
         fakeServiceContext(wallMs),
       ),
     )[0]?.reply
   }
-  const due = () => applyDecision(wrapper.decide({ kind: 'due', ids: [0] }, -1, fakeServiceContext()))
-  return { machine, wrapper, log, submit, due }
+  const due = () => applyDecision(adapter.decide({ kind: 'due', ids: [0] }, -1, fakeServiceContext()))
+  return { machine, adapter, log, submit, due }
 }
 
 test('stores a reply with many repeated values compactly', () => {
@@ -84,7 +84,7 @@ test('stores a reply with many repeated values compactly', () => {
   const store = new IdempotencyStore<typeof reply>(limitedMemory(1_000_000).responses)
   const idempotency = { user: 'ann', key: 'a', requestHash: 'b' }
   store.begin(idempotency, 1, 0)
-  const events: WrapperEvent<never>[] = []
+  const events: AdapterEvent<never>[] = []
   store.storeReplies([{ requestId: 1, reply }], events, 0)
   const event = events[0]!.internal!
   store.apply(event)
@@ -162,17 +162,17 @@ test('a user who fills its share of the stored responses leaves memory for other
 test('restores the same replies from a checkpoint at any position', () => {
   const { submit, log } = createFixture()
   for (const key of ['a', 'b', 'c']) submit(key)
-  type Wrapper = ReturnType<typeof createFixture>['wrapper']
-  const observe = (wrapper: Wrapper) =>
+  type Adapter = ReturnType<typeof createFixture>['adapter']
+  const observe = (adapter: Adapter) =>
     ['a', 'b', 'c'].map(
       (key, requestId) =>
-        wrapper.decide(
+        adapter.decide(
           { kind: 'command', command: 'now', principal: 'ann', idempotency: { key, requestHash: 'now' } },
           requestId,
           fakeServiceContext(),
         ).replies,
     )
-  expectCheckpointEquivalence<WrapperEvent<string>, Wrapper>(() => createFixture().wrapper, log, observe)
+  expectCheckpointEquivalence<AdapterEvent<string>, Adapter>(() => createFixture().adapter, log, observe)
 })
 
 test('a slot serves any number of requests in constant memory', () => {

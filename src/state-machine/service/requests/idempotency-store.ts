@@ -6,7 +6,7 @@ import type { HttpResponse } from '../../../endpoint/http-route.ts'
 import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
 import type { RequestReply } from '../../state-machine.ts'
 import { StateMap } from '../../state-map.ts'
-import type { InternalEvent, WrapperEvent } from '../wrapper/wrapper-event.ts'
+import type { AdapterEvent, InternalEvent } from '../adapter/adapter-event.ts'
 
 /**
  * Why a command with an Idempotency-Key was rejected.
@@ -171,7 +171,7 @@ export class IdempotencyStore<Reply> {
    */
   storeReplies<Event>(
     replies: readonly RequestReply<Reply>[],
-    events: WrapperEvent<Event>[],
+    events: AdapterEvent<Event>[],
     atMs: number,
   ): readonly RequestReply<Reply>[] {
     return replies.map((entry) => {

@@ -30,8 +30,8 @@ export class ServiceStatus {
 
   /** Yields the usage of each memory pool of the partitions that this broker leads. */
   *memoryUsage(): Iterable<MemoryUsage> {
-    for (const [partition, wrapper] of this.#host.entries())
-      for (const [pool, { usedBytes, limits }] of Object.entries(wrapper.memory)) {
+    for (const [partition, adapter] of this.#host.entries())
+      for (const [pool, { usedBytes, limits }] of Object.entries(adapter.memory)) {
         const capacityBytes = limits.capacityBytes()
         if (capacityBytes > 0 && pool !== 'disk') yield { partition, pool, usedBytes, capacityBytes }
       }

@@ -18,7 +18,7 @@ function createFixture(find: (source: PartitionId, offsets: readonly number[]) =
   const rescheduled: number[] = []
   const reads: number[] = []
   const dispatcher = new TimerDispatcher({
-    wrapper: {
+    adapter: {
       missingTopics: new Map(),
       isOverloaded: () => false,
       quotas: { isCongested: () => false },

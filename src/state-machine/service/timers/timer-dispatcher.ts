@@ -2,28 +2,28 @@ import { chunksOf, getOrCreate } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { sleep } from '../../../base/timing.ts'
+import type { AdapterCommand } from '../adapter/adapter-command.ts'
 import { authorizedLookups } from '../input/authorized-topics.ts'
 import type { RecordLookups } from '../input/source-topics.ts'
 import { partitionKey } from '../outbox/outbox.ts'
 import type { OutboxQuotas } from '../outbox/outbox-quotas.ts'
 import type { Actor, ServiceAccess } from '../service-access.ts'
 import type { FoundRecord, PartitionId, RecordReference } from '../service-machine.ts'
-import type { WrapperCommand } from '../wrapper/wrapper-command.ts'
 
-/** The parts of a `ServiceWrapper` that are needed to dispatch timers. */
+/** The parts of a `ServiceAdapter` that are needed to dispatch timers. */
 interface DispatchTarget {
   readonly missingTopics: Map<string, Actor>
   readonly quotas: Pick<OutboxQuotas, 'isCongested'>
-  isOverloaded(command: WrapperCommand<never>): boolean
+  isOverloaded(command: AdapterCommand<never>): boolean
   recordFor(id: number): RecordReference | null | undefined
 }
 
 interface TimerDispatcherOptions {
-  readonly wrapper: DispatchTarget
+  readonly adapter: DispatchTarget
   readonly lookups: RecordLookups | undefined
   readonly access: ServiceAccess
   /** Submits a command and resolves to whether it was accepted and committed. */
-  submit(command: WrapperCommand<never>): Promise<boolean>
+  submit(command: AdapterCommand<never>): Promise<boolean>
   /** Schedules a timer to fire again after `delayMs`, or shortly if no delay is given. */
   reschedule(id: number, delayMs?: number): void
   readonly environment: Environment
@@ -86,15 +86,15 @@ export class TimerDispatcher {
    * later.
    */
   dispatch(ids: readonly number[]): boolean {
-    const { wrapper } = this.#options
-    if (this.#pendingCount() >= PENDING_LOOKUPS_MAX || wrapper.isOverloaded({ kind: 'due', ids }))
+    const { adapter } = this.#options
+    if (this.#pendingCount() >= PENDING_LOOKUPS_MAX || adapter.isOverloaded({ kind: 'due', ids }))
       return false
     // Timers that need records wait in their lookup queues, which resume sooner than the timer queue retries.
     if (this.#queues.size === 0 && this.#isCongested) return false
     const idsWithoutRecord: number[] = []
     const queues = new Set<LookupQueue>()
     for (const id of ids) {
-      const reference = wrapper.recordFor(id)
+      const reference = adapter.recordFor(id)
       if (reference === undefined) idsWithoutRecord.push(id)
       if (reference === undefined || reference === null) continue
       const queue = this.#queueOf(reference.source)
@@ -112,8 +112,8 @@ export class TimerDispatcher {
   }
 
   get #isCongested(): boolean {
-    const { environment, wrapper } = this.#options
-    return wrapper.quotas.isCongested(environment.monotonicMs())
+    const { environment, adapter } = this.#options
+    return adapter.quotas.isCongested(environment.monotonicMs())
   }
 
   #pendingCount(): number {
@@ -134,12 +134,12 @@ export class TimerDispatcher {
   }
 
   async #drain(queue: LookupQueue): Promise<void> {
-    const { environment, wrapper } = this.#options
+    const { environment, adapter } = this.#options
     const timeSlice = new TimeSlice(environment)
     queue.isReading = true
     while (queue.pending.length > 0 && !this.#isClosed) {
       const batch = queue.pending.slice(0, queue.batchSize)
-      const isOverloaded = wrapper.isOverloaded({ kind: 'due', ids: [] })
+      const isOverloaded = adapter.isOverloaded({ kind: 'due', ids: [] })
       const records = isOverloaded ? null : await this.#fetchRecords(queue, batch)
       if (this.#isClosed) return
       if (records === null) {
@@ -183,7 +183,7 @@ export class TimerDispatcher {
    * never become readable.
    */
   #removeObsolete(queue: LookupQueue): void {
-    queue.pending = queue.pending.filter(({ id }) => this.#options.wrapper.recordFor(id) !== null)
+    queue.pending = queue.pending.filter(({ id }) => this.#options.adapter.recordFor(id) !== null)
   }
 
   /**
@@ -220,7 +220,7 @@ export class TimerDispatcher {
 
   /** Returns true if the state machine now refers to a different location for the timer's record. */
   #isMoved(id: number, source: PartitionId, offset: number): boolean {
-    const reference = this.#options.wrapper.recordFor(id)
+    const reference = this.#options.adapter.recordFor(id)
     if (reference === null || reference === undefined) return false
     return reference.offset !== offset || partitionKey(reference.source) !== partitionKey(source)
   }
@@ -229,12 +229,12 @@ export class TimerDispatcher {
    * Submits due timers, and reschedules them if the command is rejected. Either the log is temporarily
    * unwritable, or the state machine was unloaded and its timer queue ignores them.
    */
-  #submit(command: WrapperCommand<never> & { readonly kind: 'due' }): void {
-    const { access, reschedule, lookups, wrapper, submit } = this.#options
+  #submit(command: AdapterCommand<never> & { readonly kind: 'due' }): void {
+    const { access, reschedule, lookups, adapter, submit } = this.#options
     void submit(command).then((isCommitted) => {
       if (!isCommitted) for (const id of command.ids) reschedule(id)
     })
-    createMissingTopics(wrapper, lookups, access)
+    createMissingTopics(adapter, lookups, access)
   }
 }
 

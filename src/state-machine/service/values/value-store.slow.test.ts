@@ -10,7 +10,7 @@ import type { MachineLog } from '../../machine-log.ts'
 import { StateMap } from '../../state-map.ts'
 import type { TimerQueue } from '../../timers/timer-queue.ts'
 import { TimerService } from '../../timers/timer-service.ts'
-import { ServiceHost } from '../host/service-host.ts'
+import { ServiceRouter } from '../host/service-router.ts'
 import { DEFAULT_SERVICE_SIZES } from '../host/service-size-limits.ts'
 import { MemoryBudget } from '../memory-budget.ts'
 import { messagePackCodec } from '../message-pack-codec.ts'
@@ -88,7 +88,7 @@ const settled = () => new Promise((resolve) => setImmediate(resolve))
 async function start(valueCacheBytes = 0) {
   const log = new MemoryMachineLog()
   const environment = new ManualEnvironment()
-  const host = new ServiceHost<ValueWrite, Entry, StoredValue, number>({
+  const host = new ServiceRouter<ValueWrite, Entry, StoredValue, number>({
     name: 'documents',
     topic: { ensure: async () => true, partitionCount: () => 1 },
     codec: messagePackCodec(),

@@ -18,7 +18,7 @@ import {
   writeConsumerProtocolSubscription,
 } from '../../../../src/protocol/generated/consumer-protocol.ts'
 import { encodeVersioned } from '../../../../src/protocol/version-prefix.ts'
-import { MachineRuntime } from '../../../../src/state-machine/machine-runtime.ts'
+import { CommandProcessor } from '../../../../src/state-machine/command-processor.ts'
 import type { Rejected } from '../../../../src/state-machine/pending-requests.ts'
 import { MemoryMachineLog } from '../../../support/fakes/memory-state-machine-log.ts'
 import { nextTurn } from '../../../support/runtime/wait.ts'
@@ -63,7 +63,7 @@ class Scenario {
   #config: GroupConfig = GROUP_CONFIG_DEFAULTS
   readonly #environment = new ManualEnvironment()
   #log = new MemoryMachineLog()
-  #runtime: MachineRuntime<GroupCommand, GroupEvent, GroupReply> | null = null
+  #processor: CommandProcessor<GroupCommand, GroupEvent, GroupReply> | null = null
   readonly #clients = new Map<string, Client>()
   readonly #aliases = new Map<string, string>()
   #responses: { atMs: number; name: string; reply: GroupReply | Rejected }[] = []
@@ -76,7 +76,7 @@ class Scenario {
     if (words[0] === 'config') this.#configure(optionsOf(words.slice(1)))
     else if (words[0] === 'advance') await this.#advance(Number(words[1]))
     else {
-      this.#runtime ??= await this.#start()
+      this.#processor ??= await this.#start()
       if (words[0] === 'restart') await this.#restart()
       else if (subject === null) this.#submit('', this.#adminCommand(words))
       else
@@ -103,8 +103,8 @@ class Scenario {
     })
   }
 
-  async #start(): Promise<MachineRuntime<GroupCommand, GroupEvent, GroupReply>> {
-    const runtime = new MachineRuntime({
+  async #start(): Promise<CommandProcessor<GroupCommand, GroupEvent, GroupReply>> {
+    const processor = new CommandProcessor({
       machine: new GroupMachine(this.#config),
       codec: groupCodec,
       log: this.#log,
@@ -112,14 +112,14 @@ class Scenario {
       logger: silentLogger,
       batchBytesMax: 1_000_000,
     })
-    await runtime.start()
-    return runtime
+    await processor.start()
+    return processor
   }
 
   async #restart(): Promise<void> {
-    this.#runtime?.close()
+    this.#processor?.close()
     this.#log = new MemoryMachineLog({ batches: this.#log.batches })
-    this.#runtime = await this.#start()
+    this.#processor = await this.#start()
   }
 
   #configure(options: Options): void {
@@ -159,7 +159,7 @@ class Scenario {
   }
 
   #submit(name: string, command: GroupCommand): void {
-    void this.#runtime!.submit(command).then((reply) => {
+    void this.#processor!.submit(command).then((reply) => {
       if ('kind' in reply && reply.kind === 'join') this.#updateClient(name, reply)
       this.#responses.push({ atMs: this.#environment.monotonicMs(), name, reply })
     })

@@ -3,8 +3,8 @@ import { EMPTY_DECISION } from '../../state-machine.ts'
 import type { Inbox } from '../input/inbox.ts'
 import { partitionKey } from '../outbox/outbox.ts'
 import type { PartitionId } from '../service-machine.ts'
-import { internalDecision, type WrapperDecision } from './wrapper-command.ts'
-import type { InternalEvent } from './wrapper-event.ts'
+import { type AdapterDecision, internalDecision } from './adapter-command.ts'
+import type { InternalEvent } from './adapter-event.ts'
 
 /**
  * How long consumed offsets and outbox acknowledgements may stay only in memory. After a crash that work is
@@ -33,20 +33,20 @@ export class ProgressCommitter {
       if (target.topicId === topicId) this.#acknowledged.delete(key)
   }
 
-  onTimer(): WrapperDecision<never, never, never> {
+  onTimer(): AdapterDecision<never, never, never> {
     this.#isCommitScheduled = false
     return this.commit()
   }
 
-  scheduleCommit(): WrapperDecision<never, never, never> {
+  scheduleCommit(): AdapterDecision<never, never, never> {
     if (this.#isCommitScheduled) return EMPTY_DECISION
     this.#isCommitScheduled = true
     const command = { kind: 'commit-progress' } as const
-    return { ...EMPTY_DECISION, timers: [{ key: 'wrapper: commit', delayMs: COMMIT_INTERVAL_MS, command }] }
+    return { ...EMPTY_DECISION, timers: [{ key: 'adapter: commit', delayMs: COMMIT_INTERVAL_MS, command }] }
   }
 
   /** Stores the consumed offsets and outbox acknowledgements that are only in memory. */
-  commit(): WrapperDecision<never, never, never> {
+  commit(): AdapterDecision<never, never, never> {
     const events = [...this.#inbox.positionEvents(), ...this.#acknowledged.values()]
     this.#acknowledged.clear()
     return internalDecision(events)

@@ -6,13 +6,13 @@ import type { SourceLimit, SourcePosition, SourceSlice } from '../input/inbox.ts
 import type { FenceRejection, ResolvedFence } from '../requests/fencing-token-store.ts'
 import type { IdempotencyRejection } from '../requests/idempotency-store.ts'
 import type { FoundRecord, PartitionId, ValueWrite } from '../service-machine.ts'
-import type { InternalEvent, WrapperEvent } from './wrapper-event.ts'
+import type { AdapterEvent, InternalEvent } from './adapter-event.ts'
 
 /**
- * A command to a `ServiceWrapper`, from a client of the service or from the host's source readers, timers and
+ * A command to a `ServiceAdapter`, from a client of the service or from the host's source readers, timers and
  * outbox sender.
  */
-export type WrapperCommand<Command> =
+export type AdapterCommand<Command> =
   /**
    * A command for the service itself. With `idempotency` it runs at most once. With `fence` it runs only if
    * the fencing token is valid.
@@ -109,14 +109,14 @@ export interface LimitsReply {
   readonly version: string
 }
 
-export type WrapperReply =
+export type AdapterReply =
   | PositionReply
   | LimitsReply
   | RetentionReply
   | IdempotencyRejection
   | FenceRejection
 
-export type WrapperQuery<Query> =
+export type AdapterQuery<Query> =
   | { readonly kind: 'query'; readonly query: Query }
   | { readonly kind: 'position'; readonly source: PartitionId }
   /** Returns the offset up to which `source` must be consumed, or the limits of all sources. */
@@ -134,28 +134,28 @@ export interface OutgoingEffects {
 }
 
 /**
- * The result of a command to a `ServiceWrapper`. It combines the service's events and replies with the
- * wrapper's bookkeeping.
+ * The result of a command to a `ServiceAdapter`. It combines the service's events and replies with the
+ * adapter's bookkeeping.
  */
-export type WrapperDecision<Command, Event, Reply> = HostedDecision<
-  WrapperCommand<Command>,
-  WrapperEvent<Event>,
-  Reply | WrapperReply,
+export type AdapterDecision<Command, Event, Reply> = HostedDecision<
+  AdapterCommand<Command>,
+  AdapterEvent<Event>,
+  Reply | AdapterReply,
   OutgoingEffects
 >
 
 /** Returns a decision that only writes the given bookkeeping events. */
-export function internalDecision(events: readonly InternalEvent[]): WrapperDecision<never, never, never> {
+export function internalDecision(events: readonly InternalEvent[]): AdapterDecision<never, never, never> {
   return { events: events.map((internal) => ({ internal, event: null })), replies: [], timers: [] }
 }
 
 /** Returns a decision that only writes the given events of the service's state machine. */
-export function serviceDecision<Event>(events: readonly Event[]): WrapperDecision<never, Event, never> {
+export function serviceDecision<Event>(events: readonly Event[]): AdapterDecision<never, Event, never> {
   return { ...EMPTY_DECISION, events: events.map((event) => ({ internal: null, event })) }
 }
 
-/** Wraps the command of a service's timer in a `WrapperCommand`. */
-export function toWrapperTimer<Command>(change: TimerChange<Command>): TimerChange<WrapperCommand<Command>> {
+/** Wraps the command of a service's timer in an `AdapterCommand`. */
+export function toAdapterTimer<Command>(change: TimerChange<Command>): TimerChange<AdapterCommand<Command>> {
   if (change.delayMs === null) return change
   const { key, command, delayMs } = change
   return {

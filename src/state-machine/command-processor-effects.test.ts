@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { MemoryMachineLog } from '../../test/support/fakes/memory-state-machine-log.ts'
 import { ManualEnvironment } from '../base/environment.ts'
 import { silentLogger } from '../base/logger.ts'
+import { CommandProcessor } from './command-processor.ts'
 import type { HostedMachine } from './hosted-machine.ts'
-import { MachineRuntime } from './machine-runtime.ts'
 import type { EventCodec } from './state-machine.ts'
 
 /** Stores each task and emits it as an effect. Emits all stored tasks again on resume. */
@@ -31,7 +31,7 @@ const codec: EventCodec<string> = {
 
 async function start(log: MemoryMachineLog, onEffect: (task: string) => void = () => {}) {
   const emitted: string[] = []
-  const runtime = new MachineRuntime({
+  const processor = new CommandProcessor({
     machine: new TaskMachine(),
     codec,
     log,
@@ -43,15 +43,15 @@ async function start(log: MemoryMachineLog, onEffect: (task: string) => void = (
       onEffect(task)
     },
   })
-  await runtime.start()
-  return { runtime, emitted }
+  await processor.start()
+  return { processor, emitted }
 }
 
 describe('effects', () => {
   it('are emitted in order, each after its decision is committed', async () => {
     const log = new MemoryMachineLog({ isAutoCommitting: false })
-    const { runtime, emitted } = await start(log)
-    for (const task of ['a', 'b', 'c']) void runtime.submit(task)
+    const { processor, emitted } = await start(log)
+    for (const task of ['a', 'b', 'c']) void processor.submit(task)
     expect(emitted).toEqual([])
     log.commitTo(2)
     expect(emitted).toEqual(['a', 'b'])
@@ -61,9 +61,9 @@ describe('effects', () => {
 
   it('are discarded when leadership is lost and emitted again by the next leader', async () => {
     const log = new MemoryMachineLog({ isAutoCommitting: false })
-    const { runtime, emitted } = await start(log)
-    void runtime.submit('a')
-    runtime.close()
+    const { processor, emitted } = await start(log)
+    void processor.submit('a')
+    processor.close()
     log.commitTo()
     expect(emitted).toEqual([])
     const next = await start(new MemoryMachineLog({ batches: log.batches }))
@@ -72,7 +72,7 @@ describe('effects', () => {
 
   it('are emitted after a replay only once the replayed log is committed', async () => {
     const before = new MemoryMachineLog()
-    await (await start(before)).runtime.submit('a')
+    await (await start(before)).processor.submit('a')
     const log = new MemoryMachineLog({ batches: before.batches, isAutoCommitting: false })
     const { emitted } = await start(log)
     expect(emitted).toEqual([])
@@ -82,12 +82,12 @@ describe('effects', () => {
 
   it('drop the instance if their handler throws, without throwing into the commit callback', async () => {
     const log = new MemoryMachineLog({ isAutoCommitting: false })
-    const { runtime } = await start(log, () => {
+    const { processor } = await start(log, () => {
       throw new TypeError('effect failed')
     })
-    const response = runtime.submit('a')
+    const response = processor.submit('a')
     log.commitTo()
     expect(await response).toBe('a')
-    expect(runtime.rejection).toBe('unavailable')
+    expect(processor.rejection).toBe('unavailable')
   })
 })

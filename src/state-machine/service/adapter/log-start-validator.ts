@@ -1,4 +1,4 @@
-import type { InternalEvent } from './wrapper-event.ts'
+import type { InternalEvent } from './adapter-event.ts'
 
 /**
  * Distinguishes a service log that was trimmed after a checkpoint from one that has lost its start. Each

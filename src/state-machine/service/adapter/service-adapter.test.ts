@@ -4,7 +4,7 @@ import { silentLogger } from '../../../base/logger.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { ServiceMachine } from '../service-machine.ts'
 import { PoisonPills } from './poison-pills.ts'
-import { ServiceWrapper } from './service-wrapper.ts'
+import { ServiceAdapter } from './service-adapter.ts'
 
 /** Parks every command. When a timer fires, replies to the request whose ID equals the timer ID. */
 const deferringMachine: ServiceMachine<string, string, string> = {
@@ -15,13 +15,13 @@ const deferringMachine: ServiceMachine<string, string, string> = {
 }
 
 test('replies to a parked command when its timer fires', () => {
-  const wrapper = new ServiceWrapper(
+  const adapter = new ServiceAdapter(
     deferringMachine,
     () => 'no-topic',
     new PoisonPills(silentLogger, 0),
     1_000_000,
   )
-  const { replies } = wrapper.decide({ kind: 'due', ids: [3] }, 4, fakeServiceContext())
+  const { replies } = adapter.decide({ kind: 'due', ids: [3] }, 4, fakeServiceContext())
   expect(replies).toEqual([
     { requestId: 3, reply: 'now' },
     { requestId: 4, reply: { position: null } },
@@ -30,7 +30,7 @@ test('replies to a parked command when its timer fires', () => {
 
 test('consumes a digest atomically, in the same batch as its source position', () => {
   const takeDigest = (digest: unknown) => (digest === 'coarse' ? null : { events: [`took ${digest}`] })
-  const wrapper = new ServiceWrapper(
+  const adapter = new ServiceAdapter(
     { ...deferringMachine, input: { consumeDigest: takeDigest, isFull: () => false } },
     () => 'no-topic',
     new PoisonPills(silentLogger, 0),
@@ -39,14 +39,14 @@ test('consumes a digest atomically, in the same batch as its source position', (
   const source = { topicId: 'source-topic-id!' as Uuid, partition: 0 }
   const consume = (fromOffset: number, endOffset: number, digest: string) => {
     const slice = { source, fromOffset, endOffset, startOffset: 0, digest }
-    let step = wrapper.decide({ kind: 'consume', slice }, 4, fakeServiceContext())
+    let step = adapter.decide({ kind: 'consume', slice }, 4, fakeServiceContext())
     const events = [...step.events]
     while (step.next !== undefined) {
       expect(step.endsAtomicGroup).toBeUndefined()
       step = step.next(0)
       events.push(...step.events)
     }
-    for (const event of events) wrapper.apply(event)
+    for (const event of events) adapter.apply(event)
     return {
       events: events.map(({ internal, event }) => internal?.kind ?? event),
       reply: step.replies[0]!.reply,
@@ -61,11 +61,11 @@ test('consumes a digest atomically, in the same batch as its source position', (
 
 test('a full state machine rejects source records but still accepts timers', () => {
   const full = { ...deferringMachine, input: { consumeDigest: () => null, isFull: () => true } }
-  const wrapper = new ServiceWrapper(full, () => 'no-topic', new PoisonPills(silentLogger, 0), 1_000_000)
+  const adapter = new ServiceAdapter(full, () => 'no-topic', new PoisonPills(silentLogger, 0), 1_000_000)
   const source = { topicId: 'source-topic-id!' as Uuid, partition: 0 }
   const slice = { source, fromOffset: 0, endOffset: 1, startOffset: 0, digest: 'a' }
-  expect(wrapper.isOverloaded({ kind: 'consume', slice })).toBe(true)
-  expect(wrapper.isOverloaded({ kind: 'due', ids: [1] })).toBe(false)
+  expect(adapter.isOverloaded({ kind: 'consume', slice })).toBe(true)
+  expect(adapter.isOverloaded({ kind: 'due', ids: [1] })).toBe(false)
 })
 
 test('a machine sees the principal of a command, and none for a timer', () => {
@@ -73,9 +73,9 @@ test('a machine sees the principal of a command, and none for a timer', () => {
     ...deferringMachine,
     decide: (_command, _requestId, context) => ({ events: [String(context.principal)] }),
   }
-  const wrapper = new ServiceWrapper(echo, () => 'no-topic', new PoisonPills(silentLogger, 0), 1_000_000)
-  const command = wrapper.decide({ kind: 'command', command: 'x', principal: 'ann' }, 1, fakeServiceContext())
-  const timer = wrapper.decide(
+  const adapter = new ServiceAdapter(echo, () => 'no-topic', new PoisonPills(silentLogger, 0), 1_000_000)
+  const command = adapter.decide({ kind: 'command', command: 'x', principal: 'ann' }, 1, fakeServiceContext())
+  const timer = adapter.decide(
     { kind: 'timer', key: 'k', command: 'x', isEndOfIteration: false },
     -1,
     fakeServiceContext(),
@@ -93,8 +93,8 @@ test('a machine cannot write to a topic that was not authorized in the same deci
       return { events: [], effects: [{ target, records: [record] }] }
     },
   }
-  const wrapper = new ServiceWrapper(writer, () => target, new PoisonPills(silentLogger, 0), 1_000_000)
-  const decide = (command: string) => wrapper.decide({ kind: 'command', command }, 1, fakeServiceContext())
+  const adapter = new ServiceAdapter(writer, () => target, new PoisonPills(silentLogger, 0), 1_000_000)
+  const decide = (command: string) => adapter.decide({ kind: 'command', command }, 1, fakeServiceContext())
   expect(decide('routed').effects).toHaveLength(1)
   expect(() => decide('reused')).toThrow('without authorization')
 })

@@ -61,7 +61,7 @@ export interface FencingTokenEvent extends Fence {
 }
 
 /**
- * The bookkeeping events that `ServiceWrapper` writes to a service's log, in addition to the service's own
+ * The bookkeeping events that `ServiceAdapter` writes to a service's log, in addition to the service's own
  * events.
  */
 export type InternalEvent =
@@ -100,7 +100,7 @@ export type InternalEvent =
 /**
  * An entry in a built-in service's log: either one of the service's events or an internal bookkeeping event.
  */
-export type WrapperEvent<Event> =
+export type AdapterEvent<Event> =
   | { readonly internal: null; readonly event: Event }
   | { readonly internal: InternalEvent; readonly event: null }
 
@@ -108,14 +108,14 @@ export type WrapperEvent<Event> =
  * Marks a record as an `InternalEvent`. The record's value is a MessagePack array of a type number followed
  * by the fields.
  */
-const INTERNAL_HEADERS: readonly RecordHeader[] = [{ key: 'wrapper', value: null }]
+const INTERNAL_HEADERS: readonly RecordHeader[] = [{ key: 'adapter', value: null }]
 
 const VALUE_BLOCK_TYPE = 21
 
 const packr = new Packr({ useRecords: false })
 
 /** Extends a service's event codec so that it also encodes and decodes internal bookkeeping events. */
-export function wrapperCodec<Event>(codec: EventCodec<Event>): EventCodec<WrapperEvent<Event>> {
+export function adapterCodec<Event>(codec: EventCodec<Event>): EventCodec<AdapterEvent<Event>> {
   return {
     encode({ internal, event }) {
       if (internal === null) return codec.encode(event)

@@ -15,8 +15,8 @@ import { MachineTimers } from './machine-timers.ts'
 import { type OverloadCounts, PendingRequests, type Rejected } from './pending-requests.ts'
 import { CodecNotLoadedError, type DecisionContext, type Rejection } from './state-machine.ts'
 
-/** The settings of a `MachineRuntime` that stay the same when its state machine is reloaded. */
-export interface RuntimeSettings<Event> extends LogSettings<Event> {
+/** The settings of a `CommandProcessor` that stay the same when its state machine is reloaded. */
+export interface ProcessorSettings<Event> extends LogSettings<Event> {
   /**
    * The maximum number of requests that wait for a reply or a commit. One client may use an eighth. Further
    * requests are rejected as 'overloaded'.
@@ -42,7 +42,7 @@ export interface RuntimeSettings<Event> extends LogSettings<Event> {
   }
 }
 
-interface MachineRuntimeOptions<Command, Event, Reply, Effect, Query> extends RuntimeSettings<Event> {
+interface CommandProcessorOptions<Command, Event, Reply, Effect, Query> extends ProcessorSettings<Event> {
   readonly machine: HostedMachine<Command, Event, Reply, Effect, Query>
   /** Performs or starts a side effect of a committed decision. Called synchronously, in decision order. */
   readonly onEffect?: ((effect: Effect) => void) | undefined
@@ -65,9 +65,9 @@ const TIMER_REQUEST_ID = -1
  * failover cannot undo what a client has seen. If the leadership is lost, the state machine is unloaded and
  * pending requests are rejected.
  */
-export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never> {
+export class CommandProcessor<Command, Event, Reply, Effect = never, Query = never> {
   readonly #machine: HostedMachine<Command, Event, Reply, Effect, Query>
-  readonly #options: MachineRuntimeOptions<Command, Event, Reply, Effect, Query>
+  readonly #options: CommandProcessorOptions<Command, Event, Reply, Effect, Query>
   readonly #log: MachineLog
   readonly #environment: Environment
   /** Why requests are rejected, or null while the state machine is serving. */
@@ -80,7 +80,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
   /** The events that `commitSubscription` receives once they are committed. */
   readonly #subscription: CommitQueue<readonly Event[]> | null
 
-  constructor(options: MachineRuntimeOptions<Command, Event, Reply, Effect, Query>) {
+  constructor(options: CommandProcessorOptions<Command, Event, Reply, Effect, Query>) {
     const { machine, commitSubscription, environment, onEffect = () => {} } = options
     this.#machine = machine
     this.#options = options
@@ -158,7 +158,7 @@ export class MachineRuntime<Command, Event, Reply, Effect = never, Query = never
   }
 
   /**
-   * Runs a command immediately, and resolves when its reply is available and committed. The runtime does not
+   * Runs a command immediately, and resolves when its reply is available and committed. The processor does not
    * retain the command while the reply is deferred.
    */
   submit(command: Command, caller: Caller<Command> | null = null): Promise<Reply | Rejected> {

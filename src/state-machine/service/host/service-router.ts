@@ -10,6 +10,9 @@ import type { InternalTopic } from '../../internal-topic.ts'
 import { MachineHost } from '../../machine-host.ts'
 import { isRejected, type Rejected } from '../../pending-requests.ts'
 import type { EventCodec } from '../../state-machine.ts'
+import type { AdapterCommand } from '../adapter/adapter-command.ts'
+import { adapterCodec } from '../adapter/adapter-event.ts'
+import { PoisonPills } from '../adapter/poison-pills.ts'
 import { InputClient } from '../input/input-client.ts'
 import { MemoryBudget } from '../memory-budget.ts'
 import {
@@ -21,9 +24,6 @@ import {
 import { idempotencyProblem, isIdempotencyRejection } from '../requests/idempotency-store.ts'
 import type { ServiceMetric } from '../status/service-metric.ts'
 import { ServiceStatus } from '../status/service-status.ts'
-import { PoisonPills } from '../wrapper/poison-pills.ts'
-import type { WrapperCommand } from '../wrapper/wrapper-command.ts'
-import { wrapperCodec } from '../wrapper/wrapper-event.ts'
 import {
   DELETION_RETRY_MS,
   ServiceInstance,
@@ -31,8 +31,8 @@ import {
   type ServicePartitions,
 } from './service-instance.ts'
 
-/** The code of a built-in service, and the broker components with which `ServiceHost` runs it. */
-export interface ServiceHostOptions<Command, Event, Reply, Query>
+/** The code of a built-in service, and the broker components with which `ServiceRouter` runs it. */
+export interface ServiceRouterOptions<Command, Event, Reply, Query>
   extends ServiceInstanceOptions<Command, Event, Reply, Query> {
   /** The name of the service in log messages. */
   readonly name: string
@@ -61,12 +61,12 @@ const LEADER_POLL_MS = 20
  * A built-in service on one broker. It takes clients' commands and queries to the state machine that owns their
  * key, and creates the service's topic on first use.
  */
-export class ServiceHost<Command, Event, Reply, Query = never> {
+export class ServiceRouter<Command, Event, Reply, Query = never> {
   readonly budget: MemoryBudget
   readonly partitions: ServicePartitions<Command, Event, Reply, Query>
   readonly input: InputClient
   readonly status: ServiceStatus
-  readonly #options: ServiceHostOptions<Command, Event, Reply, Query>
+  readonly #options: ServiceRouterOptions<Command, Event, Reply, Query>
   /**
    * The inputs on which each partition's state machine has thrown repeatedly (poison pills), by partition of
    * the service's topic.
@@ -74,26 +74,26 @@ export class ServiceHost<Command, Event, Reply, Query = never> {
   readonly #poisonPills = new Map<number, PoisonPills>()
   #isClosed = false
 
-  constructor(options: ServiceHostOptions<Command, Event, Reply, Query>) {
+  constructor(options: ServiceRouterOptions<Command, Event, Reply, Query>) {
     this.#options = options
     this.budget = options.budget ?? new MemoryBudget()
     this.partitions = new MachineHost({
       ...options,
-      codec: wrapperCodec(options.codec),
+      codec: adapterCodec(options.codec),
       cancellationOf: (request) => {
         // Do not cancel a command with an Idempotency-Key: the client will retry to get the reply.
         if (request.kind !== 'command' || request.idempotency !== undefined) return null
         const command = options.cancellationOf?.(request.command) ?? null
         return command === null ? null : { kind: 'command', command }
       },
-      createMachine: (_epoch, runtime, partition, log) => {
+      createMachine: (_epoch, processor, partition, log) => {
         const poisonPills = getOrCreate(
           this.#poisonPills,
           partition,
           () => new PoisonPills(options.logger, partition),
         )
         const memory = this.budget.open(log)
-        return new ServiceInstance(options, { partition, log, runtime, memory, poisonPills })
+        return new ServiceInstance(options, { partition, log, processor, memory, poisonPills })
       },
     })
     this.input = new InputClient(this.partitions as ServicePartitions)
@@ -125,17 +125,17 @@ export class ServiceHost<Command, Event, Reply, Query = never> {
     if (leaderless !== null) await this.#waitForLeader(leaderless)
     const idempotencyField =
       idempotency === undefined ? {} : { idempotency: { ...idempotency, key: `${idempotency.key}\n${key}` } }
-    const wrappedCaller = caller === null || idempotency !== undefined ? null : wrapperCaller(caller)
+    const wrappedCaller = caller === null || idempotency !== undefined ? null : adapterCaller(caller)
     const fenceField = fence === undefined ? {} : { fence: await this.#resolveFence(fence) }
     const principalField = principal === undefined ? {} : { principal }
-    const wrapperCommand = {
+    const adapterCommand = {
       kind: 'command',
       command,
       ...principalField,
       ...idempotencyField,
       ...fenceField,
     } as const
-    const reply = await this.partitions.submit(key, wrapperCommand, wrappedCaller, queueOf(key, principal))
+    const reply = await this.partitions.submit(key, adapterCommand, wrappedCaller, queueOf(key, principal))
     if (isIdempotencyRejection(reply)) throw new ProblemError(idempotencyProblem(reply))
     if (fence !== undefined && isFenceRejection(reply)) throw new ProblemError(fenceProblem(reply))
     return reply as Reply | Rejected
@@ -230,11 +230,11 @@ function queueOf(key: string, principal: string | undefined): string {
   return principal === undefined ? `key ${key}` : `user ${principal}`
 }
 
-function wrapperCaller<Command>({
+function adapterCaller<Command>({
   client,
   onClose,
   disconnectCommand,
-}: Caller<Command>): Caller<WrapperCommand<Command>> {
+}: Caller<Command>): Caller<AdapterCommand<Command>> {
   return {
     client,
     onClose,

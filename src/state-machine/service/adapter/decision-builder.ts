@@ -4,10 +4,10 @@ import type { IdempotencyStore } from '../requests/idempotency-store.ts'
 import type { Effect, ServiceContext, ServiceDecision } from '../service-machine.ts'
 import { toValueBlocks } from '../values/value-block.ts'
 import type { ValueStore } from '../values/value-store.ts'
+import { type AdapterDecision, type OutgoingEffects, toAdapterTimer } from './adapter-command.ts'
+import type { AdapterEvent } from './adapter-event.ts'
 import type { BackgroundInput, PoisonPills } from './poison-pills.ts'
 import type { ServiceContextFactory } from './service-context-factory.ts'
-import { type OutgoingEffects, toWrapperTimer, type WrapperDecision } from './wrapper-command.ts'
-import type { WrapperEvent } from './wrapper-event.ts'
 
 interface DecisionBuilderOptions<Reply> {
   readonly outbox: Outbox
@@ -39,16 +39,16 @@ export class DecisionBuilder<Command, Event, Reply> {
   build(
     { events, replies = [], timers = [], effects, values, next }: ServiceDecision<Command, Event, Reply>,
     context: DecisionContext,
-  ): WrapperDecision<Command, Event, Reply> {
-    const wrapperEvents: WrapperEvent<Event>[] = events.map((event) => ({ internal: null, event }))
+  ): AdapterDecision<Command, Event, Reply> {
+    const adapterEvents: AdapterEvent<Event>[] = events.map((event) => ({ internal: null, event }))
     if (values !== undefined)
-      for (const internal of toValueBlocks(values)) wrapperEvents.push({ internal, event: null })
+      for (const internal of toValueBlocks(values)) adapterEvents.push({ internal, event: null })
     const outcome = {
-      events: wrapperEvents,
+      events: adapterEvents,
       replies: this.#options.idempotency.hasPending
-        ? this.#options.idempotency.storeReplies(replies, wrapperEvents, context.wallMs)
+        ? this.#options.idempotency.storeReplies(replies, adapterEvents, context.wallMs)
         : replies,
-      timers: timers.length === 0 ? [] : timers.map(toWrapperTimer),
+      timers: timers.length === 0 ? [] : timers.map(toAdapterTimer),
       ...(next && { next: () => this.build(next(), context) }),
     }
     if (this.#options.values?.hasMisses)
@@ -57,7 +57,7 @@ export class DecisionBuilder<Command, Event, Reply> {
     this.#options.contextFactory.verify(effects)
     const outgoing: OutgoingEffects[] = []
     for (const internal of this.#options.outbox.eventsFor(effects, context.wallMs)) {
-      wrapperEvents.push({ internal, event: null })
+      adapterEvents.push({ internal, event: null })
       outgoing.push({
         target: internal.target,
         lastSequence: internal.firstSequence + internal.records.length - 1,
@@ -67,7 +67,7 @@ export class DecisionBuilder<Command, Event, Reply> {
   }
 
   /**
-   * Replaces a reply with a promise if stored values must be read first. The runtime resolves the caller's
+   * Replaces a reply with a promise if stored values must be read first. The processor resolves the caller's
    * promise with the reply, so the caller waits for both the commit and the read.
    */
   withValues(reply: Reply): Reply {
@@ -82,13 +82,13 @@ export class DecisionBuilder<Command, Event, Reply> {
     inputs: readonly Input[],
     context: DecisionContext,
     decide: (input: Input, context: ServiceContext) => ServiceDecision<Command, Event, Reply> | undefined,
-    trailer: (from: number, end: number) => WrapperDecision<Command, Event, Reply>,
-  ): WrapperDecision<Command, Event, Reply> {
+    trailer: (from: number, end: number) => AdapterDecision<Command, Event, Reply>,
+  ): AdapterDecision<Command, Event, Reply> {
     const serviceContext = this.#options.contextFactory.create(context)
-    const decideGroup = (from: number): WrapperDecision<Command, Event, Reply> => {
+    const decideGroup = (from: number): AdapterDecision<Command, Event, Reply> => {
       const effects: Effect[] = []
       let effectBytes = 0
-      const step = (index: number, byteLength: number): WrapperDecision<Command, Event, Reply> => {
+      const step = (index: number, byteLength: number): AdapterDecision<Command, Event, Reply> => {
         this.checkSize(byteLength)
         // The next input may add half a batch, and the last quarter is reserved for the trailer.
         if (index === inputs.length || byteLength + effectBytes > this.#options.batchBytesMax / 4) {

@@ -23,22 +23,22 @@ import {
 } from '../service-machine.ts'
 import { toValueBlocks } from '../values/value-block.ts'
 import type { ValueStore } from '../values/value-store.ts'
+import {
+  type AdapterCommand,
+  type AdapterDecision,
+  type AdapterQuery,
+  type AdapterReply,
+  internalDecision,
+  type OutgoingEffects,
+} from './adapter-command.ts'
+import type { AdapterEvent, InternalEvent } from './adapter-event.ts'
 import { DecisionBuilder } from './decision-builder.ts'
 import { LogStartValidator } from './log-start-validator.ts'
 import type { BackgroundInput, PoisonPills } from './poison-pills.ts'
 import { ProgressCommitter } from './progress-committer.ts'
 import { ServiceContextFactory } from './service-context-factory.ts'
-import {
-  internalDecision,
-  type OutgoingEffects,
-  type WrapperCommand,
-  type WrapperDecision,
-  type WrapperQuery,
-  type WrapperReply,
-} from './wrapper-command.ts'
-import type { InternalEvent, WrapperEvent } from './wrapper-event.ts'
 
-type ClientCommand<Command> = Extract<WrapperCommand<Command>, { kind: 'command' }>
+type ClientCommand<Command> = Extract<AdapterCommand<Command>, { kind: 'command' }>
 
 /**
  * Above this fraction of the outbox limit, acknowledgements are committed immediately, because records stay
@@ -47,20 +47,20 @@ type ClientCommand<Command> = Extract<WrapperCommand<Command>, { kind: 'command'
 const EAGER_COMMIT_SHARE = 1 / 8
 
 /**
- * Adapts a `ServiceMachine` to `MachineRuntime`. It routes each command and event either to the service or to
+ * Adapts a `ServiceMachine` to `CommandProcessor`. It routes each command and event either to the service or to
  * the state that all services have: the outbox, consumed offsets, idempotency keys and fencing tokens.
  *
- * The wrapper stores its state in the service's log, so that state changes atomically with the service's
- * events. The wrapper performs no I/O; `ServiceInstance` does.
+ * The adapter stores its state in the service's log, so that state changes atomically with the service's
+ * events. The adapter performs no I/O; `ServiceInstance` does.
  */
-export class ServiceWrapper<Command, Event, Reply, Query = never>
+export class ServiceAdapter<Command, Event, Reply, Query = never>
   implements
     HostedMachine<
-      WrapperCommand<Command>,
-      WrapperEvent<Event>,
-      Reply | WrapperReply,
+      AdapterCommand<Command>,
+      AdapterEvent<Event>,
+      Reply | AdapterReply,
       OutgoingEffects,
-      WrapperQuery<Query>
+      AdapterQuery<Query>
     >
 {
   readonly isAtomic = true
@@ -129,7 +129,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     return this.#values === null ? undefined : this.memory.disk.usedBytes
   }
 
-  isOverloaded(command: WrapperCommand<Command>): boolean {
+  isOverloaded(command: AdapterCommand<Command>): boolean {
     const { kind } = command
     if (kind === 'consume') {
       const { digest, source } = command.slice
@@ -141,10 +141,10 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
   }
 
   decide(
-    command: WrapperCommand<Command>,
+    command: AdapterCommand<Command>,
     requestId: number,
     context: DecisionContext,
-  ): WrapperDecision<Command, Event, Reply> {
+  ): AdapterDecision<Command, Event, Reply> {
     this.decisions.currentInput = null
     this.contextFactory.reset()
     this.#values?.beginCommand()
@@ -169,7 +169,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     request: ClientCommand<Command>,
     requestId: number,
     context: DecisionContext,
-  ): WrapperDecision<Command, Event, Reply> {
+  ): AdapterDecision<Command, Event, Reply> {
     const { fence, idempotency, principal: user = ANONYMOUS.name } = request
     // A retry gets its original reply, even if the lock has a new holder.
     if (
@@ -188,7 +188,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     { command, principal, idempotency }: ClientCommand<Command>,
     requestId: number,
     baseContext: DecisionContext,
-  ): WrapperDecision<Command, Event, Reply> {
+  ): AdapterDecision<Command, Event, Reply> {
     const context = this.contextFactory.create(baseContext, principal)
     if (idempotency !== undefined) {
       const userKey = { ...idempotency, user: principal ?? ANONYMOUS.name }
@@ -201,9 +201,9 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
   }
 
   #decideInternal(
-    command: Exclude<WrapperCommand<Command>, { kind: 'command' | 'consume' | 'source-start' }>,
+    command: Exclude<AdapterCommand<Command>, { kind: 'command' | 'consume' | 'source-start' }>,
     context: DecisionContext,
-  ): WrapperDecision<Command, Event, Reply> {
+  ): AdapterDecision<Command, Event, Reply> {
     switch (command.kind) {
       case 'due':
         return this.decisions.decideEach(
@@ -264,7 +264,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     return decision
   }
 
-  apply({ internal, event }: WrapperEvent<Event>, offset = 0): void {
+  apply({ internal, event }: AdapterEvent<Event>, offset = 0): void {
     if (internal === null) {
       if (this.decisions.currentInput === null) this.machine.apply(event)
       else this.decisions.withInput(this.decisions.currentInput, () => this.machine.apply(event))
@@ -280,7 +280,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     }
   }
 
-  query(query: WrapperQuery<Query>, context: DecisionContext): Reply | WrapperReply {
+  query(query: AdapterQuery<Query>, context: DecisionContext): Reply | AdapterReply {
     if (query.kind === 'ping') return { position: null }
     if (query.kind === 'limits')
       return {
@@ -300,7 +300,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     return this.machine.retention?.references?.recordFor(id)
   }
 
-  resume(context: DecisionContext): WrapperDecision<Command, Event, Reply> {
+  resume(context: DecisionContext): AdapterDecision<Command, Event, Reply> {
     this.#idempotency.removeExpired(context.wallMs)
     const resumed = this.machine.resume?.(this.contextFactory.create(context))
     const outcome = this.decisions.build(resumed ?? NO_CHANGE, context)
@@ -317,7 +317,7 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
     return this.logStart.isComplete(startOffset)
   }
 
-  *checkpoint(startOffset = 0): Generator<WrapperEvent<Event> | null, void, undefined> {
+  *checkpoint(startOffset = 0): Generator<AdapterEvent<Event> | null, void, undefined> {
     for (const internal of this.outbox.checkpoint()) yield { internal, event: null }
     for (const internal of this.inbox.checkpoint()) yield { internal, event: null }
     for (const internal of this.#idempotency.checkpoint()) yield { internal, event: null }
@@ -341,9 +341,9 @@ export class ServiceWrapper<Command, Event, Reply, Query = never>
 }
 
 function withInternalEvent<Command, Event, Reply>(
-  decision: WrapperDecision<Command, Event, Reply>,
+  decision: AdapterDecision<Command, Event, Reply>,
   internal: InternalEvent | null,
-): WrapperDecision<Command, Event, Reply> {
+): AdapterDecision<Command, Event, Reply> {
   return internal === null
     ? decision
     : { ...decision, events: [...decision.events, { internal, event: null }] }

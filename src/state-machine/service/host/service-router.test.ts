@@ -27,7 +27,7 @@ import type { RecordLookups } from '../input/source-topics.ts'
 import type { EffectTargets, OutboxProduceResult } from '../outbox/outbox-sender.ts'
 import { UNRESTRICTED_ACCESS } from '../service-access.ts'
 import type { Effect, PartitionId, ServiceContext } from '../service-machine.ts'
-import { ServiceHost } from './service-host.ts'
+import { ServiceRouter } from './service-router.ts'
 import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from './service-size-limits.ts'
 
 const NO_LOOKUPS = { find: async () => null, passBarrier: async () => true, configOf: () => null }
@@ -152,7 +152,7 @@ function createFixture(options: FixtureOptions = {}) {
   const { log = new MemoryMachineLog(), target = new FakeTarget() } = options
   const environment = new ManualEnvironment()
   const machines: WordCount[] = []
-  const host = new ServiceHost<WordCommand, WordEvent, WordReply, WordQuery>({
+  const host = new ServiceRouter<WordCommand, WordEvent, WordReply, WordQuery>({
     name: 'word count',
     topic: { ensure: async () => true, partitionCount: () => 1 },
     codec: wordCodec,
