@@ -10,6 +10,11 @@ export class MalformedError extends Error {
 export const EMPTY_BYTES: Buffer = Buffer.alloc(0)
 
 const STRING_BYTES_MAX = 0x7fff
+/**
+ * V8 hashes a string of over 16,383 characters by its length alone, so filling a set with such strings takes
+ * quadratic time. The margin covers keys that add a prefix to a string.
+ */
+const LONG_STRING_BYTES = 16_000
 const TAGS_MAX = 128
 const UNBOUNDED_ELEMENTS = 2 ** 30 - 1
 
@@ -25,6 +30,8 @@ export class Reader {
   position: number
   /** Remaining budget of array elements. Set it to bound the memory that the decoded message can use. */
   elementsLeft = UNBOUNDED_ELEMENTS
+  /** Remaining budget of strings of over 16,000 bytes. Set it to bound the time that deduplication takes. */
+  longStringsLeft = UNBOUNDED_ELEMENTS
 
   constructor(buffer: Buffer, position = 0, end: number = buffer.length) {
     this.buffer = buffer
@@ -98,6 +105,8 @@ export class Reader {
       throw new MalformedError(`invalid string length ${length}`)
     }
     if (length > STRING_BYTES_MAX) throw new MalformedError(`invalid string length ${length}`)
+    if (length > LONG_STRING_BYTES && --this.longStringsLeft < 0)
+      throw new MalformedError(`too many strings of over ${LONG_STRING_BYTES} bytes: split the request`)
     if (length === 0) return ''
     const position = this.#advance(length)
     const text = this.buffer.utf8Slice(position, position + length)

@@ -28,8 +28,8 @@ test('every API except Produce has its own request size limit', async () => {
   expect(requestBytesMax(32_000)).toBe(16 * 1024 * 1024)
 })
 
-function metadataFrame(topics: number): Buffer {
-  const named = Array.from({ length: topics }, () => ({ ...defaultMetadataRequestTopic(), name: '' }))
+function metadataFrame(topics: number, name = ''): Buffer {
+  const named = Array.from({ length: topics }, () => ({ ...defaultMetadataRequestTopic(), name }))
   return frameOf(
     'Metadata',
     5,
@@ -56,7 +56,10 @@ test('charges the decoded size of a request until the response is sent', async (
   await until(() => fixture.budget.usedBytes === 0)
 })
 
-test('closes the connection if a request has too many array elements', async () => {
+test.each([
+  ['array elements', REQUEST_ELEMENTS_MAX + 1, '', 'more array elements would exceed the limit'],
+  ['long strings', 65, 'x'.repeat(16_001), 'too many strings of over 16000 bytes'],
+])('closes the connection if a request has too many %s', async (_, count, name, reason) => {
   let handled = 0
   fixture = await startNetFixture({
     Metadata: () => {
@@ -65,10 +68,10 @@ test('closes the connection if a request has too many array elements', async () 
     },
   })
   const client = await fixture.connect()
-  client.write(metadataFrame(REQUEST_ELEMENTS_MAX + 1))
+  client.write(metadataFrame(count, name))
   await client.closed
   expect(handled).toBe(0)
-  expect(fixture.lines.at(-1)).toContain('more array elements would exceed the limit')
+  expect(fixture.lines.at(-1)).toContain(reason)
   await until(() => fixture.budget.usedBytes === 0)
 })
 

@@ -75,10 +75,7 @@ export async function describeHeartbeatGroups<
       }
     })
   const timeSlice = new TimeSlice(environment)
-  // V8 hashes a very long string by its length, so adding one to a set can take a millisecond.
-  const groupIds = new Set<string>()
-  await timeSlice.map(request.groupIds, (groupId) => groupIds.add(groupId))
-  const requests = await timeSlice.map(groupIds, (groupId) => ({
+  const requests = await timeSlice.map(new Set(request.groupIds), (groupId) => ({
     groupId,
     pending:
       groupId === '' ? apiError('INVALID_GROUP_ID', 'The group ID must not be empty.') : snapshotOf(groupId),
