@@ -4,9 +4,13 @@ import { AdminFixture } from '../../../test/support/fixtures/admin-fixture.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import { ZERO_UUID } from '../../base/uuid.ts'
-import type { ApiName, IncomingResponseOf, OutgoingRequestOf } from '../../protocol/api.ts'
+import {
+  API_TABLE,
+  type ApiName,
+  type IncomingResponseOf,
+  type OutgoingRequestOf,
+} from '../../protocol/api.ts'
 import { ERROR_CODES, type ErrorName, errorName, isRetriable } from '../../protocol/error-codes.ts'
-import * as message from '../../protocol/generated/index.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import type { Rejection } from '../../state-machine/state-machine.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
@@ -135,7 +139,7 @@ function row<Name extends keyof ReturnType<typeof rejectingHandlers> & ApiName>(
   name: Name,
   version: number,
   codes: Codes,
-  request: OutgoingRequestOf<Name>,
+  fields: Partial<OutgoingRequestOf<Name>>,
   codeOf: (response: IncomingResponseOf<Name>) => number,
 ): Row {
   return {
@@ -143,6 +147,7 @@ function row<Name extends keyof ReturnType<typeof rejectingHandlers> & ApiName>(
     codes,
     sendRequest: async (rejected) => {
       const handler = rejectingHandlers(rejected)[name] as unknown as Handler<Name>
+      const request = { ...API_TABLE[name].defaultRequest(), ...fields } as OutgoingRequestOf<Name>
       const connection = { clientHost: '10.0.0.1' }
       return codeOf(await throughCodecs(handler, name, version, request, connection))
     },
@@ -169,65 +174,29 @@ const batch = encodeBatch({
 const first = <T>(items: readonly T[]): T => items[0]!
 
 const GROUP_ROWS: readonly Row[] = [
-  row(
-    'JoinGroup',
-    9,
-    COORDINATOR_CODES,
-    { ...message.defaultJoinGroupRequest(), ...group },
-    (a) => a.errorCode,
-  ),
-  row(
-    'SyncGroup',
-    3,
-    COORDINATOR_CODES,
-    { ...message.defaultSyncGroupRequest(), ...group },
-    (a) => a.errorCode,
-  ),
+  row('JoinGroup', 9, COORDINATOR_CODES, group, (a) => a.errorCode),
+  row('SyncGroup', 3, COORDINATOR_CODES, group, (a) => a.errorCode),
   // Heartbeat succeeds while the group is loading, because the member's generation may still be valid.
-  row(
-    'Heartbeat',
-    4,
-    ['NONE', ...COORDINATOR_CODES.slice(1)] as unknown as Codes,
-    { ...message.defaultHeartbeatRequest(), ...group },
-    (a) => a.errorCode,
-  ),
-  row(
-    'LeaveGroup',
-    5,
-    COORDINATOR_CODES,
-    { ...message.defaultLeaveGroupRequest(), ...group },
-    (a) => a.errorCode,
-  ),
+  row('Heartbeat', 4, ['NONE', ...COORDINATOR_CODES.slice(1)] as unknown as Codes, group, (a) => a.errorCode),
+  row('LeaveGroup', 5, COORDINATOR_CODES, group, (a) => a.errorCode),
   row(
     'OffsetCommit',
     9,
     COORDINATOR_CODES,
-    { ...message.defaultOffsetCommitRequest(), ...group, topics: commits },
+    { ...group, topics: commits },
     (a) => first(first(a.topics).partitions).errorCode,
   ),
-  row(
-    'OffsetFetch',
-    7,
-    COORDINATOR_CODES,
-    { ...message.defaultOffsetFetchRequest(), ...group },
-    (a) => a.errorCode,
-  ),
+  row('OffsetFetch', 7, COORDINATOR_CODES, group, (a) => a.errorCode),
   row('OffsetDelete', 0, COORDINATOR_CODES, { ...group, topics: [] }, (a) => a.errorCode),
-  row(
-    'DescribeGroups',
-    6,
-    COORDINATOR_CODES,
-    { ...message.defaultDescribeGroupsRequest(), groups: ['g'] },
-    (a) => first(a.groups).errorCode,
-  ),
+  row('DescribeGroups', 6, COORDINATOR_CODES, { groups: ['g'] }, (a) => first(a.groups).errorCode),
   row('DeleteGroups', 2, COORDINATOR_CODES, { groupsNames: ['g'] }, (a) => first(a.results).errorCode),
-  row('ListGroups', 5, COORDINATOR_CODES, message.defaultListGroupsRequest(), (a) => a.errorCode),
+  row('ListGroups', 5, COORDINATOR_CODES, {}, (a) => a.errorCode),
   // Any broker serves this API. Here the coordinator partition has no known leader.
   row(
     'FindCoordinator',
     6,
     always('COORDINATOR_NOT_AVAILABLE'),
-    { ...message.defaultFindCoordinatorRequest(), coordinatorKeys: ['g'] },
+    { coordinatorKeys: ['g'] },
     (a) => first(a.coordinators).errorCode,
   ),
 ]
@@ -254,7 +223,6 @@ const TRANSACTION_ROWS: readonly Row[] = [
       version,
       COORDINATOR_CODES,
       {
-        ...message.defaultAddPartitionsToTxnRequest(),
         v3AndBelowTransactionalId: 'x',
         v3AndBelowProducerId: 1,
         v3AndBelowProducerEpoch: 0,
@@ -269,10 +237,7 @@ const TRANSACTION_ROWS: readonly Row[] = [
       'AddPartitionsToTxn',
       5,
       COORDINATOR_CODES,
-      {
-        ...message.defaultAddPartitionsToTxnRequest(),
-        transactions: [{ ...transaction, verifyOnly, topics: t0 }],
-      },
+      { transactions: [{ ...transaction, verifyOnly, topics: t0 }] },
       (a) => first(first(first(a.resultsByTransaction).topicResults).resultsByPartition).partitionErrorCode,
     ),
   ),
@@ -285,12 +250,7 @@ const TRANSACTION_ROWS: readonly Row[] = [
       'TxnOffsetCommit',
       version,
       COORDINATOR_CODES,
-      {
-        ...message.defaultTxnOffsetCommitRequest(),
-        ...transaction,
-        ...group,
-        topics: commits.map(({ name, partitions }) => ({ name, partitions })),
-      },
+      { ...transaction, ...group, topics: commits.map(({ name, partitions }) => ({ name, partitions })) },
       (a) => first(first(a.topics).partitions).errorCode,
     ),
   ),
@@ -318,7 +278,7 @@ const TRANSACTION_ROWS: readonly Row[] = [
     { transactionalIds: ['x'] },
     (a) => first(a.transactionStates).errorCode,
   ),
-  row('ListTransactions', 2, COORDINATOR_CODES, message.defaultListTransactionsRequest(), (a) => a.errorCode),
+  row('ListTransactions', 2, COORDINATOR_CODES, {}, (a) => a.errorCode),
   // Producers do not handle coordinator errors in a Produce response, but they retry on this code.
   ...[9, 11, 12].map((version) =>
     row(

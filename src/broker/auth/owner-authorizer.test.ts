@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { ANONYMOUS, type Authorizer } from '../../model/security/access-control.ts'
 import type { Permission } from '../../model/security/permissions.ts'
+import { createApiKeyScope } from '../../security/api-keys/key-scope.ts'
 import { OwnerAuthorizer } from './owner-authorizer.ts'
 
 const DEFINITION = {}
@@ -69,4 +70,16 @@ it('the authorizer is queried once per definition until permissions change', asy
   const { owners } = await startFixture(() => ++count > 0)
   for (let use = 0; use < 3; use++) owners.denialOf(ANN, DEFINITION, permissionsOf)
   expect(count).toBe(1)
+})
+
+it.each([
+  ['orders', true],
+  ['other', false],
+])('an owner for any topic keeps the scope of an API key for topic %s', async (name, isAllowed) => {
+  const { owners } = await startFixture(
+    ({ principal }, ...access) => principal.scope?.includes(...access) ?? true,
+  )
+  const scope = createApiKeyScope([{ operation: 'read', type: 'topic', pattern: 'literal', name }])
+  const owner = owners.ownerForAnyTopic({ principal: { name: 'ann', scope }, clientHost: '' })
+  expect(owners.denialOf(owner, DEFINITION, permissionsOf) === null).toBe(isAllowed)
 })

@@ -215,16 +215,13 @@ export class OwnerAuthorizer {
     if (cached?.version === version && cached.owner === owner && cached.permissionsOf === permissionsOf)
       return cached.denial
     const permissions = permissionsOf(definition)
-    const denial = this.#check(this.#authorizer, owner, permissions) ?? this.fencedTargetError(permissions)
+    const denial = this.#check(owner, permissions) ?? this.fencedTargetError(permissions)
     this.#denials.set(definition, { version, owner, permissionsOf, denial })
     return denial
   }
 
-  #check(
-    authorizer: Authorizer | null,
-    owner: Owner | undefined,
-    permissions: readonly Permission[],
-  ): string | null {
+  #check(owner: Owner | undefined, permissions: readonly Permission[]): string | null {
+    const authorizer = this.#authorizer
     if (authorizer === null || permissions.length === 0) return null
     if (this.#currentUntilMs === null) return STALE_ACLS_REASON
     const { metadata, security } = this.#options

@@ -130,19 +130,6 @@ export class TransactionCoordinator implements TransactionVerifier {
       : (reply as TransactionReplyTo<Kind> | Rejected)
   }
 
-  /**
-   * Handles InitProducerId. Allocates a producer ID if the transactional ID is new or its epochs are
-   * exhausted.
-   */
-  init(command: Omit<InitCommand, 'freshProducerId'>) {
-    return this.submit({ ...command, freshProducerId: null })
-  }
-
-  /** Handles EndTxn. Allocates a new producer ID if the epochs of the current one are exhausted. */
-  end(command: Omit<EndCommand, 'freshProducerId'>) {
-    return this.submit({ ...command, freshProducerId: null })
-  }
-
   async admit(write: TransactionAdmissionRequest): Promise<TransactionAdmissionResult> {
     const { transactionalId, producerId, producerEpoch, partitions, topicIds } = write
     if (transactionalId === '') return { error: 'INVALID_REQUEST', missing: [] }

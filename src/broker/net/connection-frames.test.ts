@@ -12,8 +12,9 @@ import { deferred, nextTurn, until } from '../../../test/support/runtime/wait.ts
 import { ByteBudget } from '../../base/byte-budget.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
+import { UnwritableError } from '../../protocol/writer.ts'
 import { FrameBufferPool } from './frame-buffer-pool.ts'
-import { CLOSE_CONNECTION, CloseConnectionError, NO_RESPONSE, type RequestContext } from './handler.ts'
+import { CLOSE_CONNECTION, NO_RESPONSE, type RequestContext } from './handler.ts'
 
 describe('request frames', () => {
   /** Returns a byte pattern that is unique to the client. */
@@ -163,7 +164,7 @@ describe('a frame buffer', () => {
       return PRODUCE_RESPONSE
     }
     const failing = async () => {
-      throw new CloseConnectionError('injected failure')
+      throw new UnwritableError('injected failure')
     }
     expect(await pooledBytesAfter(retaining)).toBe(0)
     expect(await pooledBytesAfter(failing)).toBe(0)

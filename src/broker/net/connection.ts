@@ -2,6 +2,7 @@ import type { Socket } from 'node:net'
 import { AssertionError } from '../../base/assert.ts'
 import type { ByteAccount } from '../../base/byte-account.ts'
 import type { ByteBudget } from '../../base/byte-budget.ts'
+import { releaseSource } from '../../base/byte-source.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { ItemHandle } from '../../base/high-churn-set.ts'
 import type { LogThrottle } from '../../base/log-throttle.ts'
@@ -22,7 +23,7 @@ import {
   SaslServerAuthenticator,
   type SaslServerOptions,
 } from './sasl-server-authenticator.ts'
-import { releaseParts, SocketResponseWriter } from './socket-response-writer.ts'
+import { SocketResponseWriter } from './socket-response-writer.ts'
 import type { TrafficCounters } from './traffic-counters.ts'
 import { stallMsMax, TransferRateMonitor } from './transfer-rate-monitor.ts'
 import type { EvictableConnection, UnreadResponseLimiter } from './unread-response-limiter.ts'
@@ -357,7 +358,7 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
   }
 
   #drop(exchange: KafkaExchange): void {
-    releaseParts(exchange.parts)
+    releaseSource(exchange)
     exchange.onDone()
   }
 
@@ -494,11 +495,7 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
     const { dispatcher, traffic } = this.#context
     traffic.receivedBytes += frame.length + SIZE_BYTES
     this.#isPipelining = dispatcher.canPipeline(frame)
-    const exchange = new KafkaExchange(
-      this,
-      this.#leasedBytes,
-      dispatcher.canRecycleFrame(frame) ? buffer : null,
-    )
+    const exchange = new KafkaExchange(this, this.#leasedBytes, this.#isPipelining ? buffer : null)
     exchange.isUnauthenticated = this.#isRequestUnauthenticated
     this.#pendingFrame = null
     this.#leasedBytes = 0

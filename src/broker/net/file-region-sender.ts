@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net'
 import { assert } from '../../base/assert.ts'
+import { ByteBudget } from '../../base/byte-budget.ts'
 import type { FileRegion } from '../../base/byte-source.ts'
 import { DRAIN_PROBE_BYTES, loadSendfileSyscalls, type SendfileSyscalls } from './sendfile-syscalls.ts'
 
@@ -54,8 +55,8 @@ export class FileRegionSender {
    * sendfile calls.
    */
   copiedBytes = 0
-  #coldCalls = 0
-  readonly #coldWaiting: (() => void)[] = []
+  /** Counts calls, not bytes. */
+  readonly #diskSlots = new ByteBudget(COLD_CALLS_MAX)
   readonly #spareBuffers: Buffer[] = []
 
   /**
@@ -90,19 +91,12 @@ export class FileRegionSender {
 
   /** Runs `call` once fewer than COLD_CALLS_MAX calls are waiting for the disk. @internal */
   acquireDiskSlot(call: () => void): void {
-    if (this.#coldCalls >= COLD_CALLS_MAX) {
-      this.#coldWaiting.push(call)
-      return
-    }
-    this.#coldCalls++
-    call()
+    if (this.#diskSlots.acquire(1, call)) call()
   }
 
   /** @internal */
   releaseDiskSlot(): void {
-    const next = this.#coldWaiting.shift()
-    if (next === undefined) this.#coldCalls--
-    else next()
+    this.#diskSlots.release(1)
   }
 
   /** @internal */

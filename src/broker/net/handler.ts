@@ -29,8 +29,8 @@ export type HandlerResult<A extends ApiName> = ResponseOf<A> | typeof NO_RESPONS
  * The `records` of a response may be a Buffer or a `ByteSource`. The connection releases the file regions
  * whether or not they are sent.
  *
- * A throw or rejection is logged and closes the connection. It indicates a bug unless the error's
- * `closesConnection` is true. A failed assertion terminates the process.
+ * A throw or rejection is logged and closes the connection. It indicates a bug unless the error is a
+ * `MalformedError` or `UnwritableError`. A failed assertion terminates the process.
  */
 export type Handler<A extends ApiName> = (
   request: RequestOf<A>,
@@ -55,15 +55,6 @@ export type Guard<A extends ApiName> = (
 
 /** A table with an authorization check for every served API. */
 export type GuardsFor<Served extends ApiName> = { readonly [A in Served]: Guard<A> }
-
-/**
- * Thrown by a handler to close the connection after an external failure that no Kafka error code describes.
- * It indicates neither a client error nor a broker bug.
- */
-export class CloseConnectionError extends Error {
-  override readonly name = 'CloseConnectionError'
-  readonly closesConnection = true
-}
 
 /**
  * The header fields, connection and flow controls of a Kafka request. A handler must not retain the context

@@ -117,7 +117,7 @@ describe('limits', () => {
   })
 
   test('max.connections.per.ip applies to each address separately', async () => {
-    const fixture = await createFixture({ connectionsPerHostMax: 1, host: '127.0.0.1' })
+    const fixture = await createFixture({ connectionsPerHostMax: () => 1, host: '127.0.0.1' })
     const first = await fixture.connect()
     await until(() => fixture.listener.connectionCount === 1)
     await (await fixture.connect()).closed

@@ -2,6 +2,7 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { scanInBackground } from '../../base/background-scan.ts'
 import { ByteAccount } from '../../base/byte-account.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
+import { addTo } from '../../base/collections.ts'
 import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import type { Environment } from '../../base/environment.ts'
 import { HandleSet } from '../../base/high-churn-set.ts'
@@ -89,7 +90,7 @@ export interface KafkaListenerOptions {
   readonly backlog?: number | undefined
   /** max.connections, and max.connections.per.ip with its overrides. Default: unlimited. */
   readonly connectionsMax?: number | undefined
-  readonly connectionsPerHostMax?: number | ((host: string) => number) | undefined
+  readonly connectionsPerHostMax?: ((host: string) => number) | undefined
   /** The process's file descriptor budget. Each connection uses one descriptor. Default: unlimited. */
   readonly descriptors?: DescriptorBudget | undefined
   /** Enforces max.connection.creation.rate. Default: unlimited. */
@@ -291,7 +292,7 @@ export class KafkaListener {
       socket.destroy()
       return
     }
-    this.#countByHost.set(host, (this.#countByHost.get(host) ?? 0) + 1)
+    addTo(this.#countByHost, host, 1)
     const { acceptRate, connectionQuota } = this.#options
     const throttleMs = connectionQuota?.(host) ?? 0
     if (throttleMs > 0) {
@@ -314,7 +315,7 @@ export class KafkaListener {
 
   #recordRejection(rejection: string, host: string): void {
     this.rejectedCount++
-    this.traffic.recordRejection(rejection)
+    addTo(this.traffic.rejected, rejection, 1)
     if (rejection === NO_DESCRIPTORS) this.#logDescriptorExhaustion()
     else
       this.#log.log('warn', `${rejection}: connection rejected`, {
@@ -389,8 +390,7 @@ export class KafkaListener {
     if (this.#isClosing) return 'shutting down'
     if (connectionsMax !== undefined && this.#connections.size + this.#pendingSockets.size >= connectionsMax)
       return LISTENER_FULL
-    const hostMax =
-      typeof connectionsPerHostMax === 'function' ? connectionsPerHostMax(host) : connectionsPerHostMax
+    const hostMax = connectionsPerHostMax?.(host)
     if (hostMax !== undefined && hostCount >= hostMax) return 'max.connections.per.ip reached'
     return this.#options.descriptors?.tryAcquire('connection') === false ? NO_DESCRIPTORS : null
   }
@@ -412,9 +412,7 @@ export class KafkaListener {
 
   /** Releases the per-host count and the file descriptor of a closed socket. */
   #releaseConnection(host: string): void {
-    const remaining = (this.#countByHost.get(host) ?? 1) - 1
-    if (remaining === 0) this.#countByHost.delete(host)
-    else this.#countByHost.set(host, remaining)
+    addTo(this.#countByHost, host, -1)
     const { descriptors, logger, name } = this.#options
     if (descriptors === undefined) return
     descriptors.release('connection')

@@ -14,8 +14,9 @@ import { silentLogger } from '../../base/logger.ts'
 import { API_TABLE } from '../../protocol/api.ts'
 import { defaultApiVersionsResponse } from '../../protocol/generated/connection.ts'
 import { MalformedError, Reader } from '../../protocol/reader.ts'
+import { UnwritableError } from '../../protocol/writer.ts'
 import { FrameBufferPool } from './frame-buffer-pool.ts'
-import { CloseConnectionError, type Handler, type HandlersFor, NO_RESPONSE } from './handler.ts'
+import { type Handler, type HandlersFor, NO_RESPONSE } from './handler.ts'
 import { KafkaExchange } from './kafka-exchange.ts'
 import { createDispatcher } from './request-dispatcher.ts'
 
@@ -109,7 +110,7 @@ describe('invalid requests and responses', () => {
   })
 
   test('closes only the affected connection on an expected handler error', async () => {
-    const errors = [new CloseConnectionError('disk is gone'), new MalformedError('nested bytes')]
+    const errors = [new UnwritableError('string is too long'), new MalformedError('nested bytes')]
     fixture = await startNetFixture({
       Heartbeat: (request) => {
         if (request.groupId === 'sync') throw errors[0]!
@@ -117,7 +118,7 @@ describe('invalid requests and responses', () => {
       },
     })
     const other = await fixture.connect()
-    expect((await sendUntilClosed(heartbeatFrame(1, 'sync'))).line).toContain('disk is gone')
+    expect((await sendUntilClosed(heartbeatFrame(1, 'sync'))).line).toContain('string is too long')
     expect((await sendUntilClosed(heartbeatFrame(1, 'async'))).line).toContain('nested bytes')
     other.write(heartbeatFrame(2, 'fine'))
     expect(await other.nextId()).toBe(2)
@@ -224,7 +225,7 @@ test('records request counts, errors and latency per API', async () => {
   fixture = await startNetFixture(
     {
       Heartbeat: async (request) => {
-        if (request.groupId === 'fault') throw new CloseConnectionError('fault')
+        if (request.groupId === 'fault') throw new UnwritableError('fault')
         environment.advance(12)
         await nextTurn()
         return request.groupId === 'unknown' ? { ...HEARTBEAT_RESPONSE, errorCode: 25 } : HEARTBEAT_RESPONSE

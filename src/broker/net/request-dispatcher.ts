@@ -1,5 +1,6 @@
 import { AssertionError } from '../../base/assert.ts'
 import { readInt16 } from '../../base/bytes.ts'
+import { addTo } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { Histogram } from '../../base/histogram.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
@@ -23,6 +24,7 @@ import {
   CLOSE_CONNECTION,
   type GuardsFor,
   type Handler,
+  type HandlerResult,
   type HandlersFor,
   NO_RESPONSE,
   type RequestContext,
@@ -67,7 +69,7 @@ interface DispatcherOptions<Served extends ApiName> {
   readonly quotas?: RequestQuotas | undefined
 }
 
-type AnyHandlerResult = ResponseOf<ApiName> | typeof NO_RESPONSE | typeof CLOSE_CONNECTION
+type AnyHandlerResult = HandlerResult<ApiName>
 type AnyHandler = (request: unknown, context: RequestContext) => AnyHandlerResult | Promise<AnyHandlerResult>
 type AnyGuard = (request: unknown, context: RequestContext, handler: AnyHandler) => ReturnType<AnyHandler>
 
@@ -127,17 +129,12 @@ export class RequestDispatcher {
     return this.#entries[API_TABLE[name].key]!.handler as Handler<A>
   }
 
-  /** Returns whether this request may be handled while earlier requests of the same API are in flight. */
-  canPipeline(frame: Buffer): boolean {
-    return isProduce(frame)
-  }
-
   /**
-   * Returns whether the request's buffer may be reused once the response is sent. A handler can opt out with
-   * `keepFrame` (see `Handler`).
+   * Returns whether this request may be handled while earlier requests of the same API are in flight. The
+   * buffer of such a request is reused once the response is sent, unless the handler calls `keepFrame`.
    */
-  canRecycleFrame(frame: Buffer): boolean {
-    return isProduce(frame)
+  canPipeline(frame: Buffer): boolean {
+    return frame.length >= 2 && readInt16(frame, 0) === PRODUCE_KEY
   }
 
   /**
@@ -246,7 +243,7 @@ export class RequestDispatcher {
     const { counters } = entry
     counters.responses++
     counters.durations?.record(this.#environment.monotonicMs() - exchange.startedMs)
-    for (const code of frame.errorCodes) counters.errors.set(code, (counters.errors.get(code) ?? 0) + 1)
+    for (const code of frame.errorCodes) addTo(counters.errors, code, 1)
     exchange.respond(frame)
   }
 
@@ -255,17 +252,12 @@ export class RequestDispatcher {
     exchange.keepFrame()
     entry.counters.failures++
     const fields = { api: entry.api.name, apiVersion: exchange.apiVersion, clientId: exchange.clientId }
-    if (isExpectedError(error)) {
+    if (error instanceof MalformedError || error instanceof UnwritableError) {
       const message = error instanceof MalformedError ? 'malformed request' : 'request failed'
       this.#logAndClose(exchange, message, { ...fields, reason: error.message })
     } else {
-      const { reason, stack } = errorFields(error)
-      this.#logAndClose(
-        exchange,
-        'request failed with an internal broker error',
-        { ...fields, reason, stack },
-        'error',
-      )
+      const details = { ...fields, ...errorFields(error) }
+      this.#logAndClose(exchange, 'request failed with an internal broker error', details, 'error')
     }
   }
 
@@ -286,16 +278,6 @@ export class RequestDispatcher {
 function withThrottleTime(response: ResponseOf<ApiName>, throttleMs: number): ResponseOf<ApiName> {
   if (!('throttleTimeMs' in response)) return response
   return { ...response, throttleTimeMs: Math.max(response.throttleTimeMs, throttleMs) }
-}
-
-function isProduce(frame: Buffer): boolean {
-  return frame.length >= 2 && readInt16(frame, 0) === PRODUCE_KEY
-}
-
-/** Returns whether the error was thrown deliberately to close one connection. */
-function isExpectedError(error: unknown): error is Error {
-  if (error instanceof MalformedError || error instanceof UnwritableError) return true
-  return error instanceof Error && 'closesConnection' in error && error.closesConnection === true
 }
 
 /**

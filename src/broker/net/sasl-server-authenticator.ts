@@ -9,7 +9,7 @@ import {
   type ResponseOf,
   readRequestHeader,
 } from '../../protocol/api.ts'
-import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { apiError, ERROR_CODES } from '../../protocol/error-codes.ts'
 import { MalformedError, Reader } from '../../protocol/reader.ts'
 import type { EncodedFrame } from '../../protocol/writer.ts'
 import type { SaslExchange, SaslMechanism, SaslSession, SaslStep } from '../../security/sasl/mechanism.ts'
@@ -195,23 +195,23 @@ export class SaslServerAuthenticator {
 
   #settle(exchange: KafkaExchange, step: SaslStep, header: RequestHeader | null): void {
     if (step.kind === 'challenge') {
-      exchange.respond(encodeAuthenticateResponse(header, { authBytes: step.bytes }))
+      exchange.respond(encodeAuthenticateResponse(header, step.bytes))
       return
     }
     const rejection = step.kind === 'rejected' ? step.message : this.#validateReauthentication(step.session)
     if (step.kind === 'rejected' || rejection !== null) {
+      const error = apiError('SASL_AUTHENTICATION_FAILED', rejection)
+      const response = { ...error, authBytes: NO_BYTES, sessionLifetimeMs: 0 }
       this.#reject(
         exchange,
-        header === null
-          ? null
-          : encodeAuthenticateResponse(header, { errorMessage: rejection, authBytes: NO_BYTES }),
+        header && encodeSaslResponse('SaslAuthenticate', header, response),
         rejection ?? '',
       )
       return
     }
     this.#saslExchange = null
     const sessionLifetimeMs = this.#startSession(step.session)
-    exchange.respond(encodeAuthenticateResponse(header, { authBytes: step.bytes, sessionLifetimeMs }))
+    exchange.respond(encodeAuthenticateResponse(header, step.bytes, sessionLifetimeMs))
   }
 
   /**
@@ -307,23 +307,11 @@ function encodeSaslResponse<Name extends ApiName>(
  */
 function encodeAuthenticateResponse(
   header: RequestHeader | null,
-  response: {
-    readonly authBytes: Buffer
-    readonly errorMessage?: string | null
-    readonly sessionLifetimeMs?: number
-  },
+  authBytes: Buffer,
+  sessionLifetimeMs = 0,
 ): EncodedFrame {
-  const { authBytes, errorMessage = '', sessionLifetimeMs = 0 } = response
-  if (header !== null) {
-    const errorCode =
-      response.errorMessage === undefined ? ERROR_CODES.NONE : ERROR_CODES.SASL_AUTHENTICATION_FAILED
-    return encodeSaslResponse('SaslAuthenticate', header, {
-      errorCode,
-      errorMessage,
-      authBytes,
-      sessionLifetimeMs,
-    })
-  }
+  const response = { ...apiError('NONE', ''), authBytes, sessionLifetimeMs }
+  if (header !== null) return encodeSaslResponse('SaslAuthenticate', header, response)
   const length = Buffer.alloc(4)
   length.writeInt32BE(authBytes.length)
   return { pieces: [length, authBytes], byteLength: length.length + authBytes.length, errorCodes: [] }

@@ -175,11 +175,6 @@ export class SocketResponseWriter {
   }
 }
 
-/** Releases the file regions of a response that will not be sent. */
-export function releaseParts(parts: readonly BytePart[]): void {
-  for (const part of parts) releasePart(part)
-}
-
 function releasePart(part: BytePart): void {
   if (!Buffer.isBuffer(part)) part.release()
 }

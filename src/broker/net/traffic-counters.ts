@@ -8,8 +8,4 @@ export class TrafficCounters {
   receivedBytes = 0
   /** The bytes of responses queued for sending. */
   sentBytes = 0
-
-  recordRejection(reason: string): void {
-    this.rejected.set(reason, (this.rejected.get(reason) ?? 0) + 1)
-  }
 }

@@ -35,7 +35,7 @@ export class TransferRateMonitor {
       return false
     }
     const elapsedMs = nowMs - this.#windowStartMs
-    if (elapsedMs < (isContended ? CONTENDED_WINDOW_MS : WINDOW_MS)) return false
+    if (elapsedMs < stallMsMax(isContended)) return false
     const bytesPerSecondMin = isContended ? CONTENDED_BYTES_PER_SECOND_MIN : BYTES_PER_SECOND_MIN
     const isSlow = totalBytes - this.#windowStartBytes < (elapsedMs / 1000) * bytesPerSecondMin
     this.#restart(transferId, totalBytes, nowMs)

@@ -1,4 +1,4 @@
-import { type ApiError, apiError } from '../../protocol/error-codes.ts'
+import { type ApiError, invalidRequest } from '../../protocol/error-codes.ts'
 
 /** The results that a share consumer can report for an offset (KIP-932, KIP-1222). */
 export const ACKNOWLEDGE_TYPE = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as const
@@ -19,11 +19,11 @@ export function validateAcknowledgements(
   let offsetMin = -1
   for (const { firstOffset, lastOffset, acknowledgeTypes: types } of batches) {
     if (firstOffset > lastOffset || firstOffset < offsetMin)
-      return apiError('INVALID_REQUEST', 'Acknowledged offsets must be ascending and must not overlap')
+      return invalidRequest('Acknowledged offsets must be ascending and must not overlap')
     if (types.length !== 1 && types.length !== lastOffset - firstOffset + 1)
-      return apiError('INVALID_REQUEST', 'A range needs one acknowledge type, or one for each offset')
+      return invalidRequest('A range needs one acknowledge type, or one for each offset')
     if (types.some((type) => type < 0 || type > typeMax))
-      return apiError('INVALID_REQUEST', 'An acknowledge type must be 0 to 3, or 4 with IsRenewAck')
+      return invalidRequest('An acknowledge type must be 0 to 3, or 4 with IsRenewAck')
     offsetMin = lastOffset + 1
   }
   return null

@@ -2,7 +2,7 @@ import { sumBy } from '../../base/collections.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import type { RequestOf } from '../../protocol/api.ts'
-import { type ApiError, apiError, ERROR_CODES } from '../../protocol/error-codes.ts'
+import { type ApiError, ERROR_CODES, invalidRequest } from '../../protocol/error-codes.ts'
 import { FetchFlow } from '../api/data/fetch-flow.ts'
 import type { HandlerResult, RequestContext } from '../net/handler.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -37,10 +37,7 @@ const BACKGROUND_USER = ''
 /** The longest delay of SHARE_SESSION_LIMIT_REACHED. */
 const LIMIT_DELAY_MS_MAX = 5000
 
-const TOO_MANY_PARTITIONS = apiError(
-  'INVALID_REQUEST',
-  `A request can name at most ${SESSION_PARTITIONS_MAX} partitions`,
-)
+const TOO_MANY_PARTITIONS = invalidRequest(`A request can name at most ${SESSION_PARTITIONS_MAX} partitions`)
 
 /**
  * Handles ShareFetch and ShareAcknowledge for the partitions that this broker leads (KIP-932). As in Kafka,
@@ -141,27 +138,21 @@ export class ShareDelivery {
 }
 
 function validateMember({ groupId, memberId }: AcknowledgeBody): ApiError | null {
-  if (groupId === null) return apiError('INVALID_REQUEST', 'The group ID must not be null')
+  if (groupId === null) return invalidRequest('The group ID must not be null')
   if (groupId.length > SHARE_GROUP_ID_LENGTH_MAX)
-    return apiError(
-      'INVALID_REQUEST',
-      `The group ID can have at most ${SHARE_GROUP_ID_LENGTH_MAX} characters`,
-    )
+    return invalidRequest(`The group ID can have at most ${SHARE_GROUP_ID_LENGTH_MAX} characters`)
   if (memberId !== null && memberId !== '' && memberId.length <= MEMBER_ID_LENGTH_MAX) return null
-  return apiError('INVALID_REQUEST', `The member ID must have 1 to ${MEMBER_ID_LENGTH_MAX} characters`)
+  return invalidRequest(`The member ID must have 1 to ${MEMBER_ID_LENGTH_MAX} characters`)
 }
 
 function validateFetch(body: FetchBody): ApiError | null {
   const { shareAcquireMode: mode, maxWaitMs, minBytes, maxBytes, maxRecords } = body
   if (mode !== ACQUIRE_MODE.batchOptimized && mode !== ACQUIRE_MODE.recordLimit)
-    return apiError('INVALID_REQUEST', `The acquire mode ${mode} is unknown`)
+    return invalidRequest(`The acquire mode ${mode} is unknown`)
   if (body.isRenewAck && [maxWaitMs, minBytes, maxBytes, maxRecords].some((limit) => limit !== 0))
-    return apiError(
-      'INVALID_REQUEST',
-      'With IsRenewAck, MaxWaitMs, MinBytes, MaxBytes and MaxRecords must be 0',
-    )
+    return invalidRequest('With IsRenewAck, MaxWaitMs, MinBytes, MaxBytes and MaxRecords must be 0')
   if (body.shareSessionEpoch === OPENING_EPOCH && hasAcknowledgements(body))
-    return apiError('INVALID_REQUEST', 'A request that opens a share session cannot acknowledge records')
+    return invalidRequest('A request that opens a share session cannot acknowledge records')
   return hasTooManyPartitions(body.forgottenTopicsData) ? TOO_MANY_PARTITIONS : null
 }
 

@@ -1,6 +1,6 @@
 import { getOrCreate, sumBy } from '../../base/collections.ts'
 import type { RequestOf } from '../../protocol/api.ts'
-import { apiError, ERROR_CODES } from '../../protocol/error-codes.ts'
+import { type ApiError, apiError, ERROR_CODES } from '../../protocol/error-codes.ts'
 import { FetchFlow } from '../api/data/fetch-flow.ts'
 import { CLOSE_CONNECTION, type HandlerResult } from '../net/handler.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -9,7 +9,6 @@ import { type Acquisition, NOTHING_ACQUIRED, type SharePartition } from './share
 import {
   type AcknowledgeResult,
   failedResponse,
-  type Outcome,
   outcomeOf,
   type ShareRequest,
   SUCCESS,
@@ -39,8 +38,8 @@ interface FetchResult {
   share: SharePartition | null
   /** The share-partition's revision before it was read. */
   revision: number
-  outcome: Outcome
-  acknowledged: Outcome | null
+  outcome: ApiError
+  acknowledged: ApiError | null
   acquisition: Acquisition
 }
 

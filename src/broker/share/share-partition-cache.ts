@@ -13,11 +13,12 @@ import { PartitionShareLog, ShareReadContext } from './partition-share-log.ts'
 import type { ShareCounters } from './share-counters.ts'
 import { SharePartition, type SharePartitionOptions } from './share-partition.ts'
 import { partitionKey } from './share-sessions.ts'
-import type { ShareStateStore, ShareStateWrite } from './state/share-state-store.ts'
+import type { ShareStateClient } from './state/share-state-client.ts'
+import type { ShareStateWrite } from './state/share-state-store.ts'
 
 /** The dependencies of all share-partitions of a broker. */
 export interface SharePartitionCacheOptions {
-  readonly store: ShareStateStore
+  readonly store: ShareStateClient
   readonly settingsOf: GroupSettingsLookup
   readonly passBarrier: SharePartitionOptions['passBarrier']
   readonly environment: Environment

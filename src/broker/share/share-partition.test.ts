@@ -150,3 +150,10 @@ it('writes the dead letter of a record that is deleted while its rejection is be
   await complete('stored')
   expect(writes).toMatchObject([{ startOffset: 0, deadLetters: [{ offset: 0 }] }])
 })
+
+it('delivers nothing if leadership is lost while it lists batches', async () => {
+  const { log, acquire } = setUp()
+  const { listBatches } = log
+  log.listBatches = (...args) => listBatches(...args).finally(() => Object.assign(log, { isLeader: false }))
+  expect((await acquire()).ranges).toEqual([])
+})

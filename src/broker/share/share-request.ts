@@ -30,14 +30,8 @@ export interface NamedPartition {
   readonly batches: AcknowledgementBatch[]
 }
 
-/** The error fields of a response or of one of its partitions. */
-export interface Outcome {
-  readonly errorCode: number
-  readonly errorMessage: string | null
-}
-
 /** The result of the acknowledgements for one partition. */
-export interface AcknowledgeResult extends Outcome {
+export interface AcknowledgeResult extends ApiError {
   readonly target: ShareTarget
 }
 
@@ -46,7 +40,7 @@ export const SUCCESS = outcomeOf(ERROR_CODES.NONE)
 const UNCHANGED_LEADER: CurrentLeader = { leaderId: 0, leaderEpoch: 0 }
 const NOT_LOADED = apiError('UNKNOWN_TOPIC_OR_PARTITION', 'This broker holds no locks for the partition')
 
-export function outcomeOf(errorCode: number): Outcome {
+export function outcomeOf(errorCode: number): ApiError {
   return { errorCode, errorMessage: null }
 }
 
@@ -157,13 +151,11 @@ export class ShareRequest {
       errorMessage: null,
       acquisitionLockTimeoutMs: this.settings.lockDurationMs,
       responses,
-      nodeEndpoints: [
-        ...leaderEndpoints(this.#changedLeaders, this.options.brokersFor, this.context.connection),
-      ],
+      nodeEndpoints: leaderEndpoints(this.#changedLeaders, this.options.brokersFor, this.context.connection),
     }
   }
 
-  async #acknowledge({ target, batches }: NamedPartition, isRenewAck: boolean): Promise<Outcome | null> {
+  async #acknowledge({ target, batches }: NamedPartition, isRenewAck: boolean): Promise<ApiError | null> {
     const malformed = validateAcknowledgements(batches, isRenewAck)
     if (malformed !== null) return malformed
     const partition = this.resolve(target)

@@ -72,12 +72,7 @@ export const MUTANTS: readonly Mutant[] = [
     '.update(keys.serverKey)\n            .update(password)',
     '.update(password)',
   ),
-  mutant(
-    'resource lists in requests are not authorized',
-    GUARDS,
-    'return name === null || dependencies',
-    'return true || dependencies',
-  ),
+  mutant('resource lists in requests are not authorized', GUARDS, 'if (name === null)', 'if (true)'),
   mutant(
     'single resources are not authorized',
     GUARDS,

@@ -60,6 +60,12 @@ describe('DeleteRecords', () => {
     )
   })
 
+  it('rejects an internal topic', async () => {
+    await client.call('FindCoordinator', 3, { key: 'g', keyType: 0, coordinatorKeys: [] })
+    const [result] = await deleteRecords(['__consumer_offsets', 0, -1])
+    expect(result).toEqual(['__consumer_offsets-0', -1, ERROR_CODES.INVALID_TOPIC_EXCEPTION])
+  })
+
   it('C14: returns a separate result for every requested partition', async () => {
     await createFilledTopic('one')
     await createFilledTopic('compacted', { 'cleanup.policy': 'compact' })

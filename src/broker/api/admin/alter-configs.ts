@@ -85,18 +85,7 @@ async function alterResources(
   for (const [position, resource] of requested.entries())
     outcomes[position] ??= await validateCertificateChanges(ports, resource)
   const results = await submitValidAlterations(outcomes, async (positions) => {
-    const alterations = positions.map((position) => {
-      const resource = requested[position]!
-      if (
-        resource.resourceType === CONFIG_RESOURCE.group &&
-        resource.changes?.some(({ name }) => isDeadLetterConfig(name))
-      )
-        return alterationOf(resource, ports.groupOwnerOf?.(context.connection))
-      return alterationOf(
-        resource,
-        ports.ownerOf?.(context.connection, resource.resourceName, resource.changes ?? []),
-      )
-    })
+    const alterations = positions.map((position) => alterationOf(ports, requested[position]!, context))
     if (!validateOnly && !(await ports.prepareAlterations(alterations))) return TIMED_OUT
     return ports.metadata.submit({ kind: 'alter-configs', alterations, validateOnly })
   })
@@ -189,8 +178,16 @@ function loggerChangeOutcome(
     : invalidRequest('Log levels can only be set at broker startup')
 }
 
-function alterationOf(requested: RequestedResource, owner: string | undefined): ConfigAlteration {
+function alterationOf(
+  ports: AdminPorts,
+  requested: RequestedResource,
+  { connection }: RequestContext,
+): ConfigAlteration {
   const { resourceType, resourceName: name, changes, replace } = requested
   const alteration = { resource: RESOURCE_BY_TYPE.get(resourceType)!, name, replace, changes: changes ?? [] }
+  const owner =
+    alteration.resource === 'group' && alteration.changes.some((change) => isDeadLetterConfig(change.name))
+      ? ports.groupOwnerOf?.(connection)
+      : ports.ownerOf?.(connection, name, alteration.changes)
   return owner === undefined ? alteration : { ...alteration, owner }
 }

@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { Handler } from '../../net/handler.ts'
@@ -17,8 +18,7 @@ export function alterReplicaLogDirsHandler({
     const errorCodesByTopic = new Map<string, Map<number, number>>()
     for (const { path, topics } of dirs)
       for (const { name, partitions } of topics) {
-        const codes = errorCodesByTopic.get(name) ?? new Map<number, number>()
-        errorCodesByTopic.set(name, codes)
+        const codes = getOrCreate(errorCodesByTopic, name, () => new Map())
         for (const index of partitions) codes.set(index, errorCodeOf(path, name, index))
         if (timeSlice.isExpired) await timeSlice.next()
       }

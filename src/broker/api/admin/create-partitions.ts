@@ -1,4 +1,4 @@
-import { findDuplicates } from '../../../base/collections.ts'
+import { findDuplicates, sumBy } from '../../../base/collections.ts'
 import type { CreatePartitionsRequestTopic } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
@@ -27,8 +27,7 @@ export function createPartitionsHandler(ports: AdminPorts): Handler<'CreateParti
       const currentCount = ports.metadata.image.topics.get(name)?.partitions.length ?? count
       return Math.max(0, count - currentCount)
     }
-    const addedCount = topics.reduce((sum, topic) => sum + addedCountOf(topic), 0)
-    const requestError = validatePartitionCreation(timeoutMs, addedCount)
+    const requestError = validatePartitionCreation(timeoutMs, sumBy(topics, addedCountOf))
     if (requestError !== null) {
       for (const { name } of topics) results.push({ name, ...requestError })
       return { throttleTimeMs: 0, results }

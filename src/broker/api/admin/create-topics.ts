@@ -1,4 +1,4 @@
-import { findDuplicates } from '../../../base/collections.ts'
+import { findDuplicates, sumBy } from '../../../base/collections.ts'
 import { type ApiError, apiError, ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   type CreateTopicsRequestTopic,
@@ -92,8 +92,8 @@ function dropExcessConfigs(topics: CreateTopicsResponseTopic[]): void {
 
 /** Returns an error if the request has timed out, or has too many topics, partitions or configs. */
 function validateRequest(ports: AdminPorts, topics: readonly CreateTopicsRequestTopic[], timeoutMs: number) {
-  const partitions = topics.reduce((sum, topic) => sum + partitionCountOf(ports, topic), 0)
-  const configs = topics.reduce((sum, topic) => sum + topic.configs.length, 0)
+  const partitions = sumBy(topics, (topic) => partitionCountOf(ports, topic))
+  const configs = sumBy(topics, (topic) => topic.configs.length)
   const error = validatePartitionCreation(timeoutMs, partitions)
   if (error !== null || topics.length + partitions + configs <= METADATA_RECORDS_PER_REQUEST_MAX) return error
   const message = `A request can contain at most ${METADATA_RECORDS_PER_REQUEST_MAX} topics, partitions and configs in total`

@@ -1,4 +1,3 @@
-import type { RequestOf } from '../../../protocol/api.ts'
 import { type ApiError, apiError, ERROR_CODES, type ErrorName } from '../../../protocol/error-codes.ts'
 import type { Handler } from '../../net/handler.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
@@ -11,8 +10,6 @@ import { REQUESTED_RESOURCES_MAX } from './request-limits.ts'
 const UPGRADE_TYPE = { upgrade: 1, safeDowngrade: 2, unsafeDowngrade: 3 } as const
 const UPGRADE_TYPE_SINCE = 1
 const SINGLE_RESULT_SINCE = 2
-
-type FeatureUpdate = RequestOf<'UpdateFeatures'>['featureUpdates'][number]
 
 /**
  * Handles UpdateFeatures (KIP-584): finalizes features at levels that every broker supports. If one update is
@@ -36,7 +33,7 @@ export function updateFeaturesHandler({ advertisedApis, metadata }: AdminPorts):
     )
     for (const update of featureUpdates) {
       const isKnown = supportedFeatures.some(({ name }) => name === update.feature)
-      const error = isKnown ? validateUpgradeType(upgradeTypeOf(update, apiVersion)) : 'unknown feature'
+      const error = isKnown ? validateUpgradeType(update.upgradeType, apiVersion) : 'unknown feature'
       if (error !== null)
         return reject(
           'INVALID_UPDATE_VERSION',
@@ -56,13 +53,7 @@ export function updateFeaturesHandler({ advertisedApis, metadata }: AdminPorts):
   }
 }
 
-function upgradeTypeOf({ upgradeType, allowDowngrade }: FeatureUpdate, apiVersion: number): number {
-  if (apiVersion >= UPGRADE_TYPE_SINCE) return upgradeType
-  return allowDowngrade ? UPGRADE_TYPE.safeDowngrade : UPGRADE_TYPE.upgrade
-}
-
-function validateUpgradeType(upgradeType: number): string | null {
-  return upgradeType < UPGRADE_TYPE.upgrade || upgradeType > UPGRADE_TYPE.unsafeDowngrade
-    ? `unknown upgrade type ${upgradeType}`
-    : null
+function validateUpgradeType(upgradeType: number, apiVersion: number): string | null {
+  const isKnown = upgradeType >= UPGRADE_TYPE.upgrade && upgradeType <= UPGRADE_TYPE.unsafeDowngrade
+  return isKnown || apiVersion < UPGRADE_TYPE_SINCE ? null : `unknown upgrade type ${upgradeType}`
 }

@@ -43,19 +43,17 @@ export function deleteRecordsHandler(
       if (offsets.size > 0) offsetsByTopic.set(name, offsets)
     }
     const timeoutMs = clampCommitWaitMs(request.timeoutMs)
-    const deletions: Promise<void>[] = []
+    const deletions: Promise<unknown>[] = []
     const timeSlice = new TimeSlice(environment)
     const topics: ResponseOf<'DeleteRecords'>['topics'] = []
     for (const [name, offsets] of offsetsByTopic) {
-      const partitions = [...offsets.keys()].map((index) => errorResult(index, ERROR_CODES.REQUEST_TIMED_OUT))
+      const partitions: PartitionResult[] = []
       topics.push({ name, partitions })
-      for (const [position, [index, offset]] of [...offsets].entries()) {
+      for (const [index, offset] of offsets) {
+        const result = errorResult(index, ERROR_CODES.REQUEST_TIMED_OUT)
+        partitions.push(result)
         const deletion = deleteBefore(registry, name, index, offset, timeoutMs)
-        deletions.push(
-          deletion.then((result) => {
-            partitions[position] = result
-          }),
-        )
+        deletions.push(deletion.then((outcome) => Object.assign(result, outcome)))
         if (timeSlice.isExpired) await timeSlice.next()
       }
     }

@@ -180,7 +180,8 @@ export class FetchSessions {
 
   #evictToFit(memoryBytes: number, nowMs: number): boolean {
     if (this.#hasCapacity(memoryBytes)) return true
-    for (const session of this.#longestIdleFirst()) {
+    const longestIdleFirst = [...this.#sessions.values()].sort((a, b) => a.lastUsedMs - b.lastUsedMs)
+    for (const session of longestIdleFirst) {
       if (nowMs - session.lastUsedMs < this.#evictionMs) return false
       this.#close(session)
       if (this.#hasCapacity(memoryBytes)) return true
@@ -190,10 +191,6 @@ export class FetchSessions {
 
   #hasCapacity(memoryBytes: number): boolean {
     return this.#sessions.size < this.#slotsMax && this.#memory.fits(memoryBytes)
-  }
-
-  #longestIdleFirst(): FetchSession[] {
-    return [...this.#sessions.values()].sort((a, b) => a.lastUsedMs - b.lastUsedMs)
   }
 }
 

@@ -73,18 +73,10 @@ export function fetchHandler(options: FetchOptions): Handler<'Fetch'> {
   return (request, context) => {
     const debtMs = quotas?.isActive === true ? quotas.fetchThrottleMs(context) : 0
     if (debtMs > 0) return throttledResponse(sessions, request, context, debtMs)
-    const plan = planOf(sessions, request, context)
+    const plan = sessions.plan(request, context.apiVersion, context.connection.principal.name)
     if (plan.errorCode !== 0) return emptyResponse(plan.errorCode)
     return new PendingFetch(options, request, context, plan as Plan).run()
   }
-}
-
-function planOf(
-  sessions: FetchSessions,
-  request: FetchRequest,
-  { apiVersion, connection }: RequestContext,
-): FetchPlan {
-  return sessions.plan(request, apiVersion, connection.principal.name)
 }
 
 /**
@@ -99,7 +91,7 @@ function throttledResponse(
 ): FetchResponse {
   context.muteAfterResponse(throttleTimeMs)
   if (FetchSessions.isInitialRequest(request)) return emptyResponse(ERROR_CODES.NONE, throttleTimeMs)
-  const plan = planOf(sessions, request, context)
+  const plan = sessions.plan(request, context.apiVersion, context.connection.principal.name)
   if (plan.errorCode !== 0) return emptyResponse(plan.errorCode, throttleTimeMs)
   return emptyResponse(ERROR_CODES.NONE, throttleTimeMs, (plan as Plan).session?.id)
 }
@@ -185,7 +177,7 @@ class PendingFetch {
         releaseRecords(results)
         return CLOSE_CONNECTION
       }
-      const isEnough = bytes >= flow.minBytes || results.length === 0 || needsImmediateResponse(results)
+      const isEnough = bytes >= flow.minBytes || results.length === 0 || results.some(needsImmediateResponse)
       const isComplete = isEnough || flow.waitMs <= 0
       if (isComplete || !flow.reserveWaitMemory(this.#plan.targets.size)) {
         return this.#buildResponse(
@@ -290,10 +282,7 @@ class PendingFetch {
           : registry.missingPartitionError(topic, target.index)
     } else response.errorCode = this.#checkReplica(partition, target.currentLeaderEpoch)
     if (STALE_LEADER_ERRORS.has(response.errorCode) && this.#context.apiVersion >= CURRENT_LEADER_SINCE)
-      response.currentLeader = registry.currentLeader(
-        partition?.topic ?? registry.topicName(target.topicId) ?? target.topic,
-        target.index,
-      )
+      response.currentLeader = registry.currentLeader(topic ?? target.topic, target.index)
     return { target, partition, response, endOffset: target.fetchOffset }
   }
 
@@ -386,12 +375,13 @@ class PendingFetch {
     const responses: TopicResponse[] = []
     const leaders: CurrentLeader[] = []
     const topics = new Map<string, TopicResponse>()
-    for (const { target, partition, response, endOffset } of results) {
+    for (const result of results) {
+      const { target, partition, response, endOffset } = result
       const byteLength = response.records?.byteLength ?? 0
       // The console reads records to measure lag, which must not appear as consumer traffic.
       if (byteLength > 0 && this.#context.connection.originListener === undefined)
         partition!.traffic.recordFetch(byteLength, target.fetchOffset, endOffset)
-      if (session !== null && !updateSessionTarget(session, target, response) && isIncremental) continue
+      if (session !== null && !updateSessionTarget(session, result) && isIncremental) continue
       const key = target.topicId === ZERO_UUID ? target.topic : target.topicId
       let topic = topics.get(key)
       if (topic === undefined) {
@@ -402,8 +392,7 @@ class PendingFetch {
       topic.partitions.push(response)
       if (response.currentLeader !== NO_LEADER) leaders.push(response.currentLeader)
     }
-    const endpoints = leaderEndpoints(leaders, this.#options.brokersFor, this.#context.connection)
-    const nodeEndpoints = [...endpoints]
+    const nodeEndpoints = leaderEndpoints(leaders, this.#options.brokersFor, this.#context.connection)
     return { throttleTimeMs, errorCode: 0, sessionId: session?.id ?? 0, responses, nodeEndpoints }
   }
 }
@@ -412,17 +401,12 @@ class PendingFetch {
  * Records a partition's response offsets in the fetch session. Returns whether an incremental response must
  * include the partition.
  */
-function updateSessionTarget(
-  session: FetchSession,
-  target: FetchTarget,
-  response: PartitionResponse,
-): boolean {
+function updateSessionTarget(session: FetchSession, result: ReadResult): boolean {
+  const { target, response } = result
   const hasRecords = (response.records?.byteLength ?? 0) > 0
   const hasChanged =
     hasRecords ||
-    response.errorCode !== 0 ||
-    response.divergingEpoch !== NO_DIVERGENCE ||
-    response.preferredReadReplica !== -1 ||
+    needsImmediateResponse(result) ||
     target.sentHighWatermark !== response.highWatermark ||
     target.sentLogStartOffset !== response.logStartOffset
   if (hasRecords) FetchSessions.moveToBack(session, target)
@@ -437,26 +421,19 @@ function fillResponse(response: PartitionResponse, read: PartitionRead): void {
   response.lastStableOffset = read.lastStableOffset
   response.logStartOffset = read.logStartOffset
   response.records = read.source
-  if (read.abortedTransactions !== null)
-    response.abortedTransactions = read.abortedTransactions.map(({ producerId, firstOffset }) => ({
-      producerId,
-      firstOffset,
-    }))
+  if (read.abortedTransactions !== null) response.abortedTransactions = [...read.abortedTransactions]
 }
 
 /**
- * Returns whether any partition has an error, a divergence or a preferred read replica. Such a fetch never
+ * Returns whether a partition has an error, a divergence or a preferred read replica. Its fetch never
  * waits (E1).
  */
-function needsImmediateResponse(results: readonly ReadResult[]): boolean {
-  for (const { response } of results)
-    if (
-      response.errorCode !== 0 ||
-      response.divergingEpoch !== NO_DIVERGENCE ||
-      response.preferredReadReplica !== -1
-    )
-      return true
-  return false
+function needsImmediateResponse({ response }: ReadResult): boolean {
+  return (
+    response.errorCode !== 0 ||
+    response.divergingEpoch !== NO_DIVERGENCE ||
+    response.preferredReadReplica !== -1
+  )
 }
 
 /** Releases the records that were read, so that a waiting fetch keeps no segment files open. */

@@ -36,8 +36,9 @@ export function initProducerIdHandler(
       if ('errorCode' in allocated) return { ...NO_PRODUCER, errorCode: allocated.errorCode }
       return { throttleTimeMs: 0, errorCode: 0, producerId: allocated.producerId, producerEpoch: 0 }
     }
-    const reply = await transactions.init({
+    const reply = await transactions.submit({
       kind: 'init',
+      freshProducerId: null,
       transactionalId,
       user: connection.principal.name,
       timeoutMs: request.transactionTimeoutMs,

@@ -12,7 +12,7 @@ export function leaderEndpoints(
   leaders: readonly { readonly leaderId: number }[],
   brokersFor: BrokerEndpointLookup,
   connection: ConnectionInfo,
-): readonly ReachableBroker[] {
+): ReachableBroker[] {
   if (leaders.length === 0) return []
   const leaderIds = new Set(leaders.map(({ leaderId }) => leaderId))
   return brokersFor(connection).filter(({ nodeId }) => leaderIds.has(nodeId))

@@ -1,21 +1,10 @@
-import { describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
 import { MemoryMachineLog } from '../../../../test/support/fakes/memory-state-machine-log.ts'
 import { GroupHandlersFixture, TOPIC_ID } from '../../../../test/support/fixtures/group-handlers-fixture.ts'
 import { subscription } from '../../../../test/support/fixtures/group-machine-fixture.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
 import { API_TABLE } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
-import {
-  defaultDescribeGroupsRequest,
-  defaultFindCoordinatorRequest,
-  defaultHeartbeatRequest,
-  defaultJoinGroupRequest,
-  defaultLeaveGroupRequest,
-  defaultListGroupsRequest,
-  defaultOffsetCommitRequest,
-  defaultOffsetFetchRequest,
-  defaultSyncGroupRequest,
-} from '../../../protocol/generated/index.ts'
 import type { GroupApiName } from './handlers.ts'
 
 const {
@@ -39,14 +28,13 @@ function versions(name: GroupApiName): number[] {
   return Array.from({ length: versionMax - versionMin + 1 }, (_, index) => versionMin + index)
 }
 
-async function startCoordinator(): Promise<GroupHandlersFixture> {
-  const fixture = new GroupHandlersFixture()
+let fixture: GroupHandlersFixture
+beforeEach(async () => {
+  fixture = new GroupHandlersFixture()
   await fixture.lead()
-  return fixture
-}
+})
 
 const joinRequest = (memberId = '') => ({
-  ...defaultJoinGroupRequest(),
   groupId: 'g',
   sessionTimeoutMs: 10_000,
   memberId,
@@ -55,7 +43,7 @@ const joinRequest = (memberId = '') => ({
 })
 
 /** Joins the group with the given JoinGroup version, syncs, and returns the member id. */
-async function joinAndSync(fixture: GroupHandlersFixture, version = 9): Promise<string> {
+async function joinAndSync(version = 9): Promise<string> {
   const rebalanceTimeoutMs = version >= 1 ? 30_000 : -1
   const first = await fixture.call('JoinGroup', version, { ...joinRequest(), rebalanceTimeoutMs })
   if (version >= 4) expect(first.errorCode).toBe(MEMBER_ID_REQUIRED)
@@ -66,7 +54,6 @@ async function joinAndSync(fixture: GroupHandlersFixture, version = 9): Promise<
   expect(joined).toMatchObject({ errorCode: NONE, protocolName: 'range', leader: joined.memberId })
   const assignments = [{ memberId: joined.memberId, assignment: Buffer.from('all') }]
   const synced = await fixture.call('SyncGroup', 3, {
-    ...defaultSyncGroupRequest(),
     groupId: 'g',
     generationId: joined.generationId,
     memberId: joined.memberId,
@@ -77,7 +64,6 @@ async function joinAndSync(fixture: GroupHandlersFixture, version = 9): Promise<
 }
 
 const commitRequest = (version: number, change: object = {}) => ({
-  ...defaultOffsetCommitRequest(),
   groupId: 'g',
   topics: [
     {
@@ -98,11 +84,10 @@ const commitRequest = (version: number, change: object = {}) => ({
 })
 
 test('JoinGroup and SyncGroup return a retriable error if too many requests are waiting', async () => {
-  const fixture = await startCoordinator()
   fixture.mayWait = false
   const join = { ...joinRequest(), rebalanceTimeoutMs: 30_000 }
   expect((await fixture.call('JoinGroup', 9, join)).errorCode).toBe(COORDINATOR_NOT_AVAILABLE)
-  const sync = { ...defaultSyncGroupRequest(), groupId: 'g' }
+  const sync = { groupId: 'g' }
   expect((await fixture.call('SyncGroup', 4, sync)).errorCode).toBe(COORDINATOR_NOT_AVAILABLE)
 })
 
@@ -110,11 +95,8 @@ describe('F12: FindCoordinator', () => {
   test.each(versions('FindCoordinator'))(
     'F12: version %d finds the coordinator on first use',
     async (version) => {
-      const fixture = new GroupHandlersFixture()
-      const request =
-        version >= 4
-          ? { ...defaultFindCoordinatorRequest(), coordinatorKeys: ['g', ''] }
-          : { ...defaultFindCoordinatorRequest(), key: 'g' }
+      fixture = new GroupHandlersFixture()
+      const request = version >= 4 ? { coordinatorKeys: ['g', ''] } : { key: 'g' }
       const response = await fixture.call('FindCoordinator', version, request)
       const expected = { errorCode: NONE, nodeId: 1, host: 'broker', port: 9092 }
       if (version < 4) expect(response).toMatchObject(expected)
@@ -127,10 +109,10 @@ describe('F12: FindCoordinator', () => {
   )
 
   test('F12: returns COORDINATOR_NOT_AVAILABLE if topic creation takes more than a second', async () => {
-    const fixture = new GroupHandlersFixture()
+    fixture = new GroupHandlersFixture()
     let done: (exists: boolean) => void = () => {}
     fixture.ensureTopic = () => new Promise((resolve) => (done = resolve))
-    const found = fixture.call('FindCoordinator', 3, { ...defaultFindCoordinatorRequest(), key: 'g' })
+    const found = fixture.call('FindCoordinator', 3, { key: 'g' })
     fixture.environment.advance(1_000)
     expect(await found).toMatchObject({
       errorCode: COORDINATOR_NOT_AVAILABLE,
@@ -142,16 +124,15 @@ describe('F12: FindCoordinator', () => {
   })
 
   test('F12: returns COORDINATOR_NOT_AVAILABLE if the partition has no leader', async () => {
-    const fixture = await startCoordinator()
     fixture.hasLeader = false
-    const request = { ...defaultFindCoordinatorRequest(), coordinatorKeys: ['g'] }
+    const request = { coordinatorKeys: ['g'] }
     expect((await fixture.call('FindCoordinator', 4, request)).coordinators).toMatchObject([
       { key: 'g', errorCode: COORDINATOR_NOT_AVAILABLE, nodeId: -1, port: -1 },
     ])
   })
 
   test.each([1, 2, 7])('F12: rejects key type %d, which has no coordinator', async (keyType) => {
-    const request = { ...defaultFindCoordinatorRequest(), coordinatorKeys: ['g'], keyType }
+    const request = { coordinatorKeys: ['g'], keyType }
     const { coordinators } = await new GroupHandlersFixture().call('FindCoordinator', 6, request)
     expect(coordinators).toMatchObject([{ errorCode: INVALID_REQUEST, nodeId: -1 }])
   })
@@ -159,19 +140,17 @@ describe('F12: FindCoordinator', () => {
 
 describe('membership', () => {
   test.each(versions('JoinGroup'))('a group forms with JoinGroup %d', async (version) => {
-    await joinAndSync(await startCoordinator(), version)
+    await joinAndSync(version)
   })
 
   test('JoinGroup 0 uses the session timeout as the rebalance timeout', async () => {
-    const fixture = await startCoordinator()
-    await joinAndSync(fixture, 0)
+    await joinAndSync(0)
     const log = fixture.logs.get(fixture.coordinator.host.partitionOf('g')!)!
     const record = log.batches.at(-1)!.toString('hex')
     expect(record).toContain('0000271000002710')
   })
 
   test('DescribeGroups returns the client host, and an empty string for a null client id', async () => {
-    const fixture = await startCoordinator()
     const request = { ...joinRequest(), rebalanceTimeoutMs: 1_000 }
     await fixture.call('JoinGroup', 3, request, null)
     const { groups } = await fixture.call('DescribeGroups', 6, {
@@ -184,16 +163,9 @@ describe('membership', () => {
   test.each(versions('SyncGroup'))(
     'SyncGroup %d returns the assignment in a stable group',
     async (version) => {
-      const fixture = await startCoordinator()
-      const memberId = await joinAndSync(fixture)
+      const memberId = await joinAndSync()
       const protocolFields = version >= 5 ? { protocolType: 'consumer', protocolName: 'range' } : {}
-      const request = {
-        ...defaultSyncGroupRequest(),
-        groupId: 'g',
-        generationId: 1,
-        memberId,
-        ...protocolFields,
-      }
+      const request = { groupId: 'g', generationId: 1, memberId, ...protocolFields }
       const response = await fixture.call('SyncGroup', version, request)
       expect(response).toMatchObject({ errorCode: NONE, ...protocolFields })
       expect(response.assignment.toString()).toBe('all')
@@ -201,16 +173,14 @@ describe('membership', () => {
   )
 
   test('SyncGroup 5 requires the protocol type and name', async () => {
-    const fixture = await startCoordinator()
-    const memberId = await joinAndSync(fixture)
-    const request = { ...defaultSyncGroupRequest(), groupId: 'g', generationId: 1, memberId }
+    const memberId = await joinAndSync()
+    const request = { groupId: 'g', generationId: 1, memberId }
     expect((await fixture.call('SyncGroup', 5, request)).errorCode).toBe(INCONSISTENT_GROUP_PROTOCOL)
   })
 
   test.each(versions('Heartbeat'))('Heartbeat %d checks the generation', async (version) => {
-    const fixture = await startCoordinator()
-    const memberId = await joinAndSync(fixture)
-    const request = { ...defaultHeartbeatRequest(), groupId: 'g', generationId: 1, memberId }
+    const memberId = await joinAndSync()
+    const request = { groupId: 'g', generationId: 1, memberId }
     expect((await fixture.call('Heartbeat', version, request)).errorCode).toBe(NONE)
     expect((await fixture.call('Heartbeat', version, { ...request, generationId: 2 })).errorCode).toBe(
       ILLEGAL_GENERATION,
@@ -218,13 +188,10 @@ describe('membership', () => {
   })
 
   test.each(versions('LeaveGroup'))('LeaveGroup %d accepts only known members', async (version) => {
-    const fixture = await startCoordinator()
-    const memberId = await joinAndSync(fixture)
+    const memberId = await joinAndSync()
     const identity = (id: string) => ({ memberId: id, groupInstanceId: null, reason: null })
     const request = (id: string) =>
-      version >= 3
-        ? { ...defaultLeaveGroupRequest(), groupId: 'g', members: [identity(id)] }
-        : { ...defaultLeaveGroupRequest(), groupId: 'g', memberId: id }
+      version >= 3 ? { groupId: 'g', members: [identity(id)] } : { groupId: 'g', memberId: id }
     const unknownMember = await fixture.call('LeaveGroup', version, request('x'))
     if (version >= 3)
       expect(unknownMember).toMatchObject({ errorCode: NONE, members: [{ errorCode: UNKNOWN_MEMBER_ID }] })
@@ -235,7 +202,7 @@ describe('membership', () => {
 
 describe('offsets', () => {
   test.each(versions('OffsetCommit'))('OffsetCommit %d returns a result per partition', async (version) => {
-    const { topics } = await (await startCoordinator()).call('OffsetCommit', version, commitRequest(version))
+    const { topics } = await fixture.call('OffsetCommit', version, commitRequest(version))
     expect(topics[0]!.partitions).toEqual([
       { partitionIndex: 0, errorCode: NONE },
       { partitionIndex: 2, errorCode: UNKNOWN_TOPIC_OR_PARTITION },
@@ -249,12 +216,11 @@ describe('offsets', () => {
     [9, GROUP_ID_NOT_FOUND],
   ])('OffsetCommit %d rejects a generation of an unknown group', async (version, errorCode) => {
     const request = commitRequest(version, { generationIdOrMemberEpoch: 1, memberId: 'x' })
-    const { topics } = await (await startCoordinator()).call('OffsetCommit', version, request)
+    const { topics } = await fixture.call('OffsetCommit', version, request)
     expect(topics[0]!.partitions[0]!.errorCode).toBe(errorCode)
   })
 
   test('OffsetCommit rejects unknown topic names and ids', async () => {
-    const fixture = await startCoordinator()
     const partitions = commitRequest(9).topics[0]!.partitions
     const byName = { ...commitRequest(9), topics: [{ name: 'no', topicId: ZERO_UUID, partitions }] }
     const named = (await fixture.call('OffsetCommit', 9, byName)).topics[0]!.partitions
@@ -271,7 +237,6 @@ describe('offsets', () => {
   test.each(versions('OffsetFetch'))(
     'F9: OffsetFetch %d returns the committed offset, or -1 if there is none',
     async (version) => {
-      const fixture = await startCoordinator()
       await fixture.call('OffsetCommit', 9, commitRequest(9))
       const byId = version >= 10
       const topic = { name: byId ? '' : 't', topicId: byId ? TOPIC_ID : ZERO_UUID, partitionIndexes: [0, 1] }
@@ -279,17 +244,12 @@ describe('offsets', () => {
       const request =
         version >= 8
           ? {
-              ...defaultOffsetFetchRequest(),
               groups: [
                 { groupId: 'g', ...identity, topics: [topic] },
                 { groupId: 'no', ...identity, topics: [topic] },
               ],
             }
-          : {
-              ...defaultOffsetFetchRequest(),
-              groupId: 'g',
-              topics: [{ name: 't', partitionIndexes: [0, 1] }],
-            }
+          : { groupId: 'g', topics: [{ name: 't', partitionIndexes: [0, 1] }] }
       const response = await fixture.call('OffsetFetch', version, request)
       const topics = version >= 8 ? response.groups[0]!.topics : response.topics
       const committedLeaderEpoch = version >= 5 ? 3 : -1
@@ -303,13 +263,9 @@ describe('offsets', () => {
   )
 
   test.each([2, 7, 8, 10])('F9: OffsetFetch %d returns all offsets for null topics', async (version) => {
-    const fixture = await startCoordinator()
     await fixture.call('OffsetCommit', 9, commitRequest(9))
     const group = { groupId: 'g', memberId: null, memberEpoch: -1, topics: null }
-    const request =
-      version >= 8
-        ? { ...defaultOffsetFetchRequest(), groups: [group] }
-        : { ...defaultOffsetFetchRequest(), groupId: 'g', topics: null }
+    const request = version >= 8 ? { groups: [group] } : { groupId: 'g', topics: null }
     const response = await fixture.call('OffsetFetch', version, request)
     const topics = version >= 8 ? response.groups[0]!.topics : response.topics
     expect(topics.flatMap(({ partitions }) => partitions.map((one) => one.committedOffset))).toEqual([5])
@@ -318,8 +274,8 @@ describe('offsets', () => {
   test('OffsetFetch 10 rejects an unknown topic id', async () => {
     const topic = { name: '', topicId: OTHER_ID, partitionIndexes: [0] }
     const group = { groupId: 'g', memberId: null, memberEpoch: -1, topics: [topic] }
-    const request = { ...defaultOffsetFetchRequest(), groups: [group] }
-    const { groups } = await (await startCoordinator()).call('OffsetFetch', 10, request)
+    const request = { groups: [group] }
+    const { groups } = await fixture.call('OffsetFetch', 10, request)
     expect(groups[0]!.topics[0]!.partitions[0]).toMatchObject({
       committedOffset: -1,
       errorCode: UNKNOWN_TOPIC_ID,
@@ -327,7 +283,6 @@ describe('offsets', () => {
   })
 
   test('OffsetDelete returns a result for every requested partition', async () => {
-    const fixture = await startCoordinator()
     await fixture.call('OffsetCommit', 9, commitRequest(9))
     const partitions = [{ partitionIndex: 9 }, { partitionIndex: 0 }]
     const topics = [
@@ -360,13 +315,8 @@ describe('administration', () => {
   test.each(versions('DescribeGroups'))(
     'C16: DescribeGroups %d describes known and unknown groups',
     async (version) => {
-      const fixture = await startCoordinator()
-      await joinAndSync(fixture)
-      const request = {
-        ...defaultDescribeGroupsRequest(),
-        groups: ['g', 'no'],
-        includeAuthorizedOperations: version >= 3,
-      }
+      await joinAndSync()
+      const request = { groups: ['g', 'no'], includeAuthorizedOperations: version >= 3 }
       const { groups } = await fixture.call('DescribeGroups', version, request)
       expect(groups[0]).toMatchObject({
         errorCode: NONE,
@@ -384,11 +334,10 @@ describe('administration', () => {
   )
 
   test.each(versions('ListGroups'))('ListGroups %d covers all coordinator partitions', async (version) => {
-    const fixture = await startCoordinator()
-    await joinAndSync(fixture)
+    await joinAndSync()
     for (const groupId of ['a', 'b', 'c'])
       await fixture.call('OffsetCommit', 9, commitRequest(9, { groupId }))
-    const { groups } = await fixture.call('ListGroups', version, defaultListGroupsRequest())
+    const { groups } = await fixture.call('ListGroups', version, {})
     expect(groups.map(({ groupId }) => groupId).sort()).toEqual(['a', 'b', 'c', 'g'])
     expect(groups.find(({ groupId }) => groupId === 'g')).toEqual({
       groupId: 'g',
@@ -405,16 +354,14 @@ describe('administration', () => {
     [[], ['consumer'], []],
     [[], ['nonsense'], []],
   ])('ListGroups filters by states %j and types %j', async (statesFilter, typesFilter, listed) => {
-    const fixture = await startCoordinator()
-    await joinAndSync(fixture)
+    await joinAndSync()
     await fixture.call('OffsetCommit', 9, commitRequest(9, { groupId: 'a' }))
     const { groups } = await fixture.call('ListGroups', 5, { statesFilter, typesFilter })
     expect(groups.map(({ groupId }) => groupId)).toEqual(listed)
   })
 
   test.each(versions('DeleteGroups'))('DeleteGroups %d deduplicates group ids', async (version) => {
-    const fixture = await startCoordinator()
-    await joinAndSync(fixture)
+    await joinAndSync()
     await fixture.call('OffsetCommit', 9, commitRequest(9, { groupId: 'a' }))
     const { results } = await fixture.call('DeleteGroups', version, { groupsNames: ['no', 'g', 'a', 'no'] })
     expect(results).toEqual([
@@ -426,78 +373,64 @@ describe('administration', () => {
 })
 
 test('handles group and client ids of the maximum length', async () => {
-  const fixture = await startCoordinator()
   const long = 'g'.repeat(32_767)
   const request = { ...joinRequest(), groupId: long, rebalanceTimeoutMs: 1_000 }
   expect((await fixture.call('JoinGroup', 9, request, long)).errorCode).toBe(MEMBER_ID_REQUIRED)
-  const describe = { ...defaultDescribeGroupsRequest(), groups: [`h${long.slice(1)}`] }
+  const describe = { groups: [`h${long.slice(1)}`] }
   expect((await fixture.call('DescribeGroups', 6, describe)).groups[0]!.errorCode).toBe(GROUP_ID_NOT_FOUND)
 })
 
 describe('a coordinator that is not ready', () => {
   /** Calls each group API for group `g` and returns the error codes. */
-  async function codes(fixture: GroupHandlersFixture): Promise<number[]> {
+  async function codes(): Promise<number[]> {
     const identity = { memberId: null, memberEpoch: -1, topics: null }
     const topics = [{ name: 't', partitions: [{ partitionIndex: 0 }] }]
     return [
       (await fixture.call('JoinGroup', 3, joinRequest())).errorCode,
       (await fixture.call('JoinGroup', 9, joinRequest())).errorCode,
-      (await fixture.call('SyncGroup', 3, { ...defaultSyncGroupRequest(), groupId: 'g' })).errorCode,
-      (await fixture.call('LeaveGroup', 1, { ...defaultLeaveGroupRequest(), groupId: 'g' })).errorCode,
+      (await fixture.call('SyncGroup', 3, { groupId: 'g' })).errorCode,
+      (await fixture.call('LeaveGroup', 1, { groupId: 'g' })).errorCode,
       (await fixture.call('OffsetCommit', 9, commitRequest(9))).topics[0]!.partitions[0]!.errorCode,
-      (await fixture.call('OffsetFetch', 2, { ...defaultOffsetFetchRequest(), groupId: 'g' })).errorCode,
-      (
-        await fixture.call('OffsetFetch', 1, {
-          ...defaultOffsetFetchRequest(),
-          groupId: 'g',
-          topics: [{ name: 't', partitionIndexes: [0] }],
-        })
-      ).topics[0]!.partitions[0]!.errorCode,
-      (
-        await fixture.call('OffsetFetch', 9, {
-          ...defaultOffsetFetchRequest(),
-          groups: [{ groupId: 'g', ...identity }],
-        })
-      ).groups[0]!.errorCode,
+      (await fixture.call('OffsetFetch', 2, { groupId: 'g' })).errorCode,
+      (await fixture.call('OffsetFetch', 1, { groupId: 'g', topics: [{ name: 't', partitionIndexes: [0] }] }))
+        .topics[0]!.partitions[0]!.errorCode,
+      (await fixture.call('OffsetFetch', 9, { groups: [{ groupId: 'g', ...identity }] })).groups[0]!
+        .errorCode,
       (await fixture.call('OffsetDelete', 0, { groupId: 'g', topics })).errorCode,
-      (await fixture.call('DescribeGroups', 6, { ...defaultDescribeGroupsRequest(), groups: ['g'] }))
-        .groups[0]!.errorCode,
+      (await fixture.call('DescribeGroups', 6, { groups: ['g'] })).groups[0]!.errorCode,
       (await fixture.call('DeleteGroups', 2, { groupsNames: ['g'] })).results[0]!.errorCode,
     ]
   }
 
   test('returns NOT_COORDINATOR before the offsets topic exists', async () => {
-    const fixture = new GroupHandlersFixture()
-    expect(new Set(await codes(fixture))).toEqual(new Set([NOT_COORDINATOR]))
-    expect((await fixture.call('ListGroups', 5, defaultListGroupsRequest())).errorCode).toBe(NONE)
+    fixture = new GroupHandlersFixture()
+    expect(new Set(await codes())).toEqual(new Set([NOT_COORDINATOR]))
+    expect((await fixture.call('ListGroups', 5, {})).errorCode).toBe(NONE)
   })
 
   test('returns COORDINATOR_LOAD_IN_PROGRESS while loading, except for heartbeats', async () => {
-    const fixture = await startCoordinator()
     const log = new MemoryMachineLog()
     log.replay = () => new Promise(() => {})
     void fixture.coordinator.host.lead(fixture.coordinator.host.partitionOf('g')!, log)
-    expect(new Set(await codes(fixture))).toEqual(new Set([COORDINATOR_LOAD_IN_PROGRESS]))
-    const heartbeat = { ...defaultHeartbeatRequest(), groupId: 'g', memberId: 'x' }
+    expect(new Set(await codes())).toEqual(new Set([COORDINATOR_LOAD_IN_PROGRESS]))
+    const heartbeat = { groupId: 'g', memberId: 'x' }
     expect((await fixture.call('Heartbeat', 4, heartbeat)).errorCode).toBe(NONE)
-    const list = await fixture.call('ListGroups', 5, defaultListGroupsRequest())
+    const list = await fixture.call('ListGroups', 5, {})
     expect(list.errorCode).toBe(COORDINATOR_LOAD_IN_PROGRESS)
   })
 
   test('returns COORDINATOR_NOT_AVAILABLE until the quorum is restored', async () => {
-    const fixture = await startCoordinator()
     const log = fixture.logs.get(fixture.coordinator.host.partitionOf('g')!)!
     log.setRejection('unavailable')
-    expect(new Set(await codes(fixture))).toEqual(new Set([COORDINATOR_NOT_AVAILABLE]))
+    expect(new Set(await codes())).toEqual(new Set([COORDINATOR_NOT_AVAILABLE]))
     log.setRejection(null)
-    await joinAndSync(fixture)
+    await joinAndSync()
   })
 
   test('returns NOT_COORDINATOR after losing leadership', async () => {
-    const fixture = await startCoordinator()
     fixture.coordinator.host.resign(fixture.coordinator.host.partitionOf('g')!)
-    expect(new Set(await codes(fixture))).toEqual(new Set([NOT_COORDINATOR]))
-    const heartbeat = { ...defaultHeartbeatRequest(), groupId: 'g', memberId: 'x' }
+    expect(new Set(await codes())).toEqual(new Set([NOT_COORDINATOR]))
+    const heartbeat = { groupId: 'g', memberId: 'x' }
     expect((await fixture.call('Heartbeat', 4, heartbeat)).errorCode).toBe(NOT_COORDINATOR)
   })
 })

@@ -116,7 +116,8 @@ function resolveTopics(
   return { known, unknown }
 }
 
-function noOffsets(partitionIndexes: readonly number[], errorCode: number) {
+/** Returns the OffsetFetch results of partitions whose offsets are unavailable because of an error. */
+export function noOffsets(partitionIndexes: readonly number[], errorCode: number) {
   const result = { committedOffset: -1, committedLeaderEpoch: -1, metadata: '', errorCode }
   return partitionIndexes.map((partitionIndex) => ({ partitionIndex, ...result }))
 }

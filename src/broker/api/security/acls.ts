@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { KAFKA_RESOURCE_TYPES } from '../../../model/security/access-control.ts'
@@ -141,9 +142,7 @@ async function groupByResource(
   const resources = new Map<string, DescribeAclsResponseResource>()
   await timeSlice.map(acls, (acl) => {
     const key = `${acl.type}|${acl.pattern}|${acl.name}`
-    const resource = resources.get(key) ?? { ...patternOf(acl), acls: [] }
-    resources.set(key, resource)
-    resource.acls.push(entryOf(acl))
+    getOrCreate(resources, key, () => ({ ...patternOf(acl), acls: [] })).acls.push(entryOf(acl))
   })
   return [...resources.values()]
 }

@@ -9,14 +9,10 @@ import {
 } from '../../../protocol/generated/index.ts'
 import type { DelegationTokens, TokenRejection } from '../../../security/tokens/delegation-tokens.ts'
 import type { DelegationToken } from '../../../security/tokens/token-entry.ts'
-import type { ConnectionInfo, Handler, HandlersFor } from '../../net/handler.ts'
+import type { ConnectionInfo, Handler, Handlers } from '../../net/handler.ts'
 
 /** The Kafka APIs that manage delegation tokens. */
-export type DelegationTokenApi =
-  | 'CreateDelegationToken'
-  | 'RenewDelegationToken'
-  | 'ExpireDelegationToken'
-  | 'DescribeDelegationToken'
+export type DelegationTokenApi = keyof ReturnType<typeof delegationTokenHandlers>
 
 /** The dependencies of the delegation token handlers. */
 export interface DelegationTokenPorts {
@@ -45,7 +41,7 @@ const RENEWERS_MAX = 100
  * Creates the delegation token handlers (KIP-48). As in Kafka, they reject unauthenticated clients and
  * clients that authenticated with a delegation token.
  */
-export function delegationTokenHandlers(ports: DelegationTokenPorts): HandlersFor<DelegationTokenApi> {
+export function delegationTokenHandlers(ports: DelegationTokenPorts) {
   return {
     CreateDelegationToken: createHandler(ports),
     RenewDelegationToken: ({ hmac, renewPeriodMs }, { connection }) =>
@@ -53,7 +49,7 @@ export function delegationTokenHandlers(ports: DelegationTokenPorts): HandlersFo
     ExpireDelegationToken: ({ hmac, expiryTimePeriodMs }, { connection }) =>
       changeExpiry(ports, connection, (tokens, user) => tokens.expire(hmac, user, expiryTimePeriodMs)),
     DescribeDelegationToken: describeHandler(ports),
-  }
+  } satisfies Handlers
 }
 
 function createHandler(ports: DelegationTokenPorts): Handler<'CreateDelegationToken'> {

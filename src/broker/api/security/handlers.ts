@@ -1,21 +1,17 @@
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { HandlersFor } from '../../net/handler.ts'
-import { type AclApi, type AclPorts, aclHandlers } from './acls.ts'
-import {
-  type DelegationTokenApi,
-  type DelegationTokenPorts,
-  delegationTokenHandlers,
-} from './delegation-tokens.ts'
-import { type ScramUserApi, type ScramUserPorts, scramUserHandlers } from './scram-users.ts'
+import { type AclPorts, aclHandlers } from './acls.ts'
+import { type DelegationTokenPorts, delegationTokenHandlers } from './delegation-tokens.ts'
+import { type ScramUserPorts, scramUserHandlers } from './scram-users.ts'
 
 /** The Kafka APIs for ACLs, delegation tokens, SASL and SCRAM credentials. */
-export type SecurityApi = AclApi | DelegationTokenApi | SaslApi | ScramUserApi
+export type SecurityApi = keyof ReturnType<typeof securityHandlers>
 
 /** The dependencies of the security handlers. */
 type SecurityPorts = AclPorts & DelegationTokenPorts & ScramUserPorts
 
 /** Creates the handlers of the APIs that manage authentication and authorization. */
-export function securityHandlers(ports: SecurityPorts): HandlersFor<SecurityApi> {
+export function securityHandlers(ports: SecurityPorts) {
   return {
     ...aclHandlers(ports),
     ...delegationTokenHandlers(ports),

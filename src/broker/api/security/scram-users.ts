@@ -1,3 +1,4 @@
+import { addTo } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { type ApiError, apiError, ERROR_CODES } from '../../../protocol/error-codes.ts'
@@ -16,7 +17,7 @@ import type { Handler, HandlersFor } from '../../net/handler.ts'
 import { truncateForMessage } from '../truncate-for-message.ts'
 
 /** The Kafka APIs that manage SCRAM credentials (KIP-554). */
-export type ScramUserApi = 'DescribeUserScramCredentials' | 'AlterUserScramCredentials'
+type ScramUserApi = 'DescribeUserScramCredentials' | 'AlterUserScramCredentials'
 
 type ScramAccounts = Pick<UserAccounts, 'names' | 'keysOf' | 'change'>
 
@@ -43,7 +44,7 @@ export function scramUserHandlers(ports: ScramUserPorts): HandlersFor<ScramUserA
 function describeHandler({ accounts, environment }: ScramUserPorts): Handler<'DescribeUserScramCredentials'> {
   return async ({ users }) => {
     const counts = new Map<string, number>()
-    for (const { name } of users ?? []) counts.set(name, (counts.get(name) ?? 0) + 1)
+    for (const { name } of users ?? []) addTo(counts, name, 1)
     if (counts.size === 0) for (const name of accounts.names()) counts.set(name, 1)
     const results = await new TimeSlice(environment).map(counts, ([user, count]) => {
       if (count > 1) {
@@ -111,27 +112,24 @@ function upsertionOf(upsertion: AlterUserScramCredentialsRequestUpsertion): ApiE
   const parsedMechanism = mechanismOf(name, upsertion.mechanism)
   if (typeof parsedMechanism !== 'string') return parsedMechanism
   if (iterations < SCRAM_ITERATIONS_MIN)
-    return apiError(
-      'UNACCEPTABLE_CREDENTIAL',
-      `SCRAM credentials need at least ${SCRAM_ITERATIONS_MIN} iterations`,
-    )
+    return unacceptable(`SCRAM credentials need at least ${SCRAM_ITERATIONS_MIN} iterations`)
   if (iterations > ITERATIONS_MAX)
-    return apiError(
-      'UNACCEPTABLE_CREDENTIAL',
-      `SCRAM credentials can have at most ${ITERATIONS_MAX} iterations`,
-    )
-  if (saltedPassword.length === 0)
-    return apiError('UNACCEPTABLE_CREDENTIAL', 'The salted password must not be empty')
+    return unacceptable(`SCRAM credentials can have at most ${ITERATIONS_MAX} iterations`)
+  if (saltedPassword.length === 0) return unacceptable('The salted password must not be empty')
   const keys = deriveScramKeys(parsedMechanism, saltedPassword, Buffer.from(salt), iterations)
   return { user: name, keys: [[parsedMechanism, keys]] }
 }
 
 function mechanismOf(name: string, mechanism: number): ScramMechanism | ApiError {
-  if (name === '') return apiError('UNACCEPTABLE_CREDENTIAL', 'The user name must not be empty')
+  if (name === '') return unacceptable('The user name must not be empty')
   const errorMessage = `Unknown SCRAM mechanism ${mechanism}`
   return SCRAM_MECHANISMS[mechanism - 1] ?? apiError('UNSUPPORTED_SASL_MECHANISM', errorMessage)
 }
 
 function credentialNotFoundError(user: string): ApiError {
   return apiError('RESOURCE_NOT_FOUND', `No such SCRAM credential for user ${truncateForMessage(user)}`)
+}
+
+function unacceptable(message: string): ApiError {
+  return apiError('UNACCEPTABLE_CREDENTIAL', message)
 }

@@ -55,7 +55,8 @@ export function addPartitionsToTxnHandler(ports: TransactionApiPorts): Handler<'
   }
 }
 
-function topicResultsOf(topics: Topics, errorOf: PartitionErrorLookup) {
+/** Returns the AddPartitionsToTxn result of each requested partition. */
+export function topicResultsOf(topics: Topics, errorOf: PartitionErrorLookup) {
   return topics.map(({ name, partitions }) => ({
     name,
     resultsByPartition: partitions.map((partitionIndex) => ({

@@ -17,8 +17,9 @@ const NEW_EPOCH_SINCE = 5
 export function endTxnHandler({ transactions }: TransactionApiPorts): Handler<'EndTxn'> {
   return async (request, { apiVersion }) => {
     const response = defaultEndTxnResponse()
-    const reply = await transactions.end({
+    const reply = await transactions.submit({
       kind: 'end',
+      freshProducerId: null,
       transactionalId: request.transactionalId,
       producerId: request.producerId,
       producerEpoch: request.producerEpoch,

@@ -1,6 +1,7 @@
 import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import { ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
 import { isProtectedTopic } from '../../../security/protected-topics.ts'
+import { CONFIG_RESOURCE } from '../../api/admin/describe-configs.ts'
 import { THROTTLE_CONFIG_NAMES } from '../../options/topic-config.ts'
 import {
   CLUSTER,
@@ -14,10 +15,6 @@ import {
   TOPIC,
 } from './request-check.ts'
 import { checkServiceConfigsOnAlter } from './service-config-checks.ts'
-
-const TOPIC_RESOURCE = 2
-const BROKER_RESOURCE = 4
-const GROUP_RESOURCE = 32
 
 /** The first ElectLeaders version whose response has a top-level error code. */
 const ELECTION_ERROR_SINCE = 1
@@ -34,13 +31,13 @@ interface ConfigResource {
  */
 function configPermission(operation: 'describe-configs' | 'alter-configs') {
   return ({ resourceType }: ConfigResource): RequiredPermission => {
-    if (resourceType === TOPIC_RESOURCE) return TOPIC[operation]
-    return resourceType === GROUP_RESOURCE ? GROUP[operation] : CLUSTER[operation]
+    if (resourceType === CONFIG_RESOURCE.topic) return TOPIC[operation]
+    return resourceType === CONFIG_RESOURCE.group ? GROUP[operation] : CLUSTER[operation]
   }
 }
 
 function aclResourceName({ resourceType, resourceName }: ConfigResource): string {
-  return resourceType === TOPIC_RESOURCE || resourceType === GROUP_RESOURCE
+  return resourceType === CONFIG_RESOURCE.topic || resourceType === CONFIG_RESOURCE.group
     ? resourceName
     : CLUSTER_RESOURCE_NAME
 }
@@ -55,10 +52,10 @@ function resourceToAuthorize(
 ): ConfigResource {
   const { resourceType, resourceName, configs } = resource
   const isThrottle =
-    resourceType === TOPIC_RESOURCE &&
+    resourceType === CONFIG_RESOURCE.topic &&
     isProtectedTopic(resourceName) &&
     configs.every(({ name }) => THROTTLE_CONFIG_NAMES.includes(name))
-  return isThrottle ? { resourceType: BROKER_RESOURCE, resourceName } : resource
+  return isThrottle ? { resourceType: CONFIG_RESOURCE.broker, resourceName } : resource
 }
 
 const alterPermission = configPermission('alter-configs')

@@ -2,6 +2,7 @@ import { ZERO_UUID } from '../../../base/uuid.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { defaultOffsetFetchResponse } from '../../../protocol/generated/index.ts'
+import { noOffsets } from '../../api/groups/offset-fetch.ts'
 import type { Guard, RequestContext } from '../../net/handler.ts'
 import {
   authorizationErrorCode,
@@ -122,12 +123,6 @@ function deniedTopic(
   return {
     name: topic.name,
     topicId: topic.topicId ?? ZERO_UUID,
-    partitions: topic.partitionIndexes.map((partitionIndex) => ({
-      partitionIndex,
-      committedOffset: -1,
-      committedLeaderEpoch: -1,
-      metadata: '',
-      errorCode,
-    })),
+    partitions: noOffsets(topic.partitionIndexes, errorCode),
   }
 }

@@ -1,12 +1,9 @@
 import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
-import {
-  defaultInitProducerIdResponse,
-  defaultProduceResponse,
-  defaultProduceResponseResponsePartitionResponse,
-} from '../../../protocol/generated/index.ts'
+import { defaultInitProducerIdResponse, defaultProduceResponse } from '../../../protocol/generated/index.ts'
 import { BATCH_HEADER_BYTES, batchIsTransactional } from '../../../protocol/record-batch.ts'
+import { createPartitionResponse } from '../../api/data/produce/produce-response-builder.ts'
 import { CLOSE_CONNECTION } from '../../net/handler.ts'
 import {
   authorizationErrorCode,
@@ -61,10 +58,8 @@ function hasTransactionalBatch({ topicData }: RequestOf<'Produce'>): boolean {
 
 function deniedProduceTopic({ name, topicId, partitionData }: ProducedTopic, errorCode: number) {
   const partitionResponses = partitionData.map(({ index }) => ({
-    ...defaultProduceResponseResponsePartitionResponse(),
-    index,
+    ...createPartitionResponse(index),
     errorCode,
-    baseOffset: -1,
   }))
   return { name, topicId, partitionResponses }
 }

@@ -10,6 +10,7 @@ import {
 } from '../../../model/security/access-control.ts'
 import type { Api, ApiName, RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
+import { AUTHORIZED_OPERATIONS_OMITTED } from '../../api/admin/authorized-operations.ts'
 import {
   CLOSE_CONNECTION,
   type Guard,
@@ -237,7 +238,7 @@ export function requireForEach<
   RequestField extends keyof RequestOf<A>,
   ResponseField extends keyof ResponseOf<A>,
 >(
-  [requestField, responseField]: readonly [RequestField, ResponseField],
+  fields: readonly [RequestField, ResponseField],
   permission: RequiredPermission | ((item: RequestItem<A, RequestField>) => RequiredPermission),
   /**
    * Returns the item's resource name, or null if the resource does not exist. The handler then reports that
@@ -251,42 +252,46 @@ export function requireForEach<
     context: RequestContext,
   ) => ElementOf<ResponseOf<A>[ResponseField]>,
 ): RequestCheck<A> {
-  type Item = RequestItem<A, RequestField>
   const permissionFor = typeof permission === 'function' ? permission : () => permission
-  return (dependencies, api) => {
-    const isAllowed = (item: Item, { connection }: RequestContext): boolean => {
-      const name = nameOf(item, dependencies)
-      const { operation, type } = permissionFor(item)
-      return name === null || dependencies.authorizer.allows(connection, operation, type, name)
-    }
-    return (request, context, handler) => {
-      const items = (request[requestField] ?? []) as readonly Item[]
-      const allowed = filterAllowed(items, (item) => isAllowed(item, context))
-      if (allowed === items) return handler(request, context)
-      const allowedSet = new Set(allowed)
-      const denials = items
-        .filter((item) => !allowedSet.has(item))
-        .map((item) =>
-          deniedResult(item, DENIAL_ERROR_CODES[permissionFor(item).type], dependencies, context),
-        )
-      const allowedResponse =
-        allowed.length === 0
-          ? api.defaultResponse()
-          : handler({ ...request, [requestField]: allowed }, context)
-      return appendDenials(allowedResponse, responseField, denials)
-    }
-  }
+  return checkEach(fields, (item, dependencies, context) => {
+    const name = nameOf(item, dependencies)
+    if (name === null) return null
+    const errorCode = authorizationErrorCode(dependencies, context, permissionFor(item), name)
+    return errorCode === ERROR_CODES.NONE ? null : deniedResult(item, errorCode, dependencies, context)
+  })
 }
 
-/** Returns the allowed items. Returns the original array, without allocating, if all items are allowed. */
-function filterAllowed<Item>(items: readonly Item[], isAllowed: (item: Item) => boolean): readonly Item[] {
-  for (let index = 0; index < items.length; index++) {
-    if (isAllowed(items[index]!)) continue
-    const allowed = items.slice(0, index)
-    for (const item of items.slice(index + 1)) if (isAllowed(item)) allowed.push(item)
-    return allowed
+/**
+ * Returns a check that removes the denied items from a list in the request, and appends their results to a list
+ * in the response. `denialOf` returns null for an allowed item. The request is copied only if an item is denied.
+ */
+export function checkEach<
+  A extends ApiName,
+  RequestField extends keyof RequestOf<A>,
+  ResponseField extends keyof ResponseOf<A>,
+>(
+  [requestField, responseField]: readonly [RequestField, ResponseField],
+  denialOf: (
+    item: RequestItem<A, RequestField>,
+    dependencies: RequestCheckDependencies,
+    context: RequestContext,
+  ) => ElementOf<ResponseOf<A>[ResponseField]> | null,
+): RequestCheck<A> {
+  return (dependencies, api) => (request, context, handler) => {
+    const items = (request[requestField] ?? []) as readonly RequestItem<A, RequestField>[]
+    let denials: unknown[] | undefined
+    for (let index = 0; index < items.length; index++) {
+      const denial = denialOf(items[index]!, dependencies, context)
+      if (denial === null) continue
+      denials ??= items.map(() => null)
+      denials[index] = denial
+    }
+    if (denials === undefined) return handler(request, context)
+    const allowed = items.filter((_, index) => denials[index] === null)
+    const allowedResponse =
+      allowed.length === 0 ? api.defaultResponse() : handler({ ...request, [requestField]: allowed }, context)
+    return appendDenials(allowedResponse, responseField, denials.filter(Boolean))
   }
-  return items
 }
 
 /**
@@ -359,8 +364,6 @@ function isResponse<A extends ApiName>(result: HandlerResult<A>): result is Resp
   return result !== NO_RESPONSE && result !== CLOSE_CONNECTION
 }
 
-/** Kafka's sentinel for an authorized-operations field that was not requested or is not available. */
-export const AUTHORIZED_OPERATIONS_OMITTED = -2147483648
 /** Kafka's ACL operation code for the first entry of `OPERATIONS`. The other codes are consecutive. */
 const FIRST_OPERATION_CODE = 3
 

@@ -4,6 +4,7 @@ import {
   defaultAddPartitionsToTxnResponse,
   defaultDescribeTransactionsResponseTransactionState,
 } from '../../../protocol/generated/index.ts'
+import { topicResultsOf } from '../../api/transactions/add-to-transaction.ts'
 import { groupOf, partitionErrors } from './group-checks.ts'
 import {
   authorizationErrorCode,
@@ -28,8 +29,6 @@ const BATCH_SINCE = 4
 
 const transactionalIdOf = ({ transactionalId }: { readonly transactionalId: string }) => transactionalId
 
-type TopicResult = ResponseOf<'AddPartitionsToTxn'>['resultsByTopicV3AndBelow'][number]
-
 /**
  * Authorizes a client's AddPartitionsToTxn request as a unit. If any topic is denied, the other partitions
  * fail with OPERATION_NOT_ATTEMPTED.
@@ -39,14 +38,7 @@ const checkClientAddPartitions: RequestCheck<'AddPartitionsToTxn'> =
     const { v3AndBelowTopics: topics, v3AndBelowTransactionalId: transactionalId } = request
     const deniedResponse = (errorOf: (topic: string) => number): ResponseOf<'AddPartitionsToTxn'> => ({
       ...defaultAddPartitionsToTxnResponse(),
-      resultsByTopicV3AndBelow: topics.map(({ name, partitions }): TopicResult => {
-        const partitionErrorCode = errorOf(name)
-        const resultsByPartition = partitions.map((partitionIndex) => ({
-          partitionIndex,
-          partitionErrorCode,
-        }))
-        return { name, resultsByPartition }
-      }),
+      resultsByTopicV3AndBelow: topicResultsOf(topics, errorOf),
     })
     const idError = authorizationErrorCode(dependencies, context, TRANSACTIONAL_ID.write, transactionalId)
     if (idError !== ERROR_CODES.NONE) return deniedResponse(() => idError)

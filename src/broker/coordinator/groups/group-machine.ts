@@ -35,12 +35,9 @@ import type {
   GroupEvent,
   GroupReply,
   GroupTimerCommand,
-  HeartbeatCommand,
   JoinCommand,
-  LeaveCommand,
   ListGroupsReply,
   MemberDisconnectedCommand,
-  SyncCommand,
   TransactionalCommitCommand,
 } from './group-types.ts'
 import { LOADED_GROUP_TYPES } from './loaded-group-types.ts'
@@ -182,28 +179,6 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     return decision.build()
   }
 
-  /**
-   * Returns the persisted state in a canonical form for comparison. Replays of the same log give equal
-   * results.
-   */
-  durableState(): unknown {
-    const groups = [...this.#groups.values()]
-      .filter((group) => group.record !== null || group.heartbeatGroup !== null || !group.offsets.isEmpty)
-      .sort((a, b) => (a.id < b.id ? -1 : 1))
-    return groups.map((group) => ({
-      id: group.id,
-      record: group.record,
-      heartbeatGroup: group.heartbeatGroup?.durableState(),
-      offsets: [...group.offsets.partitions()]
-        .map(({ topic, partition }) => {
-          const stored = group.offsets.get(topic, partition)
-          const committed = stored === undefined ? null : { ...stored, sequence: undefined }
-          return { topic, partition, committed, isPending: group.offsets.isPending(topic, partition) }
-        })
-        .sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1)),
-    }))
-  }
-
   /** The groups by ID. This is live state: read it synchronously. */
   get groups(): ReadonlyMap<string, Group> {
     return this.#groups
@@ -270,8 +245,14 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     if ('user' in command) group?.chargeTo(command.user)
     if (group?.heartbeatGroup?.handleClassic(command, requestId, decision)) return null
     if (command.kind === 'join') return this.#join(command, requestId, decision)
-    if (command.kind === 'sync') return this.#sync(command, requestId, decision)
-    return command.kind === 'leave' ? this.#leave(command, decision) : this.#heartbeat(command, decision)
+    if (group === undefined || (command.groupId === '' && command.kind !== 'heartbeat'))
+      return missingGroupReply(command)
+    if (command.kind === 'sync') return syncGroup(group, command, requestId, decision)
+    if (command.kind === 'heartbeat')
+      return { kind: 'heartbeat', error: handleMemberHeartbeat(group, command, decision) }
+    const reply = leaveGroup(group, command, decision)
+    this.#removeIfDeadAndUnchanged(group, decision)
+    return reply
   }
 
   #join(command: JoinCommand, requestId: number, decision: GroupDecisionBuilder): GroupReply | null {
@@ -279,36 +260,7 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     const group = isNew ? this.#getOrCreateGroup(command.groupId) : this.#groups.get(command.groupId)
     if (group === undefined) return joinFailure('UNKNOWN_MEMBER_ID', command.memberId)
     if (command.user !== undefined) group.chargeTo(command.user)
-    joinGroup(group, command, requestId, decision)
-    this.#removeIfDeadAndUnchanged(group, decision)
-    return null
-  }
-
-  #sync(command: SyncCommand, requestId: number, decision: GroupDecisionBuilder): GroupReply | null {
-    if (command.groupId === '') return syncFailure('INVALID_GROUP_ID')
-    const group = this.#groups.get(command.groupId)
-    if (group === undefined) return syncFailure('UNKNOWN_MEMBER_ID')
-    syncGroup(group, command, requestId, decision)
-    return null
-  }
-
-  #heartbeat(command: HeartbeatCommand, decision: GroupDecisionBuilder): GroupReply {
-    const group = this.#groups.get(command.groupId)
-    const noGroupError = command.groupId === '' ? 'INVALID_GROUP_ID' : 'UNKNOWN_MEMBER_ID'
-    return {
-      kind: 'heartbeat',
-      error: group === undefined ? noGroupError : handleMemberHeartbeat(group, command, decision),
-    }
-  }
-
-  #leave(command: LeaveCommand, decision: GroupDecisionBuilder): GroupReply {
-    if (command.groupId === '') return { kind: 'leave', error: 'INVALID_GROUP_ID', members: [] }
-    const group = this.#groups.get(command.groupId)
-    if (group === undefined) {
-      const members = command.members.map((member) => ({ ...member, error: 'UNKNOWN_MEMBER_ID' as const }))
-      return { kind: 'leave', error: 'NONE', members }
-    }
-    const reply = leaveGroup(group, command, decision)
+    const reply = joinGroup(group, command, requestId, decision)
     this.#removeIfDeadAndUnchanged(group, decision)
     return reply
   }
@@ -432,4 +384,13 @@ function toGroupListing(group: Group): ListGroupsReply['groups'][number] {
   const { type } = group
   if (type !== 'classic') return { groupId: group.id, protocolType: type, state: group.reportedState, type }
   return { groupId: group.id, protocolType: group.protocolType ?? '', state: group.state }
+}
+
+/** Returns the reply to a member's request whose group ID is empty or unknown. */
+function missingGroupReply(command: Exclude<ClassicCommand, JoinCommand>): GroupReply {
+  const error = command.groupId === '' ? 'INVALID_GROUP_ID' : 'UNKNOWN_MEMBER_ID'
+  if (command.kind === 'sync') return syncFailure(error)
+  if (command.kind === 'heartbeat') return { kind: 'heartbeat', error }
+  if (command.groupId === '') return { kind: 'leave', error, members: [] }
+  return { kind: 'leave', error: 'NONE', members: command.members.map((member) => ({ ...member, error })) }
 }

@@ -1,5 +1,6 @@
 import { assert } from '../../../base/assert.ts'
 import type { ByteAccount } from '../../../base/byte-account.ts'
+import { addTo } from '../../../base/collections.ts'
 import type { ClaimableAccount } from '../../../base/memory-pool.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import { type GroupChurn, type JoinPhase, NO_CHURN } from './classic/join-phase.ts'
@@ -50,7 +51,6 @@ interface HeartbeatMembership {
   handleClassic(command: ClassicCommand, requestId: number, decision: GroupDecisionBuilder): boolean
   resume(decision: GroupDecisionBuilder): void
   delete(decision: GroupDecisionBuilder): void
-  durableState(): object
 }
 
 /**
@@ -323,7 +323,7 @@ export class Group {
         ({ name }) => this.#memberCountByProtocol.get(name) === this.members.size,
       )
       assert(choice !== undefined, 'group members must have a protocol in common')
-      votes.set(choice.name, (votes.get(choice.name) ?? 0) + 1)
+      addTo(votes, choice.name, 1)
     }
     let winner: string | null = null
     for (const [name, count] of votes) if (winner === null || count > votes.get(winner)!) winner = name
@@ -392,11 +392,7 @@ export class Group {
   }
 
   #countProtocols(protocols: readonly GroupProtocol[], delta: 1 | -1): void {
-    for (const { name } of protocols) {
-      const count = (this.#memberCountByProtocol.get(name) ?? 0) + delta
-      if (count === 0) this.#memberCountByProtocol.delete(name)
-      else this.#memberCountByProtocol.set(name, count)
-    }
+    for (const { name } of protocols) addTo(this.#memberCountByProtocol, name, delta)
   }
 }
 

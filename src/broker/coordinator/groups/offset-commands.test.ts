@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
 import {
   commitOf,
   fetch,
@@ -16,6 +16,18 @@ const untilMs = Number.POSITIVE_INFINITY
 
 const deletedTopics = (...names: string[]) =>
   new Map(names.map((name) => [name, new Set([offsetOf(0, 0).topicId])]))
+
+const inTransaction = (producerId: number, partition: number) => ({
+  ...commitOf({ offsets: [offsetOf(partition, 100 + partition)] }),
+  kind: 'transactional-commit' as const,
+  producerId,
+  producerEpoch: 0,
+})
+
+let fixture: GroupMachineFixture
+beforeEach(() => {
+  fixture = new GroupMachineFixture()
+})
 
 describe('F8: OffsetCommit', () => {
   const cases: [string, (fixture: GroupMachineFixture) => Parameters<typeof commitOf>[0], ErrorName][] = [
@@ -72,12 +84,10 @@ describe('F8: OffsetCommit', () => {
     ],
   ]
   test.each(cases)('F8: validates a commit %s', (_name, change, error) => {
-    const fixture = new GroupMachineFixture()
     expect(fixture.request<'commit'>(commitOf(change(fixture))).errors).toEqual([error])
   })
 
   test('F8: rejects only the offset whose metadata is too long, measured in UTF-16 code units', () => {
-    const fixture = new GroupMachineFixture()
     const offsets = [
       offsetOf(0, 1, { metadata: 'm'.repeat(4097) }),
       offsetOf(1, 2, { metadata: 'é'.repeat(4096) }),
@@ -90,7 +100,6 @@ describe('F8: OffsetCommit', () => {
   })
 
   test('F8: does not create a group for an empty commit', () => {
-    const fixture = new GroupMachineFixture()
     fixture.request<'commit'>(commitOf({ offsets: [] }))
     expect(fixture.machine.groups.size).toBe(0)
   })
@@ -113,7 +122,6 @@ describe('F9, F10: OffsetFetch', () => {
   })
 
   test('F10: returns the committed offset, leader epoch and metadata unchanged', () => {
-    const fixture = new GroupMachineFixture()
     const offsets = [
       offsetOf(3, 2 ** 40, { leaderEpoch: 7, metadata: 'né\u0000' }),
       offsetOf(1, -5, { topic: 'u' }),
@@ -132,17 +140,6 @@ describe('F9, F10: OffsetFetch', () => {
   })
 
   test('F9: reports transactional offsets as unstable until they are committed or aborted', () => {
-    const fixture = new GroupMachineFixture()
-    const inTransaction = (producerId: number, partition: number) => ({
-      kind: 'transactional-commit' as const,
-      groupId: 'g',
-      producerId,
-      producerEpoch: 0,
-      generation: -1,
-      memberId: '',
-      instanceId: null,
-      offsets: [offsetOf(partition, 100 + partition)],
-    })
     fixture.request<'commit'>(commitOf())
     expect(fixture.request<'transactional-commit'>(inTransaction(1, 0)).errors).toEqual(['NONE'])
     fixture.request<'transactional-commit'>(inTransaction(2, 1))
@@ -160,18 +157,13 @@ describe('F9, F10: OffsetFetch', () => {
     ])
   })
 
+  test('rejects a transactional commit from an earlier generation', () => {
+    const zombie = { ...inTransaction(1, 0), memberId: stable(fixture).memberId, generation: 0 }
+    expect(fixture.request<'transactional-commit'>(zombie).error).toBe('ILLEGAL_GENERATION')
+  })
+
   test('F9: does not let a transaction marker overwrite a later non-transactional commit', () => {
-    const fixture = new GroupMachineFixture()
-    fixture.request<'transactional-commit'>({
-      kind: 'transactional-commit',
-      groupId: 'g',
-      producerId: 1,
-      producerEpoch: 0,
-      generation: -1,
-      memberId: '',
-      instanceId: null,
-      offsets: [offsetOf(0, 100)],
-    })
+    fixture.request<'transactional-commit'>(inTransaction(1, 0))
     fixture.request<'commit'>(commitOf({ offsets: [offsetOf(0, 200)] }))
     fixture.machine.endTransaction(1, true)
     expect(fixture.request<'fetch-offsets'>(fetch()).topics[0]!.partitions[0]!.offset).toBe(200)
@@ -180,7 +172,6 @@ describe('F9, F10: OffsetFetch', () => {
 
 describe('F13: retention', () => {
   test('F13: deletes a group and its offsets seven days after it became empty', () => {
-    const fixture = new GroupMachineFixture()
     const a = stable(fixture)
     fixture.request<'commit'>(commitOf({ memberId: a.memberId, generation: 1 }))
     for (let day = 0; day < 8; day++) {
@@ -202,7 +193,6 @@ describe('F13: retention', () => {
   })
 
   test('F13: expires each offset seven days after its commit if the group never had members', () => {
-    const fixture = new GroupMachineFixture()
     fixture.request<'commit'>(commitOf({ offsets: [offsetOf(0, 1)] }))
     fixture.advance(4 * DAY_MS)
     fixture.request<'commit'>(commitOf({ offsets: [offsetOf(1, 1)] }))
@@ -213,7 +203,6 @@ describe('F13: retention', () => {
   })
 
   test('F13: honours the retention time of a commit request', () => {
-    const fixture = new GroupMachineFixture()
     fixture.request<'commit'>(commitOf({ retentionMs: 3_600_000 }))
     fixture.advance(3_000_000)
     expect(fixture.request<'fetch-offsets'>(fetch()).topics.length).toBe(1)
@@ -222,7 +211,7 @@ describe('F13: retention', () => {
   })
 
   test('F13: expires only the offsets of unsubscribed topics in an active group', () => {
-    const fixture = new GroupMachineFixture({ offsetsRetentionMs: 60_000, offsetsRetentionCheckMs: 10_000 })
+    fixture = new GroupMachineFixture({ offsetsRetentionMs: 60_000, offsetsRetentionCheckMs: 10_000 })
     const a = stable(fixture)
     const offsets = [offsetOf(0, 1), offsetOf(0, 1, { topic: 'u' })]
     fixture.request<'commit'>(commitOf({ memberId: a.memberId, generation: 1, offsets }))
@@ -234,7 +223,6 @@ describe('F13: retention', () => {
   })
 
   test('F13: removes the offsets of a deleted topic from every group', () => {
-    const fixture = new GroupMachineFixture()
     fixture.request<'commit'>(commitOf({ offsets: [offsetOf(0, 1), offsetOf(0, 2, { topic: 'u' })] }))
     fixture.request<'commit'>(commitOf({ groupId: 'h' }))
     fixture.send({ kind: 'topics-deleted', topics: deletedTopics('t'), untilMs })
@@ -251,7 +239,6 @@ describe('OffsetDelete and DeleteGroups', () => {
   })
 
   test('does not delete the offsets of a subscribed topic', () => {
-    const fixture = new GroupMachineFixture()
     const a = stable(fixture)
     const offsets = [offsetOf(0, 1), offsetOf(0, 1, { topic: 'u' })]
     fixture.request<'commit'>(commitOf({ memberId: a.memberId, generation: 1, offsets }))
@@ -266,7 +253,6 @@ describe('OffsetDelete and DeleteGroups', () => {
   })
 
   test('rejects OffsetDelete for an active non-consumer group, an unknown group and an empty group ID', () => {
-    const fixture = new GroupMachineFixture()
     stable(fixture, { protocolType: 'connect' })
     expect(fixture.request<'delete-offsets'>(deleteOffsets('t')).error).toBe('NON_EMPTY_GROUP')
     expect(fixture.request<'delete-offsets'>(deleteOffsets('t', 'no')).error).toBe('GROUP_ID_NOT_FOUND')
@@ -274,7 +260,6 @@ describe('OffsetDelete and DeleteGroups', () => {
   })
 
   test('treats a group with malformed subscriptions as subscribed to all topics', () => {
-    const fixture = new GroupMachineFixture()
     stable(fixture, { protocols: [{ name: 'range', metadata: Buffer.from([0]) }] })
     expect(fixture.request<'delete-offsets'>(deleteOffsets('t')).topics[0]!.partitions[0]!.error).toBe(
       'GROUP_SUBSCRIBED_TO_TOPIC',
@@ -282,7 +267,6 @@ describe('OffsetDelete and DeleteGroups', () => {
   })
 
   test('deletes only empty groups and returns one result per group ID', () => {
-    const fixture = new GroupMachineFixture()
     fixture.request<'commit'>(commitOf({ groupId: 'simple' }))
     stable(fixture)
     const requestId = fixture.send({ kind: 'delete-groups', groupIds: ['simple', 'g', 'no', 'no'] })
@@ -298,7 +282,6 @@ describe('OffsetDelete and DeleteGroups', () => {
   })
 
   test('deletes a group whose offsets have already been deleted', () => {
-    const fixture = new GroupMachineFixture()
     fixture.request<'commit'>(commitOf())
     fixture.request<'delete-offsets'>(deleteOffsets('t'))
     const requestId = fixture.send({ kind: 'delete-groups', groupIds: ['g'] })
@@ -311,7 +294,6 @@ describe('groups with many offsets', () => {
   const partitions = Array.from({ length: COUNT }, (_, partition) => partition)
 
   test('fetches and deletes the offsets of 20,000 open transactions quickly', () => {
-    const fixture = new GroupMachineFixture()
     const commit = { ...commitOf(), kind: 'transactional-commit' as const, producerEpoch: 0 }
     for (const partition of partitions)
       fixture.request<'transactional-commit'>({
@@ -332,7 +314,6 @@ describe('groups with many offsets', () => {
   }, 8_000)
 
   test('deletes unrelated topics without scanning all offsets', () => {
-    const fixture = new GroupMachineFixture()
     for (const topic of ['t0', 't1', 't2'])
       fixture.request<'commit'>(
         commitOf({ offsets: partitions.map((partition) => offsetOf(partition, 1, { topic })) }),
@@ -344,7 +325,6 @@ describe('groups with many offsets', () => {
   }, 8_000)
 
   test('removes the offsets of a deleted topic in bounded steps and reports completion', () => {
-    const fixture = new GroupMachineFixture()
     const offsets = partitions.slice(0, 3_000).map((partition) => offsetOf(partition, 1))
     fixture.request<'commit'>(commitOf({ offsets }))
     fixture.request<'commit'>(commitOf({ offsets: [offsetOf(0, 1, { topic: 'other' })] }))
@@ -357,7 +337,6 @@ describe('groups with many offsets', () => {
   })
 
   test('expires offsets in bounded steps, even within one group', () => {
-    const fixture = new GroupMachineFixture()
     for (const [groupId, count] of [
       ['a', 7_000],
       ['b', 1_500],

@@ -58,6 +58,11 @@ class TransactionDecisionBuilder {
   readonly replies: RequestReply<TransactionReply>[] = []
   readonly timers: TimerChange<TransactionCommand>[] = []
   readonly effects: CompletionEffect[] = []
+  readonly context: DecisionContext
+
+  constructor(context: DecisionContext) {
+    this.context = context
+  }
 }
 
 const TIMEOUTS_TIMER = 'timeouts'
@@ -134,8 +139,8 @@ export class TransactionMachine
 
   decide(command: TransactionCommand, requestId: number, context: DecisionContext): TransactionDecision {
     this.#lastContext = context
-    const decision = new TransactionDecisionBuilder()
-    const reply = this.#decide(command, requestId, context, decision)
+    const decision = new TransactionDecisionBuilder(context)
+    const reply = this.#decide(command, requestId, decision)
     // A reply that waited for its commit could time out. The retry could then complete the producer's next
     // transaction.
     const isVolatile = command.kind === 'markers-written'
@@ -164,8 +169,8 @@ export class TransactionMachine
       )
   }
 
-  resume(): TransactionDecision {
-    const decision = new TransactionDecisionBuilder()
+  resume(context: DecisionContext): TransactionDecision {
+    const decision = new TransactionDecisionBuilder(context)
     for (const [transactionalId, record] of this.#records) {
       if (record.state === 'Ongoing' || isPrepared(record)) this.#idsNeedingBarrier.add(transactionalId)
       if (isPrepared(record)) decision.effects.push(completionEffectOf(transactionalId, record))
@@ -200,32 +205,31 @@ export class TransactionMachine
   #decide(
     command: TransactionCommand,
     requestId: number,
-    context: DecisionContext,
     decision: TransactionDecisionBuilder,
   ): TransactionReply | null {
     switch (command.kind) {
       case 'init':
-        return this.#init(command, requestId, context, decision)
+        return this.#init(command, requestId, decision)
       case 'add-partitions':
         this.#checkTopics(command.transactionalId, command.topicIds)
-        return this.#addPartitions(command, requestId, context, decision)
+        return this.#addPartitions(command, requestId, decision)
       case 'end':
-        return this.#end(command, context, decision)
+        return this.#end(command, decision)
       case 'verify-partitions':
         this.#checkTopics(command.transactionalId, command.topicIds)
         return verifyInTransaction(this.#recordOf(command.transactionalId, decision), command)
       case 'markers-written':
-        this.#complete(command, context, decision)
+        this.#complete(command, decision)
         return { kind: 'markers-written' }
       case 'describe':
         return this.#describe(command.transactionalId)
       case 'list':
-        return this.#list(command, context)
+        return this.#list(command, decision.context)
       case 'timeouts-due':
-        this.#abortTimedOut(context, decision)
+        this.#abortTimedOut(decision)
         return null
       case 'expirations-due':
-        this.#removeExpiredIds(context, decision)
+        this.#removeExpiredIds(decision)
         return null
       case 'wait-expired':
         this.#expireWaiter(command.transactionalId, command.requestId, decision)
@@ -238,7 +242,6 @@ export class TransactionMachine
   #init(
     command: InitCommand,
     requestId: number,
-    context: DecisionContext,
     decision: TransactionDecisionBuilder,
   ): TransactionReply | null {
     const { transactionalId, expected, timeoutMs } = command
@@ -247,7 +250,7 @@ export class TransactionMachine
       return initReply('INVALID_TRANSACTION_TIMEOUT')
     const record = this.#recordOf(transactionalId, decision)
     const lastChange = this.#epochChanges.get(transactionalId) ?? null
-    const transition = initProducer(record, lastChange, command, context)
+    const transition = initProducer(record, lastChange, command, decision.context)
     switch (transition.kind) {
       case 'reply':
         return initReply(transition.error)
@@ -294,12 +297,11 @@ export class TransactionMachine
   #addPartitions(
     command: AddPartitionsCommand,
     requestId: number,
-    context: DecisionContext,
     decision: TransactionDecisionBuilder,
   ): TransactionReply | null {
     const { kind, transactionalId } = command
     if (transactionalId === '') return { kind, error: 'INVALID_REQUEST' }
-    const transition = addToTransaction(this.#recordOf(transactionalId, decision), command, context)
+    const transition = addToTransaction(this.#recordOf(transactionalId, decision), command, decision.context)
     if (transition.kind === 'wait') return this.#wait(command, requestId, decision)
     if (transition.kind === 'reply') return { kind, error: transition.error }
     if (!this.#hasMemoryFor(transactionalId, transition.record))
@@ -308,15 +310,11 @@ export class TransactionMachine
     return { kind, error: 'NONE' }
   }
 
-  #end(
-    command: EndCommand,
-    context: DecisionContext,
-    decision: TransactionDecisionBuilder,
-  ): TransactionReply {
+  #end(command: EndCommand, decision: TransactionDecisionBuilder): TransactionReply {
     const { kind, transactionalId } = command
     if (transactionalId === '') return { kind, error: 'INVALID_REQUEST', ...NO_PRODUCER }
     const record = this.#records.get(transactionalId)
-    const transition = endTransaction(record, command, context)
+    const transition = endTransaction(record, command, decision.context)
     if (transition.kind === 'needs-producer-id') return transition
     if (transition.kind === 'reply') {
       const { error } = transition
@@ -330,18 +328,14 @@ export class TransactionMachine
    * Completes a transaction whose markers are written. Must run only once per transaction: before KIP-890,
    * consecutive transactions have the same producer ID and epoch.
    */
-  #complete(
-    command: MarkersWrittenCommand,
-    context: DecisionContext,
-    decision: TransactionDecisionBuilder,
-  ): void {
+  #complete(command: MarkersWrittenCommand, decision: TransactionDecisionBuilder): void {
     const { transactionalId, producerId, producerEpoch } = command
     const record = this.#records.get(transactionalId)
     if (record === undefined || !isPrepared(record)) return
     if (record.producerId !== producerId || record.producerEpoch !== producerEpoch) return
-    this.#write(transactionalId, toCompletedRecord(record, context), decision)
+    this.#write(transactionalId, toCompletedRecord(record, decision.context), decision)
     this.#idsNeedingBarrier.delete(transactionalId)
-    this.#resumeWaiters(transactionalId, context, decision)
+    this.#resumeWaiters(transactionalId, decision)
   }
 
   /**
@@ -396,7 +390,8 @@ export class TransactionMachine
     return { kind: 'list', transactions }
   }
 
-  #abortTimedOut(context: DecisionContext, decision: TransactionDecisionBuilder): void {
+  #abortTimedOut(decision: TransactionDecisionBuilder): void {
+    const { context } = decision
     let count = 0
     for (const [transactionalId, cachedStartMs] of this.#ongoingStartMs) {
       const record = this.#records.get(transactionalId)!
@@ -409,7 +404,8 @@ export class TransactionMachine
     this.#setTimeoutsTimer(decision, count > EXPIRY_BATCH_SIZE)
   }
 
-  #removeExpiredIds(context: DecisionContext, decision: TransactionDecisionBuilder): void {
+  #removeExpiredIds(decision: TransactionDecisionBuilder): void {
+    const { context } = decision
     const nowMs = context.expiryMs?.() ?? context.wallMs
     let count = 0
     for (const [transactionalId, record] of this.#records) {
@@ -433,16 +429,12 @@ export class TransactionMachine
   }
 
   /** Processes the requests that were waiting for the transaction to complete, in arrival order. */
-  #resumeWaiters(
-    transactionalId: string,
-    context: DecisionContext,
-    decision: TransactionDecisionBuilder,
-  ): void {
+  #resumeWaiters(transactionalId: string, decision: TransactionDecisionBuilder): void {
     const waiters = this.#waiters.get(transactionalId) ?? []
     this.#waiters.delete(transactionalId)
     for (const { command, requestId } of waiters) {
       decision.timers.push({ key: waitTimerKey(requestId), delayMs: null })
-      const reply = this.#decide(command, requestId, context, decision)
+      const reply = this.#decide(command, requestId, decision)
       if (reply !== null) decision.replies.push({ requestId, reply })
     }
   }

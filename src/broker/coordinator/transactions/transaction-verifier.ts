@@ -33,14 +33,3 @@ export interface TransactionAdmissionResult {
 export interface TransactionVerifier {
   admit(write: TransactionAdmissionRequest): Promise<TransactionAdmissionResult>
 }
-
-/** The errors that mean the coordinator is temporarily unavailable, so the producer can retry. */
-const COORDINATOR_UNAVAILABLE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
-  'COORDINATOR_LOAD_IN_PROGRESS',
-  'COORDINATOR_NOT_AVAILABLE',
-  'NOT_COORDINATOR',
-])
-
-export function isCoordinatorUnavailable(error: ErrorName): boolean {
-  return COORDINATOR_UNAVAILABLE_ERRORS.has(error)
-}

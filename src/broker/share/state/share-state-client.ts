@@ -13,8 +13,8 @@ import {
 } from './share-state-command.ts'
 import type { ShareStateDependencies, ShareStateLinks } from './share-state-dependencies.ts'
 import type {
+  LoadedShareState,
   SharePartitionId,
-  ShareStateStore,
   ShareStateWrite,
   ShareWriteResult,
 } from './share-state-store.ts'
@@ -24,7 +24,7 @@ type ResultOf<Request extends ShareStateCommand | ShareStateQuery> =
   | ShareStateFailure
 
 /** Reads and writes the durable state of share groups, on whichever broker leads it. */
-export class ShareStateClient implements ShareStateStore {
+export class ShareStateClient {
   readonly links: ShareStateLinks
   readonly #dependencies: ShareStateDependencies
   readonly #deadLetters: DeadLetterRouter
@@ -61,11 +61,17 @@ export class ShareStateClient implements ShareStateStore {
     return reply as ResultOf<Request>
   }
 
+  /**
+   * Loads the state for a partition that this broker leads, and fences all earlier loads. State beyond the
+   * end of the log is discarded. Resolves to `uninitialized` if the group does not consume the partition.
+   * @param chooseStartOffset Called only if no start offset is stored, after a metadata read barrier. The
+   * result is durable before the load resolves. Null makes the load `unavailable`.
+   */
   async load(
     groupId: string,
     { topicId, index: partition, log, replica }: Partition,
     chooseStartOffset: () => Promise<number | null>,
-  ): ReturnType<ShareStateStore['load']> {
+  ): Promise<LoadedShareState | 'uninitialized' | 'fenced' | 'unavailable'> {
     const id = { groupId, topicId, partition }
     const { leaderEpoch } = replica
     const stored = await this.query({ kind: 'header', ...id })
@@ -84,6 +90,10 @@ export class ShareStateClient implements ShareStateStore {
     return loaded.error === 'fenced' ? loaded.error : 'unavailable'
   }
 
+  /**
+   * Stores a change. Several writes may be in flight if they change different offsets. Concurrent writes
+   * share one fsync.
+   */
   async write(id: SharePartitionId, write: ShareStateWrite): Promise<ShareWriteResult> {
     const { groupId, topicId, partition } = id
     const { stateEpoch, startOffset, runs } = write
@@ -112,6 +122,10 @@ export class ShareStateClient implements ShareStateStore {
     return 'blocked'
   }
 
+  /**
+   * Registers a callback that runs on a partition's leader after its share state was reset or deleted. If the
+   * notification is lost, the next write is fenced.
+   */
   onInvalidated(callback: (id: SharePartitionId) => void): void {
     this.links.invalidationCallbacks.push(callback)
   }

@@ -1,5 +1,4 @@
 import type { Uuid } from '../../../base/uuid.ts'
-import type { Partition } from '../../partition/partition.ts'
 
 /** Identifies a share-partition: one partition as one share group consumes it (KIP-932). */
 export interface SharePartitionId {
@@ -75,28 +74,3 @@ export interface ShareStateWrite {
  * - `unavailable`: the outcome is unknown. Discard the state and load it again.
  */
 export type ShareWriteResult = 'stored' | 'blocked' | 'fenced' | 'unavailable'
-
-/** The durable delivery state of share groups, as the leaders of the consumed partitions use it. */
-export interface ShareStateStore {
-  /**
-   * Loads the state for a partition that this broker leads, and fences all earlier loads. State beyond the
-   * end of the log is discarded. Resolves to `uninitialized` if the group does not consume the partition.
-   * @param chooseStartOffset Called only if no start offset is stored, after a metadata read barrier. The
-   * result is durable before the load resolves. Null makes the load `unavailable`.
-   */
-  load(
-    groupId: string,
-    partition: Partition,
-    chooseStartOffset: () => Promise<number | null>,
-  ): Promise<LoadedShareState | 'uninitialized' | 'fenced' | 'unavailable'>
-  /**
-   * Stores a change. Several writes may be in flight if they change different offsets. Concurrent writes
-   * share one fsync.
-   */
-  write(id: SharePartitionId, write: ShareStateWrite): Promise<ShareWriteResult>
-  /**
-   * Registers a callback that runs on a partition's leader after its share state was reset or deleted. If the
-   * notification is lost, the next write is fenced.
-   */
-  onInvalidated(callback: (id: SharePartitionId) => void): void
-}

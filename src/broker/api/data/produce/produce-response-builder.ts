@@ -139,7 +139,7 @@ export class ProduceResponseBuilder {
         return response.currentLeader
       })
       const nodeEndpoints = leaderEndpoints(leaders, this.#brokersFor, this.#context.connection)
-      return { responses: this.responses, throttleTimeMs: 0, nodeEndpoints: [...nodeEndpoints] }
+      return { responses: this.responses, throttleTimeMs: 0, nodeEndpoints }
     }
     for (const topic of this.responses)
       for (const partition of topic.partitionResponses) if (partition.errorCode !== 0) return CLOSE_CONNECTION

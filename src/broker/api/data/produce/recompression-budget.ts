@@ -1,3 +1,5 @@
+import { ByteBudget } from '../../../../base/byte-budget.ts'
+
 /** The maximum total size of the recompressed batches of one Produce request. */
 const REQUEST_BYTES_MAX = 64 * 1024 * 1024
 /** The maximum number of Produce requests that hold recompressed batches at the same time. */
@@ -19,16 +21,10 @@ export interface RecompressionLease {
  * out a deadlock with the append order.
  */
 export class RecompressionBudget {
-  #grantedCount = 0
-  readonly #waiting: (() => void)[] = []
+  readonly #budget = new ByteBudget(REQUESTS_MAX * REQUEST_BYTES_MAX)
 
   acquire(): RecompressionLease {
-    const isAvailable = this.#grantedCount < REQUESTS_MAX
-    if (isAvailable) this.#grantedCount++
-    return {
-      granted: isAvailable ? Promise.resolve() : new Promise((resolve) => this.#waiting.push(resolve)),
-      bytesLeft: REQUEST_BYTES_MAX,
-    }
+    return { granted: this.#budget.reserve(REQUEST_BYTES_MAX), bytesLeft: REQUEST_BYTES_MAX }
   }
 
   /**
@@ -36,8 +32,6 @@ export class RecompressionBudget {
    * waiting request, if any.
    */
   release(): void {
-    const next = this.#waiting.shift()
-    if (next === undefined) this.#grantedCount--
-    else next()
+    this.#budget.release(REQUEST_BYTES_MAX)
   }
 }

@@ -4,11 +4,9 @@ import {
   batchProducerEpoch,
   batchProducerId,
 } from '../../../../protocol/record-batch.ts'
+import { COORDINATOR_ERRORS } from '../../../coordinator/transaction-coordinator.ts'
 import { PartitionSet } from '../../../coordinator/transactions/partition-set.ts'
-import {
-  isCoordinatorUnavailable,
-  type TransactionVerifier,
-} from '../../../coordinator/transactions/transaction-verifier.ts'
+import type { TransactionVerifier } from '../../../coordinator/transactions/transaction-verifier.ts'
 import { NO_EPOCH } from '../../../partition/replica.ts'
 import type { PartitionWrite, ProduceRejection } from './partition-write.ts'
 import type { ProducePlan } from './produce-plan.ts'
@@ -96,7 +94,7 @@ function rejectionOf(error: ErrorName, apiVersion: number): ProduceRejection | n
     }
   if (error === 'PRODUCER_FENCED') return { errorCode: ERROR_CODES.INVALID_PRODUCER_EPOCH, message: null }
   const isTransient =
-    isCoordinatorUnavailable(error) ||
+    Object.values(COORDINATOR_ERRORS).includes(error) ||
     (error === 'CONCURRENT_TRANSACTIONS' && apiVersion < IMPLICIT_ADD_SINCE)
   if (isTransient)
     return {

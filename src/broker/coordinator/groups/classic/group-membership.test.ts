@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
 import {
   GroupMachineFixture,
   heartbeat,
@@ -13,9 +13,13 @@ import {
 import type { ErrorName } from '../../../../protocol/error-codes.ts'
 import type { JoinCommand } from '../group-types.ts'
 
+let fixture: GroupMachineFixture
+beforeEach(() => {
+  fixture = new GroupMachineFixture()
+})
+
 describe('F1: member ids', () => {
   test('F1: assigns an ID to a new dynamic member and requires it to rejoin', () => {
-    const fixture = new GroupMachineFixture()
     const assigned = fixture.request<'join'>(joinOf({ isMemberIdRequired: true }))
     expect(assigned).toMatchObject({ error: 'MEMBER_ID_REQUIRED', memberId: 'c-id1', generation: -1 })
     const joined = fixture.request<'join'>(joinOf({ isMemberIdRequired: true, memberId: assigned.memberId }))
@@ -23,7 +27,6 @@ describe('F1: member ids', () => {
   })
 
   test('F1: expires an unused member ID and its empty group after the session timeout', () => {
-    const fixture = new GroupMachineFixture()
     const assigned = fixture.request<'join'>(joinOf({ isMemberIdRequired: true }))
     fixture.advance(9_999)
     expect(fixture.machine.groups.size).toBe(1)
@@ -40,7 +43,7 @@ describe('F1: member ids', () => {
   })
 
   test('F1: limits the number of pending member IDs', () => {
-    const fixture = new GroupMachineFixture({ pendingMembersMax: 1 })
+    fixture = new GroupMachineFixture({ pendingMembersMax: 1 })
     fixture.request<'join'>(joinOf({ isMemberIdRequired: true }))
     expect(fixture.request<'join'>(joinOf({ isMemberIdRequired: true })).error).toBe('GROUP_MAX_SIZE_REACHED')
   })
@@ -55,7 +58,7 @@ describe('F1: member ids', () => {
 
 describe('F2: initial rebalance', () => {
   test('F2: puts members that join during the initial delay in the same generation', () => {
-    const fixture = new GroupMachineFixture({ initialRebalanceDelayMs: 3_000 })
+    fixture = new GroupMachineFixture({ initialRebalanceDelayMs: 3_000 })
     const first = fixture.send(joinOf())
     fixture.advance(2_000)
     const second = fixture.send(joinOf())
@@ -67,7 +70,7 @@ describe('F2: initial rebalance', () => {
   })
 
   test('F2: extends the initial delay at most to the rebalance timeout', () => {
-    const fixture = new GroupMachineFixture({ initialRebalanceDelayMs: 3_000 })
+    fixture = new GroupMachineFixture({ initialRebalanceDelayMs: 3_000 })
     const first = fixture.send(joinOf({ rebalanceTimeoutMs: 7_000 }))
     for (let elapsedMs = 0; elapsedMs < 6_900; elapsedMs += 100) {
       fixture.advance(100)
@@ -96,7 +99,6 @@ describe('F3: leader and protocol selection', () => {
   })
 
   test('F3: selects the commonly supported protocol that most members prefer', () => {
-    const fixture = new GroupMachineFixture()
     const withProtocols = (...names: string[]) => ({
       protocols: names.map((name) => ({ name, metadata: subscription('t') })),
     })
@@ -113,7 +115,7 @@ describe('F3: leader and protocol selection', () => {
     ['no protocols', { protocols: [] }],
     ['no protocol type', { protocolType: '' }],
   ])('F3: rejects a first member with %s', (_name, change) => {
-    const fixture = new GroupMachineFixture()
+    fixture = new GroupMachineFixture()
     expect(fixture.request<'join'>(joinOf(change)).error).toBe('INCONSISTENT_GROUP_PROTOCOL')
     expect(fixture.machine.groups.size).toBe(0)
   })
@@ -122,7 +124,7 @@ describe('F3: leader and protocol selection', () => {
     ['a different protocol type', { protocolType: 'connect' }],
     ['no protocol in common', { protocols: [{ name: 'other', metadata: subscription() }] }],
   ])('F3: rejects an additional member with %s', (_name, change) => {
-    const fixture = new GroupMachineFixture()
+    fixture = new GroupMachineFixture()
     stable(fixture)
     expect(fixture.request<'join'>(joinOf(change)).error).toBe('INCONSISTENT_GROUP_PROTOCOL')
     expect(stateOf(fixture)).toBe('Stable')
@@ -131,7 +133,6 @@ describe('F3: leader and protocol selection', () => {
 
 describe('F4: members that miss a rebalance', () => {
   test('F4: removes a dynamic member that does not rejoin in time', () => {
-    const fixture = new GroupMachineFixture()
     const a = stable(fixture, { rebalanceTimeoutMs: 4_000, sessionTimeoutMs: 30_000 })
     fixture.advance(5_000)
     const requestId = fixture.send(joinOf({ rebalanceTimeoutMs: 4_000 }))
@@ -144,7 +145,6 @@ describe('F4: members that miss a rebalance', () => {
   })
 
   test('F4: keeps a static member that does not rejoin until its session expires', () => {
-    const fixture = new GroupMachineFixture()
     const a = stable(fixture, { instanceId: 'a', rebalanceTimeoutMs: 4_000, sessionTimeoutMs: 30_000 })
     fixture.advance(5_000)
     const requestId = fixture.send(joinOf({ rebalanceTimeoutMs: 4_000, sessionTimeoutMs: 60_000 }))
@@ -158,7 +158,6 @@ describe('F4: members that miss a rebalance', () => {
   })
 
   test('F4: prolongs the rebalance while only static members that have not rejoined remain', () => {
-    const fixture = new GroupMachineFixture()
     const a = stable(fixture, { instanceId: 'a', rebalanceTimeoutMs: 1_000, sessionTimeoutMs: 30_000 })
     fixture.advance(5_000)
     const b = fixture.send(joinOf({ rebalanceTimeoutMs: 1_000 }))
@@ -174,7 +173,6 @@ describe('F4: members that miss a rebalance', () => {
 
 describe('F5: heartbeats', () => {
   test('F5: returns REBALANCE_IN_PROGRESS during a rebalance and renews the session', () => {
-    const fixture = new GroupMachineFixture()
     const a = stable(fixture)
     fixture.advance(5_000)
     fixture.send(joinOf())
@@ -185,7 +183,6 @@ describe('F5: heartbeats', () => {
   })
 
   test('F5: accepts heartbeats before and after SyncGroup', () => {
-    const fixture = new GroupMachineFixture()
     const a = fixture.request<'join'>(joinOf())
     expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('NONE')
     fixture.request<'sync'>(sync(a.memberId, 1))
@@ -196,14 +193,13 @@ describe('F5: heartbeats', () => {
     ['another generation', 'mine', 2, 'ILLEGAL_GENERATION'],
     ['an unknown member', 'x', 1, 'UNKNOWN_MEMBER_ID'],
   ])('F5: rejects a heartbeat from %s', (_name, sender, generation, error) => {
-    const fixture = new GroupMachineFixture()
+    fixture = new GroupMachineFixture()
     const a = stable(fixture)
     const memberId = sender === 'mine' ? a.memberId : sender
     expect(fixture.request<'heartbeat'>(heartbeat(memberId, generation)).error).toBe(error)
   })
 
   test('F5: rejects a heartbeat for an empty or nonexistent group', () => {
-    const fixture = new GroupMachineFixture()
     expect(fixture.request<'heartbeat'>(heartbeat('x', 1)).error).toBe('UNKNOWN_MEMBER_ID')
     const a = stable(fixture)
     fixture.request<'leave'>(leave({ memberId: a.memberId }))
@@ -216,7 +212,6 @@ describe('F5: heartbeats', () => {
 
 describe('F6: SyncGroup', () => {
   test('F6: a follower waits for the leader and gets exactly its own assignment', () => {
-    const fixture = new GroupMachineFixture()
     const [a, b] = stablePair(fixture)
     fixture.advance(5_000)
     const joinA = fixture.send(joinOf({ memberId: a.memberId }))
@@ -233,7 +228,6 @@ describe('F6: SyncGroup', () => {
   })
 
   test('F6: returns an empty assignment to members that the leader omits', () => {
-    const fixture = new GroupMachineFixture()
     const [a, b] = stablePair(fixture)
     fixture.send(joinOf({ memberId: a.memberId }))
     fixture.send(joinOf({ memberId: b.memberId }))
@@ -242,7 +236,6 @@ describe('F6: SyncGroup', () => {
   })
 
   test('F6: rejects a wrong generation, member or protocol, and a request during a rebalance', () => {
-    const fixture = new GroupMachineFixture()
     const a = stable(fixture)
     expect(fixture.request<'sync'>(sync(a.memberId, 2)).error).toBe('ILLEGAL_GENERATION')
     expect(fixture.request<'sync'>(sync('x', 1)).error).toBe('UNKNOWN_MEMBER_ID')
@@ -257,7 +250,6 @@ describe('F6: SyncGroup', () => {
   })
 
   test("F6: replaces a member's pending SyncGroup with its next one and fails the first", () => {
-    const fixture = new GroupMachineFixture()
     const [a, b] = stablePair(fixture)
     fixture.send(joinOf({ memberId: a.memberId }))
     fixture.send(joinOf({ memberId: b.memberId }))
@@ -276,7 +268,7 @@ describe('F7: JoinGroup limits', () => {
   })
 
   test('F7: fails SyncGroup for all members and rebalances if the assignment exceeds the record size', () => {
-    const fixture = new GroupMachineFixture({ groupRecordBytesMax: 1_000 })
+    fixture = new GroupMachineFixture({ groupRecordBytesMax: 1_000 })
     const [a, b] = stablePair(fixture)
     fixture.send(joinOf({ memberId: a.memberId }))
     fixture.send(joinOf({ memberId: b.memberId }))
@@ -297,7 +289,7 @@ describe('F7: JoinGroup limits', () => {
   })
 
   test('F7: rejects new members if the group is full', () => {
-    const fixture = new GroupMachineFixture({ membersMax: 1 })
+    fixture = new GroupMachineFixture({ membersMax: 1 })
     const a = stable(fixture)
     expect(fixture.request<'join'>(joinOf()).error).toBe('GROUP_MAX_SIZE_REACHED')
     expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 1)).error).toBe('NONE')
@@ -306,7 +298,7 @@ describe('F7: JoinGroup limits', () => {
   test('F7: rebalances a loaded group that exceeds the size limit down to the limit', () => {
     const before = new GroupMachineFixture()
     const [a, b] = stablePair(before)
-    const fixture = new GroupMachineFixture({ membersMax: 1 }, before.events)
+    fixture = new GroupMachineFixture({ membersMax: 1 }, before.events)
     expect(fixture.request<'heartbeat'>(heartbeat(a.memberId, 2)).error).toBe('REBALANCE_IN_PROGRESS')
     const first = fixture.send(joinOf({ memberId: a.memberId }))
     expect(fixture.request<'join'>(joinOf({ memberId: b.memberId })).error).toBe('GROUP_MAX_SIZE_REACHED')
@@ -315,7 +307,7 @@ describe('F7: JoinGroup limits', () => {
 })
 
 test('removes a new member whose JoinGroup is parked for too long', () => {
-  const fixture = new GroupMachineFixture({ newMemberJoinTimeoutMs: 20_000 })
+  fixture = new GroupMachineFixture({ newMemberJoinTimeoutMs: 20_000 })
   const a = stable(fixture, { rebalanceTimeoutMs: 600_000, sessionTimeoutMs: 300_000 })
   fixture.advance(5_000)
   const parked = fixture.send(joinOf({ rebalanceTimeoutMs: 600_000 }))
@@ -325,7 +317,6 @@ test('removes a new member whose JoinGroup is parked for too long', () => {
 })
 
 test('removes members that send no SyncGroup within the rebalance timeout', () => {
-  const fixture = new GroupMachineFixture()
   const [a, b] = stablePair(fixture, { rebalanceTimeoutMs: 5_000, sessionTimeoutMs: 60_000 })
   const again = { rebalanceTimeoutMs: 5_000, sessionTimeoutMs: 60_000 }
   fixture.send(joinOf({ ...again, memberId: a.memberId }))
@@ -339,7 +330,6 @@ test('removes members that send no SyncGroup within the rebalance timeout', () =
 })
 
 test('a rejoin with unchanged metadata triggers a rebalance only if it comes from the leader', () => {
-  const fixture = new GroupMachineFixture()
   const [a, b] = stablePair(fixture)
   expect(fixture.request<'join'>(joinOf({ memberId: b.memberId }))).toMatchObject({
     generation: 2,
@@ -351,7 +341,6 @@ test('a rejoin with unchanged metadata triggers a rebalance only if it comes fro
 })
 
 test('repeats the response to a retried JoinGroup, including the member list for the leader', () => {
-  const fixture = new GroupMachineFixture()
   const a = fixture.request<'join'>(joinOf())
   const again = fixture.request<'join'>(joinOf({ memberId: a.memberId }))
   expect(again).toMatchObject({ generation: 1, leader: a.memberId })
@@ -359,7 +348,6 @@ test('repeats the response to a retried JoinGroup, including the member list for
 })
 
 test('an empty group has only the retention timer', () => {
-  const fixture = new GroupMachineFixture()
   const a = stable(fixture)
   fixture.request<'leave'>(leave({ memberId: a.memberId }))
   fixture.advance(60_000)

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import fc from '../../../../../test/support/data/seeded-fast-check.ts'
+import { durableState } from '../../../../../test/support/fixtures/durable-group-state.ts'
 import {
   commitOf,
   GroupMachineFixture,
@@ -239,7 +240,7 @@ class GroupModel {
     expect(this.fixture.pendingRequests).toEqual([])
     const group = this.fixture.machine.groups.get('g')
     if (group !== undefined) expect(group.state).toBe('Empty')
-    expect(this.#replay().machine.durableState()).toEqual(this.fixture.machine.durableState())
+    expect(durableState(this.#replay().machine)).toEqual(durableState(this.fixture.machine))
   }
 }
 

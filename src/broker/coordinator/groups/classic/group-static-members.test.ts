@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
 import {
   commitOf,
   GroupMachineFixture,
@@ -11,9 +11,13 @@ import {
   sync,
 } from '../../../../../test/support/fixtures/group-machine-fixture.ts'
 
+let fixture: GroupMachineFixture
+beforeEach(() => {
+  fixture = new GroupMachineFixture()
+})
+
 describe('F11: static members', () => {
   test('F11: persists a new member ID and keeps the assignment when a member of a stable group restarts', () => {
-    const fixture = new GroupMachineFixture()
     const a = stable(fixture, { instanceId: 'i' })
     const rejoined = fixture.request<'join'>(joinOf({ instanceId: 'i' }))
     expect(rejoined).toMatchObject({ error: 'NONE', generation: 1, leader: a.memberId, members: [] })
@@ -27,7 +31,6 @@ describe('F11: static members', () => {
   })
 
   test('F11: sets skipAssignment for a restarted leader that supports it', () => {
-    const fixture = new GroupMachineFixture()
     stable(fixture, { instanceId: 'i' })
     const rejoined = fixture.request<'join'>(joinOf({ instanceId: 'i', canSkipAssignment: true }))
     expect(rejoined).toMatchObject({ skipAssignment: true, leader: rejoined.memberId })
@@ -35,7 +38,6 @@ describe('F11: static members', () => {
   })
 
   test('F11: rebalances if a restart changes the selected protocol', () => {
-    const fixture = new GroupMachineFixture()
     stable(fixture, { instanceId: 'i' })
     const protocols = [{ name: 'sticky', metadata: subscription('t') }]
     expect(fixture.request<'join'>(joinOf({ instanceId: 'i', protocols })).error).toBe(
@@ -49,7 +51,6 @@ describe('F11: static members', () => {
   })
 
   test('F11: fails the pending request of a fenced member with FENCED_INSTANCE_ID', () => {
-    const fixture = new GroupMachineFixture()
     stable(fixture)
     fixture.advance(5_000)
     const waiting = fixture.send(joinOf({ instanceId: 'i' }))
@@ -58,7 +59,6 @@ describe('F11: static members', () => {
   })
 
   test('F11: returns a result for each member of a LeaveGroup request', () => {
-    const fixture = new GroupMachineFixture()
     const a = stable(fixture, { instanceId: 'i' })
     const reply = fixture.request<'leave'>(
       leave(
@@ -83,7 +83,6 @@ describe('F11: static members', () => {
   })
 
   test('F11: rejects LeaveGroup for a nonexistent group or an empty group ID', () => {
-    const fixture = new GroupMachineFixture()
     expect(fixture.request<'leave'>(leave({ memberId: 'x' }))).toMatchObject({
       error: 'NONE',
       members: [{ memberId: 'x', error: 'UNKNOWN_MEMBER_ID' }],
@@ -92,7 +91,6 @@ describe('F11: static members', () => {
   })
 
   test('F11: lets a pending member leave without a rebalance', () => {
-    const fixture = new GroupMachineFixture()
     stable(fixture)
     const assigned = fixture.request<'join'>(joinOf({ isMemberIdRequired: true }))
     expect(fixture.request<'leave'>(leave({ memberId: assigned.memberId })).members[0]!.error).toBe('NONE')
@@ -103,7 +101,6 @@ describe('F11: static members', () => {
 
 describe('C16: DescribeGroups and ListGroups', () => {
   test('C16: includes member metadata and the protocol only while the group is stable', () => {
-    const fixture = new GroupMachineFixture()
     const a = fixture.request<'join'>(joinOf())
     const describeGroups = () =>
       fixture.replies.get(fixture.send({ kind: 'describe-groups', groupIds: ['g', 'no'] }))
@@ -139,7 +136,6 @@ describe('C16: DescribeGroups and ListGroups', () => {
   })
 
   test('C16: lists every group with its state', () => {
-    const fixture = new GroupMachineFixture()
     stable(fixture)
     fixture.request<'commit'>(commitOf({ groupId: 'simple' }))
     expect(fixture.replies.get(fixture.send({ kind: 'list-groups' }))).toEqual({

@@ -5,7 +5,7 @@ import type { GroupConfig } from '../group-config.ts'
 import type { GroupDecisionBuilder } from '../group-decision-builder.ts'
 import { checkGroupMemory, memberBytes, pendingMemberBytes } from '../group-memory.ts'
 import type { GroupProtocol, JoinCommand, JoinReply } from '../group-types.ts'
-import { areProtocolsEqual, type Member, NO_BYTES } from './member.ts'
+import { areProtocolsEqual, createMember, type Member } from './member.ts'
 import {
   extendSession,
   failPendingRequests,
@@ -31,13 +31,16 @@ export function validateJoin(command: JoinCommand, config: GroupConfig): JoinRep
   return null
 }
 
-/** Handles JoinGroup. If the request has no member ID, the caller creates a missing group first. */
+/**
+ * Handles JoinGroup. If the request has no member ID, the caller creates a missing group first.
+ * Returns the reply, or null if it is sent through this or a later decision.
+ */
 export function joinGroup(
   group: Group,
   command: JoinCommand,
   requestId: number,
   decision: GroupDecisionBuilder,
-): void {
+): JoinReply | null {
   if (!canAcceptMember(group, command.memberId, decision.config)) {
     const member = group.members.get(command.memberId)
     if (member !== undefined) {
@@ -47,10 +50,12 @@ export function joinGroup(
     group.pendingMembers.delete(command.memberId)
     decision.reply(requestId, joinFailure('GROUP_MAX_SIZE_REACHED', ''))
     tryCompleteJoin(group, decision)
-  } else if (!group.supportsProtocols(command.protocolType, command.protocols)) {
-    decision.reply(requestId, joinFailure('INCONSISTENT_GROUP_PROTOCOL', command.memberId))
-  } else if (command.memberId === '') joinNewMember(group, command, requestId, decision)
-  else joinExistingMember(group, command, requestId, decision)
+    return null
+  }
+  if (!group.supportsProtocols(command.protocolType, command.protocols))
+    return joinFailure('INCONSISTENT_GROUP_PROTOCOL', command.memberId)
+  if (command.memberId === '') return joinNewMember(group, command, requestId, decision)
+  return joinExistingMember(group, command, requestId, decision)
 }
 
 /**
@@ -76,28 +81,23 @@ function joinNewMember(
   command: JoinCommand,
   requestId: number,
   decision: GroupDecisionBuilder,
-): void {
+): JoinReply | null {
   const memberId = newMemberId(command.instanceId ?? command.clientId, decision.context)
   if (command.instanceId !== null) {
     const previous = group.members.get(group.staticMembers.get(command.instanceId) ?? '')
-    if (previous !== undefined) replaceStaticMember(group, previous, memberId, command, requestId, decision)
-    else addMember(group, memberId, command, requestId, decision)
-  } else if (!command.isMemberIdRequired) {
-    addMember(group, memberId, command, requestId, decision)
-  } else {
-    const isFull = group.pendingMembers.size >= decision.config.pendingMembersMax
-    const error = isFull
-      ? 'GROUP_MAX_SIZE_REACHED'
-      : checkGroupMemory(group.memberMemory, pendingMemberBytes(memberId), 'GROUP_MAX_SIZE_REACHED')
-    if (error !== 'NONE') {
-      decision.reply(requestId, joinFailure(error, ''))
-      return
-    }
-    const deadlineMs = decision.context.monotonicMs + command.sessionTimeoutMs
-    group.pendingMembers.add(memberId, deadlineMs)
-    scheduleSessionCheck(group, deadlineMs, decision)
-    decision.reply(requestId, joinFailure('MEMBER_ID_REQUIRED', memberId))
+    if (previous === undefined) return addMember(group, memberId, command, requestId, decision)
+    return replaceStaticMember(group, previous, memberId, command, requestId, decision)
   }
+  if (!command.isMemberIdRequired) return addMember(group, memberId, command, requestId, decision)
+  const isFull = group.pendingMembers.size >= decision.config.pendingMembersMax
+  const error = isFull
+    ? 'GROUP_MAX_SIZE_REACHED'
+    : checkGroupMemory(group.memberMemory, pendingMemberBytes(memberId), 'GROUP_MAX_SIZE_REACHED')
+  if (error !== 'NONE') return joinFailure(error, '')
+  const deadlineMs = decision.context.monotonicMs + command.sessionTimeoutMs
+  group.pendingMembers.add(memberId, deadlineMs)
+  scheduleSessionCheck(group, deadlineMs, decision)
+  return joinFailure('MEMBER_ID_REQUIRED', memberId)
 }
 
 /**
@@ -117,36 +117,27 @@ function joinExistingMember(
   command: JoinCommand,
   requestId: number,
   decision: GroupDecisionBuilder,
-): void {
+): JoinReply | null {
   const { memberId } = command
   if (group.pendingMembers.has(memberId)) {
-    if (command.instanceId === null) addMember(group, memberId, command, requestId, decision)
-    else decision.reply(requestId, joinFailure('UNKNOWN_MEMBER_ID', memberId))
-    return
+    if (command.instanceId !== null) return joinFailure('UNKNOWN_MEMBER_ID', memberId)
+    return addMember(group, memberId, command, requestId, decision)
   }
   const error = group.validateMember(memberId, command.instanceId)
-  if (error !== 'NONE') {
-    decision.reply(requestId, joinFailure(error, memberId))
-    return
-  }
+  if (error !== 'NONE') return joinFailure(error, memberId)
   const member = group.members.get(memberId)!
   const protocols = distinctProtocols(command.protocols)
   const memoryError = checkProtocolsMemory(group, member, protocols)
-  if (memoryError !== 'NONE') {
-    decision.reply(requestId, joinFailure(memoryError, memberId))
-    return
-  }
+  if (memoryError !== 'NONE') return joinFailure(memoryError, memberId)
   const isUnchanged = areProtocolsEqual(member.protocols, protocols)
-  if (group.state === 'CompletingRebalance' && isUnchanged) {
+  const isLeader = group.leader === memberId
+  if (isUnchanged && (group.state === 'CompletingRebalance' || (group.state === 'Stable' && !isLeader))) {
     extendSession(group, member, decision)
-    decision.reply(requestId, joinReply(group, member, group.leader === memberId))
-  } else if (group.state === 'Stable' && isUnchanged && group.leader !== memberId) {
-    extendSession(group, member, decision)
-    decision.reply(requestId, joinReply(group, member, false))
-  } else {
-    rejoin(group, member, command, requestId, decision)
-    rebalance(group, false, decision)
+    return joinReply(group, member, isLeader)
   }
+  rejoin(group, member, command, requestId, decision)
+  rebalance(group, false, decision)
+  return null
 }
 
 /**
@@ -163,35 +154,20 @@ function addMember(
   command: JoinCommand,
   requestId: number,
   decision: GroupDecisionBuilder,
-): void {
+): JoinReply | null {
   const member: Member = {
-    id: memberId,
-    instanceId: command.instanceId,
-    clientId: command.clientId,
-    clientHost: command.clientHost,
-    sessionTimeoutMs: command.sessionTimeoutMs,
-    rebalanceTimeoutMs: command.rebalanceTimeoutMs,
-    protocols: distinctProtocols(command.protocols),
-    canDescribe: command.canDescribe,
-    assignment: NO_BYTES,
+    ...createMember(memberId, command, distinctProtocols(command.protocols)),
     isNew: true,
-    joinRequestId: null,
-    syncRequestId: null,
-    isSyncExpected: false,
     isAwaitingMemberId: command.memberId === '' && command.instanceId === null,
-    isDisconnected: false,
-    deadlineMs: 0,
   }
   const error = checkGroupMemory(group.memberMemory, memberBytes(member), 'GROUP_MAX_SIZE_REACHED')
-  if (error !== 'NONE') {
-    decision.reply(requestId, joinFailure(error, command.memberId))
-    return
-  }
+  if (error !== 'NONE') return joinFailure(error, command.memberId)
   group.add(member, command.protocolType)
   group.setPendingJoin(member, requestId)
   const deadlineMs = decision.context.monotonicMs + decision.config.newMemberJoinTimeoutMs
   setSessionDeadline(group, member, deadlineMs, decision)
   rebalance(group, true, decision)
+  return null
 }
 
 /**
@@ -225,26 +201,15 @@ function replaceStaticMember(
   command: JoinCommand,
   requestId: number,
   decision: GroupDecisionBuilder,
-): void {
+): JoinReply | null {
   const memoryError = checkProtocolsMemory(group, previous, distinctProtocols(command.protocols))
-  if (memoryError !== 'NONE') {
-    decision.reply(requestId, joinFailure(memoryError, ''))
-    return
-  }
+  if (memoryError !== 'NONE') return joinFailure(memoryError, '')
   const previousLeader = group.leader
   failPendingRequests(group, previous, 'FENCED_INSTANCE_ID', previous.id, decision)
   const member: Member = {
-    ...previous,
-    id: memberId,
-    clientId: command.clientId,
-    clientHost: command.clientHost,
-    protocols: distinctProtocols(command.protocols),
-    sessionTimeoutMs: command.sessionTimeoutMs,
-    rebalanceTimeoutMs: command.rebalanceTimeoutMs,
-    canDescribe: command.canDescribe,
-    isNew: false,
-    isAwaitingMemberId: false,
-    isDisconnected: false,
+    ...createMember(memberId, command, distinctProtocols(command.protocols)),
+    assignment: previous.assignment,
+    isSyncExpected: previous.isSyncExpected,
   }
   group.replace(previous, member)
   extendSession(group, member, decision)
@@ -252,14 +217,14 @@ function replaceStaticMember(
   if (group.state !== 'Stable' || group.selectProtocol() !== group.protocol || !fitsInRecord) {
     group.setPendingJoin(member, requestId)
     rebalance(group, false, decision)
-    return
+    return null
   }
   group.refreshSubscription()
   decision.write({ kind: 'group', groupId: group.id, record: group.toRecord() })
   const isLeader = group.leader === memberId
-  decision.reply(requestId, {
+  return {
     ...joinReply(group, member, isLeader && command.canSkipAssignment),
     leader: (command.canSkipAssignment ? group.leader : previousLeader) ?? '',
     skipAssignment: isLeader && command.canSkipAssignment,
-  })
+  }
 }

@@ -76,22 +76,35 @@ export function toMemberRecord(member: Member, protocol: string | null): MemberR
  * selected.
  */
 export function memberFromRecord(record: MemberRecord, protocol: string | null, deadlineMs: number): Member {
+  const protocols = protocol === null ? [] : [{ name: protocol, metadata: record.subscription }]
+  return { ...createMember(record.memberId, record, protocols), assignment: record.assignment, deadlineMs }
+}
+
+/** The fields of a classic member that describe its client. */
+export type MemberClient = Pick<
+  Member,
+  'instanceId' | 'clientId' | 'clientHost' | 'sessionTimeoutMs' | 'rebalanceTimeoutMs' | 'canDescribe'
+>
+
+/** Creates a member without an assignment or pending requests. The caller starts its session. */
+export function createMember(id: string, client: MemberClient, protocols: readonly GroupProtocol[]): Member {
   return {
-    id: record.memberId,
-    instanceId: record.instanceId,
-    clientId: record.clientId,
-    clientHost: record.clientHost,
-    sessionTimeoutMs: record.sessionTimeoutMs,
-    rebalanceTimeoutMs: record.rebalanceTimeoutMs,
-    protocols: protocol === null ? [] : [{ name: protocol, metadata: record.subscription }],
-    assignment: record.assignment,
+    id,
+    instanceId: client.instanceId,
+    clientId: client.clientId,
+    clientHost: client.clientHost,
+    sessionTimeoutMs: client.sessionTimeoutMs,
+    rebalanceTimeoutMs: client.rebalanceTimeoutMs,
+    canDescribe: client.canDescribe,
+    protocols,
+    assignment: NO_BYTES,
     isNew: false,
     joinRequestId: null,
     syncRequestId: null,
     isSyncExpected: false,
     isAwaitingMemberId: false,
     isDisconnected: false,
-    deadlineMs,
+    deadlineMs: 0,
   }
 }
 

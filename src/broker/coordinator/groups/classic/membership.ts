@@ -8,6 +8,7 @@ import type {
   MemberDisconnectedCommand,
   MemberIdentity,
   SyncCommand,
+  SyncReply,
 } from '../group-types.ts'
 import { effectiveDeadlineMs, type Member, NO_BYTES } from './member.ts'
 import {
@@ -25,19 +26,16 @@ import {
 
 /**
  * Handles SyncGroup. Requests stay pending until the group leader's request arrives, which persists the
- * generation and makes the group stable.
+ * generation and makes the group stable. Returns a reply only for an invalid request.
  */
 export function syncGroup(
   group: Group,
   command: SyncCommand,
   requestId: number,
   decision: GroupDecisionBuilder,
-): void {
+): SyncReply | null {
   const error = validateSync(group, command)
-  if (error !== 'NONE') {
-    decision.reply(requestId, syncFailure(error))
-    return
-  }
+  if (error !== 'NONE') return syncFailure(error)
   const member = group.members.get(command.memberId)!
   member.isSyncExpected = false
   if (group.state === 'Stable') {
@@ -51,6 +49,7 @@ export function syncGroup(
     if (group.leader === member.id) storeAssignments(group, command, decision)
   }
   if (!isAnySyncExpected(group)) decision.clearTimer(`sync/${group.id}`)
+  return null
 }
 
 function validateSync(group: Group, command: SyncCommand): ErrorName {

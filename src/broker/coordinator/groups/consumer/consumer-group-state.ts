@@ -84,13 +84,6 @@ export abstract class ConsumerGroupState extends SubscribingGroup<ConsumerMetada
     return member.metadata.classicMemberMetadata?.sessionTimeoutMs ?? super.sessionTimeoutMs(member, decision)
   }
 
-  override durableState(): object {
-    return {
-      ...super.durableState(),
-      patterns: [...this.patterns.resolved].sort(([a], [b]) => (a < b ? -1 : 1)),
-    }
-  }
-
   get hasOnlyClassicMembers(): boolean {
     return this.#classicCount > 0 && this.#classicCount === this.members.size
   }

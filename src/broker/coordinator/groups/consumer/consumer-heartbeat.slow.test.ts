@@ -1,6 +1,7 @@
 import { beforeAll, describe, expect, it, vi } from 'vitest'
 import { seededRandom } from '../../../../../test/support/data/seeded-random.ts'
 import { ConsumerGroupDriver, topicIdOf } from '../../../../../test/support/fixtures/consumer-group-driver.ts'
+import { durableState } from '../../../../../test/support/fixtures/durable-group-state.ts'
 import {
   commitOf,
   fetch,
@@ -278,7 +279,7 @@ it.each([1, 2, 3, 4, 5])('never has two owners, and replays any compacted log (s
   const pick = <Item>(...items: Item[]) => items[Math.floor(random() * items.length)]!
   const driver = pair({ 'group.consumer.assignment.interval.ms': '1000' })
   const state = () => [
-    driver.fixture.machine.durableState(),
+    durableState(driver.fixture.machine),
     driver.fixture.memory.total.usedBytes,
     driver.group.state,
   ]

@@ -6,6 +6,7 @@ import { MalformedError, Reader } from '../../../../protocol/reader.ts'
 import { encodeVersioned } from '../../../../protocol/version-prefix.ts'
 import type { TopicCatalog } from '../../known-topics.ts'
 import type { Assignment } from '../assignors/assignor.ts'
+import type { MemberClient } from '../classic/member.ts'
 import { distinctProtocols } from '../group.ts'
 import type { JoinCommand, TopicVisibility } from '../group-types.ts'
 import { fromTopicList, NO_PARTITIONS, type Partitions, toTopicList } from '../heartbeat/partitions.ts'
@@ -15,23 +16,12 @@ import type { ConsumerMetadata } from './consumer-records.ts'
 const VERSION_MAX = 3
 const ELEMENTS_MAX = 30_000
 
-type ClassicClient = Pick<
-  JoinCommand,
-  | 'instanceId'
-  | 'clientId'
-  | 'clientHost'
-  | 'sessionTimeoutMs'
-  | 'rebalanceTimeoutMs'
-  | 'protocols'
-  | 'canDescribe'
->
-
 /**
  * Returns a classic consumer's member metadata and the partitions that it reports as owned, or null if its
  * subscription is malformed. Omits topics that the client may not describe.
  */
 export function decodeSubscription(
-  client: ClassicClient,
+  client: MemberClient & Pick<JoinCommand, 'protocols'>,
   bytes: Buffer,
   catalog: TopicCatalog,
 ): { metadata: ConsumerMetadata; owned: Assignment } | null {

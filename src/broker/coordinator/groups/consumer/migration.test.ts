@@ -2,6 +2,7 @@ import { beforeAll, expect, it } from 'vitest'
 import fc from '../../../../../test/support/data/seeded-fast-check.ts'
 import { seededRandom } from '../../../../../test/support/data/seeded-random.ts'
 import { ConsumerGroupDriver } from '../../../../../test/support/fixtures/consumer-group-driver.ts'
+import { durableState } from '../../../../../test/support/fixtures/durable-group-state.ts'
 import {
   heartbeat,
   joinOf,
@@ -292,7 +293,7 @@ it.each([1, 2, 3, 4])(
       expect(entry?.heartbeatGroup && entry.record).toBeFalsy()
       if (step % 60 !== 0) continue
       driver.failOver(Math.ceil(random() * fixture.events.length))
-      expect(driver.fixture.machine.durableState()).toEqual(fixture.machine.durableState())
+      expect(durableState(driver.fixture.machine)).toEqual(durableState(fixture.machine))
     }
     driver.fixture.advance(400_000)
     driver.fixture.send(deletion)

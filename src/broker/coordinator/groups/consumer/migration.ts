@@ -3,7 +3,7 @@
 import { getOrCreate, sumBy } from '../../../../base/collections.ts'
 import { type ApiError, apiError } from '../../../../protocol/error-codes.ts'
 import type { Assignment } from '../assignors/assignor.ts'
-import { type Member, memberFromRecord } from '../classic/member.ts'
+import { createMember, type Member } from '../classic/member.ts'
 import { extendSession, failPendingRequests, rebalance, setGroupState } from '../classic/rebalance.ts'
 import { CONSUMER_PROTOCOL_TYPE } from '../classic/subscription.ts'
 import type { GroupDecisionBuilder } from '../group-decision-builder.ts'
@@ -210,8 +210,7 @@ export function tryDowngrade(
     const { sessionTimeoutMs, supportedProtocols: protocols } = metadata.classicMemberMetadata!
     const subscription = protocols[0]!.metadata
     const assignment = encodeAssignment(current.assigned, subscription, catalog)
-    const record = { ...metadata, memberId: id, sessionTimeoutMs, subscription, assignment }
-    const member = { ...memberFromRecord(record, null, 0), protocols }
+    const member = { ...createMember(id, { ...metadata, sessionTimeoutMs }, protocols), assignment }
     entry.add(member, CONSUMER_PROTOCOL_TYPE)
     extendSession(entry, member, decision)
   }

@@ -365,18 +365,4 @@ export abstract class HeartbeatGroup<Metadata extends MemberMetadata = MemberMet
     if (epoch === member.current.epoch) return 'NONE'
     return this.isClassicMember(member) ? 'ILLEGAL_GENERATION' : 'STALE_MEMBER_EPOCH'
   }
-
-  /** Returns the persisted state for comparison. Replays of the same log give equal results. */
-  durableState(): object {
-    const { epoch, metadataHash, assignmentEpoch, type } = this
-    const members = [...this.members.values()]
-      .sort((a, b) => (a.id < b.id ? -1 : 1))
-      .map(({ id, metadata, current, target }) => ({
-        id,
-        metadata,
-        current: type.records.current.toValue(current),
-        target: target && type.records.target.toValue(target),
-      }))
-    return { type: type.name, epoch, metadataHash, assignmentEpoch, members }
-  }
 }

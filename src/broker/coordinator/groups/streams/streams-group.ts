@@ -40,7 +40,7 @@ export class StreamsGroup extends HeartbeatGroup<StreamsMetadata> {
   #isInitialDelayRunning = false
   /** The topology's epoch if its topics were ready at the group epoch. */
   #validatedTopologyEpoch = NOT_VALIDATED
-  #standbyReplicas = 0
+  standbyReplicas = 0
   readonly #activeKeysByTopic = new Map<string, string>()
   #cachedLayout: { readonly hash: number; readonly layout: TaskLayout } | null = null
 
@@ -98,7 +98,7 @@ export class StreamsGroup extends HeartbeatGroup<StreamsMetadata> {
       processId,
       target: target ?? NO_PARTITIONS,
     }))
-    return assignSticky(members, this.layout(decision)?.subtopologies ?? new Map(), this.#standbyReplicas)
+    return assignSticky(members, this.layout(decision)?.subtopologies ?? new Map(), this.standbyReplicas)
   }
 
   /** Postpones the next assignment, so that instances that start together do not move state between them. */
@@ -118,13 +118,13 @@ export class StreamsGroup extends HeartbeatGroup<StreamsMetadata> {
 
   /** True if `streams.num.standby.replicas` has changed since the group epoch was raised. */
   isStandbyCountChanged(decision: GroupDecisionBuilder): boolean {
-    return this.#configuredStandbys(decision) !== this.#standbyReplicas
+    return this.#configuredStandbys(decision) !== this.standbyReplicas
   }
 
   /** A new coordinator may have an older config than its predecessor, and must not revoke standbys for that. */
   #configuredStandbys({ config, mayHaveStaleCatalog }: GroupDecisionBuilder): number {
     const { standbyReplicas } = config.settingsOf(this.id).streams
-    return mayHaveStaleCatalog ? Math.max(standbyReplicas, this.#standbyReplicas) : standbyReplicas
+    return mayHaveStaleCatalog ? Math.max(standbyReplicas, this.standbyReplicas) : standbyReplicas
   }
 
   override raiseEpoch(decision: GroupDecisionBuilder, increase = 1): void {
@@ -171,7 +171,7 @@ export class StreamsGroup extends HeartbeatGroup<StreamsMetadata> {
     else if (record === STREAMS_RECORDS.epoch && state !== null) {
       const { validatedTopologyEpoch, lastAssignmentConfigs } = state as StreamsGroupMetadataValue
       this.#validatedTopologyEpoch = validatedTopologyEpoch
-      this.#standbyReplicas = Number(
+      this.standbyReplicas = Number(
         lastAssignmentConfigs?.find(({ key }) => key === STANDBY_REPLICAS_KEY)?.value ?? 0,
       )
     }
@@ -192,11 +192,6 @@ export class StreamsGroup extends HeartbeatGroup<StreamsMetadata> {
   protected override writeOtherTombstones(decision: GroupDecisionBuilder): void {
     this.write(STREAMS_RECORDS.topology, null, null, decision)
     decision.clearTimer(`${DELAY_TIMER}/${this.id}`)
-  }
-
-  override durableState(): object {
-    const { topology, state } = this
-    return { ...super.durableState(), topology, state, standbyReplicas: this.#standbyReplicas }
   }
 }
 

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { durableState } from '../../../../../test/support/fixtures/durable-group-state.ts'
 import {
   commitOf,
   GroupMachineFixture,
@@ -48,7 +49,7 @@ beforeEach(async () => {
   fixture = load([])
 })
 
-afterEach(() => expect(load(fixture.events).machine.durableState()).toEqual(fixture.machine.durableState()))
+afterEach(() => expect(durableState(load(fixture.events).machine)).toEqual(durableState(fixture.machine)))
 
 /** A stream thread that reports the tasks of the last response. */
 class Thread {
