@@ -1,6 +1,9 @@
 import { signal } from '@preact/signals'
 import { useEffect, useState } from 'preact/hooks'
 import { HttpProblemError } from '../../../sdk/javascript/src/client.ts'
+import type { Paths } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { PathWith, RequestInput } from '../../../sdk/javascript/src/http-client.ts'
+import { api } from './api.ts'
 
 const REFRESH_MS = 3_000
 const TIMEOUT_MS = 20_000
@@ -62,6 +65,26 @@ export function useQuery<Data>(
     }
   }, [id, revision.value, refreshMs])
   return state.id === id ? state : {}
+}
+
+type ResponseOf<Path extends PathWith<'get'>> = Paths[Path]['get'] extends {
+  responses: { 200: { content: { 'application/json': infer Json } } }
+}
+  ? Json
+  : never
+
+/**
+ * A `useQuery` for one GET request, which loads again when its parameters change.
+ * @param params the path and query parameters, or null to load nothing
+ */
+export function useGet<Path extends PathWith<'get'>>(
+  path: Path,
+  params: RequestInput<Paths[Path]['get']['parameters']> | null,
+  options?: QueryOptions,
+): Query<ResponseOf<Path>> {
+  // The compiler cannot resolve the client's types for a generic path.
+  const get = api.GET as (path: Path, init: object) => Promise<{ readonly data: ResponseOf<Path> }>
+  return useQuery(params && [path, params], (signal) => get(path, { params, signal }), options)
 }
 
 /**

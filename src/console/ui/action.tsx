@@ -1,4 +1,4 @@
-import type { ComponentChildren } from 'preact'
+import type { ComponentChildren, RenderableProps } from 'preact'
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { errorMessage } from '../lib/api.ts'
 import { createSendEach, type IdempotencyHeader, type SendEach } from '../lib/bulk.ts'
@@ -147,13 +147,7 @@ function ActionForm<Values extends object, Result>(props: ActionProps<Values, Re
   )
 }
 
-function Outcome({
-  onDone,
-  children,
-}: {
-  readonly onDone: () => void
-  readonly children: ComponentChildren
-}) {
+function Outcome({ onDone, children }: RenderableProps<{ readonly onDone: () => void }>) {
   return (
     <>
       {children}

@@ -18,7 +18,7 @@ interface FieldProps<Value> extends Binding<Value> {
 }
 
 interface TextProps extends FieldProps<string> {
-  readonly type?: 'text' | 'password' | 'number' | 'url'
+  readonly type?: 'text' | 'password' | 'number'
   readonly placeholder?: string
   readonly autocomplete?: string
   /** Makes the field a text area of this height. */

@@ -1,4 +1,4 @@
-import type { ComponentChildren } from 'preact'
+import type { ComponentChildren, RenderableProps } from 'preact'
 import { useEffect } from 'preact/hooks'
 import { revealControls } from '../lib/format.ts'
 import { href, parameter, route } from '../lib/router.ts'
@@ -87,6 +87,16 @@ export function Tabs({ tabs }: { readonly tabs: Readonly<Record<string, Componen
         {tabs[current]}
       </div>
     </>
+  )
+}
+
+/** Content that is hidden until the user opens its `summary`. */
+export function Collapsible({ summary, children }: RenderableProps<{ readonly summary: string }>) {
+  return (
+    <details>
+      <summary>{summary}</summary>
+      <div class="stack">{children}</div>
+    </details>
   )
 }
 

@@ -1,5 +1,5 @@
 import { CircleAlert, CircleCheck, Info, TriangleAlert } from 'lucide'
-import type { ComponentChildren } from 'preact'
+import type { ComponentChildren, RenderableProps } from 'preact'
 import { errorMessage, hasStatus, isOffline } from '../lib/api.ts'
 import { type Query, refreshQueries } from '../lib/use-query.ts'
 import { Icon } from './icon.tsx'
@@ -43,13 +43,7 @@ export function Notice({
 }
 
 /** Replaces a list that has no entries. The children explain how to add the first one. */
-export function Empty({
-  title,
-  children,
-}: {
-  readonly title: string
-  readonly children?: ComponentChildren
-}) {
+export function Empty({ title, children }: RenderableProps<{ readonly title: string }>) {
   return (
     <div class="empty">
       <strong>{title}</strong>

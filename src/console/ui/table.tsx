@@ -3,8 +3,9 @@ import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import { formatNumber } from '../lib/format.ts'
 import { parameter, setParameters } from '../lib/router.ts'
+import type { Query } from '../lib/use-query.ts'
 import { Icon } from './icon.tsx'
-import { Empty } from './status.tsx'
+import { Empty, Loaded } from './status.tsx'
 
 const PAGE_SIZE = 50
 const ROWS_PER_STEP = 200
@@ -28,6 +29,8 @@ interface TableProps<Row> {
   readonly empty?: ComponentChildren
   /** Makes the rows expandable. */
   readonly details?: (row: Row) => ComponentChildren
+  /** Renders the buttons of a row, in a last column. */
+  readonly rowActions?: Column<Row>['cell'] | false
   /** Makes the rows selectable, and renders the actions for the selected rows. */
   readonly bulkActions?: (rows: readonly Row[]) => ComponentChildren
 }
@@ -38,6 +41,7 @@ export function Table<Row>({ label, rows, rowKey, empty, details, bulkActions, .
   const [count, setCount] = useState(ROWS_PER_STEP)
   if (rows.length === 0) return <>{empty ?? <Empty title={`No ${label.toLowerCase()}`} />}</>
   const columns = props.columns.filter((column) => column !== false)
+  if (props.rowActions) columns.push({ header: 'Actions', kind: 'actions', cell: props.rowActions })
   const shown = rows.slice(0, count)
   const selected = shown.filter((row) => keys.has(rowKey(row)))
   const checkbox = (name: string | number, targets: readonly Row[]) => {
@@ -93,6 +97,28 @@ export function Table<Row>({ label, rows, rowKey, empty, details, bulkActions, .
           {bulkActions?.(selected)}
         </fieldset>
       )}
+    </>
+  )
+}
+
+interface LoadedTableProps<Data, Row> extends Omit<TableProps<Row>, 'rows'> {
+  readonly query: Query<Data>
+  readonly rows: (data: Data) => readonly Row[]
+}
+
+/** A `Table` of the rows in a query's data, or the query's loading or error state. */
+export function LoadedTable<Data, Row>({ query, rows, ...table }: LoadedTableProps<Data, Row>) {
+  return <Loaded query={query}>{(data) => <Table {...table} rows={rows(data)} />}</Loaded>
+}
+
+/** A `LoadedTable` of one page of a list, with buttons for the adjacent pages. */
+export function PagedTable<Data extends { readonly next?: string | null }, Row>(
+  props: LoadedTableProps<Data, Row>,
+) {
+  return (
+    <>
+      <LoadedTable {...props} />
+      <Pager next={props.query.data?.next} />
     </>
   )
 }

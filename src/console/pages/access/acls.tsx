@@ -2,7 +2,7 @@ import type { AccessRule } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { formatCount } from '../../lib/format.ts'
 import { bindParameter, href, parameter } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
 import { SelectField, TextField } from '../../ui/fields.tsx'
 import { Card } from '../../ui/layout.tsx'
@@ -92,8 +92,8 @@ export function AclTable({ rules }: { readonly rules: readonly AccessRule[] }) {
             ),
         },
         { header: 'Client address', cell: ({ host }) => (host === '*' ? 'any' : host) },
-        { header: 'Actions', kind: 'actions', cell: (rule) => <RemoveRules rules={[rule]} /> },
       ]}
+      rowActions={(rule) => <RemoveRules rules={[rule]} />}
     />
   )
 }
@@ -102,11 +102,7 @@ export function AclTable({ rules }: { readonly rules: readonly AccessRule[] }) {
 export function AclList(filter: Partial<Pick<AccessRule, 'principal' | 'type' | 'name'>>) {
   const { cursor, limit } = listParameters()
   const query = { ...filter, pattern: filter.name ? 'match' : 'any', cursor, limit } as const
-  const page = useQuery(
-    [query],
-    (signal) => api.GET('/v1/access/rules', { params: { query }, signal }),
-    ACL_POLLING,
-  )
+  const page = useGet('/v1/access/rules', { query }, ACL_POLLING)
   return (
     <>
       <Loaded query={page}>{({ rules }) => <AclTable rules={rules} />}</Loaded>

@@ -5,11 +5,10 @@ import { formatCount, parseDuration } from '../../lib/format.ts'
 import { useAllowed } from '../../lib/permissions.ts'
 import { href, parameter } from '../../lib/router.ts'
 import { identity } from '../../lib/session.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
 import { CheckField, TextField } from '../../ui/fields.tsx'
-import { Loaded } from '../../ui/status.tsx'
-import { EmptyList, Table } from '../../ui/table.tsx'
+import { EmptyList, LoadedTable } from '../../ui/table.tsx'
 import { Time } from '../../ui/values.tsx'
 import { GrantFields, NameField } from './access-fields.tsx'
 import { describePattern, expandGrant, type Grant, grantOptions, MANAGE_ACCESS } from './rules.ts'
@@ -117,47 +116,44 @@ function RevokeKeys({ keys }: { readonly keys: readonly ApiKey[] }) {
 /** The API keys of one owner, or all that the user may see. */
 export function ApiKeyList({ owner }: { readonly owner?: string }) {
   // The response has no paging, so it is not polled.
-  const query = useQuery([], (signal) => api.GET('/v1/api-keys', { signal }), { refreshMs: null })
+  const query = useGet('/v1/api-keys', {}, { refreshMs: null })
   const text = parameter('filter').toLowerCase()
   const matches = (key: ApiKey) =>
     key.owner === (owner ?? key.owner) &&
     `${key.id} ${key.owner} ${key.description}`.toLowerCase().includes(text)
   return (
-    <Loaded query={query}>
-      {({ keys }) => (
-        <Table
-          label="API keys"
-          rows={keys.filter(matches)}
-          rowKey={({ id }) => id}
-          bulkActions={(selected) => <RevokeKeys keys={selected} />}
-          empty={
-            <EmptyList title="No API keys">
-              <p>Give a program a key instead of a password. A key can expire and have fewer permissions.</p>
-            </EmptyList>
-          }
-          columns={[
-            { header: 'ID', cell: ({ id }) => <span class="mono">{id}</span> },
-            owner === undefined && {
-              header: 'User',
-              cell: (key) => <a href={href(['access', key.owner])}>{key.owner}</a>,
-            },
-            { header: 'Description', kind: 'wrap', cell: ({ description }) => description || null },
-            {
-              header: 'Scope',
-              kind: 'wrap',
-              cell: ({ scope }) =>
-                scope?.map((each) => `${each.operation} on ${describePattern(each)}`).join(', ') ??
-                'same as the user',
-            },
-            { header: 'Created', cell: ({ created }) => <Time value={created} /> },
-            {
-              header: 'Expires',
-              cell: ({ expires }) => (expires ? <Time value={expires} isRelative /> : 'never'),
-            },
-            { header: 'Actions', kind: 'actions', cell: (key) => <RevokeKeys keys={[key]} /> },
-          ]}
-        />
-      )}
-    </Loaded>
+    <LoadedTable
+      label="API keys"
+      query={query}
+      rows={({ keys }) => keys.filter(matches)}
+      rowKey={({ id }) => id}
+      bulkActions={(selected) => <RevokeKeys keys={selected} />}
+      empty={
+        <EmptyList title="No API keys">
+          <p>Give a program a key instead of a password. A key can expire and have fewer permissions.</p>
+        </EmptyList>
+      }
+      columns={[
+        { header: 'ID', cell: ({ id }) => <span class="mono">{id}</span> },
+        owner === undefined && {
+          header: 'User',
+          cell: (key) => <a href={href(['access', key.owner])}>{key.owner}</a>,
+        },
+        { header: 'Description', kind: 'wrap', cell: ({ description }) => description || null },
+        {
+          header: 'Scope',
+          kind: 'wrap',
+          cell: ({ scope }) =>
+            scope?.map((each) => `${each.operation} on ${describePattern(each)}`).join(', ') ??
+            'same as the user',
+        },
+        { header: 'Created', cell: ({ created }) => <Time value={created} /> },
+        {
+          header: 'Expires',
+          cell: ({ expires }) => (expires ? <Time value={expires} isRelative /> : 'never'),
+        },
+      ]}
+      rowActions={(key) => <RevokeKeys keys={[key]} />}
+    />
   )
 }

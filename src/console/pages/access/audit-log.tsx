@@ -1,11 +1,10 @@
 import type { AuditEvent } from '../../../../sdk/javascript/src/client.ts'
-import { api } from '../../lib/api.ts'
 import { formatCount } from '../../lib/format.ts'
 import { bindParameter, href, parameter } from '../../lib/router.ts'
-import { refreshQueries, useQuery } from '../../lib/use-query.ts'
+import { refreshQueries, useGet } from '../../lib/use-query.ts'
 import { SelectField, TimeField } from '../../ui/fields.tsx'
-import { Badge, Empty, Loaded } from '../../ui/status.tsx'
-import { type Column, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { Badge, Empty } from '../../ui/status.tsx'
+import { type Column, listParameters, PagedTable } from '../../ui/table.tsx'
 import { Code, Time } from '../../ui/values.tsx'
 import { NameField } from './access-fields.tsx'
 
@@ -37,15 +36,14 @@ const COLUMNS: readonly Column<AuditEvent>[] = [
     ),
   },
   { header: 'Client address', cell: ({ host }) => host },
-  {
-    header: 'Actions',
-    kind: 'actions',
-    cell: ({ event, user, host, operation, type, name }) =>
-      event === 'access' && (
-        <a href={href(['access'], { tab: 'permission-check', user, host, operation, type, name })}>Explain</a>
-      ),
-  },
 ]
+
+function explainLink({ event, user, host, operation, type, name }: AuditEvent) {
+  if (event !== 'access') return null
+  return (
+    <a href={href(['access'], { tab: 'permission-check', user, host, operation, type, name })}>Explain</a>
+  )
+}
 
 function Outcome({ event, allowed, errors }: AuditEvent) {
   if (event === 'lost') return <Badge tone="warning">lost</Badge>
@@ -60,10 +58,8 @@ export function AuditLog() {
   const query = { ...Object.fromEntries(filters), cursor, limit }
   // A filtered request can scan for a second, which is too costly to poll.
   const isLive = filters.length === 0 && cursor === ''
-  const page = useQuery([query], (signal) => api.GET('/v1/audit-events', { params: { query }, signal }), {
-    debounceMs: 200,
-    ...(!isLive && { refreshMs: null }),
-  })
+  const page = useGet('/v1/audit-events', { query }, { debounceMs: 200, ...(!isLive && { refreshMs: null }) })
+  const next = page.data?.next
   return (
     <>
       <div class="toolbar">
@@ -81,35 +77,28 @@ export function AuditLog() {
           <span class="muted small">These results do not update automatically.</span>
         </div>
       )}
-      <Loaded query={page}>
-        {({ events, next }) => (
-          <Table
-            label="Audit events"
-            rows={events}
-            rowKey={({ offset }) => offset}
-            columns={COLUMNS}
-            details={(event) => <Code label="event" text={JSON.stringify(event)} isJson />}
-            empty={
-              <Empty
-                title={
-                  next
-                    ? 'No matches in this part of the log'
-                    : isLive
-                      ? 'No audit events'
-                      : 'No matching events'
-                }
-              >
-                <p>
-                  {next
-                    ? 'Select Next to search older events, or set a time range.'
-                    : 'If authentication or ACLs are enabled, brokers record logins, changes, denied requests, and a sample of reads and writes.'}
-                </p>
-              </Empty>
+      <PagedTable
+        label="Audit events"
+        query={page}
+        rows={({ events }) => events}
+        rowKey={({ offset }) => offset}
+        columns={COLUMNS}
+        rowActions={explainLink}
+        details={(event) => <Code label="event" text={JSON.stringify(event)} isJson />}
+        empty={
+          <Empty
+            title={
+              next ? 'No matches in this part of the log' : isLive ? 'No audit events' : 'No matching events'
             }
-          />
-        )}
-      </Loaded>
-      <Pager next={page.data?.next} />
+          >
+            <p>
+              {next
+                ? 'Select Next to search older events, or set a time range.'
+                : 'If authentication or ACLs are enabled, brokers record logins, changes, denied requests, and a sample of reads and writes.'}
+            </p>
+          </Empty>
+        }
+      />
     </>
   )
 }

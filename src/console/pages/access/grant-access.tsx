@@ -4,6 +4,7 @@ import { cliCommand } from '../../lib/cli-command.ts'
 import { identity } from '../../lib/session.ts'
 import { Action, type Form } from '../../ui/action.tsx'
 import { Segmented, SelectField, TextField } from '../../ui/fields.tsx'
+import { Collapsible } from '../../ui/layout.tsx'
 import { TopicField } from '../topics/topic-field.tsx'
 import { GrantFields, NameField, PATTERN_HINT } from './access-fields.tsx'
 import { expandGrant, type Grant, grantOptions, MANAGE_ACCESS } from './rules.ts'
@@ -110,23 +111,20 @@ function Fields({ values: { kind, preset }, bind, set }: Form<Values>) {
           {...bind('group')}
         />
       )}
-      <details>
-        <summary>More options</summary>
-        <div class="stack">
-          {(preset === 'produce' || preset === 'both') && (
-            <TextField
-              label="Transactional ID"
-              hint="Only for a producer that uses transactions."
-              {...bind('transactionalId')}
-            />
-          )}
+      <Collapsible summary="More options">
+        {(preset === 'produce' || preset === 'both') && (
           <TextField
-            label="Client IP address"
-            hint="One address, not a range. Default: any."
-            {...bind('host')}
+            label="Transactional ID"
+            hint="Only for a producer that uses transactions."
+            {...bind('transactionalId')}
           />
-        </div>
-      </details>
+        )}
+        <TextField
+          label="Client IP address"
+          hint="One address, not a range. Default: any."
+          {...bind('host')}
+        />
+      </Collapsible>
     </>
   )
 }

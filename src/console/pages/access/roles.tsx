@@ -5,12 +5,12 @@ import { confirmationOf } from '../../lib/format.ts'
 import { useAllowed } from '../../lib/permissions.ts'
 import { href, navigate } from '../../lib/router.ts'
 import { identity } from '../../lib/session.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
 import { TextField } from '../../ui/fields.tsx'
 import { Card, Page } from '../../ui/layout.tsx'
 import { Empty, Loaded } from '../../ui/status.tsx'
-import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { EmptyList, Filter, listParameters, PagedTable, Table } from '../../ui/table.tsx'
 import { NameField } from './access-fields.tsx'
 import { ACL_POLLING, AclList } from './acls.tsx'
 import { GrantAccess } from './grant-access.tsx'
@@ -33,11 +33,7 @@ export function RoleLinks({ roles }: { readonly roles: readonly string[] }) {
 /** The list of roles. */
 export function Roles() {
   const { filter: prefix, ...page } = listParameters()
-  const query = useQuery(
-    [prefix, page],
-    (signal) => api.GET('/v1/access/roles', { params: { query: { prefix, ...page } }, signal }),
-    ACL_POLLING,
-  )
+  const query = useGet('/v1/access/roles', { query: { prefix, ...page } }, ACL_POLLING)
   return (
     <>
       <div class="toolbar">
@@ -53,25 +49,21 @@ export function Roles() {
           onDone={({ role }) => navigate(['access', 'roles', role])}
         />
       </div>
-      <Loaded query={query}>
-        {({ roles }) => (
-          <Table
-            label="Roles"
-            rows={roles}
-            rowKey={({ name }) => name}
-            empty={
-              <EmptyList title="No roles">
-                <p>A role shares ACLs between users. Create one, grant it access, and add members.</p>
-              </EmptyList>
-            }
-            columns={[
-              { header: 'Name', cell: ({ name }) => <RoleLinks roles={[name]} /> },
-              { header: 'Members', kind: 'fill', cell: ({ members }) => members.join(', ') || null },
-            ]}
-          />
-        )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+      <PagedTable
+        label="Roles"
+        query={query}
+        rows={({ roles }) => roles}
+        rowKey={({ name }) => name}
+        empty={
+          <EmptyList title="No roles">
+            <p>A role shares ACLs between users. Create one, grant it access, and add members.</p>
+          </EmptyList>
+        }
+        columns={[
+          { header: 'Name', cell: ({ name }) => <RoleLinks roles={[name]} /> },
+          { header: 'Members', kind: 'fill', cell: ({ members }) => members.join(', ') || null },
+        ]}
+      />
     </>
   )
 }
@@ -79,9 +71,9 @@ export function Roles() {
 /** The page of one role. */
 export function RolePage({ role }: { readonly role: string }) {
   const isReadable = useAllowed(VIEW_ACCESS) && identity.value.authorization
-  const query = useQuery(
-    isReadable ? [role] : null,
-    (signal) => api.GET('/v1/access/roles', { params: { query: { prefix: role, limit: 1 } }, signal }),
+  const query = useGet(
+    '/v1/access/roles',
+    isReadable ? { query: { prefix: role, limit: 1 } } : null,
     ACL_POLLING,
   )
   const members = query.data?.roles.find(({ name }) => name === role)?.members
@@ -164,8 +156,8 @@ export function Memberships({ of, names }: MembershipsProps) {
             cell: (name) =>
               isRole ? <a href={href(['access', name])}>{name}</a> : <RoleLinks roles={[name]} />,
           },
-          { header: 'Actions', kind: 'actions', cell: (name) => <RevokeRole {...pairWith(name)} /> },
         ]}
+        rowActions={(name) => <RevokeRole {...pairWith(name)} />}
       />
     </Card>
   )

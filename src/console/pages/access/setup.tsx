@@ -1,5 +1,6 @@
 import type { ComponentChildren } from 'preact'
 import { identity } from '../../lib/session.ts'
+import { Collapsible } from '../../ui/layout.tsx'
 import { Requires } from '../../ui/requires.tsx'
 import { Empty, Notice } from '../../ui/status.tsx'
 import { Code } from '../../ui/values.tsx'
@@ -18,13 +19,10 @@ export function SecuritySetup() {
           Every client of this listener is ANONYMOUS{!authorization && ' and may do everything'}. Access that
           you grant to other users applies only on listeners that require a sign-in.
         </p>
-        <details>
-          <summary>Enable TLS, passwords and ACLs</summary>
-          <div class="stack">
-            <p>Stop the broker and run these commands. Your data is kept.</p>
-            <Code label="commands" text={SECURE_BROKER} />
-          </div>
-        </details>
+        <Collapsible summary="Enable TLS, passwords and ACLs">
+          <p>Stop the broker and run these commands. Your data is kept.</p>
+          <Code label="commands" text={SECURE_BROKER} />
+        </Collapsible>
       </Notice>
     )
   if (authorization) return null

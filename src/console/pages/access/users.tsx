@@ -3,10 +3,10 @@ import { api } from '../../lib/api.ts'
 import { useAllowed } from '../../lib/permissions.ts'
 import { href } from '../../lib/router.ts'
 import { identity } from '../../lib/session.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet, useQuery } from '../../lib/use-query.ts'
 import { Card, Page } from '../../ui/layout.tsx'
 import { Badge, Loaded, Notice } from '../../ui/status.tsx'
-import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { EmptyList, Filter, listParameters, PagedTable } from '../../ui/table.tsx'
 import { ACL_POLLING, AclTable } from './acls.tsx'
 import { ApiKeyList, CreateApiKey } from './api-keys.tsx'
 import { GrantAccess } from './grant-access.tsx'
@@ -20,55 +20,45 @@ const RULES_PER_PRINCIPAL_MAX = 500
 /** The list of users that have a password. */
 export function Users() {
   const { filter: search, ...page } = listParameters()
-  const query = useQuery([search, page], (signal) =>
-    api.GET('/v1/users', { params: { query: { search, ...page } }, signal }),
-  )
+  const query = useGet('/v1/users', { query: { search, ...page } })
   return (
     <>
       <div class="toolbar">
         <Filter label="Filter by name" />
         <CreateUser />
       </div>
-      <Loaded query={query}>
-        {({ users }) => (
-          <Table
-            label="Users"
-            rows={users}
-            rowKey={({ name }) => name}
-            bulkActions={(selected) => <DeleteUsers names={selected.map(({ name }) => name)} />}
-            empty={
-              <EmptyList title="No users">
-                <p>
-                  Create a user for each application. Clients with a JWT or a certificate need no entry here.
-                </p>
-              </EmptyList>
-            }
-            columns={[
-              {
-                header: 'Name',
-                cell: ({ name }) => (
-                  <>
-                    <a href={href(['access', name])}>{name}</a>{' '}
-                    {name === identity.value.user && <Badge>you</Badge>}
-                  </>
-                ),
-              },
-              { header: 'Roles', kind: 'wrap', cell: ({ roles }) => roles[0] && <RoleLinks roles={roles} /> },
-              { header: 'Mechanisms', cell: ({ mechanisms }) => mechanisms.join(', ') },
-            ]}
-          />
-        )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+      <PagedTable
+        label="Users"
+        query={query}
+        rows={({ users }) => users}
+        rowKey={({ name }) => name}
+        bulkActions={(selected) => <DeleteUsers names={selected.map(({ name }) => name)} />}
+        empty={
+          <EmptyList title="No users">
+            <p>Create a user for each application. Clients with a JWT or a certificate need no entry here.</p>
+          </EmptyList>
+        }
+        columns={[
+          {
+            header: 'Name',
+            cell: ({ name }) => (
+              <>
+                <a href={href(['access', name])}>{name}</a>{' '}
+                {name === identity.value.user && <Badge>you</Badge>}
+              </>
+            ),
+          },
+          { header: 'Roles', kind: 'wrap', cell: ({ roles }) => roles[0] && <RoleLinks roles={roles} /> },
+          { header: 'Mechanisms', cell: ({ mechanisms }) => mechanisms.join(', ') },
+        ]}
+      />
     </>
   )
 }
 
 /** The page of one user, who need not have a password. */
 export function UserPage({ user }: { readonly user: string }) {
-  const query = useQuery(useAllowed(VIEW_ACCESS) ? [user] : null, (signal) =>
-    api.GET('/v1/users/{user}', { params: { path: { user } }, signal }),
-  )
+  const query = useGet('/v1/users/{user}', useAllowed(VIEW_ACCESS) ? { path: { user } } : null)
   const hasPassword = query.data?.mechanisms.length !== 0
   return (
     <Page

@@ -3,7 +3,7 @@ import { cliCommand } from '../../lib/cli-command.ts'
 import { formatBytes, formatCount } from '../../lib/format.ts'
 import { useDenial } from '../../lib/permissions.ts'
 import { navigate } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
 import { Loaded, Notice } from '../../ui/status.tsx'
 import type { Broker } from './brokers.tsx'
@@ -11,11 +11,7 @@ import { Rebalance } from './move-actions.tsx'
 
 /** Polls a preview of draining broker `id`: what must move to other brokers, and what blocks the drain. */
 export function useDrainPreview(id: number) {
-  return useQuery(
-    [id],
-    (signal) => api.GET('/v1/cluster/brokers/{id}/drain', { params: { path: { id } }, signal }),
-    { refreshMs: 30_000 },
-  )
+  return useGet('/v1/cluster/brokers/{id}/drain', { path: { id } }, { refreshMs: 30_000 })
 }
 
 const changeTo = (id: number, state: Broker['state']) => ({

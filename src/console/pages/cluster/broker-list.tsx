@@ -1,7 +1,6 @@
-import { api } from '../../lib/api.ts'
 import { formatNumber } from '../../lib/format.ts'
-import { useQuery } from '../../lib/use-query.ts'
-import { Card } from '../../ui/layout.tsx'
+import { useGet } from '../../lib/use-query.ts'
+import { Card, Collapsible } from '../../ui/layout.tsx'
 import { Badge, Loaded, Notice, QueryError } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
 import { Code } from '../../ui/values.tsx'
@@ -53,12 +52,8 @@ export function BrokerList() {
                     ),
                 },
                 { header: 'Disk', cell: (broker) => <DiskUsage broker={broker} /> },
-                {
-                  header: 'Actions',
-                  kind: 'actions',
-                  cell: (broker) => <DrainOrReturn broker={broker} />,
-                },
               ]}
+              rowActions={(broker) => <DrainOrReturn broker={broker} />}
             />
           </Card>
           <AddBrokers brokers={brokers} />
@@ -70,7 +65,7 @@ export function BrokerList() {
 
 /** The health findings of the cluster, or the problems of one broker, each with its next step. */
 export function Findings({ brokerId }: { readonly brokerId?: number }) {
-  const health = useQuery([], (signal) => api.GET('/v1/cluster/health', { signal }))
+  const health = useGet('/v1/cluster/health', {})
   return (
     <>
       <QueryError of={health} />
@@ -102,17 +97,14 @@ export function AddBrokers({ brokers }: { readonly brokers: readonly Broker[] })
   )
   if (brokers.length > 1)
     return (
-      <details>
-        <summary>Add a broker</summary>
-        <div class="stack">
-          <p>
-            Start it with an empty data directory. When it appears above, select Rebalance to move replicas to
-            it.
-          </p>
-          {join}
-          {security}
-        </div>
-      </details>
+      <Collapsible summary="Add a broker">
+        <p>
+          Start it with an empty data directory. When it appears above, select Rebalance to move replicas to
+          it.
+        </p>
+        {join}
+        {security}
+      </Collapsible>
     )
   return (
     <Card

@@ -1,8 +1,7 @@
 import type { ClusterBroker } from '../../../../sdk/javascript/src/client.ts'
-import { api } from '../../lib/api.ts'
 import { formatBytes } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Badge, Bar, Notice } from '../../ui/status.tsx'
 
 export type Broker = ClusterBroker
@@ -10,7 +9,7 @@ export type Broker = ClusterBroker
 const STATE_LABELS = { maintenance: 'Maintenance', draining: 'Draining', leaving: 'Decommissioning' }
 
 export function useBrokers() {
-  return useQuery([], (signal) => api.GET('/v1/cluster/brokers', { signal }))
+  return useGet('/v1/cluster/brokers', {})
 }
 
 export function BrokerLink({ id }: { readonly id: number }) {
@@ -37,14 +36,8 @@ export function BrokerStatus({
 }
 
 /** The free space of a broker's disk, with a bar for the used space. */
-export function DiskUsage({
-  broker: {
-    id,
-    disks: [disk],
-  },
-}: {
-  readonly broker: Broker
-}) {
+export function DiskUsage({ broker: { id, disks } }: { readonly broker: Broker }) {
+  const [disk] = disks
   if (disk?.failed) return <Badge tone="bad">Failed</Badge>
   if (disk?.total_bytes == null || disk.usable_bytes === null) return <span class="muted">Unknown</span>
   const used = 1 - disk.usable_bytes / disk.total_bytes

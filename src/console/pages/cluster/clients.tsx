@@ -1,17 +1,13 @@
-import { api } from '../../lib/api.ts'
 import { formatCount, formatDuration } from '../../lib/format.ts'
-import { useQuery } from '../../lib/use-query.ts'
-import { Loaded } from '../../ui/status.tsx'
-import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { useGet } from '../../lib/use-query.ts'
+import { EmptyList, Filter, listParameters, PagedTable } from '../../ui/table.tsx'
 import { BrokerLink, MissingBrokers } from './brokers.tsx'
 import { SetQuota } from './quotas.tsx'
 
 /** The Kafka connections of all brokers. */
 export function Clients() {
   const { filter: search, ...page } = listParameters()
-  const query = useQuery([search, page], (signal) =>
-    api.GET('/v1/cluster/clients', { params: { query: { search, ...page } }, signal }),
-  )
+  const query = useGet('/v1/cluster/clients', { query: { search, ...page } })
   return (
     <>
       <div class="row">
@@ -19,34 +15,26 @@ export function Clients() {
         {query.data && <span class="muted">{formatCount(query.data.total, 'connection')}</span>}
       </div>
       <MissingBrokers ids={query.data?.unreachable_brokers} />
-      <Loaded query={query}>
-        {({ clients }) => (
-          <Table
-            label="Clients"
-            rows={clients}
-            rowKey={({ broker, id }) => `${broker}-${id}`}
-            empty={
-              <EmptyList title="No Kafka clients are connected">
-                <p>Use any address from the Brokers tab as the bootstrap server of your client.</p>
-              </EmptyList>
-            }
-            columns={[
-              { header: 'Client ID', kind: 'fill', cell: ({ client_id }) => client_id || null },
-              { header: 'User', cell: ({ user }) => user },
-              { header: 'Software', cell: ({ software }) => software || null },
-              { header: 'Address', cell: ({ host, port }) => `${host}:${port}` },
-              { header: 'Broker', cell: ({ broker }) => <BrokerLink id={broker} /> },
-              { header: 'Connected for', kind: 'number', cell: ({ age_ms }) => formatDuration(age_ms) },
-              {
-                header: 'Actions',
-                kind: 'actions',
-                cell: ({ client_id }) => client_id && <SetQuota label="Set quota" entity={{ client_id }} />,
-              },
-            ]}
-          />
-        )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+      <PagedTable
+        label="Clients"
+        query={query}
+        rows={({ clients }) => clients}
+        rowKey={({ broker, id }) => `${broker}-${id}`}
+        empty={
+          <EmptyList title="No Kafka clients are connected">
+            <p>Use any address from the Brokers tab as the bootstrap server of your client.</p>
+          </EmptyList>
+        }
+        columns={[
+          { header: 'Client ID', kind: 'fill', cell: ({ client_id }) => client_id || null },
+          { header: 'User', cell: ({ user }) => user },
+          { header: 'Software', cell: ({ software }) => software || null },
+          { header: 'Address', cell: ({ host, port }) => `${host}:${port}` },
+          { header: 'Broker', cell: ({ broker }) => <BrokerLink id={broker} /> },
+          { header: 'Connected for', kind: 'number', cell: ({ age_ms }) => formatDuration(age_ms) },
+        ]}
+        rowActions={({ client_id }) => client_id && <SetQuota label="Set quota" entity={{ client_id }} />}
+      />
     </>
   )
 }

@@ -1,6 +1,6 @@
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
 import { Card } from '../../ui/layout.tsx'
 import { Loaded } from '../../ui/status.tsx'
@@ -9,7 +9,7 @@ import { Table } from '../../ui/table.tsx'
 /** The feature levels of the cluster, and the button that finalizes a rolling upgrade. */
 export function Features() {
   return (
-    <Loaded query={useQuery([], (signal) => api.GET('/v1/cluster/features', { signal }))}>
+    <Loaded query={useGet('/v1/cluster/features', {})}>
       {({ features }) => (
         <Card
           title="Feature levels"

@@ -3,12 +3,12 @@ import { cliCommand } from '../../lib/cli-command.ts'
 import { formatBytes, formatCount, MIB } from '../../lib/format.ts'
 import { useAllowed } from '../../lib/permissions.ts'
 import { href } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
 import { TextField } from '../../ui/fields.tsx'
 import { Card } from '../../ui/layout.tsx'
-import { Bar, Empty, Loaded } from '../../ui/status.tsx'
-import { listParameters, Pager, Table } from '../../ui/table.tsx'
+import { Bar, Empty } from '../../ui/status.tsx'
+import { listParameters, PagedTable } from '../../ui/table.tsx'
 import { CancelMoves, Rebalance } from './move-actions.tsx'
 import { PartitionLink, partitionName } from './partitions.tsx'
 
@@ -21,12 +21,9 @@ export function Moves({ brokerId }: { readonly brokerId?: number }) {
   const { cursor, limit } = listParameters()
   const isAll = brokerId === undefined
   const filters = { cursor, limit, ...(!isAll && { broker: brokerId }) }
-  const query = useQuery([filters], (signal) =>
-    api.GET('/v1/cluster/reassignments', { params: { query: filters }, signal }),
-  )
-  const rate = useQuery(useAllowed(['describe-configs', 'cluster']) ? [] : null, (signal) =>
-    api.GET('/v1/cluster/throttle', { signal }),
-  ).data?.bytes_per_second
+  const query = useGet('/v1/cluster/reassignments', { query: filters })
+  const rate = useGet('/v1/cluster/throttle', useAllowed(['describe-configs', 'cluster']) ? {} : null).data
+    ?.bytes_per_second
   const total = query.data?.total ?? 0
   return (
     <Card
@@ -40,48 +37,40 @@ export function Moves({ brokerId }: { readonly brokerId?: number }) {
         </>
       }
     >
-      <Loaded query={query}>
-        {({ reassignments }) => (
-          <Table
-            label="Moves"
-            rows={reassignments}
-            rowKey={partitionName}
-            empty={
-              <Empty title={isAll ? 'No replicas are moving' : 'Waiting for the next moves to start'}>
-                {isAll && (
-                  <p>
-                    Move a partition from the <a href={href(['cluster'], { tab: 'replicas' })}>replica map</a>
-                    , or rebalance the cluster.
-                  </p>
-                )}
-              </Empty>
-            }
-            columns={[
-              { header: 'Partition', cell: (move) => <PartitionLink {...move} /> },
-              { header: 'From', cell: ({ removing }) => brokerNames(removing) },
-              { header: 'To', cell: ({ adding }) => brokerNames(adding) },
-              {
-                header: 'Progress',
-                kind: 'fill',
-                cell: (move) => (
-                  <Bar label={`Progress of ${partitionName(move)}`} fraction={move.progress ?? 0} />
-                ),
-              },
-              {
-                header: 'Copied',
-                kind: 'number',
-                cell: ({ progress }) => (progress === null ? null : `${Math.floor(progress * 100)}%`),
-              },
-              isAll && {
-                header: 'Actions',
-                kind: 'actions',
-                cell: (move) => <CancelMoves partitions={[move]} />,
-              },
-            ]}
-          />
-        )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+      <PagedTable
+        label="Moves"
+        query={query}
+        rows={({ reassignments }) => reassignments}
+        rowKey={partitionName}
+        empty={
+          <Empty title={isAll ? 'No replicas are moving' : 'Waiting for the next moves to start'}>
+            {isAll && (
+              <p>
+                Move a partition from the <a href={href(['cluster'], { tab: 'replicas' })}>replica map</a>, or
+                rebalance the cluster.
+              </p>
+            )}
+          </Empty>
+        }
+        columns={[
+          { header: 'Partition', cell: (move) => <PartitionLink {...move} /> },
+          { header: 'From', cell: ({ removing }) => brokerNames(removing) },
+          { header: 'To', cell: ({ adding }) => brokerNames(adding) },
+          {
+            header: 'Progress',
+            kind: 'fill',
+            cell: (move) => (
+              <Bar label={`Progress of ${partitionName(move)}`} fraction={move.progress ?? 0} />
+            ),
+          },
+          {
+            header: 'Copied',
+            kind: 'number',
+            cell: ({ progress }) => (progress === null ? null : `${Math.floor(progress * 100)}%`),
+          },
+        ]}
+        rowActions={isAll && ((move) => <CancelMoves partitions={[move]} />)}
+      />
     </Card>
   )
 }

@@ -2,11 +2,11 @@ import type { ClientQuota } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { confirmationOf, formatBytes, formatNumber, MIB } from '../../lib/format.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Action, type Form } from '../../ui/action.tsx'
 import { SelectField, TextField } from '../../ui/fields.tsx'
-import { Loaded } from '../../ui/status.tsx'
-import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { Collapsible } from '../../ui/layout.tsx'
+import { EmptyList, Filter, listParameters, PagedTable } from '../../ui/table.tsx'
 
 type Quota = ClientQuota
 type Entity = Quota['entity']
@@ -39,56 +39,46 @@ const nameOf = (entity: Entity) =>
 /** The client quotas of users, client IDs and IP addresses. */
 export function Quotas() {
   const { filter: search, ...page } = listParameters()
-  const query = useQuery([search, page], (signal) =>
-    api.GET('/v1/quotas', { params: { query: { search, ...page } }, signal }),
-  )
+  const query = useGet('/v1/quotas', { query: { search, ...page } })
   return (
     <>
       <div class="toolbar">
         <Filter label="Filter by name" />
         <SetQuota label="Add quota" entity={{ client_id: '' }} />
       </div>
-      <Loaded query={query}>
-        {({ quotas }) => (
-          <Table
-            label="Quotas"
-            rows={quotas}
-            rowKey={({ entity }) => JSON.stringify(entity)}
-            empty={
-              <EmptyList title="No quotas">
-                <p>
-                  A quota throttles a user, client ID or IP address, so that one client cannot overload the
-                  cluster.
-                </p>
-              </EmptyList>
-            }
-            columns={[
-              { header: 'Applies to', cell: ({ entity }) => nameOf(entity) },
-              {
-                header: 'Limits',
-                kind: 'wrap',
-                cell: ({ values }) =>
-                  keysOf(values).map((key) => (
-                    <div key={key}>
-                      <span class="muted">{QUOTAS[key][0]}:</span> {formatQuota(key, values[key]!)}
-                    </div>
-                  )),
-              },
-              {
-                header: 'Actions',
-                kind: 'actions',
-                cell: (quota) => (
-                  <>
-                    <SetQuota label="Edit quota" {...quota} />
-                    <DeleteQuota {...quota} />
-                  </>
-                ),
-              },
-            ]}
-          />
+      <PagedTable
+        label="Quotas"
+        query={query}
+        rows={({ quotas }) => quotas}
+        rowKey={({ entity }) => JSON.stringify(entity)}
+        empty={
+          <EmptyList title="No quotas">
+            <p>
+              A quota throttles a user, client ID or IP address, so that one client cannot overload the
+              cluster.
+            </p>
+          </EmptyList>
+        }
+        columns={[
+          { header: 'Applies to', cell: ({ entity }) => nameOf(entity) },
+          {
+            header: 'Limits',
+            kind: 'wrap',
+            cell: ({ values }) =>
+              keysOf(values).map((key) => (
+                <div key={key}>
+                  <span class="muted">{QUOTAS[key][0]}:</span> {formatQuota(key, values[key]!)}
+                </div>
+              )),
+          },
+        ]}
+        rowActions={(quota) => (
+          <>
+            <SetQuota label="Edit quota" {...quota} />
+            <DeleteQuota {...quota} />
+          </>
         )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+      />
     </>
   )
 }
@@ -174,13 +164,10 @@ function QuotaFields({ values: { scope }, bind, isEdit }: Form<Values> & { reado
       </div>
       <div class="field-row">{limits.slice(0, 2)}</div>
       {limits.length > 2 && (
-        <details>
-          <summary>More limits</summary>
-          <div class="stack">
-            <div class="field-row">{limits.slice(2, 4)}</div>
-            <div class="field-row">{limits.slice(4)}</div>
-          </div>
-        </details>
+        <Collapsible summary="More limits">
+          <div class="field-row">{limits.slice(2, 4)}</div>
+          <div class="field-row">{limits.slice(4)}</div>
+        </Collapsible>
       )}
     </>
   )

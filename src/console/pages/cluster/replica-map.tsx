@@ -2,13 +2,12 @@ import { bindParameter } from '../../lib/router.ts'
 import { QueryError } from '../../ui/status.tsx'
 import './replica-map.css'
 import { Check, Crown, LogIn, LogOut, TriangleAlert, X } from 'lucide'
-import { api } from '../../lib/api.ts'
 import { parameter } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Segmented } from '../../ui/fields.tsx'
 import { Icon } from '../../ui/icon.tsx'
-import { Badge, Loaded } from '../../ui/status.tsx'
-import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { Badge } from '../../ui/status.tsx'
+import { EmptyList, Filter, listParameters, PagedTable } from '../../ui/table.tsx'
 import { useBrokers } from './brokers.tsx'
 import { ElectLeaders, MovePartitions } from './move-actions.tsx'
 import { PartitionLink, type Placement, partitionName } from './partitions.tsx'
@@ -26,9 +25,7 @@ export function ReplicaMap({ brokerId }: { readonly brokerId?: number }) {
     unhealthy: show === 'problems',
     ...(brokerId !== undefined && { broker: brokerId }),
   }
-  const query = useQuery([filters], (signal) =>
-    api.GET('/v1/cluster/partitions', { params: { query: filters }, signal }),
-  )
+  const query = useGet('/v1/cluster/partitions', { query: filters })
   const brokerQuery = useBrokers()
   const brokers = brokerQuery.data?.brokers ?? []
   return (
@@ -38,47 +35,39 @@ export function ReplicaMap({ brokerId }: { readonly brokerId?: number }) {
         <Segmented<string> label="Partitions to show" options={VIEWS} {...bindParameter('show')} />
       </div>
       <QueryError of={brokerQuery} />
-      <Loaded query={query}>
-        {({ partitions }) => (
-          <Table
-            label="Replicas"
-            rows={partitions}
-            rowKey={partitionName}
-            empty={
-              <EmptyList title={filters.unhealthy ? 'All replicas are in sync' : 'No partitions'}>
-                <p>This map shows which broker leads each partition, and which brokers hold its replicas.</p>
-              </EmptyList>
-            }
-            bulkActions={(rows) => (
-              <>
-                <MovePartitions partitions={rows} brokers={brokers} />
-                <ElectLeaders partitions={rows} />
-              </>
-            )}
-            columns={[
-              {
-                header: 'Partition',
-                cell: (row) => (
-                  <>
-                    <PartitionLink {...row} /> {row.leader === null && <Badge tone="bad">No leader</Badge>}
-                  </>
-                ),
-              },
-              ...brokers.map(({ id, online, rack }) => ({
-                header: [`Broker ${id}`, rack, !online && 'down'].filter(Boolean).join(' · '),
-                cell: (row: Placement) =>
-                  row.replicas.includes(id) ? <Replica of={row} id={id} /> : <span class="replica" />,
-              })),
-              brokers.length > 1 && {
-                header: 'Actions',
-                kind: 'actions',
-                cell: (row) => <MovePartitions partitions={[row]} brokers={brokers} />,
-              },
-            ]}
-          />
+      <PagedTable
+        label="Replicas"
+        query={query}
+        rows={({ partitions }) => partitions}
+        rowKey={partitionName}
+        empty={
+          <EmptyList title={filters.unhealthy ? 'All replicas are in sync' : 'No partitions'}>
+            <p>This map shows which broker leads each partition, and which brokers hold its replicas.</p>
+          </EmptyList>
+        }
+        bulkActions={(rows) => (
+          <>
+            <MovePartitions partitions={rows} brokers={brokers} />
+            <ElectLeaders partitions={rows} />
+          </>
         )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+        columns={[
+          {
+            header: 'Partition',
+            cell: (row) => (
+              <>
+                <PartitionLink {...row} /> {row.leader === null && <Badge tone="bad">No leader</Badge>}
+              </>
+            ),
+          },
+          ...brokers.map(({ id, online, rack }) => ({
+            header: [`Broker ${id}`, rack, !online && 'down'].filter(Boolean).join(' · '),
+            cell: (row: Placement) =>
+              row.replicas.includes(id) ? <Replica of={row} id={id} /> : <span class="replica" />,
+          })),
+        ]}
+        rowActions={brokers.length > 1 && ((row) => <MovePartitions partitions={[row]} brokers={brokers} />)}
+      />
     </>
   )
 }

@@ -2,12 +2,12 @@ import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatDuration } from '../../lib/format.ts'
 import { bindParameter, parameter } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
 import { Segmented, TextField } from '../../ui/fields.tsx'
 import { Properties } from '../../ui/layout.tsx'
 import { Badge, Loaded } from '../../ui/status.tsx'
-import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { EmptyList, Filter, listParameters, PagedTable } from '../../ui/table.tsx'
 import { Time } from '../../ui/values.tsx'
 import { BrokerLink, MissingBrokers } from './brokers.tsx'
 import { PartitionLink, partitionName } from './partitions.tsx'
@@ -27,9 +27,7 @@ export function Transactions() {
   const { filter: search, ...page } = listParameters()
   const show = parameter('show')
   const filters = { search, ...page, ...(show !== '' && { open_for_ms: show === 'old' ? 60_000 : 0 }) }
-  const query = useQuery([filters], (signal) =>
-    api.GET('/v1/transactions', { params: { query: filters }, signal }),
-  )
+  const query = useGet('/v1/transactions', { query: filters })
   return (
     <>
       <div class="toolbar">
@@ -38,52 +36,40 @@ export function Transactions() {
         <AbortHanging />
       </div>
       <MissingBrokers ids={query.data?.unreachable_brokers} />
-      <Loaded query={query}>
-        {({ transactions }) => (
-          <Table
-            label="Transactions"
-            rows={transactions}
-            rowKey={({ id }) => id}
-            details={({ id }) => <Details id={id} />}
-            empty={
-              <EmptyList title="No transactions">
-                <p>
-                  Producers with a <code>transactional.id</code> appear here. An open transaction blocks{' '}
-                  <code>read_committed</code> consumers of its partitions.
-                </p>
-              </EmptyList>
-            }
-            columns={[
-              { header: 'Transactional ID', cell: ({ id }) => id },
-              {
-                header: 'State',
-                cell: ({ state }) => (
-                  <Badge tone={state === 'Ongoing' ? 'info' : 'neutral'}>{STATES[state] ?? state}</Badge>
-                ),
-              },
-              { header: 'Coordinator', cell: ({ coordinator }) => <BrokerLink id={coordinator} /> },
-              { header: 'Producer ID', kind: 'number', cell: ({ producer_id }) => producer_id },
-              {
-                header: 'Actions',
-                kind: 'actions',
-                cell: ({ id, state }) => state === 'Ongoing' && <Abort id={id} />,
-              },
-            ]}
-          />
-        )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+      <PagedTable
+        label="Transactions"
+        query={query}
+        rows={({ transactions }) => transactions}
+        rowKey={({ id }) => id}
+        details={({ id }) => <Details id={id} />}
+        empty={
+          <EmptyList title="No transactions">
+            <p>
+              Producers with a <code>transactional.id</code> appear here. An open transaction blocks{' '}
+              <code>read_committed</code> consumers of its partitions.
+            </p>
+          </EmptyList>
+        }
+        columns={[
+          { header: 'Transactional ID', cell: ({ id }) => id },
+          {
+            header: 'State',
+            cell: ({ state }) => (
+              <Badge tone={state === 'Ongoing' ? 'info' : 'neutral'}>{STATES[state] ?? state}</Badge>
+            ),
+          },
+          { header: 'Coordinator', cell: ({ coordinator }) => <BrokerLink id={coordinator} /> },
+          { header: 'Producer ID', kind: 'number', cell: ({ producer_id }) => producer_id },
+        ]}
+        rowActions={({ id, state }) => state === 'Ongoing' && <Abort id={id} />}
+      />
     </>
   )
 }
 
 function Details({ id }: { readonly id: string }) {
   return (
-    <Loaded
-      query={useQuery([id], (signal) =>
-        api.GET('/v1/transactions/{id}', { params: { path: { id } }, signal }),
-      )}
-    >
+    <Loaded query={useGet('/v1/transactions/{id}', { path: { id } })}>
       {({ started_at_ms, timeout_ms, producer_epoch, partitions }) => (
         <Properties
           of={{

@@ -3,13 +3,13 @@ import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import type { Permission } from '../../lib/permissions.ts'
 import { parameter } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
 import { CheckField, SelectField, TextField } from '../../ui/fields.tsx'
 import { Properties } from '../../ui/layout.tsx'
 import { Requires } from '../../ui/requires.tsx'
-import { Badge, Loaded } from '../../ui/status.tsx'
-import { EmptyList, Filter, Table } from '../../ui/table.tsx'
+import { Badge } from '../../ui/status.tsx'
+import { EmptyList, Filter, LoadedTable } from '../../ui/table.tsx'
 import { explainValue, toBaseUnit, unitHint } from './config-units.ts'
 
 interface Resource {
@@ -41,70 +41,55 @@ function rank(config: Config): number {
 
 function ConfigTable(resource: Resource) {
   const path = { type: resource.type, name: resource.pathName ?? resource.name }
-  const query = useQuery(
-    [path],
-    (signal) => api.GET('/v1/configs/{type}/{name}', { params: { path }, signal }),
-    { refreshMs: 10_000 },
-  )
+  const query = useGet('/v1/configs/{type}/{name}', { path }, { refreshMs: 10_000 })
   const filter = parameter('filter').toLowerCase()
   const isListed = ({ name, overridden }: Config) =>
     name.includes(filter) && (overridden || resource.relevant?.test(name) !== false)
   return (
     <>
       <Filter label="Filter configs by name" />
-      <Loaded query={query}>
-        {({ configs }) => (
-          <Table
-            label="Configs"
-            rows={configs.filter(isListed).sort((a, b) => rank(a) - rank(b))}
-            rowKey={({ name }) => name}
-            empty={<EmptyList title="No configs are set" />}
-            details={(config) => (
-              <Properties
-                of={{
-                  Description: config.documentation,
-                  Type: config.type,
-                  Value: config.value,
-                  Default: config.overridden && <Value config={config} value={config.default} />,
-                }}
-              />
-            )}
-            columns={[
-              {
-                header: 'Name',
-                cell: ({ name, overridden }) => (overridden ? <strong>{name}</strong> : name),
-              },
-              { header: 'Value', cell: (config) => <Value config={config} value={config.value} /> },
-              {
-                header: 'Description',
-                kind: 'fill',
-                cell: (config) => <span class="muted">{config.documentation}</span>,
-              },
-              {
-                header: 'Source',
-                cell: ({ source }) =>
-                  source === 'default' ? (
-                    <span class="muted">default</span>
-                  ) : (
-                    <Badge tone="info">{source}</Badge>
-                  ),
-              },
-              {
-                header: 'Actions',
-                kind: 'actions',
-                cell: (config) => (
-                  <>
-                    {(config.overridden || isClusterWide(resource, config)) && (
-                      <ResetConfig {...resource} config={config} />
-                    )}
-                    <EditConfig {...resource} config={config} />
-                  </>
-                ),
-              },
-            ]}
+      <LoadedTable
+        label="Configs"
+        query={query}
+        rows={({ configs }) => configs.filter(isListed).sort((a, b) => rank(a) - rank(b))}
+        rowKey={({ name }) => name}
+        empty={<EmptyList title="No configs are set" />}
+        details={(config) => (
+          <Properties
+            of={{
+              Description: config.documentation,
+              Type: config.type,
+              Value: config.value,
+              Default: config.overridden && <Value config={config} value={config.default} />,
+            }}
           />
         )}
-      </Loaded>
+        columns={[
+          {
+            header: 'Name',
+            cell: ({ name, overridden }) => (overridden ? <strong>{name}</strong> : name),
+          },
+          { header: 'Value', cell: (config) => <Value config={config} value={config.value} /> },
+          {
+            header: 'Description',
+            kind: 'fill',
+            cell: (config) => <span class="muted">{config.documentation}</span>,
+          },
+          {
+            header: 'Source',
+            cell: ({ source }) =>
+              source === 'default' ? <span class="muted">default</span> : <Badge tone="info">{source}</Badge>,
+          },
+        ]}
+        rowActions={(config) => (
+          <>
+            {(config.overridden || isClusterWide(resource, config)) && (
+              <ResetConfig {...resource} config={config} />
+            )}
+            <EditConfig {...resource} config={config} />
+          </>
+        )}
+      />
     </>
   )
 }

@@ -1,11 +1,11 @@
 import { api } from '../../lib/api.ts'
 import { formatCompact, formatCount, formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet, useQuery } from '../../lib/use-query.ts'
 import { Chart, useHistory } from '../../ui/chart.tsx'
 import { Card, Page, Stat, Stats } from '../../ui/layout.tsx'
 import { Bar, Empty, Loaded, Notice } from '../../ui/status.tsx'
-import { Table } from '../../ui/table.tsx'
+import { LoadedTable, Table } from '../../ui/table.tsx'
 import { Time } from '../../ui/values.tsx'
 import { AddToCounter, ClearCounters, EditSettings, useSettings } from './counter-actions.tsx'
 
@@ -19,14 +19,8 @@ interface CounterRef {
 /** The value, time windows and sketches of one counter. */
 export function CounterPage(path: CounterRef) {
   const { namespace, name } = path
-  const query = useQuery(
-    [],
-    (signal) => api.GET('/v1/counters/{namespace}/{name}', { params: { path }, signal }),
-    { refreshMs: 1_000 },
-  )
-  const uniques = useQuery(query.data ? [] : null, (signal) =>
-    api.GET('/v1/counters/{namespace}/{name}/uniques', { params: { path }, signal }),
-  )
+  const query = useGet('/v1/counters/{namespace}/{name}', { path }, { refreshMs: 1_000 })
+  const uniques = useGet('/v1/counters/{namespace}/{name}/uniques', query.data ? { path } : null)
   return (
     <Page
       title={name}
@@ -121,30 +115,25 @@ function TimeWindows(path: CounterRef) {
           <EditSettings {...saved} />
         </Empty>
       ) : (
-        <Loaded query={saved ? query : { error }}>
-          {(rows) => (
-            <Table
-              label="Time windows"
-              rows={rows}
-              rowKey={({ label }) => label}
-              columns={[
-                { header: 'Window', cell: ({ label }) => label },
-                { header: 'Data since', cell: ({ since_ms }) => <Time value={since_ms} isRelative /> },
-                { header: 'Added', kind: 'number', cell: ({ value }) => formatNumber(value) },
-                { header: 'Unique', kind: 'number', cell: ({ uniques }) => formatNumber(uniques) },
-              ]}
-            />
-          )}
-        </Loaded>
+        <LoadedTable
+          label="Time windows"
+          query={saved ? query : { error }}
+          rows={(rows) => rows}
+          rowKey={({ label }) => label}
+          columns={[
+            { header: 'Window', cell: ({ label }) => label },
+            { header: 'Data since', cell: ({ since_ms }) => <Time value={since_ms} isRelative /> },
+            { header: 'Added', kind: 'number', cell: ({ value }) => formatNumber(value) },
+            { header: 'Unique', kind: 'number', cell: ({ uniques }) => formatNumber(uniques) },
+          ]}
+        />
       )}
     </Card>
   )
 }
 
 function TopItems(path: CounterRef) {
-  const query = useQuery([], (signal) =>
-    api.GET('/v1/counters/{namespace}/{name}/top', { params: { path, query: { k: 10 } }, signal }),
-  )
+  const query = useGet('/v1/counters/{namespace}/{name}/top', { path, query: { k: 10 } })
   return (
     <Card title="Top items" description="The most frequent items (top-k)">
       <Loaded query={query}>
@@ -161,12 +150,10 @@ function TopItems(path: CounterRef) {
 }
 
 function Quantiles(path: CounterRef) {
-  const query = useQuery([], (signal) =>
-    api.GET('/v1/counters/{namespace}/{name}/quantiles', {
-      params: { path, query: { q: '0.25,0.5,0.75,0.9,0.99,0.999' } },
-      signal,
-    }),
-  )
+  const query = useGet('/v1/counters/{namespace}/{name}/quantiles', {
+    path,
+    query: { q: '0.25,0.5,0.75,0.9,0.99,0.999' },
+  })
   return (
     <Card
       title="Quantiles"

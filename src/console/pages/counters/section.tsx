@@ -3,10 +3,10 @@ import { api } from '../../lib/api.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Page } from '../../ui/layout.tsx'
-import { Loaded, Notice } from '../../ui/status.tsx'
-import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { Notice } from '../../ui/status.tsx'
+import { EmptyList, Filter, listParameters, PagedTable } from '../../ui/table.tsx'
 import { AddToCounter, ClearCounters, EditSettings, useSettings } from './counter-actions.tsx'
 import { CounterPage } from './counter-page.tsx'
 
@@ -36,9 +36,7 @@ const NoCounters = () => (
 
 function NamespaceList() {
   const { filter: prefix, ...page } = listParameters()
-  const query = useQuery([prefix, page], (signal) =>
-    api.GET('/v1/counters', { params: { query: { prefix, ...page } }, signal }),
-  )
+  const query = useGet('/v1/counters', { query: { prefix, ...page } })
   return (
     <Page
       title="Counters"
@@ -46,38 +44,29 @@ function NamespaceList() {
       actions={<AddToCounter />}
     >
       <Filter label="Filter by namespace prefix" />
-      <Loaded query={query}>
-        {({ namespaces }) => (
-          <Table
-            label="Namespaces"
-            rows={namespaces}
-            rowKey={({ name }) => name}
-            empty={<NoCounters />}
-            columns={[
-              { header: 'Namespace', cell: ({ name }) => <a href={href(['counters', name])}>{name}</a> },
-              { header: 'Time windows', cell: ({ settings }) => (settings?.windows ? 'On' : 'Off') },
-              {
-                header: 'Idle counters expire',
-                cell: ({ settings }) => (settings?.ttl ? `After ${settings.ttl}` : 'Never'),
-              },
-              { header: 'Counters', kind: 'number', cell: ({ counters }) => formatNumber(counters) },
-            ]}
-          />
-        )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+      <PagedTable
+        label="Namespaces"
+        query={query}
+        rows={({ namespaces }) => namespaces}
+        rowKey={({ name }) => name}
+        empty={<NoCounters />}
+        columns={[
+          { header: 'Namespace', cell: ({ name }) => <a href={href(['counters', name])}>{name}</a> },
+          { header: 'Time windows', cell: ({ settings }) => (settings?.windows ? 'On' : 'Off') },
+          {
+            header: 'Idle counters expire',
+            cell: ({ settings }) => (settings?.ttl ? `After ${settings.ttl}` : 'Never'),
+          },
+          { header: 'Counters', kind: 'number', cell: ({ counters }) => formatNumber(counters) },
+        ]}
+      />
     </Page>
   )
 }
 
 function CounterList({ namespace }: { readonly namespace: string }) {
   const { filter: prefix, ...page } = listParameters()
-  const query = useQuery([prefix, page], (signal) =>
-    api.GET('/v1/counters/{namespace}', {
-      params: { path: { namespace }, query: { prefix, ...page } },
-      signal,
-    }),
-  )
+  const query = useGet('/v1/counters/{namespace}', { path: { namespace }, query: { prefix, ...page } })
   const saved = useSettings(namespace).data
   return (
     <Page
@@ -96,27 +85,21 @@ function CounterList({ namespace }: { readonly namespace: string }) {
         </Notice>
       )}
       <Filter label="Filter by name prefix" />
-      <Loaded query={query}>
-        {({ counters }) => (
-          <Table
-            label="Counters"
-            rows={counters}
-            rowKey={({ name }) => name}
-            empty={<NoCounters />}
-            bulkActions={(rows) => (
-              <ClearCounters namespace={namespace} names={rows.map(({ name }) => name)} />
-            )}
-            columns={[
-              {
-                header: 'Name',
-                cell: ({ name }) => <a href={href(['counters', namespace, name])}>{name}</a>,
-              },
-              { header: 'Value', kind: 'number', cell: ({ value }) => formatNumber(value) },
-            ]}
-          />
-        )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+      <PagedTable
+        label="Counters"
+        query={query}
+        rows={({ counters }) => counters}
+        rowKey={({ name }) => name}
+        empty={<NoCounters />}
+        bulkActions={(rows) => <ClearCounters namespace={namespace} names={rows.map(({ name }) => name)} />}
+        columns={[
+          {
+            header: 'Name',
+            cell: ({ name }) => <a href={href(['counters', namespace, name])}>{name}</a>,
+          },
+          { header: 'Value', kind: 'number', cell: ({ value }) => formatNumber(value) },
+        ]}
+      />
     </Page>
   )
 }

@@ -4,11 +4,11 @@ import { api } from '../../lib/api.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { href, parameter, setParameters } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet, useQuery } from '../../lib/use-query.ts'
 import { CheckField } from '../../ui/fields.tsx'
 import { Page, Properties, Stat, Stats } from '../../ui/layout.tsx'
 import { Badge, Empty, Loaded, Notice, QueryError } from '../../ui/status.tsx'
-import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { EmptyList, Filter, listParameters, PagedTable, Table } from '../../ui/table.tsx'
 import { Time } from '../../ui/values.tsx'
 import { recordId } from '../records/record-content.ts'
 import { Preview, RecordDetails, RecordLink } from '../records/record-view.tsx'
@@ -45,9 +45,9 @@ function loadSummary(topic: string, signal: AbortSignal) {
 function DeadLetterTopics() {
   const { filter: search, ...page } = listParameters()
   const inspect = parameter('inspect') !== ''
-  const query = useQuery(
-    [search, page, inspect],
-    (signal) => api.GET('/v1/dead-letters', { params: { query: { search, inspect, ...page } }, signal }),
+  const query = useGet(
+    '/v1/dead-letters',
+    { query: { search, inspect, ...page } },
     { refreshMs: inspect ? null : REFRESH_MS },
   )
   const summaries = useRowData(
@@ -55,6 +55,7 @@ function DeadLetterTopics() {
     loadSummary,
     REFRESH_MS,
   )
+  const next = query.data?.next
   return (
     <Page
       title="Dead letters"
@@ -69,38 +70,34 @@ function DeadLetterTopics() {
         />
       </div>
       <QueryError of={summaries} />
-      <Loaded query={query}>
-        {({ topics, next }) => (
-          <Table
-            label="Dead-letter topics"
-            rows={topics.map(({ name }) => ({ name, ...summaries.data.get(name) }))}
-            rowKey={({ name }) => name}
-            empty={
-              <EmptyList title={next ? 'None so far: select Next to check more topics' : 'No dead letters'}>
-                <p>
-                  A record that fails after all retries goes to a dead-letter topic. Topics whose names start
-                  with "dlq." or end in .dlq or .dlt appear here.
-                </p>
-              </EmptyList>
-            }
-            columns={[
-              { header: 'Topic', cell: ({ name }) => <a href={href(['dead-letters', name])}>{name}</a> },
-              {
-                header: 'Pending',
-                kind: 'number',
-                cell: ({ pending }) => pending && <Badge tone="warning">{formatNumber(pending)}</Badge>,
-              },
-              { header: 'Records', kind: 'number', cell: ({ records }) => records && formatNumber(records) },
-              {
-                header: 'Latest failure',
-                cell: ({ newest_timestamp: time }) => time && <Time value={time} isRelative />,
-              },
-              { header: 'Most common reason', kind: 'fill', cell: ({ reasons }) => reasons?.[0]?.reason },
-            ]}
-          />
-        )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+      <PagedTable
+        label="Dead-letter topics"
+        query={query}
+        rows={({ topics }) => topics.map(({ name }) => ({ name, ...summaries.data.get(name) }))}
+        rowKey={({ name }) => name}
+        empty={
+          <EmptyList title={next ? 'None so far: select Next to check more topics' : 'No dead letters'}>
+            <p>
+              A record that fails after all retries goes to a dead-letter topic. Topics whose names start with
+              "dlq." or end in .dlq or .dlt appear here.
+            </p>
+          </EmptyList>
+        }
+        columns={[
+          { header: 'Topic', cell: ({ name }) => <a href={href(['dead-letters', name])}>{name}</a> },
+          {
+            header: 'Pending',
+            kind: 'number',
+            cell: ({ pending }) => pending && <Badge tone="warning">{formatNumber(pending)}</Badge>,
+          },
+          { header: 'Records', kind: 'number', cell: ({ records }) => records && formatNumber(records) },
+          {
+            header: 'Latest failure',
+            cell: ({ newest_timestamp: time }) => time && <Time value={time} isRelative />,
+          },
+          { header: 'Most common reason', kind: 'fill', cell: ({ reasons }) => reasons?.[0]?.reason },
+        ]}
+      />
     </Page>
   )
 }
@@ -195,17 +192,14 @@ function DeadLetterTable({
               <Preview content={(letter.original ?? letter).value} />
             ),
         },
-        {
-          header: 'Actions',
-          kind: 'actions',
-          cell: (letter) =>
-            letter.redriven ? (
-              <span class="muted">Redriven</span>
-            ) : (
-              <RedriveAction topic={topic} label="Redrive" letters={[letter]} />
-            ),
-        },
       ]}
+      rowActions={(letter) =>
+        letter.redriven ? (
+          <span class="muted">Redriven</span>
+        ) : (
+          <RedriveAction topic={topic} label="Redrive" letters={[letter]} />
+        )
+      }
     />
   )
 }

@@ -1,6 +1,7 @@
 import { formatDuration, parseDuration } from '../../lib/format.ts'
 import type { Form } from '../../ui/action.tsx'
 import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
+import { Collapsible } from '../../ui/layout.tsx'
 import { Code } from '../../ui/values.tsx'
 import { TopicField } from '../topics/topic-field.tsx'
 
@@ -99,6 +100,18 @@ export const NAMED_VALUES: Codec = {
   format: (value: Texts) => PAIRS.format(Object.entries(value)),
   parse: (text) => Object.fromEntries(PAIRS.parse(text) as string[][]),
 }
+
+/** The retry settings that job queues and schedules share. */
+export const RETRY_FIELDS: readonly Field[] = [
+  { path: 'retry.attempts', label: 'Attempts', flag: 'attempts', codec: NUMBER, placeholder: '3' },
+  {
+    path: 'retry.delay_ms',
+    label: 'First retry delay',
+    flag: 'retry-delay',
+    codec: DURATION,
+    placeholder: '10s',
+  },
+]
 
 function valueAt(definition: object, path: string): unknown {
   return path.split('.').reduce<unknown>((parent, key) => (parent as Texts | null)?.[key], definition)
@@ -223,12 +236,7 @@ export function Fields({ rows, form, summary }: FieldsProps) {
     )
   })
   if (summary === undefined || !content.some(Boolean)) return <>{content}</>
-  return (
-    <details>
-      <summary>{summary}</summary>
-      <div class="stack">{content}</div>
-    </details>
-  )
+  return <Collapsible summary={summary}>{content}</Collapsible>
 }
 
 function Control({ field, form }: { readonly field: Field; readonly form: Form<Texts> }) {

@@ -4,10 +4,10 @@ import { api } from '../../lib/api.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Page, Stat, Stats } from '../../ui/layout.tsx'
 import { Badge, Empty, Loaded, Notice, QueryError } from '../../ui/status.tsx'
-import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { EmptyList, Filter, listParameters, PagedTable, Pager, Table } from '../../ui/table.tsx'
 import { Time } from '../../ui/values.tsx'
 import { recordId } from '../records/record-content.ts'
 import { Preview, RecordDetails } from '../records/record-view.tsx'
@@ -34,11 +34,7 @@ function topicLink(name: string | null | undefined) {
 
 function DelayTopics() {
   const { filter: search, ...page } = listParameters()
-  const query = useQuery(
-    [search, page],
-    (signal) => api.GET('/v1/delayed', { params: { query: { search, ...page } }, signal }),
-    { refreshMs: REFRESH_MS },
-  )
+  const query = useGet('/v1/delayed', { query: { search, ...page } }, { refreshMs: REFRESH_MS })
   const states = useRowData(
     query.data?.topics.map(({ name }) => name),
     (topic, signal) =>
@@ -53,57 +49,47 @@ function DelayTopics() {
     >
       <Filter label="Filter by name" />
       <QueryError of={states} />
-      <Loaded query={query}>
-        {({ topics }) => (
-          <Table
-            label="Delay topics"
-            rows={topics.map((topic) => ({ ...topic, state: states.data.get(topic.name) }))}
-            rowKey={({ name }) => name}
-            empty={
-              <EmptyList title="No delay topics">
-                <p>
-                  Create one for reminders, timeouts or retries. Any Kafka client can then write to it with a
-                  deliver-after header.
-                </p>
-              </EmptyList>
-            }
-            columns={[
-              { header: 'Delay topic', cell: ({ name }) => <a href={href(['delayed', name])}>{name}</a> },
-              { header: 'Delivers to', cell: ({ target }) => topicLink(target) },
-              {
-                header: 'State',
-                cell: ({ state }) =>
-                  state &&
-                  (state.blocked_reason ? (
-                    <Badge tone="warning">Paused</Badge>
-                  ) : (
-                    <Badge tone="good">Active</Badge>
-                  )),
-              },
-              {
-                header: 'Waiting',
-                kind: 'number',
-                cell: ({ state }) => state && formatNumber(state.waiting),
-              },
-            ]}
-          />
-        )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+      <PagedTable
+        label="Delay topics"
+        query={query}
+        rows={({ topics }) => topics.map((topic) => ({ ...topic, state: states.data.get(topic.name) }))}
+        rowKey={({ name }) => name}
+        empty={
+          <EmptyList title="No delay topics">
+            <p>
+              Create one for reminders, timeouts or retries. Any Kafka client can then write to it with a
+              deliver-after header.
+            </p>
+          </EmptyList>
+        }
+        columns={[
+          { header: 'Delay topic', cell: ({ name }) => <a href={href(['delayed', name])}>{name}</a> },
+          { header: 'Delivers to', cell: ({ target }) => topicLink(target) },
+          {
+            header: 'State',
+            cell: ({ state }) =>
+              state &&
+              (state.blocked_reason ? (
+                <Badge tone="warning">Paused</Badge>
+              ) : (
+                <Badge tone="good">Active</Badge>
+              )),
+          },
+          {
+            header: 'Waiting',
+            kind: 'number',
+            cell: ({ state }) => state && formatNumber(state.waiting),
+          },
+        ]}
+      />
     </Page>
   )
 }
 
 function DelayTopicPage({ topic }: { readonly topic: string }) {
   const { cursor, limit } = listParameters()
-  const query = useQuery([topic, cursor], (signal) =>
-    api.GET('/v1/delayed/{topic}', { params: { path: { topic }, query: { cursor, limit } }, signal }),
-  )
-  const listed = useQuery(
-    [topic],
-    (signal) => api.GET('/v1/delayed', { params: { query: { search: topic } }, signal }),
-    { refreshMs: null },
-  )
+  const query = useGet('/v1/delayed/{topic}', { path: { topic }, query: { cursor, limit } })
+  const listed = useGet('/v1/delayed', { query: { search: topic } }, { refreshMs: null })
   return (
     <Page
       title={topic}
@@ -194,12 +180,8 @@ function DelayedTable({
             kind: 'fill',
             cell: ({ payload }) => payload && <Preview content={payload.value} />,
           },
-          {
-            header: 'Actions',
-            kind: 'actions',
-            cell: (row) => <CancelDelivery topic={topic} ids={[row.schedule_id]} />,
-          },
         ]}
+        rowActions={(row) => <CancelDelivery topic={topic} ids={[row.schedule_id]} />}
       />
     </>
   )

@@ -3,7 +3,7 @@ import { api, hasStatus } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { useAllowed } from '../../lib/permissions.ts'
 import { href } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
 import { CheckField, TextField } from '../../ui/fields.tsx'
 
@@ -14,9 +14,9 @@ const TOPIC_CONFIGS = { 'errors.deadletterqueue.group.enable': 'true' }
 /** A link to a share group's dead letters or, if it has no dead-letter topic, the button that sets one up. */
 export function DeadLetterSetup({ group }: { readonly group: Group }) {
   const params = { path: { type: 'group', name: group.key } } as const
-  const { data } = useQuery(
-    useAllowed(['describe-configs', 'group', group.id]) ? [params] : null,
-    (signal) => api.GET('/v1/configs/{type}/{name}', { params, signal }),
+  const { data } = useGet(
+    '/v1/configs/{type}/{name}',
+    useAllowed(['describe-configs', 'group', group.id]) ? params : null,
     { refreshMs: null },
   )
   if (data === undefined) return null

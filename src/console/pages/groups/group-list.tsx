@@ -5,11 +5,17 @@ import { formatCount, formatDuration, formatNumber, ifKnown } from '../../lib/fo
 import { href, parameter, setParameters } from '../../lib/router.ts'
 import { useDetailedList } from '../../lib/use-detailed-list.ts'
 import { Segmented } from '../../ui/fields.tsx'
-import { Badge, Loaded, Notice } from '../../ui/status.tsx'
-import { type Column, EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { Badge, Notice } from '../../ui/status.tsx'
+import { type Column, EmptyList, Filter, listParameters, PagedTable } from '../../ui/table.tsx'
 import { Code } from '../../ui/values.tsx'
 import { DeleteGroups } from './group-actions.tsx'
 import { GROUP_TYPES, groupName } from './labels.ts'
+
+/** The table columns for the lag of a group or of one of its partitions. */
+export const LAG_COLUMNS: readonly Column<Pick<GroupSummary, 'lag' | 'lag_ms'>>[] = [
+  { header: 'Lag', kind: 'number', cell: ({ lag }) => ifKnown(lag, formatNumber) },
+  { header: 'Behind by', kind: 'number', cell: ({ lag_ms }) => (lag_ms ? formatDuration(lag_ms) : null) },
+]
 
 const COLUMNS: readonly Column<GroupSummary>[] = [
   { header: 'Group', cell: (group) => <a href={href(['groups', group.key])}>{groupName(group)}</a> },
@@ -27,8 +33,7 @@ const COLUMNS: readonly Column<GroupSummary>[] = [
       ]),
   },
   { header: 'Members', kind: 'number', cell: (group) => group.member_count },
-  { header: 'Lag', kind: 'number', cell: ({ lag }) => ifKnown(lag, formatNumber) },
-  { header: 'Behind by', kind: 'number', cell: ({ lag_ms }) => (lag_ms ? formatDuration(lag_ms) : null) },
+  ...LAG_COLUMNS,
 ]
 
 /** Lists all consumer groups with their lag, or those of one topic. */
@@ -67,33 +72,29 @@ export function GroupList({ topic = '' }) {
           A group coordinator or partition is unavailable, so some groups may be missing.
         </Notice>
       )}
-      <Loaded query={query}>
-        {({ groups }) => (
-          <Table
-            label="Consumer groups"
-            rows={groups}
-            rowKey={({ key }) => key}
-            columns={COLUMNS}
-            bulkActions={(rows) => <DeleteGroups groups={rows} />}
-            empty={
-              sort === 'lag' ? (
-                <EmptyList title="No group lags" />
-              ) : type ? (
-                <EmptyList title={`No groups of type ${GROUP_TYPES[type]}`} />
-              ) : (
-                <EmptyList title={topic ? 'No group consumes this topic' : 'No consumer groups yet'}>
-                  <p>A group appears when a consumer connects with a group ID.</p>
-                  <Code
-                    label="command"
-                    text={cliCommand('consume', [topic || 'orders'], { group: 'my-group' })}
-                  />
-                </EmptyList>
-              )
-            }
-          />
-        )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+      <PagedTable
+        label="Consumer groups"
+        query={query}
+        rows={({ groups }) => groups}
+        rowKey={({ key }) => key}
+        columns={COLUMNS}
+        bulkActions={(rows) => <DeleteGroups groups={rows} />}
+        empty={
+          sort === 'lag' ? (
+            <EmptyList title="No group lags" />
+          ) : type ? (
+            <EmptyList title={`No groups of type ${GROUP_TYPES[type]}`} />
+          ) : (
+            <EmptyList title={topic ? 'No group consumes this topic' : 'No consumer groups yet'}>
+              <p>A group appears when a consumer connects with a group ID.</p>
+              <Code
+                label="command"
+                text={cliCommand('consume', [topic || 'orders'], { group: 'my-group' })}
+              />
+            </EmptyList>
+          )
+        }
+      />
     </>
   )
 }

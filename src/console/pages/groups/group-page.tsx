@@ -1,8 +1,7 @@
 import type { Group } from '../../../../sdk/javascript/src/client.ts'
-import { api } from '../../lib/api.ts'
 import { formatCompact, formatDuration, formatNumber, ifKnown } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Chart, useHistory } from '../../ui/chart.tsx'
 import { Card, Page, Stat, Stats, Tabs } from '../../ui/layout.tsx'
 import { Badge, Empty, Loaded } from '../../ui/status.tsx'
@@ -10,7 +9,7 @@ import { Table } from '../../ui/table.tsx'
 import { ConfigEditor } from '../configs/config-editor.tsx'
 import { DeadLetterSetup } from './dead-letter-setup.tsx'
 import { DeleteGroups, DeleteOffsets } from './group-actions.tsx'
-import { GroupState } from './group-list.tsx'
+import { GroupState, LAG_COLUMNS } from './group-list.tsx'
 import { Members, Topology } from './group-members.tsx'
 import { GROUP_TYPES, groupName, offsetHeader, partitionName } from './labels.ts'
 import { LagDiagnosis, nextRecordUrl, trendOf } from './lag-diagnosis.tsx'
@@ -27,9 +26,7 @@ const formatRate = (rate: number) => `${formatCompact(Number(rate.toFixed(2)))}/
 
 /** The page of one consumer group. */
 export function GroupPage({ groupKey }: { readonly groupKey: string }) {
-  const query = useQuery([groupKey], (signal) =>
-    api.GET('/v1/groups/{group}', { params: { path: { group: groupKey } }, signal }),
-  )
+  const query = useGet('/v1/groups/{group}', { path: { group: groupKey } })
   const { data } = query
   const history = useHistory(data)
   const trend = trendOf(history)
@@ -141,12 +138,7 @@ function Partitions({ group }: { readonly group: Group }) {
         columns={[
           { header: 'Topic', cell: ({ topic }) => <a href={href(['topics', topic])}>{topic}</a> },
           { header: 'Partition', kind: 'number', cell: ({ partition }) => partition },
-          { header: 'Lag', kind: 'number', cell: ({ lag }) => ifKnown(lag, formatNumber) },
-          {
-            header: 'Behind by',
-            kind: 'number',
-            cell: ({ lag_ms }) => (lag_ms ? formatDuration(lag_ms) : null),
-          },
+          ...LAG_COLUMNS,
           { header: 'Consumer', kind: 'fill', cell: (row) => consumers.get(partitionName(row))?.join(', ') },
           {
             header: offsetHeader(group),
@@ -154,13 +146,10 @@ function Partitions({ group }: { readonly group: Group }) {
             cell: (row) => ifKnown(row.committed_offset, formatNumber),
           },
           { header: 'End offset', kind: 'number', cell: (row) => ifKnown(row.end_offset, formatNumber) },
-          {
-            header: 'Actions',
-            kind: 'actions',
-            cell: (row) =>
-              row.lag && row.lag_ms !== 0 ? <a href={nextRecordUrl(row)}>Next record</a> : null,
-          },
         ]}
+        rowActions={(row) =>
+          row.lag && row.lag_ms !== 0 ? <a href={nextRecordUrl(row)}>Next record</a> : null
+        }
       />
     </>
   )

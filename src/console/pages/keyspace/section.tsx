@@ -6,11 +6,11 @@ import { formatBytes, formatCount, formatDuration, formatNumber, ifKnown } from 
 import { type Permission, useAllowed } from '../../lib/permissions.ts'
 import { href, navigate, parameter } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
 import { Card, Page, Stat, Stats } from '../../ui/layout.tsx'
 import { Empty, Loaded } from '../../ui/status.tsx'
-import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { EmptyList, Filter, listParameters, PagedTable, Table } from '../../ui/table.tsx'
 import { Code } from '../../ui/values.tsx'
 
 const TYPE_LABELS = { string: 'String', hash: 'Hash', list: 'List', zset: 'Sorted set' }
@@ -31,10 +31,9 @@ export const KEYSPACE_SECTION: Section = {
 
 function KeyList() {
   const { filter: prefix, ...page } = listParameters()
-  const query = useQuery([prefix, page], (signal) =>
-    api.GET('/v1/keyspace/keys', { params: { query: { prefix, ...page } }, signal }),
-  )
+  const query = useGet('/v1/keyspace/keys', { query: { prefix, ...page } })
   const seesTotals = useAllowed(['describe', 'cluster'])
+  const next = query.data?.next
   return (
     <Page
       title="Redis keys"
@@ -42,45 +41,41 @@ function KeyList() {
     >
       {seesTotals && <Totals />}
       <Filter label="Filter by key prefix" />
-      <Loaded query={query}>
-        {({ keys, next }) => (
-          <Table
-            label="Keys"
-            rows={keys}
-            rowKey={({ name }) => name}
-            empty={
-              next || page.cursor ? (
-                <Empty title="No matches in this part of the keyspace">
-                  {next && <p>Select Next to continue the scan.</p>}
-                  {prefix && <a href={keyHref(prefix)}>Open the key with exactly this name</a>}
-                </Empty>
-              ) : (
-                <EmptyList title="No keys yet">
-                  <p>
-                    Set <code>resp.listener</code> on the broker, and connect a Redis client to that address.
-                  </p>
-                </EmptyList>
-              )
-            }
-            columns={[
-              {
-                header: 'Key',
-                kind: 'fill',
-                cell: ({ name }) => <a href={keyHref(name)}>{name || EMPTY_KEY_LABEL}</a>,
-              },
-              { header: 'Type', cell: ({ type }) => TYPE_LABELS[type] },
-              { header: 'Expires in', kind: 'number', cell: formatExpiry },
-            ]}
-          />
-        )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+      <PagedTable
+        label="Keys"
+        query={query}
+        rows={({ keys }) => keys}
+        rowKey={({ name }) => name}
+        empty={
+          next || page.cursor ? (
+            <Empty title="No matches in this part of the keyspace">
+              {next && <p>Select Next to continue the scan.</p>}
+              {prefix && <a href={keyHref(prefix)}>Open the key with exactly this name</a>}
+            </Empty>
+          ) : (
+            <EmptyList title="No keys yet">
+              <p>
+                Set <code>resp.listener</code> on the broker, and connect a Redis client to that address.
+              </p>
+            </EmptyList>
+          )
+        }
+        columns={[
+          {
+            header: 'Key',
+            kind: 'fill',
+            cell: ({ name }) => <a href={keyHref(name)}>{name || EMPTY_KEY_LABEL}</a>,
+          },
+          { header: 'Type', cell: ({ type }) => TYPE_LABELS[type] },
+          { header: 'Expires in', kind: 'number', cell: formatExpiry },
+        ]}
+      />
     </Page>
   )
 }
 
 function Totals() {
-  const query = useQuery([], (signal) => api.GET('/v1/keyspace', { signal }))
+  const query = useGet('/v1/keyspace', {})
   return (
     <Loaded query={query}>
       {(size) => (
@@ -104,7 +99,7 @@ function Totals() {
 
 function KeyPage({ name }: { readonly name: string }) {
   const params = { query: { name } }
-  const query = useQuery([name], (signal) => api.GET('/v1/keyspace/key', { params, signal }))
+  const query = useGet('/v1/keyspace/key', params)
   return (
     <Page
       title={name || EMPTY_KEY_LABEL}

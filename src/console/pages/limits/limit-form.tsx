@@ -5,6 +5,7 @@ import { navigate } from '../../lib/router.ts'
 import { precondition, type Saved } from '../../lib/versions.ts'
 import { Action, type Form } from '../../ui/action.tsx'
 import { CheckField, SelectField, TextField } from '../../ui/fields.tsx'
+import { Collapsible } from '../../ui/layout.tsx'
 
 export const DEFAULT_DOMAIN = 'default'
 
@@ -187,42 +188,35 @@ function LimitFields({ values, bind, isNew }: Form<Values> & { readonly isNew: b
         hint="Allow everything, and only count what would be denied."
         {...bind('shadow')}
       />
-      <details>
-        <summary>More options</summary>
-        <div class="stack">
-          <div class="field-row">
-            {isNew && text('domain', 'Domain', { hint: 'A namespace, such as a team.' })}
-            {text('burst', 'Burst', { type: 'number' })}
-            {text('zone', 'Time zone', { placeholder: 'UTC' })}
-            {text('parts', 'Sub-windows', { type: 'number', placeholder: '60' })}
-            {text('rounding', 'Rounding', { suggestions: ['interpolate', 'conservative'] })}
-            {text('keys', 'Maximum keys', { type: 'number', placeholder: '100000' })}
-            <SelectField
-              label="If unavailable"
-              options={{ '': 'Allow', deny: 'Deny' }}
-              {...bind('on_error')}
-            />
-            <SelectField
-              label="Consistency"
-              options={{ '': 'Strict', leased: 'Leased', eventual: 'Eventual' }}
-              {...bind('mode')}
-            />
-            {text('sync', 'Sync interval', { placeholder: '100ms' })}
-          </div>
-          {text('events', 'Events topic', {
-            hint: 'Receives a record when a key is denied or near its limit.',
-          })}
-          {text('match', 'Request attributes', {
-            rows: 2,
-            hint: 'One per line, such as path=/login or user=*.',
-          })}
-          {text('replaces', 'Replaces', {
-            rows: 2,
-            hint: 'Limits to skip when this one matches, one per line.',
-          })}
-          {text('shares', 'Priority shares', { rows: 2, hint: 'One per line, such as batch=0.5.' })}
+      <Collapsible summary="More options">
+        <div class="field-row">
+          {isNew && text('domain', 'Domain', { hint: 'A namespace, such as a team.' })}
+          {text('burst', 'Burst', { type: 'number' })}
+          {text('zone', 'Time zone', { placeholder: 'UTC' })}
+          {text('parts', 'Sub-windows', { type: 'number', placeholder: '60' })}
+          {text('rounding', 'Rounding', { suggestions: ['interpolate', 'conservative'] })}
+          {text('keys', 'Maximum keys', { type: 'number', placeholder: '100000' })}
+          <SelectField label="If unavailable" options={{ '': 'Allow', deny: 'Deny' }} {...bind('on_error')} />
+          <SelectField
+            label="Consistency"
+            options={{ '': 'Strict', leased: 'Leased', eventual: 'Eventual' }}
+            {...bind('mode')}
+          />
+          {text('sync', 'Sync interval', { placeholder: '100ms' })}
         </div>
-      </details>
+        {text('events', 'Events topic', {
+          hint: 'Receives a record when a key is denied or near its limit.',
+        })}
+        {text('match', 'Request attributes', {
+          rows: 2,
+          hint: 'One per line, such as path=/login or user=*.',
+        })}
+        {text('replaces', 'Replaces', {
+          rows: 2,
+          hint: 'Limits to skip when this one matches, one per line.',
+        })}
+        {text('shares', 'Priority shares', { rows: 2, hint: 'One per line, such as batch=0.5.' })}
+      </Collapsible>
     </>
   )
 }

@@ -4,14 +4,14 @@ import { API_URL, api } from '../../lib/api.ts'
 import { shellQuote } from '../../lib/cli-command.ts'
 import { formatCompact, formatNumber } from '../../lib/format.ts'
 import { href, parameter, setParameters } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet, useQuery } from '../../lib/use-query.ts'
 import { withVersion } from '../../lib/versions.ts'
 import { Chart, useHistory } from '../../ui/chart.tsx'
 import { Segmented } from '../../ui/fields.tsx'
 import { Card, Page, Properties, Stat, Stats } from '../../ui/layout.tsx'
 import { Requires } from '../../ui/requires.tsx'
 import { Badge, Empty, Loaded, Notice } from '../../ui/status.tsx'
-import { Table } from '../../ui/table.tsx'
+import { LoadedTable } from '../../ui/table.tsx'
 import { Code } from '../../ui/values.tsx'
 import { DeleteLimit, KeyActions, type LimitRef, TestLimit } from './limit-actions.tsx'
 import { ALGORITHMS, formatPairs, SaveLimit } from './limit-form.tsx'
@@ -116,9 +116,7 @@ export function ChecksChart({ of }: { readonly of: LimitWithCounts | LimitWithCo
 
 function TopKeys({ name, domain }: LimitRef) {
   const by = parameter('by') === 'rejected' ? 'rejected' : 'used'
-  const query = useQuery([name, domain, by], (signal) =>
-    api.GET('/v1/limits/{name}/top', { params: { path: { name }, query: { domain, by } }, signal }),
-  )
+  const query = useGet('/v1/limits/{name}/top', { path: { name }, query: { domain, by } })
   return (
     <Card
       title="Top keys"
@@ -132,30 +130,23 @@ function TopKeys({ name, domain }: LimitRef) {
         />
       }
     >
-      <Loaded query={query}>
-        {({ keys }) => (
-          <Table
-            label="Top keys"
-            rows={keys.slice(0, TOP_KEY_COUNT)}
-            rowKey={({ key }) => key}
-            empty={
-              <Empty title="No recent checks">
-                <p>Use Send test checks to see the limit work.</p>
-              </Empty>
-            }
-            columns={[
-              { header: 'Key', kind: 'fill', cell: ({ key }) => key || null },
-              { header: 'Allowed', kind: 'number', cell: ({ used }) => formatNumber(used) },
-              { header: 'Denied', kind: 'number', cell: ({ rejected }) => formatNumber(rejected) },
-              {
-                header: 'Actions',
-                kind: 'actions',
-                cell: ({ key }) => <KeyActions name={name} domain={domain} limitKey={key} />,
-              },
-            ]}
-          />
-        )}
-      </Loaded>
+      <LoadedTable
+        label="Top keys"
+        query={query}
+        rows={({ keys }) => keys.slice(0, TOP_KEY_COUNT)}
+        rowKey={({ key }) => key}
+        empty={
+          <Empty title="No recent checks">
+            <p>Use Send test checks to see the limit work.</p>
+          </Empty>
+        }
+        columns={[
+          { header: 'Key', kind: 'fill', cell: ({ key }) => key || null },
+          { header: 'Allowed', kind: 'number', cell: ({ used }) => formatNumber(used) },
+          { header: 'Denied', kind: 'number', cell: ({ rejected }) => formatNumber(rejected) },
+        ]}
+        rowActions={({ key }) => <KeyActions name={name} domain={domain} limitKey={key} />}
+      />
     </Card>
   )
 }

@@ -3,7 +3,7 @@ import { api } from '../../lib/api.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { href, parameter, setParameters } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet, useQuery } from '../../lib/use-query.ts'
 import { SelectField } from '../../ui/fields.tsx'
 import { Page } from '../../ui/layout.tsx'
 import { Empty, Loaded } from '../../ui/status.tsx'
@@ -75,11 +75,7 @@ function LimitList() {
 }
 
 function DomainLimits({ domain }: { readonly domain: string }) {
-  const query = useQuery(
-    [domain],
-    (signal) => api.GET('/v1/limits', { params: { query: { domain } }, signal }),
-    LIVE,
-  )
+  const query = useGet('/v1/limits', { query: { domain } }, LIVE)
   return (
     <Loaded query={query}>
       {({ limits }) => (

@@ -3,10 +3,10 @@ import { api } from '../../lib/api.ts'
 import { formatDuration, formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Card, Page, Stat, Stats } from '../../ui/layout.tsx'
 import { Empty, Loaded } from '../../ui/status.tsx'
-import { EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { EmptyList, Filter, listParameters, PagedTable, Table } from '../../ui/table.tsx'
 import { AcquireLock, HolderActions } from './lock-actions.tsx'
 
 export const LOCKS_SECTION: Section = {
@@ -23,9 +23,7 @@ export const LOCKS_SECTION: Section = {
 
 function LockList() {
   const { filter: prefix, ...page } = listParameters()
-  const query = useQuery([prefix, page], (signal) =>
-    api.GET('/v1/locks', { params: { query: { prefix, ...page } }, signal }),
-  )
+  const query = useGet('/v1/locks', { query: { prefix, ...page } })
   return (
     <Page
       title="Locks"
@@ -33,47 +31,41 @@ function LockList() {
       actions={<AcquireLock />}
     >
       <Filter label="Filter by name prefix" />
-      <Loaded query={query}>
-        {({ locks }) => (
-          <Table
-            label="Locks"
-            rows={locks}
-            rowKey={({ name }) => name}
-            empty={
-              <EmptyList title="No locks are held">
-                <p>A lock lets one process at a time run a job. It appears here while it has a holder.</p>
-              </EmptyList>
-            }
-            columns={[
-              { header: 'Name', cell: ({ name }) => <a href={href(['locks', name])}>{name}</a> },
-              {
-                header: 'Held by',
-                cell: ({ holders }) => holders.map(({ owner }) => owner || 'unnamed').join(', '),
-              },
-              {
-                header: 'Holders',
-                kind: 'number',
-                cell: ({ holders }) => holders[0] && `${holders.length} of ${holders[0].limit}`,
-              },
-              { header: 'Waiting', kind: 'number', cell: ({ waiting }) => formatNumber(waiting) },
-              {
-                header: 'Expires in',
-                kind: 'number',
-                cell: ({ holders }) => holders[0] && formatDuration(holders[0].expires_in_ms),
-              },
-            ]}
-          />
-        )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+      <PagedTable
+        label="Locks"
+        query={query}
+        rows={({ locks }) => locks}
+        rowKey={({ name }) => name}
+        empty={
+          <EmptyList title="No locks are held">
+            <p>A lock lets one process at a time run a job. It appears here while it has a holder.</p>
+          </EmptyList>
+        }
+        columns={[
+          { header: 'Name', cell: ({ name }) => <a href={href(['locks', name])}>{name}</a> },
+          {
+            header: 'Held by',
+            cell: ({ holders }) => holders.map(({ owner }) => owner || 'unnamed').join(', '),
+          },
+          {
+            header: 'Holders',
+            kind: 'number',
+            cell: ({ holders }) => holders[0] && `${holders.length} of ${holders[0].limit}`,
+          },
+          { header: 'Waiting', kind: 'number', cell: ({ waiting }) => formatNumber(waiting) },
+          {
+            header: 'Expires in',
+            kind: 'number',
+            cell: ({ holders }) => holders[0] && formatDuration(holders[0].expires_in_ms),
+          },
+        ]}
+      />
     </Page>
   )
 }
 
 function LockPage({ name }: { readonly name: string }) {
-  const query = useQuery([name], (signal) =>
-    api.GET('/v1/locks/{name}', { params: { path: { name } }, signal }),
-  )
+  const query = useGet('/v1/locks/{name}', { path: { name } })
   return (
     <Page title={name} parents={[['Locks', href(['locks'])]]} actions={<AcquireLock name={name} />}>
       <Loaded query={query}>
@@ -100,12 +92,8 @@ function LockPage({ name }: { readonly name: string }) {
                     kind: 'number',
                     cell: (holder) => formatDuration(holder.expires_in_ms),
                   },
-                  {
-                    header: 'Actions',
-                    kind: 'actions',
-                    cell: ({ token }) => <HolderActions name={name} token={token} />,
-                  },
                 ]}
+                rowActions={({ token }) => <HolderActions name={name} token={token} />}
               />
             </Card>
             <Card title="Waiters">

@@ -2,8 +2,8 @@ import type { ClusterHealth, ClusterRates } from '../../../../sdk/javascript/src
 import { formatBytes, formatCount, formatNumber, ifKnown } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import { Card } from '../../ui/layout.tsx'
-import { Loaded, Notice } from '../../ui/status.tsx'
-import { Table } from '../../ui/table.tsx'
+import { Notice } from '../../ui/status.tsx'
+import { LoadedTable } from '../../ui/table.tsx'
 import { BrokerLink, BrokerStatus, DiskUsage, useBrokers } from '../cluster/brokers.tsx'
 
 const FINDINGS_MAX = 3
@@ -60,24 +60,21 @@ export function Brokers({ rates }: { readonly rates: ClusterRates | undefined })
     ifKnown(rates?.brokers.find(({ broker }) => broker === id)?.[field], (rate) => `${formatBytes(rate)}/s`)
   return (
     <Card title="Brokers">
-      <Loaded query={useBrokers()}>
-        {({ brokers }) => (
-          <Table
-            label="Brokers"
-            rows={brokers}
-            rowKey={({ id }) => id}
-            columns={[
-              { header: 'Broker', cell: ({ id }) => <BrokerLink id={id} /> },
-              { header: 'Status', cell: (broker) => <BrokerStatus broker={broker} /> },
-              { header: 'Address', cell: ({ host, port }) => `${host}:${port}` },
-              { header: 'Leaders', kind: 'number', cell: ({ leaders }) => formatNumber(leaders) },
-              { header: 'In', kind: 'number', cell: ({ id }) => rateOf(id, 'bytes_in') },
-              { header: 'Out', kind: 'number', cell: ({ id }) => rateOf(id, 'bytes_out') },
-              { header: 'Disk', cell: (broker) => <DiskUsage broker={broker} /> },
-            ]}
-          />
-        )}
-      </Loaded>
+      <LoadedTable
+        label="Brokers"
+        query={useBrokers()}
+        rows={({ brokers }) => brokers}
+        rowKey={({ id }) => id}
+        columns={[
+          { header: 'Broker', cell: ({ id }) => <BrokerLink id={id} /> },
+          { header: 'Status', cell: (broker) => <BrokerStatus broker={broker} /> },
+          { header: 'Address', cell: ({ host, port }) => `${host}:${port}` },
+          { header: 'Leaders', kind: 'number', cell: ({ leaders }) => formatNumber(leaders) },
+          { header: 'In', kind: 'number', cell: ({ id }) => rateOf(id, 'bytes_in') },
+          { header: 'Out', kind: 'number', cell: ({ id }) => rateOf(id, 'bytes_out') },
+          { header: 'Disk', cell: (broker) => <DiskUsage broker={broker} /> },
+        ]}
+      />
     </Card>
   )
 }

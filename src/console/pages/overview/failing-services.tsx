@@ -4,8 +4,8 @@ import { formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { Card } from '../../ui/layout.tsx'
-import { Badge, Empty, Loaded } from '../../ui/status.tsx'
-import { Table } from '../../ui/table.tsx'
+import { Badge, Empty } from '../../ui/status.tsx'
+import { LoadedTable } from '../../ui/table.tsx'
 
 const PER_KIND_MAX = 4
 const ERROR_LENGTH_MAX = 120
@@ -19,21 +19,18 @@ export function FailingServices() {
       title="Failing webhooks and schedules"
       description={query.data?.isPartial && 'The Webhooks and Schedules pages list the rest.'}
     >
-      <Loaded query={query}>
-        {({ failures }) => (
-          <Table
-            label="Failures"
-            rows={failures}
-            rowKey={({ kind, id }) => `${kind} ${id}`}
-            empty={<Empty title="Nothing is failing" />}
-            columns={[
-              { header: 'Name', cell: ({ kind, id }) => <a href={href([SECTIONS[kind], id])}>{id}</a> },
-              { header: 'Kind', cell: ({ kind }) => <Badge tone="bad">{kind}</Badge> },
-              { header: 'Problem', kind: 'wrap', cell: ({ problem }) => problem },
-            ]}
-          />
-        )}
-      </Loaded>
+      <LoadedTable
+        label="Failures"
+        query={query}
+        rows={({ failures }) => failures}
+        rowKey={({ kind, id }) => `${kind} ${id}`}
+        empty={<Empty title="Nothing is failing" />}
+        columns={[
+          { header: 'Name', cell: ({ kind, id }) => <a href={href([SECTIONS[kind], id])}>{id}</a> },
+          { header: 'Kind', cell: ({ kind }) => <Badge tone="bad">{kind}</Badge> },
+          { header: 'Problem', kind: 'wrap', cell: ({ problem }) => problem },
+        ]}
+      />
     </Card>
   )
 }

@@ -1,10 +1,9 @@
 import { LayoutDashboard } from 'lucide'
-import { api } from '../../lib/api.ts'
 import { formatCompact, formatNumber } from '../../lib/format.ts'
 import { useDenial, useMissingPermission } from '../../lib/permissions.ts'
 import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Card, Page, Stat, Stats } from '../../ui/layout.tsx'
 import { Loaded, Notice } from '../../ui/status.tsx'
 import { Code } from '../../ui/values.tsx'
@@ -29,20 +28,12 @@ export const OVERVIEW_SECTION: Section = {
 function Overview() {
   const missing = useMissingPermission(['describe', 'cluster'])
   const seesCluster = missing === null
-  const key = seesCluster ? [] : null
-  const health = useQuery(key, (signal) => api.GET('/v1/cluster/health', { signal }))
-  const rates = useQuery(key, (signal) => api.GET('/v1/cluster/rates', { signal }), RATES_POLLING)
-  const topics = useQuery([], (signal) => api.GET('/v1/topics', { params: COUNT_ONLY, signal }))
-  const groups = useQuery(
-    [],
-    (signal) => api.GET('/v1/groups', { params: COUNT_ONLY, signal }),
-    COUNT_POLLING,
-  )
-  const clients = useQuery(
-    key,
-    (signal) => api.GET('/v1/cluster/clients', { params: COUNT_ONLY, signal }),
-    COUNT_POLLING,
-  )
+
+  const health = useGet('/v1/cluster/health', seesCluster ? {} : null)
+  const rates = useGet('/v1/cluster/rates', seesCluster ? {} : null, RATES_POLLING)
+  const topics = useGet('/v1/topics', COUNT_ONLY)
+  const groups = useGet('/v1/groups', COUNT_ONLY, COUNT_POLLING)
+  const clients = useGet('/v1/cluster/clients', seesCluster ? COUNT_ONLY : null, COUNT_POLLING)
   return (
     <Page title="Overview">
       {seesCluster && <Loaded query={health}>{(data) => <Health health={data} />}</Loaded>}

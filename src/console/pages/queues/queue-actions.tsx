@@ -13,20 +13,14 @@ import {
   Fields,
   flagsOf,
   NUMBER,
+  RETRY_FIELDS,
   type Texts,
   textsOf,
 } from '../definitions/definition-form.tsx'
 
 const ROWS: FieldRows = [
   [
-    { path: 'retry.attempts', label: 'Attempts', flag: 'attempts', codec: NUMBER, placeholder: '3' },
-    {
-      path: 'retry.delay_ms',
-      label: 'First retry delay',
-      flag: 'retry-delay',
-      codec: DURATION,
-      placeholder: '10s',
-    },
+    ...RETRY_FIELDS,
     {
       path: 'retry.delay_max_ms',
       label: 'Longest retry delay',

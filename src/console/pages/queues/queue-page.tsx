@@ -3,13 +3,13 @@ import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { bindParameter, href, parameter } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet, useQuery } from '../../lib/use-query.ts'
 import { withVersion } from '../../lib/versions.ts'
 import { Segmented } from '../../ui/fields.tsx'
 import { Card, Page, Properties, Stat, Stats, Tabs } from '../../ui/layout.tsx'
 import { Requires } from '../../ui/requires.tsx'
 import { Empty, Loaded, Notice } from '../../ui/status.tsx'
-import { listParameters, Pager, Table } from '../../ui/table.tsx'
+import { listParameters, PagedTable } from '../../ui/table.tsx'
 import { Code, Time } from '../../ui/values.tsx'
 import { settingsOf } from '../definitions/definition-form.tsx'
 import { EnqueueJob, JobChanges } from './job-actions.tsx'
@@ -102,7 +102,7 @@ function JobList({ queue }: { readonly queue: string }) {
   const { cursor, limit } = listParameters()
   const state = JOB_STATES.find((each) => each === parameter('state'))
   const params = { path: { queue }, query: { state, cursor, limit } }
-  const list = useQuery([params], (signal) => api.GET('/v1/queues/{queue}/jobs', { params, signal }))
+  const list = useGet('/v1/queues/{queue}/jobs', params)
   return (
     <>
       <div class="toolbar">
@@ -112,28 +112,24 @@ function JobList({ queue }: { readonly queue: string }) {
           {...bindParameter('state')}
         />
       </div>
-      <Loaded query={list}>
-        {({ jobs }) => (
-          <Table
-            label="Jobs"
-            rows={jobs}
-            rowKey={({ id }) => id}
-            empty={<Empty title={state ? `No ${state} jobs` : 'No jobs'} />}
-            bulkActions={(rows) => <JobChanges queue={queue} jobs={rows} />}
-            columns={[
-              { header: 'Job', cell: ({ id }) => <a href={href(['queues', queue, id])}>{id}</a> },
-              { header: 'Status', cell: (job) => <JobStatus job={job} /> },
-              { header: 'Worker', kind: 'fill', cell: (job) => job.owner },
-              { header: 'Priority', kind: 'number', cell: (job) => job.priority },
-              { header: 'Attempts', kind: 'number', cell: (job) => job.attempt },
-              { header: 'Enqueued', cell: (job) => <Time value={job.enqueued_at} isRelative /> },
-              { header: 'Due', cell: (job) => job.due_at && <Time value={job.due_at} isRelative /> },
-              { header: 'Ended', cell: (job) => job.ended_at && <Time value={job.ended_at} isRelative /> },
-            ]}
-          />
-        )}
-      </Loaded>
-      <Pager next={list.data?.next} />
+      <PagedTable
+        label="Jobs"
+        query={list}
+        rows={({ jobs }) => jobs}
+        rowKey={({ id }) => id}
+        empty={<Empty title={state ? `No ${state} jobs` : 'No jobs'} />}
+        bulkActions={(rows) => <JobChanges queue={queue} jobs={rows} />}
+        columns={[
+          { header: 'Job', cell: ({ id }) => <a href={href(['queues', queue, id])}>{id}</a> },
+          { header: 'Status', cell: (job) => <JobStatus job={job} /> },
+          { header: 'Worker', kind: 'fill', cell: (job) => job.owner },
+          { header: 'Priority', kind: 'number', cell: (job) => job.priority },
+          { header: 'Attempts', kind: 'number', cell: (job) => job.attempt },
+          { header: 'Enqueued', cell: (job) => <Time value={job.enqueued_at} isRelative /> },
+          { header: 'Due', cell: (job) => job.due_at && <Time value={job.due_at} isRelative /> },
+          { header: 'Ended', cell: (job) => job.ended_at && <Time value={job.ended_at} isRelative /> },
+        ]}
+      />
     </>
   )
 }

@@ -4,10 +4,9 @@ import { api } from '../../lib/api.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Page } from '../../ui/layout.tsx'
-import { Loaded } from '../../ui/status.tsx'
-import { type Column, EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { type Column, EmptyList, Filter, listParameters, PagedTable } from '../../ui/table.tsx'
 import { JobPage } from './job-page.tsx'
 import { JOB_STATES, STATE_LABELS } from './job-status.tsx'
 import { DeleteQueues, SaveQueue } from './queue-actions.tsx'
@@ -44,7 +43,7 @@ const COUNT_COLUMNS = JOB_STATES.map(
 function QueueList() {
   const { filter: prefix, ...page } = listParameters()
   const query = { prefix, ...page }
-  const list = useQuery([query], (signal) => api.GET('/v1/queues', { params: { query }, signal }))
+  const list = useGet('/v1/queues', { query })
   return (
     <Page
       title="Job queues"
@@ -52,30 +51,26 @@ function QueueList() {
       actions={<SaveQueue />}
     >
       <Filter label="Filter by name prefix" />
-      <Loaded query={list}>
-        {({ queues }) => (
-          <Table
-            label="Queues"
-            rows={queues}
-            rowKey={({ name }) => name}
-            empty={
-              <EmptyList title="No queues yet">
-                <p>Create a queue, then enqueue a job and start a worker.</p>
-              </EmptyList>
-            }
-            bulkActions={(rows) => <DeleteQueues names={rows.map(({ name }) => name)} />}
-            columns={[
-              {
-                header: 'Name',
-                kind: 'fill',
-                cell: ({ name }) => <a href={href(['queues', name])}>{name}</a>,
-              },
-              ...COUNT_COLUMNS,
-            ]}
-          />
-        )}
-      </Loaded>
-      <Pager next={list.data?.next} />
+      <PagedTable
+        label="Queues"
+        query={list}
+        rows={({ queues }) => queues}
+        rowKey={({ name }) => name}
+        empty={
+          <EmptyList title="No queues yet">
+            <p>Create a queue, then enqueue a job and start a worker.</p>
+          </EmptyList>
+        }
+        bulkActions={(rows) => <DeleteQueues names={rows.map(({ name }) => name)} />}
+        columns={[
+          {
+            header: 'Name',
+            kind: 'fill',
+            cell: ({ name }) => <a href={href(['queues', name])}>{name}</a>,
+          },
+          ...COUNT_COLUMNS,
+        ]}
+      />
     </Page>
   )
 }

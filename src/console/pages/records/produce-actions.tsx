@@ -3,6 +3,7 @@ import { api } from '../../lib/api.ts'
 import { cliCommand, shellQuote } from '../../lib/cli-command.ts'
 import { Action, type Form } from '../../ui/action.tsx'
 import { type Binding, SelectField, TextField } from '../../ui/fields.tsx'
+import { Collapsible } from '../../ui/layout.tsx'
 import { TopicField } from '../topics/topic-field.tsx'
 import { type Content, recordId } from './record-content.ts'
 import { reloadRecords } from './use-record-search.ts'
@@ -89,44 +90,41 @@ export function DraftFields({ values, set }: Pick<Form<Draft>, 'values' | 'set'>
         onChange={(key) => set({ key: key === '' && values.key !== null ? null : key })}
       />
       <ContentField label="Value" rows={6} value={values.value} onChange={(value) => set({ value })} />
-      <details>
-        <summary>Headers ({headers.length}) and partition</summary>
-        <div class="stack">
-          {headers.map(({ key, value }, index) => (
-            <>
-              <div class="field-pair">
-                <TextField
-                  label={`Header ${index + 1} name`}
-                  value={key}
-                  onChange={(key) => set({ headers: headers.with(index, { key, value }) })}
-                />
-                <button
-                  type="button"
-                  aria-label={`Remove header ${index + 1}`}
-                  onClick={() => set({ headers: headers.toSpliced(index, 1) })}
-                >
-                  Remove
-                </button>
-              </div>
-              <ContentField
-                label={`Header ${index + 1} value`}
-                value={value}
-                onChange={(value) => set({ headers: headers.with(index, { key, value }) })}
+      <Collapsible summary={`Headers (${headers.length}) and partition`}>
+        {headers.map(({ key, value }, index) => (
+          <>
+            <div class="field-pair">
+              <TextField
+                label={`Header ${index + 1} name`}
+                value={key}
+                onChange={(key) => set({ headers: headers.with(index, { key, value }) })}
               />
-            </>
-          ))}
-          <button type="button" onClick={() => set({ headers: [...headers, { key: '', value: '' }] })}>
-            Add header
-          </button>
-          <TextField
-            label="Partition"
-            type="number"
-            placeholder="Chosen from the key"
-            value={values.partition}
-            onChange={(partition) => set({ partition })}
-          />
-        </div>
-      </details>
+              <button
+                type="button"
+                aria-label={`Remove header ${index + 1}`}
+                onClick={() => set({ headers: headers.toSpliced(index, 1) })}
+              >
+                Remove
+              </button>
+            </div>
+            <ContentField
+              label={`Header ${index + 1} value`}
+              value={value}
+              onChange={(value) => set({ headers: headers.with(index, { key, value }) })}
+            />
+          </>
+        ))}
+        <button type="button" onClick={() => set({ headers: [...headers, { key: '', value: '' }] })}>
+          Add header
+        </button>
+        <TextField
+          label="Partition"
+          type="number"
+          placeholder="Chosen from the key"
+          value={values.partition}
+          onChange={(partition) => set({ partition })}
+        />
+      </Collapsible>
     </>
   )
 }

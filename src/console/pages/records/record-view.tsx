@@ -1,9 +1,8 @@
 import { useMemo, useState } from 'preact/hooks'
 import type { FoundRecord, StoredRecord } from '../../../../sdk/javascript/src/client.ts'
-import { api } from '../../lib/api.ts'
 import { formatBytes } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Segmented } from '../../ui/fields.tsx'
 import { Card, Page, Properties } from '../../ui/layout.tsx'
 import { Badge, Loaded } from '../../ui/status.tsx'
@@ -71,10 +70,9 @@ export function RecordDetails({ record }: { readonly record: FoundRecord }) {
 }
 
 function WholeRecord(path: RecordAddress) {
-  const query = useQuery(
-    [path],
-    (signal) =>
-      api.GET('/v1/topics/{topic}/partitions/{partition}/records/{offset}', { params: { path }, signal }),
+  const query = useGet(
+    '/v1/topics/{topic}/partitions/{partition}/records/{offset}',
+    { path },
     { refreshMs: null },
   )
   return <Loaded query={query}>{(record) => <RecordView record={record} />}</Loaded>

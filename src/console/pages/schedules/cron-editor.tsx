@@ -1,6 +1,5 @@
 import { useState } from 'preact/hooks'
-import { api } from '../../lib/api.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { type Binding, TextField } from '../../ui/fields.tsx'
 import { Loaded, Notice } from '../../ui/status.tsx'
 import { Time } from '../../ui/values.tsx'
@@ -56,9 +55,7 @@ export function CronPreview({ texts }: { readonly texts: Texts }) {
   const { id: name, pattern, zone, dialect, dst, start, end, exclude } = texts
   const entries = Object.entries({ name, pattern, zone, dialect, dst, start, end, exclude })
   const query = Object.fromEntries(entries.filter(([, text]) => text))
-  const preview = useQuery([query], (signal) => api.GET('/v1/cron/preview', { params: { query }, signal }), {
-    debounceMs: 150,
-  })
+  const preview = useGet('/v1/cron/preview', { query }, { debounceMs: 150 })
   return (
     <section class="cron-preview" aria-label="Next runs">
       <strong>Next runs</strong>

@@ -1,7 +1,6 @@
 import type { Schedule } from '../../../../sdk/javascript/src/generated/paths.ts'
-import { api } from '../../lib/api.ts'
 import { href } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Card } from '../../ui/layout.tsx'
 import { Loaded, QueryError } from '../../ui/status.tsx'
 import { scheduleStatus } from './schedule-status.tsx'
@@ -47,9 +46,7 @@ function componentsOf(schedules: readonly Schedule[]): Schedule[][] {
 
 /** The dependency graph that contains `current`, or all graphs. Renders nothing if there is none. */
 export function Dependencies({ current }: { readonly current?: string }) {
-  const query = useQuery([], (signal) =>
-    api.GET('/v1/schedules', { params: { query: { only: 'linked', limit: SCHEDULES_MAX } }, signal }),
-  )
+  const query = useGet('/v1/schedules', { query: { only: 'linked', limit: SCHEDULES_MAX } })
   const groups = componentsOf(query.data?.schedules ?? []).filter(
     (group) => !current || group.some(({ id }) => id === current),
   )

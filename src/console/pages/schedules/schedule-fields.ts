@@ -6,6 +6,7 @@ import {
   listOf,
   NAMED_VALUES,
   NUMBER,
+  RETRY_FIELDS,
   TEXT,
   type Texts,
 } from '../definitions/definition-form.tsx'
@@ -166,22 +167,7 @@ export const FIELD_GROUPS: Readonly<Record<string, FieldRows>> = {
       { path: 'deadline_ms', label: 'Deadline', flag: 'deadline', codec: DURATION, when: isLeased },
     ],
     [
-      {
-        path: 'retry.attempts',
-        label: 'Attempts',
-        flag: 'attempts',
-        codec: NUMBER,
-        placeholder: '3',
-        when: isLeased,
-      },
-      {
-        path: 'retry.delay_ms',
-        label: 'First retry delay',
-        flag: 'retry-delay',
-        codec: DURATION,
-        placeholder: '10s',
-        when: isLeased,
-      },
+      ...RETRY_FIELDS.map((field) => ({ ...field, when: isLeased })),
       {
         path: 'retry.delay_max_ms',
         label: 'Longest retry delay',

@@ -2,10 +2,9 @@ import { CalendarClock } from 'lucide'
 import { api } from '../../lib/api.ts'
 import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Page } from '../../ui/layout.tsx'
-import { Loaded } from '../../ui/status.tsx'
-import { EmptyList, Pager, Table } from '../../ui/table.tsx'
+import { EmptyList, PagedTable } from '../../ui/table.tsx'
 import { Time } from '../../ui/values.tsx'
 import { BulkChanges } from '../definitions/definition-actions.tsx'
 import { DefinitionFilter, definitionQuery } from '../definitions/definition-filter.tsx'
@@ -30,7 +29,7 @@ export const SCHEDULES_SECTION: Section = {
 
 function ScheduleList() {
   const query = definitionQuery()
-  const list = useQuery([query], (signal) => api.GET('/v1/schedules', { params: { query }, signal }))
+  const list = useGet('/v1/schedules', { query })
   return (
     <Page
       title="Schedules"
@@ -38,48 +37,44 @@ function ScheduleList() {
       actions={<SaveSchedule />}
     >
       <DefinitionFilter />
-      <Loaded query={list}>
-        {({ schedules }) => (
-          <Table
-            label="Schedules"
-            rows={schedules}
-            rowKey={({ id }) => id}
-            empty={
-              query.only ? (
-                <EmptyList title="No schedules are failing" />
-              ) : (
-                <EmptyList title="No schedules yet">
-                  <p>Create a schedule that writes to a topic, and watch its first run here.</p>
-                </EmptyList>
-              )
-            }
-            bulkActions={(rows) => (
-              <>
-                <RunNow ids={rows.map(({ id }) => id)} />
-                {/* A schedule can be deleted only after its dependents. */}
-                <BulkChanges type="schedule" of={layersOf(rows).reverse().flat()} />
-              </>
-            )}
-            columns={[
-              { header: 'Name', cell: ({ id }) => <a href={href(['schedules', id])}>{id}</a> },
-              { header: 'Status', cell: (schedule) => <ScheduleStatus schedule={schedule} /> },
-              { header: 'When', kind: 'fill', cell: (schedule) => <Timing schedule={schedule} /> },
-              { header: 'Target', cell: (schedule) => <Target schedule={schedule} /> },
-              { header: 'Next run', cell: ({ state: { due } }) => due && <Time value={due} isRelative /> },
-              {
-                header: 'Last run',
-                cell: ({ state: { last_run: run } }) =>
-                  run && (
-                    <>
-                      <RunStatus run={run} /> <Time value={run.fired_at} isRelative />
-                    </>
-                  ),
-              },
-            ]}
-          />
+      <PagedTable
+        label="Schedules"
+        query={list}
+        rows={({ schedules }) => schedules}
+        rowKey={({ id }) => id}
+        empty={
+          query.only ? (
+            <EmptyList title="No schedules are failing" />
+          ) : (
+            <EmptyList title="No schedules yet">
+              <p>Create a schedule that writes to a topic, and watch its first run here.</p>
+            </EmptyList>
+          )
+        }
+        bulkActions={(rows) => (
+          <>
+            <RunNow ids={rows.map(({ id }) => id)} />
+            {/* A schedule can be deleted only after its dependents. */}
+            <BulkChanges type="schedule" of={layersOf(rows).reverse().flat()} />
+          </>
         )}
-      </Loaded>
-      <Pager next={list.data?.next} />
+        columns={[
+          { header: 'Name', cell: ({ id }) => <a href={href(['schedules', id])}>{id}</a> },
+          { header: 'Status', cell: (schedule) => <ScheduleStatus schedule={schedule} /> },
+          { header: 'When', kind: 'fill', cell: (schedule) => <Timing schedule={schedule} /> },
+          { header: 'Target', cell: (schedule) => <Target schedule={schedule} /> },
+          { header: 'Next run', cell: ({ state: { due } }) => due && <Time value={due} isRelative /> },
+          {
+            header: 'Last run',
+            cell: ({ state: { last_run: run } }) =>
+              run && (
+                <>
+                  <RunStatus run={run} /> <Time value={run.fired_at} isRelative />
+                </>
+              ),
+          },
+        ]}
+      />
       <Dependencies />
     </Page>
   )

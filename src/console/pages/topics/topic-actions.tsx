@@ -5,6 +5,7 @@ import { navigate, route } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { Action, type Form } from '../../ui/action.tsx'
 import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
+import { Collapsible } from '../../ui/layout.tsx'
 import { Loaded, Notice } from '../../ui/status.tsx'
 import { toBaseUnit } from '../configs/config-units.ts'
 import { reloadRecords } from '../records/use-record-search.ts'
@@ -86,22 +87,19 @@ function NewTopicFields({ bind }: Form<typeof NEW_TOPIC>) {
           {...bind('retention')}
         />
       </div>
-      <details>
-        <summary>More options</summary>
-        <div class="stack">
-          <div class="field-row">
-            <TextField
-              label="Replication factor"
-              type="number"
-              placeholder={placeholder}
-              hint="With 3, one broker can be down."
-              {...bind('replicas')}
-            />
-            <SelectField<string> label="Cleanup" options={CLEANUP_POLICIES} {...bind('cleanup')} />
-          </div>
-          <TextField label="Other configs" rows={3} hint="One NAME=VALUE per line." {...bind('configs')} />
+      <Collapsible summary="More options">
+        <div class="field-row">
+          <TextField
+            label="Replication factor"
+            type="number"
+            placeholder={placeholder}
+            hint="With 3, one broker can be down."
+            {...bind('replicas')}
+          />
+          <SelectField<string> label="Cleanup" options={CLEANUP_POLICIES} {...bind('cleanup')} />
         </div>
-      </details>
+        <TextField label="Other configs" rows={3} hint="One NAME=VALUE per line." {...bind('configs')} />
+      </Collapsible>
     </>
   )
 }

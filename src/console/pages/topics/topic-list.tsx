@@ -5,8 +5,8 @@ import { href, parameter, setParameters } from '../../lib/router.ts'
 import { useDetailedList } from '../../lib/use-detailed-list.ts'
 import { CheckField } from '../../ui/fields.tsx'
 import { Page } from '../../ui/layout.tsx'
-import { Badge, Loaded } from '../../ui/status.tsx'
-import { type Column, EmptyList, Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { Badge } from '../../ui/status.tsx'
+import { type Column, EmptyList, Filter, listParameters, PagedTable } from '../../ui/table.tsx'
 import { CreateTopic, DeleteTopics } from './topic-actions.tsx'
 
 const COLUMNS: readonly Column<TopicSummary>[] = [
@@ -56,29 +56,25 @@ export function TopicList() {
         />
         {query.data && <span class="muted small row-end">{formatCount(query.data.total, 'topic')}</span>}
       </div>
-      <Loaded query={query}>
-        {({ topics }) => (
-          <Table
-            label="Topics"
-            rows={topics}
-            rowKey={({ name }) => name}
-            columns={COLUMNS}
-            bulkActions={(rows) =>
-              rows.some((row) => row.internal) ? (
-                'The console does not delete internal topics.'
-              ) : (
-                <DeleteTopics names={rows.map(({ name }) => name)} />
-              )
-            }
-            empty={
-              <EmptyList title="No topics yet">
-                <p>Create a topic, then write a record from its page or with any Kafka client.</p>
-              </EmptyList>
-            }
-          />
-        )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+      <PagedTable
+        label="Topics"
+        query={query}
+        rows={({ topics }) => topics}
+        rowKey={({ name }) => name}
+        columns={COLUMNS}
+        bulkActions={(rows) =>
+          rows.some((row) => row.internal) ? (
+            'The console does not delete internal topics.'
+          ) : (
+            <DeleteTopics names={rows.map(({ name }) => name)} />
+          )
+        }
+        empty={
+          <EmptyList title="No topics yet">
+            <p>Create a topic, then write a record from its page or with any Kafka client.</p>
+          </EmptyList>
+        }
+      />
     </Page>
   )
 }

@@ -1,12 +1,12 @@
 import type { TopicPartition } from '../../../../sdk/javascript/src/client.ts'
-import { api } from '../../lib/api.ts'
 import { formatBytes, formatNumber, ifKnown } from '../../lib/format.ts'
 import { href, parameter } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Page, Stat, Stats, Tabs } from '../../ui/layout.tsx'
 import { Badge, Loaded } from '../../ui/status.tsx'
 import { type Column, Pager, Table } from '../../ui/table.tsx'
 import { TopicAccess } from '../access/acls.tsx'
+import { BrokerLink } from '../cluster/brokers.tsx'
 import { ConfigEditor } from '../configs/config-editor.tsx'
 import { GroupList } from '../groups/group-list.tsx'
 import { RecordBrowser } from '../records/record-browser.tsx'
@@ -18,11 +18,7 @@ const PARTITION_COLUMNS: readonly Column<TopicPartition>[] = [
   {
     header: 'Leader',
     cell: ({ leader }) =>
-      leader === undefined ? (
-        <Badge tone="bad">no leader</Badge>
-      ) : (
-        <a href={href(['cluster', 'brokers', leader])}>Broker {leader}</a>
-      ),
+      leader === undefined ? <Badge tone="bad">no leader</Badge> : <BrokerLink id={leader} />,
   },
   {
     header: 'Replicas',
@@ -47,9 +43,7 @@ const PARTITION_COLUMNS: readonly Column<TopicPartition>[] = [
 export function TopicPage({ topic }: { readonly topic: string }) {
   const isPartitionsTab = parameter('tab') === 'partitions'
   const cursor = isPartitionsTab ? parameter('cursor') : ''
-  const query = useQuery([topic, cursor], (signal) =>
-    api.GET('/v1/topics/{topic}', { params: { path: { topic }, query: { cursor } }, signal }),
-  )
+  const query = useGet('/v1/topics/{topic}', { path: { topic }, query: { cursor } })
   const { data } = query
   return (
     <Page

@@ -1,14 +1,13 @@
 import { useMemo } from 'preact/hooks'
 import type { Webhook, WebhookAttempt } from '../../../../sdk/javascript/src/generated/paths.ts'
-import { api } from '../../lib/api.ts'
 import { formatCount, formatDuration, ifKnown } from '../../lib/format.ts'
 import { useAllowed, useMissingPermission } from '../../lib/permissions.ts'
-import { href, parameter, setParameters } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { bindParameter, href, parameter } from '../../lib/router.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Segmented } from '../../ui/fields.tsx'
 import { Properties } from '../../ui/layout.tsx'
-import { Badge, Empty, Loaded } from '../../ui/status.tsx'
-import { Filter, listParameters, Pager, Table } from '../../ui/table.tsx'
+import { Badge, Empty } from '../../ui/status.tsx'
+import { Filter, listParameters, PagedTable } from '../../ui/table.tsx'
 import { Code, Time } from '../../ui/values.tsx'
 import { explainFailure } from './explain-failure.ts'
 import { Resend } from './webhook-actions.tsx'
@@ -44,13 +43,9 @@ interface Search {
 export function useAttempts({ id, state }: Webhook, limit: number, search: Search = {}) {
   const changedMs = useMemo(Date.now, [state.delivered, state.failed, state.dead, state.waiting])
   const isLive = !Object.values(search).some(Boolean) && Date.now() - changedMs < SETTLE_MS
-  return useQuery(
-    useAllowed(['read', 'webhook', id]) ? [id, search] : null,
-    (signal) =>
-      api.GET('/v1/webhooks/{id}/attempts', {
-        params: { path: { id }, query: { ...search, limit } },
-        signal,
-      }),
+  return useGet(
+    '/v1/webhooks/{id}/attempts',
+    useAllowed(['read', 'webhook', id]) ? { path: { id }, query: { ...search, limit } } : null,
     { debounceMs: search.message ? 300 : 0, ...(!isLive && { refreshMs: null }) },
   )
 }
@@ -68,57 +63,44 @@ export function Attempts({ webhook }: { readonly webhook: Webhook }) {
   const denial = useMissingPermission(['read', 'webhook', webhook.id])
   if (denial) return <Empty title={denial} />
   const topic = webhook.topics[0]!
+  const next = query.data?.next
   return (
     <>
       <div class="toolbar">
         <Filter label="Find by message ID" />
-        <Segmented
-          label="Result"
-          options={FILTERS}
-          value={state}
-          onChange={(state) => setParameters({ state, cursor: '' })}
-        />
+        <Segmented<string> label="Result" options={FILTERS} {...bindParameter('state')} />
       </div>
-      <Loaded query={query}>
-        {({ attempts, next }) => (
-          <Table
-            label="Attempts"
-            rows={attempts}
-            rowKey={({ at, type, state, topic, partition, offset }) =>
-              [at, state ?? type, topic, partition, offset].join(' ')
-            }
-            empty={
-              message || state || next ? (
-                <Empty
-                  title={next ? 'No match yet. Select Next to search older attempts.' : 'No attempts match'}
-                />
-              ) : (
-                <Empty title="No deliveries yet">
-                  <p>
-                    Produce a record to <a href={href(['topics', topic])}>{topic}</a> to see its delivery
-                    here.
-                  </p>
-                </Empty>
-              )
-            }
-            details={(attempt) => <AttemptDetails attempt={attempt} />}
-            columns={[
-              { header: 'Time', cell: ({ at }) => <Time value={at} /> },
-              { header: 'Result', cell: resultBadge },
-              { header: 'Response', kind: 'fill', cell: summaryOf },
-              { header: 'Record', cell: recordLink },
-              { header: 'Attempt', kind: 'number', cell: ({ attempt }) => attempt },
-              { header: 'Duration', kind: 'number', cell: (row) => ifKnown(row.duration_ms, formatDuration) },
-              {
-                header: 'Actions',
-                kind: 'actions',
-                cell: ({ message }) => message && <Resend id={webhook.id} message={message} />,
-              },
-            ]}
-          />
-        )}
-      </Loaded>
-      <Pager next={query.data?.next} />
+      <PagedTable
+        label="Attempts"
+        query={query}
+        rows={({ attempts }) => attempts}
+        rowKey={({ at, type, state, topic, partition, offset }) =>
+          [at, state ?? type, topic, partition, offset].join(' ')
+        }
+        empty={
+          message || state || next ? (
+            <Empty
+              title={next ? 'No match yet. Select Next to search older attempts.' : 'No attempts match'}
+            />
+          ) : (
+            <Empty title="No deliveries yet">
+              <p>
+                Produce a record to <a href={href(['topics', topic])}>{topic}</a> to see its delivery here.
+              </p>
+            </Empty>
+          )
+        }
+        details={(attempt) => <AttemptDetails attempt={attempt} />}
+        columns={[
+          { header: 'Time', cell: ({ at }) => <Time value={at} /> },
+          { header: 'Result', cell: resultBadge },
+          { header: 'Response', kind: 'fill', cell: summaryOf },
+          { header: 'Record', cell: recordLink },
+          { header: 'Attempt', kind: 'number', cell: ({ attempt }) => attempt },
+          { header: 'Duration', kind: 'number', cell: (row) => ifKnown(row.duration_ms, formatDuration) },
+        ]}
+        rowActions={({ message }) => message && <Resend id={webhook.id} message={message} />}
+      />
     </>
   )
 }

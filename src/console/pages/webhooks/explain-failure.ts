@@ -1,3 +1,5 @@
+import type { WebhookAttempt } from '../../../../sdk/javascript/src/generated/paths.ts'
+
 type Explanation = readonly [cause: string, advice: string]
 
 const ERRORS: Readonly<Record<string, Explanation>> = {
@@ -17,10 +19,7 @@ const ERRORS: Readonly<Record<string, Explanation>> = {
 export function explainFailure({
   status,
   error = '',
-}: {
-  readonly status?: number
-  readonly error?: string
-}): Explanation {
+}: Pick<WebhookAttempt, 'status' | 'error'>): Explanation {
   if (status !== undefined) return [`The receiver returned HTTP ${status}`, adviceFor(status)]
   return ERRORS[error] ?? [`The request failed (${error})`, 'Check that the broker can reach the receiver.']
 }

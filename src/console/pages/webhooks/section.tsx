@@ -3,10 +3,9 @@ import { api } from '../../lib/api.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Page } from '../../ui/layout.tsx'
-import { Loaded } from '../../ui/status.tsx'
-import { EmptyList, Pager, Table } from '../../ui/table.tsx'
+import { EmptyList, PagedTable } from '../../ui/table.tsx'
 import { BulkChanges } from '../definitions/definition-actions.tsx'
 import { DefinitionFilter, definitionQuery } from '../definitions/definition-filter.tsx'
 import { SaveWebhook } from './webhook-actions.tsx'
@@ -30,7 +29,7 @@ export async function findWebhooks(prefix: string, signal: AbortSignal): Promise
 
 function WebhookList() {
   const query = definitionQuery()
-  const list = useQuery([query], (signal) => api.GET('/v1/webhooks', { params: { query }, signal }))
+  const list = useGet('/v1/webhooks', { query })
   return (
     <Page
       title="Webhooks"
@@ -38,36 +37,32 @@ function WebhookList() {
       actions={<SaveWebhook />}
     >
       <DefinitionFilter />
-      <Loaded query={list}>
-        {({ webhooks }) => (
-          <Table
-            label="Webhooks"
-            rows={webhooks}
-            rowKey={({ id }) => id}
-            empty={
-              query.only ? (
-                <EmptyList title="No webhooks are failing" />
-              ) : (
-                <EmptyList title="No webhooks yet">
-                  <p>Create a webhook to send each record of a topic to a URL, without writing a consumer.</p>
-                </EmptyList>
-              )
-            }
-            bulkActions={(rows) => <BulkChanges type="webhook" of={rows} />}
-            columns={[
-              { header: 'Name', cell: ({ id }) => <a href={href(['webhooks', id])}>{id}</a> },
-              { header: 'Status', cell: (webhook) => <WebhookStatus webhook={webhook} /> },
-              { header: 'Topics', cell: (webhook) => <TopicLinks webhook={webhook} /> },
-              { header: 'URL', kind: 'fill', cell: ({ url }) => url },
-              { header: 'Queued', kind: 'number', cell: ({ state }) => formatNumber(state.waiting) },
-              { header: 'Delivered', kind: 'number', cell: ({ state }) => formatNumber(state.delivered) },
-              { header: 'Failed attempts', kind: 'number', cell: ({ state }) => formatNumber(state.failed) },
-              { header: 'Dead-lettered', kind: 'number', cell: ({ state }) => formatNumber(state.dead) },
-            ]}
-          />
-        )}
-      </Loaded>
-      <Pager next={list.data?.next} />
+      <PagedTable
+        label="Webhooks"
+        query={list}
+        rows={({ webhooks }) => webhooks}
+        rowKey={({ id }) => id}
+        empty={
+          query.only ? (
+            <EmptyList title="No webhooks are failing" />
+          ) : (
+            <EmptyList title="No webhooks yet">
+              <p>Create a webhook to send each record of a topic to a URL, without writing a consumer.</p>
+            </EmptyList>
+          )
+        }
+        bulkActions={(rows) => <BulkChanges type="webhook" of={rows} />}
+        columns={[
+          { header: 'Name', cell: ({ id }) => <a href={href(['webhooks', id])}>{id}</a> },
+          { header: 'Status', cell: (webhook) => <WebhookStatus webhook={webhook} /> },
+          { header: 'Topics', cell: (webhook) => <TopicLinks webhook={webhook} /> },
+          { header: 'URL', kind: 'fill', cell: ({ url }) => url },
+          { header: 'Queued', kind: 'number', cell: ({ state }) => formatNumber(state.waiting) },
+          { header: 'Delivered', kind: 'number', cell: ({ state }) => formatNumber(state.delivered) },
+          { header: 'Failed attempts', kind: 'number', cell: ({ state }) => formatNumber(state.failed) },
+          { header: 'Dead-lettered', kind: 'number', cell: ({ state }) => formatNumber(state.dead) },
+        ]}
+      />
     </Page>
   )
 }
