@@ -1,3 +1,4 @@
+import { sumBy } from '../../base/collections.ts'
 import { DURATION_BOUNDS_MS } from '../../base/histogram.ts'
 import { defineRoute } from '../../endpoint/define-route.ts'
 import { jsonResponse } from '../../endpoint/http-route.ts'
@@ -13,7 +14,7 @@ import {
   string,
 } from '../../endpoint/json-schemas.ts'
 import type { Traffic } from '../../model/broker/broker-activity.ts'
-import { type AdminContext, adminRouteGroup } from './admin-route.ts'
+import type { AdminContext } from './admin-route.ts'
 
 const latency = (name: string) =>
   ({
@@ -99,27 +100,17 @@ const EXAMPLE_CLIENT = {
   age_ms: 93_000,
 }
 
-const DOCS = {
-  getClusterRates: {
+const requires = { operation: 'describe', type: 'cluster' } as const
+
+/** The routes for the cluster's rates and connected clients. */
+export const ACTIVITY_ROUTES = {
+  getClusterRates: defineRoute('GET', '/v1/cluster/rates', {
     summary: 'Get throughput and latency',
     description:
       'Returns the rates of all brokers, averaged over up to 6 s. Internal topics, replication and reads by the admin API are excluded. If there was no call in the last 6 s, the brokers first measure for 500 ms.',
     example: {
       response: { ...EXAMPLE_RATES, brokers: [{ broker: 1, ...EXAMPLE_RATES }], unreachable_brokers: [] },
     },
-  },
-  listClients: {
-    summary: 'List connected Kafka clients',
-    description: 'Returns the Kafka connections of all brokers. Names are truncated to 200 characters.',
-    example: { response: { clients: [EXAMPLE_CLIENT], total: 1, next: null, unreachable_brokers: [] } },
-  },
-}
-
-const requires = { operation: 'describe', type: 'cluster' } as const
-
-/** The routes for the cluster's rates and connected clients. */
-export const activityRoutes = adminRouteGroup('Cluster', DOCS, {
-  getClusterRates: defineRoute('GET', '/v1/cluster/rates', {
     requires,
     responseSchemas: { 200: CLUSTER_RATES },
     async handle(_request, { backend }: AdminContext) {
@@ -135,6 +126,9 @@ export const activityRoutes = adminRouteGroup('Cluster', DOCS, {
     },
   }),
   listClients: defineRoute('GET', '/v1/cluster/clients', {
+    summary: 'List connected Kafka clients',
+    description: 'Returns the Kafka connections of all brokers. Names are truncated to 200 characters.',
+    example: { response: { clients: [EXAMPLE_CLIENT], total: 1, next: null, unreachable_brokers: [] } },
     requires,
     query: {
       search: string('Return only connections whose user, client ID, software or host contains this text.', {
@@ -159,13 +153,13 @@ export const activityRoutes = adminRouteGroup('Cluster', DOCS, {
       const last = found.length > limit ? found[limit - 1]! : null
       return jsonResponse(200, {
         clients: found.slice(0, limit),
-        total: sum([...replies.values()].map((reply) => reply?.clients?.total ?? 0)),
+        total: sumBy([...replies.values()], (reply) => reply?.clients?.total ?? 0),
         next: last && `${last.broker}-${last.id}`,
         unreachable_brokers: unreachable(replies),
       })
     },
   }),
-})
+}
 
 function unreachable(replies: ReadonlyMap<number, unknown>): number[] {
   return [...replies.keys()].filter((broker) => replies.get(broker) === null)
@@ -173,9 +167,9 @@ function unreachable(replies: ReadonlyMap<number, unknown>): number[] {
 
 function sumRates(brokers: readonly Traffic[]) {
   const total = (field: Exclude<keyof Traffic, 'produceDurations'>) =>
-    round(sum(brokers.map((rates) => rates[field])))
+    round(sumBy(brokers, (rates) => rates[field]))
   const buckets = Array.from({ length: DURATION_BOUNDS_MS.length + 1 }, (_, index) =>
-    sum(brokers.map((rates) => rates.produceDurations[index] ?? 0)),
+    sumBy(brokers, (rates) => rates.produceDurations[index] ?? 0),
   )
   return {
     records_in: total('recordsIn'),
@@ -194,7 +188,7 @@ function sumRates(brokers: readonly Traffic[]) {
  * quantile, like `histogram_quantile` in Prometheus.
  */
 function quantileMs(buckets: readonly number[], quantile: number): number | null {
-  let rank = quantile * sum(buckets)
+  let rank = quantile * sumBy(buckets, (count) => count)
   for (const [index, count] of buckets.entries()) {
     const lower = DURATION_BOUNDS_MS[index - 1] ?? 0
     const upper = DURATION_BOUNDS_MS[index] ?? lower
@@ -202,10 +196,6 @@ function quantileMs(buckets: readonly number[], quantile: number): number | null
     rank -= count
   }
   return null
-}
-
-function sum(values: readonly number[]): number {
-  return values.reduce((total, value) => total + value, 0)
 }
 
 function round(value: number): number {

@@ -18,19 +18,16 @@ export interface AdminContext {
 /** Resolves to the broker's backend, or to null while the broker is starting or shutting down. */
 export type LoadBackend = () => Promise<AdminBackend | null>
 
-/**
- * Defines a group of admin API routes. Like `bindRoutes`, but the handlers take an `AdminContext`. List the
- * result in `routes.ts`.
- */
-export function adminRouteGroup<Id extends string>(
+/** Completes admin API routes, keyed by operation ID, with their OpenAPI tag and an `AdminContext` per request. */
+export function bindAdminRoutes(
   tag: string,
-  docs: Record<NoInfer<Id>, Pick<HttpRoute, 'summary' | 'description' | 'responses' | 'example'>>,
-  routes: Record<Id, UnboundRoute<AdminContext>>,
-): (loadBackend: LoadBackend) => readonly HttpRoute[] {
+  routes: Record<string, UnboundRoute<AdminContext>>,
+  loadBackend: LoadBackend,
+): readonly HttpRoute[] {
   const served: Record<string, UnboundRoute<LoadBackend>> = {}
-  for (const [id, route] of Object.entries<UnboundRoute<AdminContext>>(routes))
+  for (const [id, route] of Object.entries(routes))
     served[id] = { ...route, handle: async (request, load) => serve(route, request, await load()) }
-  return (loadBackend) => bindRoutes<LoadBackend, string>(tag, docs, loadBackend, served)
+  return bindRoutes(tag, {}, loadBackend, served)
 }
 
 async function serve(

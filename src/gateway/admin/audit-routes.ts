@@ -17,7 +17,7 @@ import {
 import { readAuditPage, summarizeAuditRecord } from '../../kafka-client/search/audit-events.ts'
 import { AUDIT_TOPIC } from '../../model/security/audit-topic.ts'
 import { gatewayProblemResponse } from '../http/problem.ts'
-import { type AdminContext, adminRouteGroup } from './admin-route.ts'
+import type { AdminContext } from './admin-route.ts'
 import { scannerOf } from './records/record-search.ts'
 
 const KINDS = ['login', 'change', 'access', 'lost'] as const
@@ -50,6 +50,28 @@ const EVENT = object('AuditEvent', {
 })
 
 const listAuditEvents = defineRoute('GET', '/v1/audit-events', {
+  summary: 'Search the audit log',
+  description:
+    'Returns logins, changes and authorization decisions, newest first. Requires `read` in an ACL that names the topic `__audit`. One request scans about 32 MiB or 1 s, so a page can be empty: continue until `next` is null. `lost` events pass every filter except the time range.',
+  example: {
+    response: {
+      events: [
+        {
+          offset: 41,
+          time: '2026-01-31T12:00:07.000Z',
+          event: 'access',
+          summary: 'write topic orders',
+          user: 'alice',
+          host: '10.0.0.7',
+          allowed: false,
+          operation: 'write',
+          type: 'topic',
+          name: 'orders',
+        },
+      ],
+      next: null,
+    },
+  },
   requires: 'authentication',
   extraPermissions: () => [{ operation: 'read', type: 'topic', name: AUDIT_TOPIC } as const],
   query: {
@@ -88,31 +110,4 @@ function parseTime(parameter: string, text: string | undefined): number | null {
   return parseRfc3339(text) ?? failWith(gatewayProblemResponse('bad-request', detail))
 }
 
-const DOCS = {
-  listAuditEvents: {
-    summary: 'Search the audit log',
-    description:
-      'Returns logins, changes and authorization decisions, newest first. Requires `read` in an ACL that names the topic `__audit`. One request scans about 32 MiB or 1 s, so a page can be empty: continue until `next` is null. `lost` events pass every filter except the time range.',
-    example: {
-      response: {
-        events: [
-          {
-            offset: 41,
-            time: '2026-01-31T12:00:07.000Z',
-            event: 'access',
-            summary: 'write topic orders',
-            user: 'alice',
-            host: '10.0.0.7',
-            allowed: false,
-            operation: 'write',
-            type: 'topic',
-            name: 'orders',
-          },
-        ],
-        next: null,
-      },
-    },
-  },
-}
-
-export const auditRoutes = adminRouteGroup('Access', DOCS, { listAuditEvents })
+export const AUDIT_ROUTES = { listAuditEvents }

@@ -75,8 +75,8 @@ export async function runChange<Result>(
 }
 
 function fetchBudgetOf(user: object, nodeId: number): ByteBudget {
-  if (!fetchBudgets.has(user)) fetchBudgets.set(user, new Map())
-  return getOrCreate(fetchBudgets.get(user)!, nodeId, () => new ByteBudget(FETCHING_BYTES_MAX))
+  const budgets = getOrCreate(fetchBudgets, user, () => new Map())
+  return getOrCreate(budgets, nodeId, () => new ByteBudget(FETCHING_BYTES_MAX))
 }
 
 async function connect(

@@ -19,7 +19,7 @@ import {
 } from '../../kafka-client/admin/config-admin.ts'
 import type { Cluster } from '../../kafka-client/cluster.ts'
 import { httpProblemError } from '../http/problem.ts'
-import { type AdminContext, adminRouteGroup } from './admin-route.ts'
+import type { AdminContext } from './admin-route.ts'
 import { resolveGroupKey } from './groups/group-reader.ts'
 
 const CHANGES_MAX = 100
@@ -78,8 +78,10 @@ const CHANGED = object('ConfigsChanged', {
 })
 
 const parameters = { type: 'topic', name: 'orders' }
-const DOCS = {
-  listConfigs: {
+
+/** The routes that read and change configs. */
+export const CONFIG_ROUTES = {
+  listConfigs: defineRoute('GET', '/v1/configs/:type/:name', {
     summary: 'List the configs of a topic, broker or group',
     description: 'Requires `describe-configs` on the topic or group, or on the cluster for a broker.',
     example: {
@@ -100,22 +102,6 @@ const DOCS = {
         ],
       },
     },
-  },
-  changeConfigs: {
-    summary: 'Change the configs of a topic, broker or group',
-    description:
-      'Applies all changes atomically, and keeps the other configs. Requires `alter-configs` on the topic or group, or on the cluster for a broker.',
-    example: {
-      parameters,
-      request: { set: { 'retention.ms': '86400000' } },
-      response: { changed: ['retention.ms'] },
-    },
-  },
-}
-
-/** The routes that read and change configs. */
-export const configRoutes = adminRouteGroup('Topics', DOCS, {
-  listConfigs: defineRoute('GET', '/v1/configs/:type/:name', {
     requires: 'authentication',
     parameters: PARAMETERS,
     responseSchemas: { 200: CONFIG_LIST },
@@ -134,6 +120,14 @@ export const configRoutes = adminRouteGroup('Topics', DOCS, {
     },
   }),
   changeConfigs: defineRoute('POST', '/v1/configs/:type/:name', {
+    summary: 'Change the configs of a topic, broker or group',
+    description:
+      'Applies all changes atomically, and keeps the other configs. Requires `alter-configs` on the topic or group, or on the cluster for a broker.',
+    example: {
+      parameters,
+      request: { set: { 'retention.ms': '86400000' } },
+      response: { changed: ['retention.ms'] },
+    },
     requires: 'authentication',
     parameters: PARAMETERS,
     body: CHANGES,
@@ -149,7 +143,7 @@ export const configRoutes = adminRouteGroup('Topics', DOCS, {
       return jsonResponse(200, { changed: [...changes.keys()] })
     },
   }),
-})
+}
 
 async function resourceOf(cluster: Cluster, kind: ConfigKind, name: string): Promise<ConfigResource> {
   if (kind === 'group') return { kind, name: await resolveGroupKey(cluster, name) }

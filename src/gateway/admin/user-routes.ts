@@ -14,7 +14,7 @@ import { ANONYMOUS, CLUSTER_RESOURCE_NAME } from '../../model/security/access-co
 import { SCRAM_MECHANISMS } from '../../protocol/scram/keys.ts'
 import { gatewayProblemResponse } from '../http/problem.ts'
 import type { AdminBackend } from './admin-backend.ts'
-import { type AdminContext, adminRouteGroup } from './admin-route.ts'
+import type { AdminContext } from './admin-route.ts'
 import { runChange } from './caller-cluster.ts'
 import { onCluster } from './cluster/schemas.ts'
 import { PAGE_FIELDS, searchQuery, selectNames } from './name-page.ts'
@@ -33,7 +33,14 @@ const USER = object('User', {
   },
 })
 
+const ALICE = { name: 'alice', mechanisms: SCRAM_MECHANISMS, roles: ['reader'] }
+const NEW_PASSWORD = { password: 'a-long-random-password' }
+const NOT_FOUND = { 404: 'The user has no password.' }
+
 const listUsers = defineRoute('GET', '/v1/users', {
+  summary: 'List users',
+  description: 'Returns the users that have a password in the cluster.',
+  example: { response: { users: [ALICE], total: 1, next: null } },
   ...onCluster('describe'),
   query: searchQuery('users'),
   responseSchemas: {
@@ -51,6 +58,10 @@ const listUsers = defineRoute('GET', '/v1/users', {
 })
 
 const getUser = defineRoute('GET', '/v1/users/:user', {
+  summary: 'Get a user',
+  description:
+    'Succeeds for any name, because a user with a JWT or a client certificate needs no account. `mechanisms` is then empty.',
+  example: { parameters: { user: 'alice' }, response: ALICE },
   ...onCluster('describe'),
   parameters: { user: NAME },
   responseSchemas: { 200: USER },
@@ -59,6 +70,11 @@ const getUser = defineRoute('GET', '/v1/users/:user', {
 })
 
 const createUser = defineRoute('POST', '/v1/users', {
+  summary: 'Create a user',
+  description:
+    'The user can authenticate with SCRAM-SHA-256, SCRAM-SHA-512, PLAIN or HTTP Basic. An API key cannot create users.',
+  responses: { 409: 'The user already exists.' },
+  example: { request: { name: 'alice', ...NEW_PASSWORD }, response: ALICE },
   ...onCluster('alter'),
   body: exactObject('NewUser', {
     description: 'A user to create.',
@@ -81,6 +97,11 @@ const createUser = defineRoute('POST', '/v1/users', {
 })
 
 const setUserPassword = defineRoute('PUT', '/v1/users/:user/password', {
+  summary: 'Change a password',
+  description:
+    "The user's API keys, delegation tokens and open Kafka connections remain valid. An API key cannot change passwords.",
+  responses: NOT_FOUND,
+  example: { parameters: { user: 'alice' }, request: NEW_PASSWORD, response: ALICE },
   ...onCluster('alter'),
   parameters: { user: NAME },
   body: exactObject('NewPassword', { description: 'The new password.', properties: { password: PASSWORD } }),
@@ -97,6 +118,13 @@ const setUserPassword = defineRoute('PUT', '/v1/users/:user/password', {
 })
 
 const deleteUser = defineRoute('DELETE', '/v1/users/:user', {
+  summary: 'Delete a user',
+  description: "Deletes the user's password, API keys and delegation tokens. ACLs, roles and quotas remain.",
+  responses: { ...NOT_FOUND, 409: 'You cannot delete yourself.' },
+  example: {
+    parameters: { user: 'alice' },
+    response: { name: 'alice', roles: ['reader'], has_acls: true, has_quotas: false },
+  },
   ...onCluster('alter'),
   parameters: { user: NAME },
   responseSchemas: {
@@ -167,52 +195,10 @@ async function runToCompletion(
   )
 }
 
-const ALICE = { name: 'alice', mechanisms: SCRAM_MECHANISMS, roles: ['reader'] }
-const NEW_PASSWORD = { password: 'a-long-random-password' }
-const NOT_FOUND = { 404: 'The user has no password.' }
-
-const DOCS = {
-  listUsers: {
-    summary: 'List users',
-    description: 'Returns the users that have a password in the cluster.',
-    example: { response: { users: [ALICE], total: 1, next: null } },
-  },
-  getUser: {
-    summary: 'Get a user',
-    description:
-      'Succeeds for any name, because a user with a JWT or a client certificate needs no account. `mechanisms` is then empty.',
-    example: { parameters: { user: 'alice' }, response: ALICE },
-  },
-  createUser: {
-    summary: 'Create a user',
-    description:
-      'The user can authenticate with SCRAM-SHA-256, SCRAM-SHA-512, PLAIN or HTTP Basic. An API key cannot create users.',
-    responses: { 409: 'The user already exists.' },
-    example: { request: { name: 'alice', ...NEW_PASSWORD }, response: ALICE },
-  },
-  setUserPassword: {
-    summary: 'Change a password',
-    description:
-      "The user's API keys, delegation tokens and open Kafka connections remain valid. An API key cannot change passwords.",
-    responses: NOT_FOUND,
-    example: { parameters: { user: 'alice' }, request: NEW_PASSWORD, response: ALICE },
-  },
-  deleteUser: {
-    summary: 'Delete a user',
-    description:
-      "Deletes the user's password, API keys and delegation tokens. ACLs, roles and quotas remain.",
-    responses: { ...NOT_FOUND, 409: 'You cannot delete yourself.' },
-    example: {
-      parameters: { user: 'alice' },
-      response: { name: 'alice', roles: ['reader'], has_acls: true, has_quotas: false },
-    },
-  },
-}
-
-export const userRoutes = adminRouteGroup('Access', DOCS, {
+export const USER_ROUTES = {
   listUsers,
   getUser,
   createUser,
   setUserPassword,
   deleteUser,
-})
+}

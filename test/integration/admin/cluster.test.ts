@@ -78,7 +78,7 @@ test('rejects invalid and impossible changes with their reason', async () => {
   expect(await get('cluster/brokers')).toMatchObject({ brokers: [{ state: 'active', controller: true }] })
 })
 
-test('reports a stopped broker, and then the loss of the quorum', async () => {
+test('reports maintenance, a stopped broker, and then the loss of the quorum', async () => {
   const { api, get, kafka } = await start({ brokerCount: 3 })
   await createTopic(kafka, { name: 'orders', partitions: 3, replicationFactor: 3 })
   const kinds = async () => (await get<ClusterHealth>('cluster/health')).findings.map(({ kind }) => kind)
@@ -88,6 +88,10 @@ test('reports a stopped broker, and then the loss of the quorum', async () => {
     blocked_reason: expect.stringContaining('orders [0]'),
   })
   expect((await api.call('PUT', '/v1/cluster/brokers/3/state', { state: 'draining' })).status).toBe(409)
+  await api.call('PUT', '/v1/cluster/brokers/3/state', { state: 'maintenance' })
+  await expect.poll(kinds, EVENTUALLY).toEqual(['maintenance'])
+  await api.call('PUT', '/v1/cluster/brokers/3/state', { state: 'active' })
+  await expect.poll(kinds, EVENTUALLY).toEqual([])
   await api.brokers.pop()!.stop()
   expect(await get('cluster/brokers')).toMatchObject({
     brokers: [{}, {}, { id: 3, online: false, state: 'active', replicas: 3 }],

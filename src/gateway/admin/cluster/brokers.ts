@@ -122,8 +122,7 @@ const listBrokers = defineRoute('GET', '/v1/cluster/brokers', {
         ),
       ),
     ])
-    const counts = replicaCounts.get(placements) ?? new Map<number, ReturnType<typeof countReplicas>>()
-    replicaCounts.set(placements, counts)
+    const counts = getOrCreate(replicaCounts, placements, () => new Map())
     const brokers = members.brokers.map(({ brokerId: id, host, port, rack }, index) => {
       const { leaderCount, replicas, inSync } = getOrCreate(counts, id, () => countReplicas(placements, id))
       return {

@@ -18,6 +18,7 @@ import { fetchBalanceInput } from '../../../kafka-client/reassignment/balance-in
 import { scanPlacements } from '../../../kafka-client/reassignment/partition-placement.ts'
 import { listOngoingReassignments, reassign } from '../../../kafka-client/reassignment/reassignments.ts'
 import { planRebalanceTimeSliced } from '../../../kafka-client/reassignment/rebalance-plan.ts'
+import type { TopicPartition } from '../../../kafka-client/topic-partition.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { describeMembers, findBroker, ifAvailable } from './cluster-view.ts'
 import { alsoOnCluster, brokerId, brokerIds, onCluster, PARTITION } from './schemas.ts'
@@ -75,7 +76,7 @@ const startReassignments = defineRoute('POST', '/v1/cluster/reassignments', {
   }),
   responseSchemas: { 200: CHANGES },
   handle: async ({ body }, { cluster }: AdminContext) =>
-    jsonResponse(200, await changeEach(body.reassignments, (chunk) => reassign(cluster, chunk))),
+    jsonResponse(200, await reassignEach(cluster, body.reassignments)),
 })
 
 const cancelReassignments = defineRoute('POST', '/v1/cluster/reassignments/cancel', {
@@ -85,15 +86,8 @@ const cancelReassignments = defineRoute('POST', '/v1/cluster/reassignments/cance
   ...ON_SELECTED_PARTITIONS,
   async handle({ body }, { cluster }: AdminContext) {
     const moves = await listOngoingReassignments(cluster, body.partitions)
-    return jsonResponse(
-      200,
-      await changeEach(moves, (chunk) =>
-        reassign(
-          cluster,
-          chunk.map((move) => ({ ...move, replicas: null })),
-        ),
-      ),
-    )
+    const cancellations = moves.map((move) => ({ ...move, replicas: null }))
+    return jsonResponse(200, await reassignEach(cluster, cancellations))
   },
 })
 
@@ -106,10 +100,7 @@ const electPreferredLeaders = defineRoute('POST', '/v1/cluster/elections', {
     const partitions =
       body.partitions ??
       (await scanPlacements(cluster)).filter(({ leaderId, replicas }) => leaderId !== replicas[0])
-    return jsonResponse(
-      200,
-      await changeEach(partitions, (chunk) => electLeaders(cluster, chunk, 'preferred')),
-    )
+    return jsonResponse(200, await electEach(cluster, partitions))
   },
 })
 
@@ -166,13 +157,9 @@ const rebalanceCluster = defineRoute('POST', '/v1/cluster/rebalance', {
       broker,
     )
     const moves = plan.moves.map(({ copiedBytes, ...move }) => ({ ...move, bytes: copiedBytes }))
-    const changes = await changeEach(dry_run ? [] : moves, (chunk) => reassign(cluster, chunk))
+    const changes = await reassignEach(cluster, dry_run ? [] : moves)
     // Automatic leader rebalancing later elects the replicas that are still being copied.
-    if (changes.changed > 0)
-      await ifAvailable(
-        cluster,
-        changeEach(moves, (chunk) => electLeaders(cluster, chunk, 'preferred')),
-      )
+    if (changes.changed > 0) await ifAvailable(cluster, electEach(cluster, moves))
     return jsonResponse(200, {
       moves,
       bytes: sumBy(moves, ({ bytes }) => bytes),
@@ -236,6 +223,14 @@ async function throttleOf(cluster: Cluster) {
     THROTTLE_CONFIG,
   ])
   return { bytes_per_second: Math.min(Number(entry!.value), Number.MAX_SAFE_INTEGER) }
+}
+
+function reassignEach(cluster: Cluster, moves: Parameters<typeof reassign>[1]) {
+  return changeEach(moves, (chunk) => reassign(cluster, chunk))
+}
+
+function electEach(cluster: Cluster, partitions: readonly TopicPartition[]) {
+  return changeEach(partitions, (chunk) => electLeaders(cluster, chunk, 'preferred'))
 }
 
 /** Applies a change in small batches, so that no response blocks the event loop, and counts the results. */

@@ -12,7 +12,7 @@ import {
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import type { TopicSelection } from '../../../kafka-client/topic-partition.ts'
 import { httpProblemError } from '../../http/problem.ts'
-import { type AdminContext, adminRouteGroup } from '../admin-route.ts'
+import type { AdminContext } from '../admin-route.ts'
 import { positionOf, rejectUnusedFields, requireField } from '../topics/log-position.ts'
 import { resolveGroupKey } from './group-reader.ts'
 import {
@@ -44,8 +44,15 @@ const BILLING = {
 }
 const PARTITION = { topic: 'orders', partition: 0, committed_offset: 40 }
 
-const DOCS = {
-  listGroups: {
+/**
+ * The options shared by the routes for one consumer group. The path may hold a shortened, hashed group ID, so
+ * only the Kafka requests can check permissions.
+ */
+const OF_GROUP = { requires: 'authentication', parameters: GROUP_PARAMETERS } as const
+
+/** The routes that manage consumer groups and their offsets. */
+export const GROUP_ROUTES = {
+  listGroups: defineRoute('GET', '/v1/groups', {
     summary: 'List consumer groups',
     description:
       'Returns the groups that you may describe. With `topic` or `sort=lag`, the selection comes from a cache that lasts about 5 s per 1,000 groups and offsets. The details are always current.',
@@ -53,8 +60,12 @@ const DOCS = {
       parameters: { details: true },
       response: { groups: [BILLING], complete: true, total: 1, next: null },
     },
-  },
-  getGroup: {
+    requires: 'authentication',
+    query: GROUP_LIST_QUERY,
+    responseSchemas: { 200: GROUP_PAGE },
+    handle: async (request, context: AdminContext) => jsonResponse(200, await groupPage(request, context)),
+  }),
+  getGroup: defineRoute('GET', '/v1/groups/:group', {
     summary: 'Describe a consumer group',
     description:
       'Returns the members, and the lag in the topics that you may describe. Requires `describe` on the group.',
@@ -67,46 +78,6 @@ const DOCS = {
         partitions: [{ ...PARTITION, end_offset: 42, ...LAG }],
       },
     },
-  },
-  resetOffsets: {
-    summary: 'Reset the offsets of a group',
-    description:
-      'Commits new offsets, clamped to the range of each partition. For a share group, sets the start offsets and discards acknowledgements and delivery counts. Fails with status 409 if the group has members. Creates a missing group if the request selects partitions. Requires `read` on the group and its topics, or `describe` for a dry run.',
-    example: {
-      parameters,
-      request: { to: 'latest', dry_run: true },
-      response: { member_count: 0, partitions: [{ ...PARTITION, new_offset: 42, lag: 0 }] },
-    },
-  },
-  deleteOffsets: {
-    summary: 'Delete committed offsets',
-    description:
-      'Fails with status 409 if a member subscribes to one of the topics. A share group must be empty, and you must select whole topics. Requires `delete` on the group and `read` on the topics.',
-    example: { parameters, request: { topics: [{ topic: 'orders' }] }, response: { partition_count: 1 } },
-  },
-  deleteGroup: {
-    summary: 'Delete a consumer group',
-    description:
-      'Deletes the group and its committed offsets. Fails with status 409 if it has members. Requires `delete` on the group.',
-    example: { parameters, response: { deleted: true } },
-  },
-}
-
-/**
- * The options shared by the routes for one consumer group. The path may hold a shortened, hashed group ID, so
- * only the Kafka requests can check permissions.
- */
-const OF_GROUP = { requires: 'authentication', parameters: GROUP_PARAMETERS } as const
-
-/** The routes that manage consumer groups and their offsets. */
-export const groupRoutes = adminRouteGroup('Groups', DOCS, {
-  listGroups: defineRoute('GET', '/v1/groups', {
-    requires: 'authentication',
-    query: GROUP_LIST_QUERY,
-    responseSchemas: { 200: GROUP_PAGE },
-    handle: async (request, context: AdminContext) => jsonResponse(200, await groupPage(request, context)),
-  }),
-  getGroup: defineRoute('GET', '/v1/groups/:group', {
     ...OF_GROUP,
     responseSchemas: { 200: GROUP },
     async handle({ parameters, isVisible }, { cluster }: AdminContext) {
@@ -115,6 +86,14 @@ export const groupRoutes = adminRouteGroup('Groups', DOCS, {
     },
   }),
   resetOffsets: defineRoute('POST', '/v1/groups/:group/reset-offsets', {
+    summary: 'Reset the offsets of a group',
+    description:
+      'Commits new offsets, clamped to the range of each partition. For a share group, sets the start offsets and discards acknowledgements and delivery counts. Fails with status 409 if the group has members. Creates a missing group if the request selects partitions. Requires `read` on the group and its topics, or `describe` for a dry run.',
+    example: {
+      parameters,
+      request: { to: 'latest', dry_run: true },
+      response: { member_count: 0, partitions: [{ ...PARTITION, new_offset: 42, lag: 0 }] },
+    },
     isReadOnly: ({ body }) => body.dry_run,
     ...OF_GROUP,
     body: OFFSET_RESET,
@@ -130,6 +109,10 @@ export const groupRoutes = adminRouteGroup('Groups', DOCS, {
     },
   }),
   deleteOffsets: defineRoute('POST', '/v1/groups/:group/delete-offsets', {
+    summary: 'Delete committed offsets',
+    description:
+      'Fails with status 409 if a member subscribes to one of the topics. A share group must be empty, and you must select whole topics. Requires `delete` on the group and `read` on the topics.',
+    example: { parameters, request: { topics: [{ topic: 'orders' }] }, response: { partition_count: 1 } },
     ...OF_GROUP,
     body: OFFSET_DELETION,
     responseSchemas: { 200: OFFSETS_DELETED },
@@ -141,6 +124,10 @@ export const groupRoutes = adminRouteGroup('Groups', DOCS, {
     },
   }),
   deleteGroup: defineRoute('DELETE', '/v1/groups/:group', {
+    summary: 'Delete a consumer group',
+    description:
+      'Deletes the group and its committed offsets. Fails with status 409 if it has members. Requires `delete` on the group.',
+    example: { parameters, response: { deleted: true } },
     ...OF_GROUP,
     responseSchemas: { 200: GROUP_DELETED },
     async handle({ parameters }, { cluster }: AdminContext) {
@@ -148,7 +135,7 @@ export const groupRoutes = adminRouteGroup('Groups', DOCS, {
       return jsonResponse(200, { deleted: true })
     },
   }),
-})
+}
 
 async function resetOffsets(cluster: Cluster, groupId: string, body: ResetBody, beforeCommit: () => void) {
   const reset = { groupId, target: targetOf(body), selections: body.topics?.map(toSelection) ?? null }

@@ -40,8 +40,7 @@ const surveys = new WeakMap<AdminBackend, { last?: Survey; running?: Promise<Sur
  */
 export async function surveyLags(backend: AdminBackend): Promise<Survey> {
   const { environment } = backend
-  const state = surveys.get(backend) ?? {}
-  surveys.set(backend, state)
+  const state = getOrCreate(surveys, backend, () => ({}))
   if (state.last !== undefined && environment.monotonicMs() < state.last.expiresAtMs) return state.last
   const refresh = async () => {
     const done = new AbortController()

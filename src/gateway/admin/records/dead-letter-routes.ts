@@ -22,11 +22,11 @@ import { readOriginalRecord } from '../../../kafka-client/retries/original-recor
 import { Redrive, RedriveError } from '../../../kafka-client/retries/redrive.ts'
 import type { Scanner } from '../../../kafka-client/search/record-scan.ts'
 import { httpProblemError } from '../../http/problem.ts'
+import { EXAMPLE_RECORD } from '../../http/record-routes.ts'
 import { TOPIC_PARAMETERS } from '../../http/record-schemas.ts'
-import { type AdminContext, adminRouteGroup } from '../admin-route.ts'
+import type { AdminContext } from '../admin-route.ts'
 import { searchQuery, selectPage } from '../name-page.ts'
 import {
-  DEAD_LETTER_DOCS,
   DEAD_LETTER_PAGE,
   DEAD_LETTER_SUMMARY,
   DEAD_LETTER_TOPICS,
@@ -34,7 +34,7 @@ import {
   REDRIVE_REQUEST,
   REDRIVE_RESULT,
 } from './dead-letter-schemas.ts'
-import { SEARCH_QUERY, scannerOf, search, toFoundRecord } from './record-search.ts'
+import { EXAMPLE_PAGE, SEARCH_QUERY, scannerOf, search, toFoundRecord } from './record-search.ts'
 
 /**
  * The time limit for inspecting or redriving dead-letter topics in one request. The request then returns its
@@ -49,7 +49,26 @@ const READS_TOPIC = {
   parameters: TOPIC_PARAMETERS,
 } as const
 
+const parameters = { topic: 'billing.dlq' }
+const EXAMPLE_LETTER = {
+  ...EXAMPLE_RECORD,
+  ...parameters,
+  value_bytes: 12,
+  shortened: false,
+  source: { kind: 'consumer', name: 'billing' },
+  origin: { topic: 'orders', partition: 0, offset: 17 },
+  reason: 'card declined',
+  error: 'Error',
+  redrives: 0,
+  redriven: false,
+  redrive_topic: 'billing.retry',
+}
+
 const listDeadLetterTopics = defineRoute('GET', '/v1/dead-letters', {
+  summary: 'List dead-letter topics',
+  description:
+    'Returns the topics that you may read and whose names start with `dlq.` or end in `.dlq`, `-dlq`, `.dlt` or `-dlt`.',
+  example: { response: { topics: [{ name: 'billing.dlq' }], next: null } },
   requires: 'authentication',
   query: {
     ...searchQuery('topics'),
@@ -97,6 +116,18 @@ function clip(text: string): string {
 }
 
 const getDeadLetterSummary = defineRoute('GET', '/v1/dead-letters/:topic', {
+  summary: 'Summarize a dead-letter topic',
+  description:
+    'Returns how many records await a redrive, and why they failed. If you may not describe the group `TOPIC.redrive`, all records count as pending.',
+  example: {
+    parameters,
+    response: {
+      records: 1,
+      pending: 1,
+      newest_timestamp: EXAMPLE_RECORD.timestamp,
+      reasons: [{ reason: 'card declined', count: 1 }],
+    },
+  },
   ...READS_TOPIC,
   responseSchemas: { 200: DEAD_LETTER_SUMMARY },
   async handle(request, { cluster }: AdminContext) {
@@ -116,6 +147,10 @@ const getDeadLetterSummary = defineRoute('GET', '/v1/dead-letters/:topic', {
 })
 
 const searchDeadLetters = defineRoute('GET', '/v1/dead-letters/:topic/records', {
+  summary: 'List the dead letters of a topic',
+  description:
+    'Works like `searchRecords`, and adds the reason, origin and redrive state of each record. Supports the headers of Millrace, share groups, Kafka Connect and Spring Kafka. If you may not describe the group `TOPIC.redrive`, `redriven` is always false.',
+  example: { parameters, response: { records: [EXAMPLE_LETTER], ...EXAMPLE_PAGE } },
   ...READS_TOPIC,
   query: {
     ...SEARCH_QUERY,
@@ -194,6 +229,20 @@ function failureOf(record: ConsumedRecord) {
 }
 
 const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive', {
+  summary: 'Redrive dead letters',
+  description:
+    'Sends dead letters back for processing, for about two seconds per request. Each record is sent once, so you can safely repeat a request. You also need `write` on the destination, `write` on the transactional ID `TOPIC.redrive`, and `read` on the group of that name.',
+  example: {
+    parameters,
+    request: { reason: 'declined' },
+    response: {
+      sent: [{ topic: 'billing.retry', records: 1 }],
+      unconfirmed: [],
+      unread: [],
+      unroutable: 0,
+      remaining: [],
+    },
+  },
   isReadOnly: ({ body }) => body.dry_run,
   ...READS_TOPIC,
   body: REDRIVE_REQUEST,
@@ -235,9 +284,9 @@ const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive'
 })
 
 /** The routes that inspect and redrive dead-letter topics. */
-export const deadLetterRoutes = adminRouteGroup('Dead letters', DEAD_LETTER_DOCS, {
+export const DEAD_LETTER_ROUTES = {
   listDeadLetterTopics,
   getDeadLetterSummary,
   searchDeadLetters,
   redriveDeadLetters,
-})
+}

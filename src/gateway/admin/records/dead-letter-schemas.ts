@@ -12,9 +12,8 @@ import {
   string,
   withOptional,
 } from '../../../endpoint/json-schemas.ts'
-import { EXAMPLE_RECORD } from '../../http/record-routes.ts'
 import { PARTITION_PARAMETERS, TOPIC_PARAMETERS } from '../../http/record-schemas.ts'
-import { EXAMPLE_PAGE, FOUND_RECORD_FIELDS, OFFSET_RANGE, SEARCH_PAGE_FIELDS } from './record-search.ts'
+import { FOUND_RECORD_FIELDS, OFFSET_RANGE, SEARCH_PAGE_FIELDS } from './record-search.ts'
 
 const TEXT = { type: 'string' } as const
 const REASON_COUNT = object('FailureReason', { properties: { reason: TEXT, count: COUNT_SCHEMA } })
@@ -140,63 +139,3 @@ export const REDRIVE_RESULT = object('RedriveResult', {
     remaining: arrayOf(RANGE, 'Pass this value as `ranges` to continue. Empty when the redrive is complete.'),
   },
 })
-
-const parameters = { topic: 'billing.dlq' }
-const EXAMPLE_LETTER = {
-  ...EXAMPLE_RECORD,
-  ...parameters,
-  value_bytes: 12,
-  shortened: false,
-  source: { kind: 'consumer', name: 'billing' },
-  origin: { topic: 'orders', partition: 0, offset: 17 },
-  reason: 'card declined',
-  error: 'Error',
-  redrives: 0,
-  redriven: false,
-  redrive_topic: 'billing.retry',
-}
-
-export const DEAD_LETTER_DOCS = {
-  listDeadLetterTopics: {
-    summary: 'List dead-letter topics',
-    description:
-      'Returns the topics that you may read and whose names start with `dlq.` or end in `.dlq`, `-dlq`, `.dlt` or `-dlt`.',
-    example: { response: { topics: [{ name: 'billing.dlq' }], next: null } },
-  },
-  getDeadLetterSummary: {
-    summary: 'Summarize a dead-letter topic',
-    description:
-      'Returns how many records await a redrive, and why they failed. If you may not describe the group `TOPIC.redrive`, all records count as pending.',
-    example: {
-      parameters,
-      response: {
-        records: 1,
-        pending: 1,
-        newest_timestamp: EXAMPLE_RECORD.timestamp,
-        reasons: [{ reason: 'card declined', count: 1 }],
-      },
-    },
-  },
-  searchDeadLetters: {
-    summary: 'List the dead letters of a topic',
-    description:
-      'Works like `searchRecords`, and adds the reason, origin and redrive state of each record. Supports the headers of Millrace, share groups, Kafka Connect and Spring Kafka. If you may not describe the group `TOPIC.redrive`, `redriven` is always false.',
-    example: { parameters, response: { records: [EXAMPLE_LETTER], ...EXAMPLE_PAGE } },
-  },
-  redriveDeadLetters: {
-    summary: 'Redrive dead letters',
-    description:
-      'Sends dead letters back for processing, for about two seconds per request. Each record is sent once, so you can safely repeat a request. You also need `write` on the destination, `write` on the transactional ID `TOPIC.redrive`, and `read` on the group of that name.',
-    example: {
-      parameters,
-      request: { reason: 'declined' },
-      response: {
-        sent: [{ topic: 'billing.retry', records: 1 }],
-        unconfirmed: [],
-        unread: [],
-        unroutable: 0,
-        remaining: [],
-      },
-    },
-  },
-}

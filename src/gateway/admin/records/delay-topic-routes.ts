@@ -1,7 +1,7 @@
 import { defineRoute } from '../../../endpoint/define-route.ts'
 import { jsonResponse } from '../../../endpoint/http-route.ts'
 import { arrayOf, nullableString, object, string } from '../../../endpoint/json-schemas.ts'
-import { type AdminContext, adminRouteGroup } from '../admin-route.ts'
+import type { AdminContext } from '../admin-route.ts'
 import { PAGE_FIELDS, searchQuery, selectPage } from '../name-page.ts'
 
 const TARGET_CONFIG = 'delayed.target'
@@ -16,17 +16,12 @@ const DELAY_TOPIC = object('DelayTopic', {
   },
 })
 
-const DOCS = {
-  listDelayTopics: {
+/** The route that lists delay topics. The delayed records service has the routes for their records. */
+export const DELAY_TOPIC_ROUTES = {
+  listDelayTopics: defineRoute('GET', '/v1/delayed', {
     summary: 'List delay topics',
     description: 'Returns the topics that have the config `delayed.target` and that you may read.',
     example: { response: { topics: [{ name: 'orders.delay', target: 'orders' }], total: 1, next: null } },
-  },
-}
-
-/** The route that lists delay topics. The delayed records service has the routes for their records. */
-export const delayTopicRoutes = adminRouteGroup('Delayed', DOCS, {
-  listDelayTopics: defineRoute('GET', '/v1/delayed', {
     requires: 'authentication',
     query: searchQuery('delay topics'),
     responseSchemas: {
@@ -49,4 +44,4 @@ export const delayTopicRoutes = adminRouteGroup('Delayed', DOCS, {
       return jsonResponse(200, { topics, ...page })
     },
   }),
-})
+}

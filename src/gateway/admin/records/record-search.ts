@@ -1,4 +1,5 @@
 import { ByteBudget } from '../../../base/byte-budget.ts'
+import { getOrCreate } from '../../../base/collections.ts'
 import type { RequestOf } from '../../../endpoint/define-route.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import {
@@ -135,18 +136,13 @@ export const EXAMPLE_PAGE = {
 
 const budgets = new WeakMap<object, ByteBudget>()
 
-function budgetOf(owner: object, bytesMax: number): ByteBudget {
-  if (!budgets.has(owner)) budgets.set(owner, new ByteBudget(bytesMax))
-  return budgets.get(owner)!
-}
-
 /** Returns a scanner that stays within the caller's share of memory, and stops if the caller disconnects. */
 export function scannerOf(
   cluster: Cluster,
   { traffic, aborted }: Pick<HttpRequest, 'traffic' | 'aborted'>,
 ): Scanner {
-  const user = budgetOf(traffic!, USER_BYTES_MAX)
-  const total = budgetOf(cluster.environment, TOTAL_BYTES_MAX)
+  const user = getOrCreate(budgets, traffic!, () => new ByteBudget(USER_BYTES_MAX))
+  const total = getOrCreate(budgets, cluster.environment, () => new ByteBudget(TOTAL_BYTES_MAX))
   // One batch can exceed a small budget, so every scan reserves the same amount.
   return (options) =>
     user.run(SCAN_BYTES_MAX, () =>
@@ -171,10 +167,8 @@ export async function search<Fields extends object>(
   if (typeof filter === 'string') throw httpProblemError('bad-request', filter)
   const records: (ReturnType<typeof toFoundRecord> & Fields)[] = []
   let pageBytes = 0
-  const page = await scannerOf(
-    cluster,
-    request,
-  )({
+  const scan = scannerOf(cluster, request)
+  const page = await scan({
     topic: request.parameters.topic,
     partition: query.partition,
     direction: query.direction,

@@ -5,7 +5,7 @@ import { recordToJson } from '../../../kafka-client/json-record.ts'
 import { gatewayProblemResponse } from '../../http/problem.ts'
 import { EXAMPLE_RECORD } from '../../http/record-routes.ts'
 import { PARTITION_PARAMETERS, RECORD, TOPIC_PARAMETERS } from '../../http/record-schemas.ts'
-import { type AdminContext, adminRouteGroup } from '../admin-route.ts'
+import type { AdminContext } from '../admin-route.ts'
 import {
   EXAMPLE_PAGE,
   FOUND_RECORD_FIELDS,
@@ -32,8 +32,9 @@ const SEARCH_PAGE = object('RecordSearchPage', {
   },
 })
 
-const DOCS = {
-  searchRecords: {
+/** The routes that find records. */
+export const RECORD_SEARCH_ROUTES = {
+  searchRecords: defineRoute('GET', '/v1/topics/:topic/records/search', {
     summary: 'Search the records of a topic',
     description:
       'Returns the committed records that match all filters. Filters are case-sensitive. Each partition stays in offset order, and partitions are merged by timestamp. A request ends when the page is full or its budget is spent: repeat it with `next` as the `cursor` until `remaining` is 0. All fetched bytes count towards `consumer_byte_rate`.',
@@ -41,17 +42,6 @@ const DOCS = {
       parameters: { topic: 'orders', key: 'order-17' },
       response: { records: [{ ...EXAMPLE_RECORD, value_bytes: 12, shortened: false }], ...EXAMPLE_PAGE },
     },
-  },
-  getRecord: {
-    summary: 'Get one record',
-    description: 'Returns the whole committed record at an offset.',
-    example: { parameters: { topic: 'orders', partition: 0, offset: 0 }, response: EXAMPLE_RECORD },
-  },
-}
-
-/** The routes that find records. */
-export const recordSearchRoutes = adminRouteGroup('Records', DOCS, {
-  searchRecords: defineRoute('GET', '/v1/topics/:topic/records/search', {
     requires,
     parameters: TOPIC_PARAMETERS,
     query: SEARCH_QUERY,
@@ -60,15 +50,16 @@ export const recordSearchRoutes = adminRouteGroup('Records', DOCS, {
       jsonResponse(200, await search(cluster, request, () => ({}))),
   }),
   getRecord: defineRoute('GET', '/v1/topics/:topic/partitions/:partition/records/:offset', {
+    summary: 'Get one record',
+    description: 'Returns the whole committed record at an offset.',
+    example: { parameters: { topic: 'orders', partition: 0, offset: 0 }, response: EXAMPLE_RECORD },
     requires,
     parameters: { ...PARTITION_PARAMETERS, offset: integer('The offset of the record.', OFFSET_RANGE) },
     responseSchemas: { 200: RECORD },
     async handle(request, { cluster }: AdminContext) {
       const { topic, partition, offset } = request.parameters
-      const page = await scannerOf(
-        cluster,
-        request,
-      )({
+      const scan = scannerOf(cluster, request)
+      const page = await scan({
         topic,
         partition,
         direction: 'forward',
@@ -76,10 +67,8 @@ export const recordSearchRoutes = adminRouteGroup('Records', DOCS, {
         recordsMax: 1,
         bytesMax: 1,
       })
-      const {
-        records: [record],
-        skipped: [skipped],
-      } = page
+      const [record] = page.records
+      const [skipped] = page.skipped
       const location = `offset ${offset} of ${topic} [${partition}]`
       if (record?.offset === offset) return jsonResponse(200, recordToJson(record, false))
       if (skipped?.offset === offset)
@@ -98,4 +87,4 @@ export const recordSearchRoutes = adminRouteGroup('Records', DOCS, {
       )
     },
   }),
-})
+}

@@ -47,10 +47,8 @@ export class PartitionReader {
 
   /** Returns the metadata of those topics that exist and that the caller may describe. */
   async topics(names: readonly string[]): Promise<TopicMetadata[]> {
-    for (const chunk of chunksOf(
-      names.filter((name) => !this.#topics.has(name)),
-      CHUNK_SIZE,
-    ))
+    const missing = names.filter((name) => !this.#topics.has(name))
+    for (const chunk of chunksOf(missing, CHUNK_SIZE))
       for (const topic of await this.cluster.withRetries({}, () => this.cluster.describeTopics(chunk)))
         if (topic.errorCode === 0) this.#topics.set(topic.name!, toTopicMetadata(topic))
     return names.flatMap((name) => this.#topics.get(name) ?? [])
