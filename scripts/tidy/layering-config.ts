@@ -442,7 +442,7 @@ export const EDGES: readonly Edge[] = [
   },
   {
     files: ['src/gateway/http/profiler.ts'],
-    modules: ['node:inspector', 'node:stream', 'node:v8'],
+    modules: ['node:inspector/promises', 'node:stream', 'node:v8'],
   },
   {
     files: ['src/broker/metrics/process-metrics.ts'],

@@ -14,8 +14,8 @@ import {
 import { ClientSlot, MEMORY_LIMIT_NAME } from './client-slot.ts'
 import { UsageAccount } from './usage-account.ts'
 
-/** The options that the HTTP, Redis and gRPC listeners have in common. */
-export interface EndpointOptions {
+/** The dependencies of a listener's admission control. */
+interface EndpointOptions {
   readonly environment: Environment
   readonly logger: Logger
   /**
@@ -30,7 +30,7 @@ export interface EndpointOptions {
   readonly admission?: AdmissionControl | undefined
 }
 
-/** The options that the Redis and gRPC listeners have in common. */
+/** The options that the HTTP, Redis and gRPC listeners have in common. */
 export interface SocketListenerOptions extends EndpointOptions {
   readonly host: string
   /** The port to listen on, or 0 for any free port. */

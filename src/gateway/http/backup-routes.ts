@@ -52,14 +52,10 @@ const SNAPSHOT = object('Snapshot', {
             "The offset after the partition's last record in the backup snapshot (exclusive).",
           ),
         },
-        required: ['topic', 'topic_id', 'partition', 'leader', 'leader_epoch', 'start_offset', 'end_offset'],
       }),
     },
     skipped_partitions: arrayOf(
-      object('SkippedPartition', {
-        properties: NAMED_PARTITION,
-        required: ['topic', 'topic_id', 'partition'],
-      }),
+      object('SkippedPartition', { properties: NAMED_PARTITION }),
       'The partitions that were left out of the backup snapshot because they had no leader. Empty unless the request set `partial` to true.',
     ),
   },

@@ -1,11 +1,10 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { expect, it, onTestFinished } from 'vitest'
+import { LISTENER_OPTIONS } from '../../../test/support/fixtures/http-listener-options.ts'
 import { until } from '../../../test/support/runtime/wait.ts'
 import { systemEnvironment } from '../../base/environment.ts'
-import { silentLogger } from '../../base/logger.ts'
 import { jsonResponse } from '../../endpoint/http-route.ts'
-import { NO_LISTENER_AUTH } from '../../model/security/permissions.ts'
 import { AdmissionControl } from '../admission/admission-control.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
@@ -30,9 +29,11 @@ async function openWithBacklog() {
     handle: ({ body }) => jsonResponse(200, body),
   })
   const listener = await HttpListener.open({
-    ...{ host: '127.0.0.1', port: 0, routes, admission, security: NO_LISTENER_AUTH, isRouterPreloaded: true },
-    ...{ environment: systemEnvironment, logger: silentLogger },
-    ...{ connectionsMax: 4, bodyBytesMax: 100_000, headerTimeoutMs: 10_000 },
+    ...LISTENER_OPTIONS,
+    routes,
+    admission,
+    isRouterPreloaded: true,
+    bodyBytesMax: 100_000,
   })
   onTestFinished(() => listener.close(0))
   const { memory } = admission.endpoints[0]!

@@ -154,13 +154,10 @@ export class GatewayKafkaClient {
   }
 
   #open(): Promise<Client> {
-    if (this.#opening === null) {
-      const opening = openClient(this.#localBroker, this.#environment)
-      this.#opening = opening
-      opening.catch(() => {
-        if (this.#opening === opening) this.#opening = null
-      })
-    }
+    this.#opening ??= openClient(this.#localBroker, this.#environment).catch((error: unknown) => {
+      this.#opening = null
+      throw error
+    })
     return this.#opening
   }
 

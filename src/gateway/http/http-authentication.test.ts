@@ -1,17 +1,18 @@
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { Readable } from 'node:stream'
-import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest'
-import { fakeAccessControl } from '../../../test/support/fakes/fake-access-control.ts'
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest'
+import { fakeAccessControl, NO_LISTENER_AUTH } from '../../../test/support/fakes/fake-access-control.ts'
+import { LISTENER_OPTIONS } from '../../../test/support/fixtures/http-listener-options.ts'
 import { until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
-import { silentLogger } from '../../base/logger.ts'
+import type { Encryption } from '../../base/tls-termination-types.ts'
 import { defineRoute } from '../../endpoint/define-route.ts'
 import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
-import type { Authenticator } from '../../model/security/access-control.ts'
+import type { ApiKeyScope, Authenticator } from '../../model/security/access-control.ts'
 import { AdmissionControl } from '../admission/admission-control.ts'
 import { HealthProbes, healthRoutes } from './health.ts'
-import { HttpListener } from './http-listener.ts'
+import { HttpListener, type HttpListenerOptions } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
 
 const PERMISSIONS = [
@@ -64,26 +65,17 @@ const ROUTES: readonly HttpRoute[] = [
   }),
 ]
 
-const LISTENER_OPTIONS = {
-  host: '127.0.0.1',
-  port: 0,
-  isRouterPreloaded: false,
-  environment: systemEnvironment,
-  logger: silentLogger,
-  bodyBytesMax: 1000,
-  headerTimeoutMs: 10_000,
+const { authenticator, authorizer } = fakeAccessControl(permissions)
+
+function open(options: Partial<HttpListenerOptions>, served = ROUTES): Promise<HttpListener> {
+  const routes = new HttpRoutes()
+  routes.add(...served)
+  return HttpListener.open({ ...LISTENER_OPTIONS, routes, ...options })
 }
 
 let listener: HttpListener
 beforeAll(async () => {
-  const routes = new HttpRoutes()
-  routes.add(...ROUTES)
-  listener = await HttpListener.open({
-    ...LISTENER_OPTIONS,
-    routes,
-    connectionsMax: 10,
-    security: fakeAccessControl(permissions),
-  })
+  listener = await open({ security: { authenticator, authorizer } })
 })
 afterAll(() => listener.close(0))
 beforeEach(() => {
@@ -140,17 +132,12 @@ it.each([basic('ann'), 'Bearer token-ann', 'bearer token-ann'])(
 )
 
 it('accepts a valid login while delayed logins fill the unauthenticated connection limit', async () => {
-  const { authenticator, authorizer } = fakeAccessControl(permissions)
   const loginAttempts: string[] = []
   const byPassword: Authenticator['verifyPassword'] = (name, ...rest) => {
     loginAttempts.push(name)
     return name === 'eve' ? new Promise(() => {}) : authenticator!.verifyPassword(name, ...rest)
   }
-  const routes = new HttpRoutes()
-  routes.add(...ROUTES)
-  const small = await HttpListener.open({
-    ...LISTENER_OPTIONS,
-    routes,
+  const small = await open({
     connectionsMax: 2,
     admission: new AdmissionControl(systemEnvironment, { 'endpoint.max.unauthenticated.connections': 2 }),
     security: { authenticator: { ...authenticator!, verifyPassword: byPassword }, authorizer },
@@ -197,6 +184,29 @@ it('authorizes resources named in the body and in the Fence-Lock header', async 
   expect((await copy('orders', 'ann', { 'fence-lock': 'yours', 'fence-token': '1' })).status).toBe(403)
 })
 
+it('limits an API key to its scope even if ACLs are disabled', async () => {
+  const scope: ApiKeyScope = {
+    rules: [],
+    includes: (_operation, _type, name) => name === 'orders',
+    includesAny: () => true,
+  }
+  const byKey = { ...authenticator!, verifyToken: async () => ({ name: 'ann', scope }) }
+  const custom = await open({ security: { ...NO_LISTENER_AUTH, authenticator: byKey } })
+  onTestFinished(() => custom.close(0))
+  const headers = { authorization: 'Bearer mr_key' }
+  expect((await fetch(`http://127.0.0.1:${custom.port}/topics/orders`, { headers })).status).toBe(200)
+  expect((await fetch(`http://127.0.0.1:${custom.port}/topics/bills`, { headers })).status).toBe(403)
+})
+
+it('authorizes a client as the user in its certificate', async () => {
+  const handshake: Encryption['handshake'] = (socket, done) => done({ socket, user: 'bob' })
+  const encryption = { handshake, close() {} } as Encryption
+  const custom = await open({ encryption, security: { authenticator: null, authorizer } })
+  onTestFinished(() => custom.close(0))
+  expect(await (await fetch(`http://127.0.0.1:${custom.port}/topics/bills`)).json()).toEqual({ to: 'bob' })
+  expect((await fetch(`http://127.0.0.1:${custom.port}/topics/orders`)).status).toBe(403)
+})
+
 it('scopes an Idempotency-Key to its user', async () => {
   permissions.add('bob write topic orders')
   const hashOf = async (user: string) =>
@@ -207,7 +217,6 @@ it('scopes an Idempotency-Key to its user', async () => {
 
 it('aborts long polls and streams within a second after their API key is revoked', async () => {
   const revoked = new Set<string>()
-  const { authenticator, authorizer } = fakeAccessControl(permissions)
   const byToken: Authenticator['verifyToken'] = async (token, host) => {
     const principal = await authenticator!.verifyToken(token, host)
     if (principal === null || revoked.has(principal.name)) return null
@@ -234,17 +243,9 @@ it('aborts long polls and streams within a second after their API key is revoked
     path: '/streams',
     handle: () => ({ status: 200, contentType: 'text/plain', body: stream }),
   }
-  const routes = new HttpRoutes()
-  routes.add(waiting, streaming)
   const environment = new ManualEnvironment()
   const entry = { authenticator: { ...authenticator!, verifyToken: byToken }, authorizer }
-  const customListener = await HttpListener.open({
-    ...LISTENER_OPTIONS,
-    environment,
-    routes,
-    connectionsMax: 10,
-    security: entry,
-  })
+  const customListener = await open({ environment, security: entry }, [waiting, streaming])
   const get = (path: string, user: string) =>
     fetch(`http://127.0.0.1:${customListener.port}${path}`, {
       headers: { authorization: `Bearer token-${user}` },
@@ -277,22 +278,12 @@ it('aborts long polls and streams within a second after their API key is revoked
 
 it('rejects a request whose API key is revoked before the body is complete', async () => {
   let [isAuthenticated, isRevoked] = [false, false]
-  const { authenticator, authorizer } = fakeAccessControl(permissions)
   const byToken: Authenticator['verifyToken'] = async () => {
     isAuthenticated = true
     return { name: 'ann', scope: null, isRevoked: () => isRevoked }
   }
-  const routes = new HttpRoutes()
-  routes.add(...ROUTES)
   const entry = { authenticator: { ...authenticator!, verifyToken: byToken }, authorizer }
-  const environment = new ManualEnvironment()
-  const customListener = await HttpListener.open({
-    ...LISTENER_OPTIONS,
-    environment,
-    routes,
-    connectionsMax: 10,
-    security: entry,
-  })
+  const customListener = await open({ environment: new ManualEnvironment(), security: entry })
   const headers = { authorization: 'Bearer mr_key', 'content-type': 'application/json' }
   const sent = request({ port: customListener.port, method: 'POST', path: '/copies', headers, agent: false })
   sent.write('{"to":')

@@ -3,11 +3,11 @@ import { connect } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { expect, it, onTestFinished } from 'vitest'
 import { inlineStore, tlsMaterial, tlsOptions } from '../../../test/support/data/tls-material.ts'
+import { LISTENER_OPTIONS } from '../../../test/support/fixtures/http-listener-options.ts'
 import { until } from '../../../test/support/runtime/wait.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import { jsonResponse } from '../../endpoint/http-route.ts'
-import { NO_LISTENER_AUTH } from '../../model/security/permissions.ts'
 import { TlsTerminator } from '../../security/tls/tls-terminator.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
@@ -28,14 +28,11 @@ it.each([false, true])(
     const handle = () => jsonResponse(200, { text: 'x'.repeat(servedCount++ === 0 ? 12_000_000 : 1) })
     routes.add({ method: 'POST', path: '/', requires: 'authentication', handle })
     const listener = await HttpListener.open({
+      ...LISTENER_OPTIONS,
       ...common,
-      host: '127.0.0.1',
-      port: 0,
       routes,
       connectionsMax: 4,
       bodyBytesMax: 1_000_000,
-      headerTimeoutMs: 10_000,
-      security: NO_LISTENER_AUTH,
       isRouterPreloaded: true,
       encryption: isTls ? await openTls() : null,
     })

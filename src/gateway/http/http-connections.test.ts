@@ -1,11 +1,9 @@
 import { once } from 'node:events'
 import { connect, Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { LISTENER_OPTIONS } from '../../../test/support/fixtures/http-listener-options.ts'
 import { until } from '../../../test/support/runtime/wait.ts'
-import { systemEnvironment } from '../../base/environment.ts'
-import { silentLogger } from '../../base/logger.ts'
 import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
-import { NO_LISTENER_AUTH } from '../../model/security/permissions.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
 
@@ -28,15 +26,9 @@ beforeEach(async () => {
     handle: () => jsonResponse(200, {}),
   })
   listener = await HttpListener.open({
-    host: '127.0.0.1',
-    port: 0,
+    ...LISTENER_OPTIONS,
     routes,
-    environment: systemEnvironment,
-    logger: silentLogger,
     connectionsMax: 4,
-    bodyBytesMax: 1000,
-    headerTimeoutMs: 10_000,
-    security: NO_LISTENER_AUTH,
     isRouterPreloaded: true,
   })
 })

@@ -4,12 +4,12 @@ import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { afterEach, describe, expect, it } from 'vitest'
 import { recordingLogger } from '../../../test/support/fakes/recording-logger.ts'
+import { LISTENER_OPTIONS } from '../../../test/support/fixtures/http-listener-options.ts'
 import { until } from '../../../test/support/runtime/wait.ts'
 import { AssertionError } from '../../base/assert.ts'
 import { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
-import { NO_LISTENER_AUTH } from '../../model/security/permissions.ts'
 import { HttpListener, type HttpListenerOptions } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
 import { httpProblemError } from './problem.ts'
@@ -64,19 +64,7 @@ const ROUTES: readonly HttpRoute[] = [
 async function open(overrides: Partial<HttpListenerOptions> = {}, routes = ROUTES): Promise<string> {
   const router = new HttpRoutes()
   router.add(...routes)
-  const listener = await HttpListener.open({
-    host: '127.0.0.1',
-    port: 0,
-    routes: router,
-    environment: systemEnvironment,
-    logger,
-    connectionsMax: 10,
-    bodyBytesMax: 1000,
-    headerTimeoutMs: 10_000,
-    security: NO_LISTENER_AUTH,
-    isRouterPreloaded: false,
-    ...overrides,
-  })
+  const listener = await HttpListener.open({ ...LISTENER_OPTIONS, routes: router, logger, ...overrides })
   opened.push(listener)
   return `http://127.0.0.1:${listener.port}`
 }

@@ -1,18 +1,14 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { Server as NetServer, Socket } from 'node:net'
+import { boundPort } from '../../base/node-network.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
-import type { Encryption } from '../../base/tls-termination-types.ts'
 import { ProblemError } from '../../endpoint/http-problem.ts'
 import type { HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
 import { ANONYMOUS } from '../../model/security/access-control.ts'
-import {
-  createPermissionCheck,
-  createVisibilityCheck,
-  type ListenerAuth,
-} from '../../model/security/permissions.ts'
+import { createPermissionCheck, createVisibilityCheck } from '../../model/security/permissions.ts'
 import { DEFAULT_ADMISSION_LIMITS, LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
-import { Endpoint, type EndpointOptions } from '../admission/endpoint.ts'
+import { Endpoint, type SocketListenerOptions } from '../admission/endpoint.ts'
 import type { FastifyRouter } from './fastify-router.ts'
 import { HttpAuthentication } from './http-authentication.ts'
 import { HttpConnection, type HttpExchange } from './http-connection.ts'
@@ -22,10 +18,7 @@ import { gatewayProblemResponse, limitReachedResponse } from './problem.ts'
 import { RevocationMonitor } from './revocation-monitor.ts'
 import { internalErrorResponse, SECURITY_HEADERS, serveRoute } from './serve-route.ts'
 
-export interface HttpListenerOptions extends EndpointOptions {
-  readonly host: string
-  /** The port to listen on, or 0 for any free port. */
-  readonly port: number
+export interface HttpListenerOptions extends SocketListenerOptions {
   /** The routes to serve. They must be registered before the listener opens. */
   readonly routes: HttpRoutes
   /**
@@ -38,9 +31,6 @@ export interface HttpListenerOptions extends EndpointOptions {
   readonly bodyBytesMax: number
   /** The time allowed to receive the request headers. The whole request may take twice as long. */
   readonly headerTimeoutMs: number
-  /** The TLS layer, which is closed with the listener. If null or omitted, connections are plaintext. */
-  readonly encryption?: Encryption | null
-  readonly security: ListenerAuth
   /** The names that an unauthenticated client may use in the Host header. See `OriginGuard`. */
   readonly hostNames?: readonly string[]
   /** The origins of reverse proxies from which browsers may send requests. */
@@ -153,8 +143,7 @@ export class HttpListener {
 
   /** The port that the listener is bound to. */
   get port(): number {
-    const address = this.#server.address()
-    return address === null || typeof address === 'string' ? 0 : address.port
+    return boundPort(this.#server)
   }
 
   /**
@@ -289,13 +278,10 @@ export class HttpListener {
     const principal = this.#authentication.principalOf(request)
     const caller = { principal, clientHost: normalizeAddress(request.socket.remoteAddress) }
     const { authorizer } = this.#options.security
-    const permissions = {
-      isAllowed: createPermissionCheck(authorizer, caller),
-      isVisible: createVisibilityCheck(authorizer, caller),
-    }
     const routeRequest = {
       ...caller,
-      ...permissions,
+      isAllowed: createPermissionCheck(authorizer, caller),
+      isVisible: createVisibilityCheck(authorizer, caller),
       parameters: route.path.endsWith(':file') ? { file: pathOf(request).split('/').at(-1) } : {},
       headers: request.headers as Record<string, string>,
       query: {},

@@ -1,8 +1,6 @@
 import { afterEach, expect, it } from 'vitest'
-import { systemEnvironment } from '../../base/environment.ts'
-import { silentLogger } from '../../base/logger.ts'
+import { LISTENER_OPTIONS } from '../../../test/support/fixtures/http-listener-options.ts'
 import { jsonResponse } from '../../endpoint/http-route.ts'
-import { NO_LISTENER_AUTH } from '../../model/security/permissions.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
 import { LazyHttpListener } from './lazy-http-listener.ts'
@@ -17,18 +15,7 @@ async function open(port = 0): Promise<LazyHttpListener> {
   const handle = () => jsonResponse(200, { ok: true })
   routes.add({ method: 'GET', path: '/plain', requires: 'authentication', isPlain: true, handle })
   routes.add({ method: 'GET', path: '/other', requires: 'authentication', handle })
-  const options = {
-    host: '127.0.0.1',
-    port,
-    routes,
-    isRouterPreloaded: false,
-    environment: systemEnvironment,
-    logger: silentLogger,
-    connectionsMax: 10,
-    bodyBytesMax: 1000,
-    headerTimeoutMs: 10_000,
-    security: NO_LISTENER_AUTH,
-  }
+  const options = { ...LISTENER_OPTIONS, port, routes }
   const listener = await LazyHttpListener.open(options, (server) => HttpListener.open(options, server))
   opened.push(listener)
   return listener

@@ -1,6 +1,6 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { errorFields } from '../../base/logger.ts'
-import { listenOn } from '../../base/node-network.ts'
+import { boundPort, listenOn } from '../../base/node-network.ts'
 import { LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import type { HttpListener, HttpListenerOptions } from './http-listener.ts'
 
@@ -37,8 +37,7 @@ export class LazyHttpListener {
 
   /** The port that the listener is bound to. */
   get port(): number {
-    const address = this.#server.address()
-    return address === null || typeof address === 'string' ? 0 : address.port
+    return boundPort(this.#server)
   }
 
   /**

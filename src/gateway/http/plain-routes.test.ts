@@ -1,8 +1,6 @@
 import { afterAll, expect, it } from 'vitest'
-import { systemEnvironment } from '../../base/environment.ts'
-import { silentLogger } from '../../base/logger.ts'
+import { LISTENER_OPTIONS } from '../../../test/support/fixtures/http-listener-options.ts'
 import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
-import { NO_LISTENER_AUTH } from '../../model/security/permissions.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
 
@@ -17,18 +15,7 @@ const plain: HttpRoute = {
 }
 // A path without a leading slash makes the HTTP framework fail to load.
 routes.add(plain, { ...plain, path: '/other', isPlain: false }, { ...plain, path: 'x', isPlain: false })
-const listener = await HttpListener.open({
-  host: '127.0.0.1',
-  port: 0,
-  routes,
-  isRouterPreloaded: false,
-  environment: systemEnvironment,
-  logger: silentLogger,
-  connectionsMax: 10,
-  bodyBytesMax: 1000,
-  headerTimeoutMs: 10_000,
-  security: NO_LISTENER_AUTH,
-})
+const listener = await HttpListener.open({ ...LISTENER_OPTIONS, routes })
 afterAll(() => listener.close(0))
 
 it('serves a plain route without the HTTP framework', async () => {

@@ -85,7 +85,7 @@ async function recordProfile(
   request.aborted.addEventListener('abort', stop)
   const profile = await profiler.record(kind, durationMs)
   request.aborted.removeEventListener('abort', stop)
-  return profile === null ? busyResponse() : attachment(`millrace.${kind}profile`, profile)
+  return attachment(`millrace.${kind}profile`, profile)
 }
 
 async function takeHeapSnapshot(profiler: Profiler): Promise<HttpResponse> {

@@ -1,6 +1,6 @@
-import type { Session } from 'node:inspector'
 import type { Readable } from 'node:stream'
 import type { Environment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 
 /** The type of a sampling profile: CPU time or heap allocations. */
 export type ProfileKind = 'cpu' | 'heap'
@@ -12,34 +12,37 @@ const HEAP_SAMPLE_BYTES = 32 * 1024
  */
 export class Profiler {
   readonly #environment: Environment
-  #isRunning = false
-  #stopRecording: (() => void) | null = null
+  #recording: AbortController | null = null
 
   constructor(environment: Environment) {
     this.#environment = environment
   }
 
   get isRunning(): boolean {
-    return this.#isRunning
+    return this.#recording !== null
   }
 
   /**
    * Samples the process for `durationMs` or until `stop` is called. Resolves to the contents of a .cpuprofile
-   * or .heapprofile file, or to null if a profile is already running.
+   * or .heapprofile file. Check `isRunning` first.
    */
-  async record(kind: ProfileKind, durationMs: number): Promise<string | null> {
-    if (this.#isRunning) return null
-    this.#isRunning = true
-    const { Session } = await import('node:inspector')
+  async record(kind: ProfileKind, durationMs: number): Promise<string> {
+    this.#recording = new AbortController()
+    const { Session } = await import('node:inspector/promises')
     const session = new Session()
     session.connect()
     try {
-      return kind === 'cpu'
-        ? await this.#recordCpu(session, durationMs)
-        : await this.#recordHeap(session, durationMs)
+      if (kind === 'cpu') {
+        await session.post('Profiler.enable')
+        await session.post('Profiler.start')
+      } else await session.post('HeapProfiler.startSampling', { samplingInterval: HEAP_SAMPLE_BYTES })
+      await sleep(this.#environment, durationMs, this.#recording.signal)
+      const result =
+        kind === 'cpu' ? session.post('Profiler.stop') : session.post('HeapProfiler.stopSampling')
+      return JSON.stringify((await result).profile)
     } finally {
       session.disconnect()
-      this.#isRunning = false
+      this.#recording = null
     }
   }
 
@@ -54,39 +57,6 @@ export class Profiler {
 
   /** Stops the running profile early. `record` then resolves with the samples collected so far. */
   stop(): void {
-    this.#stopRecording?.()
+    this.#recording?.abort()
   }
-
-  async #recordCpu(session: Session, durationMs: number): Promise<string> {
-    await post(session, 'Profiler.enable')
-    await post(session, 'Profiler.start')
-    await this.#wait(durationMs)
-    return JSON.stringify((await post<{ profile: unknown }>(session, 'Profiler.stop')).profile)
-  }
-
-  async #recordHeap(session: Session, durationMs: number): Promise<string> {
-    await post(session, 'HeapProfiler.startSampling', { samplingInterval: HEAP_SAMPLE_BYTES })
-    await this.#wait(durationMs)
-    return JSON.stringify((await post<{ profile: unknown }>(session, 'HeapProfiler.stopSampling')).profile)
-  }
-
-  async #wait(durationMs: number): Promise<void> {
-    await new Promise<void>((resolve) => {
-      const timer = this.#environment.setTimer(durationMs, resolve)
-      this.#stopRecording = () => {
-        timer.cancel()
-        resolve()
-      }
-    })
-    this.#stopRecording = null
-  }
-}
-
-function post<Result>(session: Session, method: string, parameters: object = {}): Promise<Result> {
-  return new Promise((resolve, reject) => {
-    session.post(method, parameters, (error, result) => {
-      if (error === null) resolve(result as Result)
-      else reject(error)
-    })
-  })
 }

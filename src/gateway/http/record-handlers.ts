@@ -11,7 +11,6 @@ import { CLUSTER_RESOURCE_NAME } from '../../model/security/access-control.ts'
 import { GatewayKafkaClient, type LocalBrokerAddress } from './gateway-kafka-client.ts'
 import { kafkaErrorResponse } from './kafka-error-response.ts'
 import { httpProblemError } from './problem.ts'
-import { decodeRecordCursor, encodeRecordCursor } from './record-cursor.ts'
 import type { FetchedRecordPage, ReadPositions } from './record-page.ts'
 import { checkQuota, quotaBytesOf } from './record-quotas.ts'
 import type { PageLimits } from './record-reader.ts'
@@ -26,6 +25,7 @@ import type {
 
 type TopicRequest<Query = NoParameters> = RequestOf<typeof TOPIC_PARAMETERS, Query>
 
+const CURSOR_PATTERN = /^\d{1,15}(?:\.\d{1,15})*$/
 const MS_PER_SECOND = 1000
 /**
  * The limits of each read for an event stream. If no record arrives within `waitMs`, the client is sent a
@@ -199,6 +199,19 @@ export class RecordHandlers {
       )
     return this.records.positions(topic, 'earliest', cursorPositions)
   }
+}
+
+/**
+ * Encodes the offsets of all partitions of a topic as a pagination cursor: dot-separated, in partition order.
+ */
+function encodeRecordCursor(positions: ReadPositions): string {
+  const offsets = [...positions].sort(([a], [b]) => a - b)
+  return offsets.map(([, offset]) => offset).join('.')
+}
+
+/** Parses a pagination cursor into an offset per partition. Returns null if the cursor is malformed. */
+function decodeRecordCursor(cursor: string): ReadPositions | null {
+  return CURSOR_PATTERN.test(cursor) ? new Map(cursor.split('.').map(Number).entries()) : null
 }
 
 function parseRecord(record: unknown, index: number): OutgoingRecord {

@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../base/collections.ts'
 import { InvalidResponseError, KafkaError, throwOnError } from '../../kafka-client/client-error.ts'
 import type { Cluster } from '../../kafka-client/cluster.ts'
 import {
@@ -99,8 +100,7 @@ export class RecordReader {
     const byNode = new Map<number, FetchEntry[]>()
     for (const [partition, offset] of positions) {
       const { nodeId } = await this.#cluster.leader(topic, partition)
-      const entry = { topic, topicId: id, partition, offset }
-      byNode.set(nodeId, [...(byNode.get(nodeId) ?? []), entry])
+      getOrCreate(byNode, nodeId, () => []).push({ topic, topicId: id, partition, offset })
     }
     const maxWaitMs = byNode.size > 1 ? Math.min(waitMs, MULTI_LEADER_WAIT_MS_MAX) : waitMs
     const fetches = [...byNode].map(([nodeId, entries]) =>

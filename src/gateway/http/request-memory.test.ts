@@ -3,13 +3,14 @@ import { connect } from 'node:net'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, it, onTestFinished } from 'vitest'
+import { NO_LISTENER_AUTH } from '../../../test/support/fakes/fake-access-control.ts'
+import { LISTENER_OPTIONS } from '../../../test/support/fixtures/http-listener-options.ts'
 import { deferred, until } from '../../../test/support/runtime/wait.ts'
 import { systemEnvironment } from '../../base/environment.ts'
-import { silentLogger } from '../../base/logger.ts'
 import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
 import { eventStreamResponse } from '../../endpoint/server-sent-events.ts'
 import type { Principal } from '../../model/security/access-control.ts'
-import { type ListenerAuth, NO_LISTENER_AUTH } from '../../model/security/permissions.ts'
+import type { ListenerAuth } from '../../model/security/permissions.ts'
 import { AdmissionControl } from '../admission/admission-control.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
@@ -28,13 +29,9 @@ async function startListener(
     'http.max.waiting.requests.per.user': 1,
   })
   const listener = await HttpListener.open({
-    host: '127.0.0.1',
-    port: 0,
-    environment: systemEnvironment,
-    logger: silentLogger,
+    ...LISTENER_OPTIONS,
     connectionsMax: 100,
     bodyBytesMax: USER_BYTES,
-    headerTimeoutMs: 10_000,
     isRouterPreloaded: true,
     routes,
     admission,

@@ -1,5 +1,6 @@
 import { Ajv, type ValidateFunction } from 'ajv'
 import type { FastifySchemaCompiler } from 'fastify'
+import { getOrCreate } from '../../base/collections.ts'
 
 /** Validators by the JSON text of their schema. Routes share them, and so do the brokers of one process. */
 const validators = new Map<string, ValidateFunction>()
@@ -19,15 +20,11 @@ export function createValidatorCompiler(): FastifySchemaCompiler<object> {
     // This pass only removes unused variables from the generated validators, and slows down compilation.
     code: { optimize: false },
   })
-  const compile = (schema: object): ValidateFunction => {
-    const text = JSON.stringify(schema)
-    if (!validators.has(text)) validators.set(text, ajv.compile(schema))
-    return validators.get(text)!
-  }
+
   return ({ schema }) => {
     let validate: ValidateFunction | undefined
     return (value) => {
-      validate ??= compile(schema)
+      validate ??= getOrCreate(validators, JSON.stringify(schema), () => ajv.compile(schema))
       return validate(value) || { error: validate.errors! }
     }
   }

@@ -1,10 +1,10 @@
 import { connect } from 'node:net'
 import { expect, it } from 'vitest'
+import { NO_LISTENER_AUTH } from '../../../test/support/fakes/fake-access-control.ts'
 import { until } from '../../../test/support/runtime/wait.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import type { RespCommand } from '../../endpoint/resp-command.ts'
-import { NO_LISTENER_AUTH } from '../../model/security/permissions.ts'
 import { RespListener } from './resp-listener.ts'
 
 it.each([

@@ -49,6 +49,11 @@ const PUSH_BACKLOG_BYTES_MAX = 8 * 1024 * 1024
 const UNSENT_BYTES_MAX = 64 * 1024
 /** How long a client may leave a command incomplete or replies unread before it is disconnected. */
 const STALL_MS_MAX = 30_000
+/**
+ * The idle timeout is long because client pools keep rarely used connections. TCP keepalive detects dead
+ * peers.
+ */
+const IDLE_MS_MAX = 3_600_000
 /** How long a client has to authenticate, if the listener requires authentication. */
 const LOGIN_MS_MAX = 10_000
 /** How long a client has to close its side of the connection after the broker has half-closed it. */
@@ -69,7 +74,6 @@ export interface RespConnectionContext {
   /** The shared socket read buffer. Bytes that are still needed must be copied before the next read. */
   readonly scratch: Buffer
   readonly log: LogThrottle
-  readonly idleMsMax: number
   readonly security: ListenerAuth
 }
 
@@ -253,7 +257,7 @@ export class RespConnection implements RespClient, DirectReader {
     } else if (this.#input.length > 0 || this.#skipping !== null) {
       if (idleMs >= STALL_MS_MAX)
         this.#endWithError('ERR Protocol error: timed out waiting for the rest of a command')
-    } else if (idleMs >= this.#context.idleMsMax && this.session?.isListening !== true) this.destroy()
+    } else if (idleMs >= IDLE_MS_MAX && this.session?.isListening !== true) this.destroy()
   }
 
   #onData(bytes: Buffer, count: number): void {

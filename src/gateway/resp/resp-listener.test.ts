@@ -1,12 +1,12 @@
 import { connect, type Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
+import { NO_LISTENER_AUTH } from '../../../test/support/fakes/fake-access-control.ts'
 import { deferred, settled, until } from '../../../test/support/runtime/wait.ts'
 import { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import type { RespCommand } from '../../endpoint/resp-command.ts'
 import type { Reply } from '../../endpoint/resp-reply.ts'
-import { NO_LISTENER_AUTH } from '../../model/security/permissions.ts'
 import { RespListener } from './resp-listener.ts'
 
 const cleanups: (() => unknown)[] = []

@@ -29,11 +29,6 @@ const PENDING_COMMANDS_MAX = 100_000
 /** The read buffer is small, so that processing the commands of one read takes little time. */
 const READ_BUFFER_BYTES = 16 * 1024
 const SWEEP_INTERVAL_MS = 5_000
-/**
- * The idle timeout is long because client pools keep rarely used connections. TCP keepalive detects dead
- * peers.
- */
-const IDLE_MS_MAX = 3_600_000
 const KEEPALIVE_MS = 60_000
 
 /** The TCP server for clients that use the Redis protocol (RESP). */
@@ -71,7 +66,6 @@ export class RespListener {
       reader: new CommandReader(afterTurn, (name) => table.get(name)?.command.acceptsLargeInput === true),
       scratch: Buffer.allocUnsafeSlow(READ_BUFFER_BYTES),
       log: new LogThrottle(logger, environment),
-      idleMsMax: IDLE_MS_MAX,
       environment,
       security: options.security,
     }

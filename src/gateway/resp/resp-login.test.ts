@@ -160,6 +160,6 @@ it('leaves the connection unauthenticated after RESET if the certificate user ha
   const { endpoint, login } = await switchFromCertificateUser()
   endpoint.logIn(endpoint.accept('host', () => {})!, 'bob')
   const error = login.logOut()
-  expect(login.isAuthenticated).toBe(false)
+  expect(login.principal.name).toBe('ANONYMOUS')
   expect(error?.error).toContain('max number of clients reached')
 })

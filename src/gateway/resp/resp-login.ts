@@ -43,7 +43,7 @@ export class RespLogin implements Caller {
   /** Whether the last login failed. */
   hasFailed = false
 
-  constructor(security: ListenerAuth, slot: ClientSlot, initialPrincipal: Principal = ANONYMOUS) {
+  constructor(security: ListenerAuth, slot: ClientSlot, initialPrincipal: Principal) {
     const clientHost = slot.host
     this.#slot = slot
     this.clientHost = clientHost
@@ -57,14 +57,10 @@ export class RespLogin implements Caller {
     return this.#principal
   }
 
-  get isAuthenticated(): boolean {
-    return this.#principal !== ANONYMOUS
-  }
-
   /** The NOAUTH error if the client must authenticate first, or null if it may run commands. */
   get authError(): ErrorReply | null {
     if (this.#security.authenticator === null) return null
-    return this.isAuthenticated && this.#principal.isRevoked?.() !== true ? null : NOT_LOGGED_IN
+    return this.#principal !== ANONYMOUS && this.#principal.isRevoked?.() !== true ? null : NOT_LOGGED_IN
   }
 
   /**

@@ -31,9 +31,6 @@ export interface ListenerAuth {
   verifySession?(cookies: string): Principal | null
 }
 
-/** The settings of a listener with neither authentication nor ACLs. */
-export const NO_LISTENER_AUTH: ListenerAuth = { authenticator: null, authorizer: ALLOW_ALL_AUTHORIZER }
-
 /** A permission check that always passes. Used when authorization is disabled. */
 export const ALLOW_ALL_CHECK: PermissionCheck = () => true
 

@@ -1,10 +1,14 @@
-import type {
-  Authenticator,
-  Authorizer,
-  Operation,
-  Principal,
+import {
+  ALLOW_ALL_AUTHORIZER,
+  type Authenticator,
+  type Authorizer,
+  type Operation,
+  type Principal,
 } from '../../../src/model/security/access-control.ts'
 import type { ListenerAuth } from '../../../src/model/security/permissions.ts'
+
+/** The settings of a listener with neither authentication nor ACLs. */
+export const NO_LISTENER_AUTH: ListenerAuth = { authenticator: null, authorizer: ALLOW_ALL_AUTHORIZER }
 
 const IMPLYING_DESCRIBE: readonly Operation[] = ['read', 'write', 'alter', 'delete']
 
