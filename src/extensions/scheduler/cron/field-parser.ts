@@ -1,6 +1,6 @@
 import { keyHash } from '../../../base/rate/key-hash.ts'
 import { type CronDialect, type CronFieldSpec, WEEKDAY_FIELD, YEAR_FIELD } from './dialect.ts'
-import type { ScheduleErrorCollector } from './schedule-error.ts'
+import { ScheduleError } from './schedule-error.ts'
 
 /** A piece of a cron expression, with its character index in the full text for error messages. */
 export interface CronToken {
@@ -31,16 +31,16 @@ export function splitToken({ text, position }: CronToken, separator: string): Cr
 export class CronFieldParser {
   readonly dialect: CronDialect
   readonly #name: string | null
-  readonly #errors: ScheduleErrorCollector
+  /** Parsing continues after an error, but only the first one is reported. */
+  firstError: ScheduleError | null = null
 
-  constructor(dialect: CronDialect, name: string | null, errors: ScheduleErrorCollector) {
+  constructor(dialect: CronDialect, name: string | null) {
     this.dialect = dialect
     this.#name = name
-    this.#errors = errors
   }
 
   addError(position: number, message: string): void {
-    this.#errors.add(position, message)
+    this.firstError ??= new ScheduleError(message, position)
   }
 
   /** Splits a field into the items of its list, and rejects those that the dialect does not support. */

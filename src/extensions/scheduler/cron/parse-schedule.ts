@@ -5,7 +5,7 @@ import { type CronToken, splitToken } from './field-parser.ts'
 import { nextRun, runTimes } from './next-run.ts'
 import type { DstMode, ParsedSchedule, Timetable } from './parsed-schedule.ts'
 import { CronPattern } from './pattern.ts'
-import { ScheduleError, ScheduleErrorCollector } from './schedule-error.ts'
+import { ScheduleError } from './schedule-error.ts'
 import type { TimeZoneCache } from './time-zone-cache.ts'
 
 const EVERY_MS_MIN = 1_000
@@ -166,10 +166,8 @@ function parsePattern(
   name: string | null,
 ): CronPattern | ScheduleError {
   const upper = fields.map(({ text, position }) => ({ text: toAsciiUpperCase(text), position }))
-  const parseAs = (candidate: DialectName): CronPattern | ScheduleError => {
-    const errors = new ScheduleErrorCollector()
-    return CronPattern.parse(upper, defaultSeconds, DIALECTS[candidate], name, errors) ?? errors.first!
-  }
+  const parseAs = (candidate: DialectName) =>
+    CronPattern.parse(upper, defaultSeconds, DIALECTS[candidate], name)
   const pattern = parseAs(dialect ?? 'millrace')
   if (dialect !== undefined) return pattern
   if (pattern instanceof ScheduleError) {

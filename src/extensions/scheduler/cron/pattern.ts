@@ -8,7 +8,7 @@ import {
   YEAR_FIELD,
 } from './dialect.ts'
 import { CronFieldParser, type CronToken } from './field-parser.ts'
-import type { ScheduleErrorCollector } from './schedule-error.ts'
+import { ScheduleError } from './schedule-error.ts'
 
 const MINUTE_S = 60
 const HOUR_S = 3_600
@@ -75,35 +75,32 @@ export class CronPattern {
   }
 
   /**
-   * Parses 5 to 7 cron fields, using `defaultSeconds` if there is no seconds field. Returns null and adds to
-   * `errors` if the pattern is invalid or never matches.
+   * Parses 5 to 7 cron fields, using `defaultSeconds` if there is no seconds field. Returns an error if
+   * the pattern is invalid or never matches.
    */
   static parse(
     fields: readonly CronToken[],
     defaultSeconds: string,
     dialect: CronDialect,
     name: string | null,
-    errors: ScheduleErrorCollector,
-  ): CronPattern | null {
+  ): CronPattern | ScheduleError {
     const { position } = fields[0]!
-    if (!dialect.fieldCounts.includes(fields.length)) {
-      errors.add(
-        position,
+    if (!dialect.fieldCounts.includes(fields.length))
+      return new ScheduleError(
         `a ${dialect.name === 'millrace' ? '' : `${dialect.name} `}cron pattern needs ${dialect.fieldsText}, got ${fields.length}`,
+        position,
       )
-      return null
-    }
     const allFields = fields.length === 5 ? [{ text: defaultSeconds, position }, ...fields] : [...fields]
     if (allFields.length === 6) allFields.push({ text: '*', position })
-    if (fields.length > 5) checkQuestionMarks(allFields, dialect, errors)
-    const pattern = new CronPattern(new CronFieldParser(dialect, name, errors), allFields)
-    if (errors.first !== null) return null
+    const parser = new CronFieldParser(dialect, name)
+    if (fields.length > 5) checkQuestionMarks(allFields, parser)
+    const pattern = new CronPattern(parser, allFields)
+    if (parser.firstError !== null) return parser.firstError
     if (pattern.#canMatchAnyDay() && pattern.nextLocalTime(0) !== null) return pattern
-    errors.add(
-      allFields[3]!.position,
+    return new ScheduleError(
       'the cron pattern would never run: that day does not occur in any of the selected months',
+      allFields[3]!.position,
     )
-    return null
   }
 
   /**
@@ -210,21 +207,17 @@ export class CronPattern {
  * Checks the use of `?` in a pattern with seconds. Outside the day fields, `?` indicates an AWS pattern,
  * which has no seconds.
  */
-function checkQuestionMarks(
-  fields: readonly CronToken[],
-  { name }: CronDialect,
-  errors: ScheduleErrorCollector,
-): void {
+function checkQuestionMarks(fields: readonly CronToken[], parser: CronFieldParser): void {
   const [, , , day, , weekday] = fields as Fields
   const misplaced = fields.find((field) => field !== day && field !== weekday && field.text.includes('?'))
   if (misplaced !== undefined)
-    errors.add(
+    parser.addError(
       misplaced.position,
       'in a cron pattern with seconds, ? is valid only as the day of the month or week; for an AWS EventBridge pattern, add 0 in front and use the quartz dialect',
     )
   const marked = [day, weekday].filter(({ text }) => text.includes('?'))
-  if (name === 'quartz' && (marked.length !== 1 || marked[0]!.text !== '?'))
-    errors.add(
+  if (parser.dialect.name === 'quartz' && (marked.length !== 1 || marked[0]!.text !== '?'))
+    parser.addError(
       day.position,
       'a quartz cron pattern needs ? as either the day of the month or the day of the week',
     )

@@ -11,12 +11,3 @@ export class ScheduleError {
     this.position = position
   }
 }
-
-/** Keeps the first error of a parser that continues to the end of its input after errors. */
-export class ScheduleErrorCollector {
-  first: ScheduleError | null = null
-
-  add(position: number, message: string): void {
-    this.first ??= new ScheduleError(message, position)
-  }
-}
