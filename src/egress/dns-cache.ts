@@ -1,3 +1,4 @@
+import { getOrCreate } from '../base/collections.ts'
 import type { Environment } from '../base/environment.ts'
 import { parseIpAddress } from '../base/ip-network.ts'
 
@@ -54,12 +55,7 @@ export class DnsCache {
   }
 
   #refresh(name: string): Promise<readonly string[] | null> {
-    let pending = this.#pending.get(name)
-    if (pending === undefined) {
-      pending = this.#query(name)
-      this.#pending.set(name, pending)
-    }
-    return pending
+    return getOrCreate(this.#pending, name, () => this.#query(name))
   }
 
   async #query(name: string): Promise<readonly string[] | null> {

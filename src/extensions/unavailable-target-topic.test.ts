@@ -224,7 +224,7 @@ it('a burst of triggers does not fill the outbox before the stalled target is de
     { pattern: '@manually', target: { topic: 'dead', value: VALUE } },
   ])
   for (let count = 0; count < 100; count++)
-    void host.submit('', { kind: 'trigger', id: 'mallory0' }, null, undefined, undefined, 'mallory')
+    void host.submit('', { kind: 'trigger', id: 'mallory0' }, undefined, undefined, 'mallory')
   await advance(10)
   expect(keys.healthy.length).toBeGreaterThanOrEqual(9)
   expect([...host.partitions.machines()][0]!.outbox.byteLength).toBeLessThan(OUTBOX_BYTES / 2)

@@ -14,7 +14,7 @@ import { batchBytes, batchIsTransactional, batchRecordCount } from '../protocol/
 import { encodeBatch } from '../protocol/records.ts'
 import { CommandProcessor } from './command-processor.ts'
 
-async function startProcessor(
+function createProcessor(
   options: { log?: MemoryMachineLog; batchBytesMax?: number; pendingMax?: number } = {},
 ) {
   const log = options.log ?? new MemoryMachineLog()
@@ -31,8 +31,13 @@ async function startProcessor(
     ...(options.pendingMax === undefined ? {} : { pendingMax: options.pendingMax }),
     onUnloaded: (rejection) => dropped.push(rejection),
   })
-  await processor.start()
   return { log, environment, machine, processor, dropped }
+}
+
+async function startProcessor(options?: Parameters<typeof createProcessor>[0]) {
+  const fixture = createProcessor(options)
+  await fixture.processor.start()
+  return fixture
 }
 
 /** Creates a caller that the test can disconnect. */
@@ -69,14 +74,7 @@ describe('CommandProcessor', () => {
   })
 
   test('rejects commands as loading until the log is replayed', async () => {
-    const processor = new CommandProcessor<Command, Event, Reply>({
-      machine: new Tally(),
-      codec: tallyCodec,
-      log: new MemoryMachineLog(),
-      environment: new ManualEnvironment(),
-      logger: silentLogger,
-      batchBytesMax: 1000,
-    })
+    const { processor } = createProcessor()
     const early = processor.submit({ kind: 'read' })
     const starting = processor.start()
     const alsoEarly = processor.submit({ kind: 'add', by: 1 })
@@ -277,16 +275,7 @@ describe('CommandProcessor', () => {
   })
 
   test('does not resume the state machine if it is closed during the replay', async () => {
-    const log = new MemoryMachineLog()
-    const machine = new Tally()
-    const processor = new CommandProcessor<Command, Event, Reply>({
-      machine,
-      codec: tallyCodec,
-      log,
-      environment: new ManualEnvironment(),
-      logger: silentLogger,
-      batchBytesMax: 1000,
-    })
+    const { machine, processor } = createProcessor()
     const starting = processor.start()
     processor.close()
     await starting

@@ -33,8 +33,8 @@ export interface ProcessorSettings<Event> extends LogSettings<Event> {
   readonly steps?: RoundRobin
   /**
    * `listener` synchronously receives the events of each committed decision, in log order and before the
-   * decision's replies are sent, even if the request has timed out. `endOffset` is the offset after the events.
-   * It also receives the replayed events at or after `fromOffset`, which is called on every load.
+   * decision's replies are sent, even if the request has timed out. `endOffset` is the offset after the
+   * events. It also receives the replayed events at or after `fromOffset`, which is called on every load.
    */
   readonly commitSubscription?: {
     readonly fromOffset: () => number
@@ -158,8 +158,8 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
   }
 
   /**
-   * Runs a command immediately, and resolves when its reply is available and committed. The processor does not
-   * retain the command while the reply is deferred.
+   * Runs a command immediately, and resolves when its reply is available and committed. The processor does
+   * not retain the command while the reply is deferred.
    */
   submit(command: Command, caller: Caller<Command> | null = null): Promise<Reply | Rejected> {
     const rejection = this.#checkAvailability()

@@ -44,8 +44,8 @@ export interface Caller<Command> {
 }
 
 /**
- * A state machine with the optional features that `CommandProcessor` supports: queries, effects, backpressure,
- * checkpoints and transactions.
+ * A state machine with the optional features that `CommandProcessor` supports: queries, effects,
+ * backpressure, checkpoints and transactions.
  */
 export interface HostedMachine<Command, Event, Reply, Effect = never, Query = never>
   extends StateMachine<Command, Event, Reply> {

@@ -1,4 +1,5 @@
 import { assert } from '../base/assert.ts'
+import { addTo } from '../base/collections.ts'
 import type { Environment, Timer } from '../base/environment.ts'
 import type { MachineLog } from './machine-log.ts'
 import type { Rejection } from './state-machine.ts'
@@ -195,12 +196,7 @@ export class PendingRequests<Reply> {
   }
 
   #complete(request: PendingRequest<Reply>, result: Reply | Rejected): void {
-    const { client } = request
-    if (client !== null) {
-      const remaining = this.#countByClient.get(client)! - 1
-      if (remaining === 0) this.#countByClient.delete(client)
-      else this.#countByClient.set(client, remaining)
-    }
+    if (request.client !== null) addTo(this.#countByClient, request.client, -1)
     request.onComplete?.()
     request.respond(result)
   }

@@ -88,8 +88,8 @@ export interface StateMachine<Command, Event, Reply> {
 }
 
 /**
- * Converts between a state machine's events and log records, with one record per event. The processor sets each
- * record's timestamp to the wall-clock time.
+ * Converts between a state machine's events and log records, with one record per event. The processor sets
+ * each record's timestamp to the wall-clock time.
  */
 export interface EventCodec<Event> {
   encode(event: Event): {

@@ -132,12 +132,13 @@ export function restoreRedactedCredentials(
  * stored in the attempt log and in dead letters. `definitionOf` returns the webhook's current definition,
  * decrypted.
  */
-export function redactingSender(sender: HttpSender, definitionOf: () => WebhookDefinition): HttpSender {
+export function redactingSender(
+  sender: HttpSender,
+  definitionOf: () => WebhookDefinition,
+): Pick<HttpSender, 'send'> {
   let cachedFor: WebhookDefinition | null = null
   let cached: readonly string[] = []
   return {
-    validateUrl: (url) => sender.validateUrl(url),
-    close: () => sender.close(),
     send(request, pending) {
       const definition = definitionOf()
       if (definition !== cachedFor) cached = echoesOf(definition)

@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import type { GrpcMethod } from '../../endpoint/grpc-method.ts'
-import { defineProblems, ProblemError } from '../../endpoint/http-problem.ts'
+import { defineProblems, failWith } from '../../endpoint/http-problem.ts'
 import type { HttpRequest, HttpRoute } from '../../endpoint/http-route.ts'
 import type { RespCommand } from '../../endpoint/resp-command.ts'
 import type { LockTokenLookup, LockTokenRange } from '../../model/broker/fencing-token.ts'
@@ -11,7 +11,6 @@ import type { Owner } from '../../model/security/owner.ts'
 import type { Permission } from '../../model/security/permissions.ts'
 import type { ServiceManifest } from '../../model/service-manifest.ts'
 import type { SourceConfig } from '../../model/service-topic-option.ts'
-import type { Caller } from '../hosted-machine.ts'
 import type { Rejected } from '../pending-requests.ts'
 import type { EventCodec } from '../state-machine.ts'
 import type { ServiceRouterOptions } from './host/service-router.ts'
@@ -158,14 +157,9 @@ export class ServicePort<Command, Reply, Query = never> {
    * has a fencing token, the command runs only if no later holder of the lock is known.
    * @throws ProblemError if the Idempotency-Key or the fencing token is rejected
    */
-  submit(
-    key: string,
-    command: Command,
-    request: CommandOrigin | null = null,
-    caller: Caller<Command> | null = null,
-  ): Promise<Reply | Rejected> {
+  submit(key: string, command: Command, request: CommandOrigin | null = null): Promise<Reply | Rejected> {
     const principal = request?.principal.name
-    const result = this.#router?.submit(key, command, caller, request?.idempotency, request?.fence, principal)
+    const result = this.#router?.submit(key, command, request?.idempotency, request?.fence, principal)
     return result ?? Promise.resolve({ rejected: 'loading' })
   }
 
@@ -175,8 +169,7 @@ export class ServicePort<Command, Reply, Query = never> {
    * @throws ProblemError with status 403 if a permission is missing, or 503 if the service is not hosted yet
    */
   authorize(request: DefinitionRequest, permissions: readonly Permission[]): Owner | undefined {
-    if (this.#access === null)
-      throw new ProblemError(problem('not-ready', 'the broker is starting: try again'))
+    if (this.#access === null) failWith(problem('not-ready', 'the broker is starting: try again'))
     return this.#access.authorize(request, permissions)
   }
 
@@ -260,12 +253,7 @@ export interface RoutePort<Command, Reply, Query = never>
    * Submits a command to the state machine that owns `key` (see `ServicePort.submit`). A request may submit
    * only one command per key. Pass null if no request caused the command.
    */
-  submit(
-    key: string,
-    command: Command,
-    request: CommandOrigin | null,
-    caller?: Caller<Command> | null,
-  ): Promise<Reply | Rejected>
+  submit(key: string, command: Command, request: CommandOrigin | null): Promise<Reply | Rejected>
 }
 
 /** The parts of `ServiceRouter` that a `ServicePort` uses. */

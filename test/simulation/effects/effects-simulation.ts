@@ -275,7 +275,7 @@ export class EffectsSimulation {
     const idempotency = { key: String(Math.floor(number / USERS)), requestHash: '' }
     const user = `user ${number % USERS}`
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      const reply = await this.hostOf(partition).submit(word, command, null, idempotency, undefined, user)
+      const reply = await this.hostOf(partition).submit(word, command, idempotency, undefined, user)
       if (!('rejected' in reply)) return this.oracle.acknowledged(partition, why)
       await new Promise<void>((resolve) => this.clock.setTimer(this.random.below(1_000), resolve))
     }

@@ -61,11 +61,10 @@ const listNamespaces = defineListRoute('/v1/counters', {
   schema: NAMESPACE_PAGE_SCHEMA,
   async read(counters: CounterRouter, page, request) {
     const found = await counters.namespaces({ ...page, limit: page.limit + 1 }, request)
-    return trimPage(found, page.limit, ({ name }) => name)
+    return trimPage(unwrap(found), page.limit, ({ name }) => name)
   },
   nameOf: ({ name }) => name,
   toJson: ({ name, count, settings }) => ({ name, counters: count, ...(settings && { settings }) }),
-  unavailable: countersUnavailableProblem,
 })
 
 /** Returns the error message for a counter operation that was not applied. */
@@ -125,7 +124,7 @@ const listCounters = defineRoute('GET', '/v1/counters/:namespace', {
     const { namespace } = request.parameters
     const { prefix, cursor, limit } = request.query
     const found = await counters.page(namespace, prefix, cursor, limit + 1, request)
-    const { items, next } = unwrap(trimPage(found, limit, ([name]) => name))
+    const { items, next } = trimPage(unwrap(found), limit, ([name]) => name)
     return jsonResponse(200, { counters: items.map(([name, value]) => ({ name, value: `${value}` })), next })
   },
 })

@@ -6,7 +6,6 @@ import { defineCrudRoutes, defineListRoute } from '../../../state-machine/servic
 import { queueOwnerPermissions } from '../queue-settings.ts'
 import type { QueueState } from '../state/job-commands.ts'
 import { JOB_ROUTE_DOCS } from './job-route-docs.ts'
-import { jobsUnavailableProblem } from './problems.ts'
 import type { QueueFacade } from './queue-facade.ts'
 import { QUEUE_NAME, QUEUE_PAGE_SCHEMA, QUEUE_SCHEMA, QUEUE_SETTINGS_SCHEMA } from './queue-schemas.ts'
 
@@ -30,7 +29,6 @@ const listQueues = defineListRoute('/v1/queues', {
   },
   nameOf: ({ name }) => name,
   toJson: queueJson,
-  unavailable: jobsUnavailableProblem,
 })
 
 const access = resourceAccess('queue', 'queue', { parameters: { queue: QUEUE_NAME }, rawJsonFields: [] })

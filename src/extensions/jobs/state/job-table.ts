@@ -95,7 +95,7 @@ export class JobTable {
   }
 
   /** Returns up to `countMax` jobs from the front of a stage, ending before the first that is not accepted. */
-  first(stage: Stage, countMax: number, accepts: (job: Job) => boolean = () => true): Job[] {
+  first(stage: Stage, countMax: number, accepts: (job: Job) => boolean): Job[] {
     if (this.count(stage) === 0) return []
     return this.#inOrder(orderKey(stage, 0, 0), countMax, (job) => job.stage === stage && accepts(job))
   }

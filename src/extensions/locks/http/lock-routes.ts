@@ -51,10 +51,9 @@ const listLocks = defineListRoute('/v1/locks', {
   resourceType: 'lock',
   schema: LOCK_PAGE_SCHEMA,
   read: async (locks: LockRouter, page, request) =>
-    trimPage(await locks.list({ ...page, limit: page.limit + 1 }, request), page.limit, nameOf),
+    trimPage(unwrap(await locks.list({ ...page, limit: page.limit + 1 }, request)), page.limit, nameOf),
   nameOf,
   toJson: lockResponseBody,
-  unavailable: locksUnavailableProblem,
 })
 
 const acquireLock = defineRoute('PUT', '/v1/locks/:name', {

@@ -17,7 +17,7 @@ export const limiterProblem = defineProblems({
   'too-many-limits': { status: 409, title: 'Too many rate limits' },
 })
 
-export function limiterUnavailableProblem(rejection: Rejected) {
+function limiterUnavailableProblem(rejection: Rejected) {
   return limiterProblem('not-ready', `${limiterUnavailableMessage(rejection)}; try again`)
 }
 

@@ -15,7 +15,7 @@ import { rateLimiterManifest } from '../manifest.ts'
 import { limitOwnerPermissions, parseLimitRule, ruleVersion } from '../rules/limit-rule.ts'
 import type { LimiterCommand, LimiterReply, LimitState } from '../state/limiter-machine.ts'
 import { limitCheckRoute } from './check-route.ts'
-import { limiterProblem, limiterUnavailableProblem, unwrap } from './problems.ts'
+import { limiterProblem, unwrap } from './problems.ts'
 import { LIMITER_ROUTE_DOCS } from './route-docs.ts'
 import {
   LIMIT_DEFINITION_SCHEMA,
@@ -69,7 +69,6 @@ const listLimitDomains = defineListRoute('/v1/limit-domains', {
   },
   nameOf: (name) => name,
   toJson: (name) => name,
-  unavailable: limiterUnavailableProblem,
 })
 
 const crud = defineCrudRoutes('/v1/limits/:name', {

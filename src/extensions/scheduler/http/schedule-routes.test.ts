@@ -1,31 +1,16 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
+import type { RunPage } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { Scrape } from '../../../../test/support/clients/metrics-scrape.ts'
-import { openApiFetch } from '../../../../test/support/clients/openapi-fetch.ts'
-import { scheduler } from '../service.ts'
+import { WebhookFixture } from '../../../../test/support/fixtures/webhook-fixture.ts'
 
-let broker: MemoryBroker
+let fixture: WebhookFixture
 beforeAll(async () => {
-  broker = await MemoryBroker.withServices(scheduler.clone())
-  await broker.createTopic(await broker.connect(), 'jobs')
+  fixture = await WebhookFixture.start('jobs')
 })
-afterAll(() => broker.stop())
+afterAll(() => fixture.stop())
 
-const checkedFetch = openApiFetch()
-
-async function request(method: string, path: string, body?: unknown, headers: Record<string, string> = {}) {
-  const response = await checkedFetch(`${broker.httpUrl}/v1/schedules${path}`, {
-    method,
-    headers: { ...headers, ...(body === undefined ? {} : { 'content-type': 'application/json' }) },
-    ...(body === undefined ? {} : { body: JSON.stringify(body) }),
-  })
-  const text = await response.text()
-  return {
-    status: response.status,
-    etag: response.headers.get('etag'),
-    body: (text === '' ? null : JSON.parse(text)) as Record<string, unknown>,
-  }
-}
+const request = (method: string, path: string, body?: unknown, headers?: Record<string, string>) =>
+  fixture.request<Record<string, unknown>>(method, `/v1/schedules${path}`, body, headers)
 
 const YEARLY = { pattern: '0 9 1 1 *', zone: 'Europe/Berlin', target: { topic: 'jobs', value: 'hello' } }
 const STATE = { paused: false, last: null, runs: 0, missed: 0, blocked_reason: null, backfill: null }
@@ -92,11 +77,7 @@ describe('schedule HTTP API', () => {
     })
     let runs: unknown[] = []
     while (runs.length < 3) {
-      const { body } = await checkedFetch(`${broker.httpUrl}/v1/runs?schedule=past`).then(
-        async (response) => ({
-          body: (await response.json()) as { runs: unknown[] },
-        }),
-      )
+      const { body } = await fixture.request<RunPage>('GET', '/v1/runs?schedule=past')
       runs = body.runs
     }
     expect(runs).toMatchObject(
@@ -114,7 +95,7 @@ describe('schedule HTTP API', () => {
       status: 400,
       body: { detail: 'the schedule backfill start must be earlier than its end' },
     })
-    expect((await checkedFetch(`${broker.httpUrl}/v1/runs?schedule=nosuch`)).status).toBe(404)
+    expect((await fixture.request('GET', '/v1/runs?schedule=nosuch')).status).toBe(404)
     await request('PUT', '/past', { ...YEARLY, pattern: '* * * * *' })
     expect(await backfill('2023-01-01T00:00:00Z', '2023-02-01T00:00:00Z')).toMatchObject({
       status: 400,
@@ -160,7 +141,7 @@ describe('schedule HTTP API', () => {
 it('exports the number of schedules and run outcomes as metrics', async () => {
   await request('PUT', '/told', YEARLY)
   await request('POST', '/told/trigger')
-  const scrape = await Scrape.of(broker.httpUrl)
+  const scrape = await Scrape.of(fixture.broker.httpUrl)
   expect(scrape.value('millrace_schedules', {})).toBeGreaterThan(0)
   expect(scrape.value('millrace_schedule_runs_total', {})).toBeGreaterThan(0)
   expect(scrape.value('millrace_schedule_missed_total', {})).toBe(0)

@@ -15,7 +15,7 @@ import { runJson } from '../run-json.ts'
 import type { ScheduleState } from '../state/commands.ts'
 import { formatRunTime, runIdOf } from '../state/runs/run-record.ts'
 import { isInFiredRange } from '../state/schedules/fired-ranges.ts'
-import { schedulerProblem, schedulerUnavailableProblem } from './problems.ts'
+import { schedulerProblem } from './problems.ts'
 import { SCHEDULER_ROUTE_DOCS } from './route-docs.ts'
 import {
   CRON_PREVIEW_QUERY,
@@ -82,7 +82,6 @@ const listSchedules = defineListRoute('/v1/schedules', {
   },
   nameOf: ({ schedule }) => schedule.id,
   toJson: scheduleBody,
-  unavailable: schedulerUnavailableProblem,
 })
 
 const putSchedules = defineRoute('POST', '/v1/schedules', {

@@ -7,12 +7,13 @@ import type { PartitionId } from '../../../state-machine/service/service-machine
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../attempts-topic.ts'
 import type { Webhook } from '../state/commands.ts'
 import { type AttemptState, INSTANCE_HEADER } from '../worker/attempt-record.ts'
+import { notReady } from './problems.ts'
 
 /** The event types in the webhook attempts topic other than delivery attempts. See attempt-record.ts. */
 export const NON_ATTEMPT_EVENT_TYPES = ['missed', 'breaker', 'disabled'] as const
 
 /** A delivery attempt as it is stored in the webhook attempts topic. */
-interface LoggedAttempt {
+export interface LoggedAttempt {
   readonly type: 'attempt'
   readonly message: string
   readonly topic: string
@@ -58,26 +59,25 @@ export class AttemptLog {
   /**
    * Calls `visit` for each history entry until it returns false, the entries end or the search times out.
    *
-   * @returns the `beforeOffset` to continue with, null if no entries remain, or undefined if the topic is
-   * unavailable
+   * @returns the `beforeOffset` to continue with, or null if no entries remain
+   * @throws WebhookError if the topic is unavailable
    */
   async search(
     { webhook: { id, instance }, sinceMs, beforeOffset, timeoutMs }: SearchOptions,
     visit: (event: AttemptLogEntry) => boolean,
-  ): Promise<number | null | undefined> {
+  ): Promise<number | null> {
     const topic = this.#topics.find(WEBHOOK_ATTEMPTS_TOPIC)
     if (topic === null) return null
     const source = { topicId: topic.topicId, partition: 0 }
     const end = await this.#topics.endOf(source, Number.MAX_SAFE_INTEGER)
     const first = sinceMs === null ? end?.startOffset : await this.#topics.offsetAt(source, sinceMs)
-    if (end === null || first === null || first === undefined) return undefined
+    if (end === null || first === null || first === undefined) throw notReady()
     const key = Buffer.from(id)
     const deadlineMs = this.#environment.monotonicMs() + timeoutMs
     let until = Math.min(beforeOffset ?? end.endOffset, end.endOffset)
     while (until > first) {
       const from = Math.max(first, until - WINDOW_RECORDS)
       const records = await this.#read(source, from, until, key)
-      if (records === null) return undefined
       for (const { offset, value, headers } of records.reverse())
         if (
           headerText(headers, INSTANCE_HEADER) === (instance ?? null) &&
@@ -90,20 +90,12 @@ export class AttemptLog {
     return until > first ? until : null
   }
 
-  /**
-   * Returns the records with `key` in the offset range [`from`, `until`), or null if the topic is
-   * unavailable.
-   */
-  async #read(
-    source: PartitionId,
-    from: number,
-    until: number,
-    key: Buffer,
-  ): Promise<DecodedRecord[] | null> {
+  /** Returns the records with `key` in the offset range [`from`, `until`). */
+  async #read(source: PartitionId, from: number, until: number, key: Buffer): Promise<DecodedRecord[]> {
     const matches: DecodedRecord[] = []
     for (let nextOffset = from; nextOffset < until; ) {
       const page = await this.#topics.read(source, nextOffset, () => [SERVICE_ACTOR])
-      if (page === null) return null
+      if (page === null) throw notReady()
       for (const record of page.records)
         if (record.offset < until && record.key?.equals(key) === true) matches.push(record)
       // The remaining records are not committed yet.

@@ -2,8 +2,6 @@ import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
 import { bindRoutes, defineRoute } from '../../../endpoint/define-route.ts'
 import { requireAccess } from '../../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
-import { isRejected } from '../../../state-machine/pending-requests.ts'
-import { redactingSender } from '../credentials.ts'
 import { AttemptLog, type AttemptLogEntry } from './attempt-log.ts'
 import {
   ATTEMPT_PAGE_SCHEMA,
@@ -13,14 +11,7 @@ import {
   WEBHOOK_TEST_REQUEST_SCHEMA,
   WEBHOOK_TEST_RESULT_SCHEMA,
 } from './delivery-schemas.ts'
-import {
-  notReady,
-  problemFromReply,
-  stateOf,
-  unwrap,
-  webhookProblem,
-  webhookProblemResponse,
-} from './problems.ts'
+import { expectReply, stateOf, webhookProblem } from './problems.ts'
 import { needsAttemptSearch, resolveReplays } from './resolve-replays.ts'
 import { WEBHOOK_ROUTE_DOCS } from './route-docs.ts'
 import { sendTestEvent } from './send-test-event.ts'
@@ -44,18 +35,15 @@ const testWebhook = defineRoute('POST', '/v1/webhooks/:id/test', {
   longPolls: true,
   isIdempotent: false,
   async handle({ parameters, body }, webhooks: WebhookFacade) {
-    const { environment, sender } = webhooks.port
     const state = stateOf(await webhooks.get(parameters.id))
     if (state.denial !== undefined) return webhookProblem('owner-denied', state.denial)
-    if (environment === null || sender === null) return webhookProblemResponse(notReady())
     const webhook = webhooks.cipher.decrypt(state.webhook)
     if (webhook === null)
       return webhookProblem(
         'secrets-unavailable',
         "this broker does not have the secrets key that encrypted the webhook's secrets: restore the key, or set the secrets again",
       )
-    const dependencies = { environment, sender: redactingSender(sender, () => webhook.definition) }
-    return jsonResponse(200, await sendTestEvent(webhook, body, dependencies))
+    return jsonResponse(200, await sendTestEvent(webhook, body, webhooks))
   },
 })
 
@@ -65,18 +53,16 @@ const replayWebhook = defineRoute('POST', '/v1/webhooks/:id/replay', {
   responseSchemas: { 200: WEBHOOK_REPLAY_RESULT_SCHEMA },
   longPolls: needsAttemptSearch,
   async handle(request, webhooks: WebhookFacade) {
-    const { environment, sourceTopics } = webhooks.port
     const { id } = request.parameters
     const state = stateOf(await webhooks.get(id))
     if (state.denial !== undefined) return webhookProblem('owner-denied', state.denial)
-    if (environment === null || sourceTopics === null) return webhookProblemResponse(notReady())
+    const { environment, sourceTopics } = webhooks.components
     const log = new AttemptLog(sourceTopics, environment)
-    const replays = unwrap(await resolveReplays(request.body, state, sourceTopics, log))
+    const replays = await resolveReplays(request.body, state, sourceTopics, log)
     if (replays.length === 0) return jsonResponse(200, { offsets: 0 })
     requireAccess(request, { operation: 'write', type: 'webhook', name: id })
     const reply = await webhooks.submit({ kind: 'replay', id, replays }, request)
-    if (isRejected(reply) || reply.kind !== 'replayed') return webhookProblemResponse(problemFromReply(reply))
-    return jsonResponse(200, { offsets: reply.offsetCount })
+    return jsonResponse(200, { offsets: expectReply(reply, 'replayed').offsetCount })
   },
 })
 
@@ -86,13 +72,12 @@ const listWebhookAttempts = defineRoute('GET', '/v1/webhooks/:id/attempts', {
   query: ATTEMPTS_QUERY,
   responseSchemas: { 200: ATTEMPT_PAGE_SCHEMA },
   async handle(request, webhooks: WebhookFacade) {
-    const { environment, sourceTopics } = webhooks.port
     const { state, message, since, cursor, limit } = request.query
     const sinceMs = parseRfc3339(since)
     if (since !== undefined && sinceMs === null)
       return webhookProblem('bad-request', `since must ${TIMESTAMP_REQUIREMENT}; got '${since}'`)
     const { webhook } = stateOf(await webhooks.get(request.parameters.id))
-    if (environment === null || sourceTopics === null) return webhookProblemResponse(notReady())
+    const { environment, sourceTopics } = webhooks.components
     const entries: AttemptLogEntry[] = []
     const beforeOffset = cursor === '' ? null : Number(cursor)
     const search = { webhook, sinceMs, beforeOffset, timeoutMs: SEARCH_TIMEOUT_MS }
@@ -104,7 +89,6 @@ const listWebhookAttempts = defineRoute('GET', '/v1/webhooks/:id/attempts', {
       if (isMatch) entries.push(event)
       return entries.length < limit
     })
-    if (next === undefined) return webhookProblemResponse(notReady())
     return jsonResponse(200, { attempts: entries, next: next === null ? null : String(next) })
   },
 })

@@ -1,3 +1,4 @@
+import type { Environment } from '../../../base/environment.ts'
 import { parseVersionCondition } from '../../../endpoint/conditional-requests.ts'
 import { requireAccess } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
@@ -10,16 +11,10 @@ import type { Webhook } from '../state/commands.ts'
 import { definitionFromInput, validateWebhook, type WebhookInput } from '../validate-webhook.ts'
 import type { WebhookCipher } from '../webhook-cipher.ts'
 import { performCloudEventsHandshake } from './cloudevents-handshake.ts'
-import {
-  badRequest,
-  notReady,
-  type WebhookProblem,
-  type WebhookStateReply,
-  webhookOrProblem,
-} from './problems.ts'
+import { badRequest, expectReply, notReady, WebhookError } from './problems.ts'
 import type { WebhookFacade } from './webhook-facade.ts'
 
-export const GENERATED_SECRET_BYTES = 32
+const GENERATED_SECRET_BYTES = 32
 /**
  * The maximum number of partitions that one request can add to a webhook. The state machine handles them in
  * one event loop iteration.
@@ -29,53 +24,44 @@ const NEW_PARTITIONS_MAX = 2_000
 /**
  * Creates or replaces a webhook after validating its definition and URL, and performing the CloudEvents
  * handshake if enabled.
+ * @throws WebhookError if the webhook cannot be saved
  */
 export async function putWebhook(
   webhooks: WebhookFacade,
   id: string,
   input: WebhookInput,
   request: HttpRequest,
-): Promise<WebhookStateReply | WebhookProblem> {
-  const { environment, sender } = webhooks.port
-  if (environment === null || sender === null) return notReady()
+) {
+  const { environment, sender } = webhooks.components
   // Check again: in a bulk request, permissions may have changed during the handshakes of earlier webhooks.
   requireAccess(request, putWebhookPermission({ id }))
   const owner = webhooks.port.authorize(request, webhookOwnerPermissions(input))
   const existing = await webhooks.get(id)
-  if (isRejected(existing)) return notReady(existing)
+  if (isRejected(existing)) throw notReady(existing)
   const previous = existing.kind === 'webhook' ? existing.state.webhook : null
   const { cipher } = webhooks
   const checked = resolveInput(input, previous, cipher)
-  if ('problemType' in checked) return checked
   const { secret } = checked
   let { definition } = checked
   const error = await sender.validateUrl(definition.url)
-  if (error !== null) return badRequest(error)
+  if (error !== null) throw badRequest(error)
   if (
     definition.handshake === true &&
     !isSameDefinition(definition, (previous && cipher.decrypt(previous))?.definition)
   ) {
     const agreed = await performCloudEventsHandshake(definition, sender)
-    if (typeof agreed === 'string') return { problemType: 'handshake-rejected', detail: agreed }
+    if (typeof agreed === 'string') throw new WebhookError('handshake-rejected', agreed)
     definition = agreed
   }
   const starts = await webhooks.fetchStartOffsets(definition, previous?.definition ?? null)
-  if (starts === null) return notReady()
+  if (starts === null) throw notReady()
   if (starts.length > NEW_PARTITIONS_MAX)
-    return badRequest(
+    throw badRequest(
       `the webhook's new topics have ${starts.length} partitions, but one request can add at most ${NEW_PARTITIONS_MAX}: split the topics across several webhooks`,
     )
   const isSigned = definition.mode !== 'raw'
-  const keyProblem = isSigned || credentialsOf(definition).size > 0 ? webhooks.keyProblem : null
-  if (keyProblem !== null) return keyProblem
-  const fallback = isSigned
-    ? {
-        fallbackSecret: cipher.encryptSecret(
-          id,
-          formatSigningSecret(environment.randomBytes(GENERATED_SECRET_BYTES)),
-        ),
-      }
-    : {}
+  if (isSigned || credentialsOf(definition).size > 0) webhooks.requireSecretsKey()
+  const fallback = isSigned ? { fallbackSecret: cipher.encryptSecret(id, generateSecret(environment)) } : {}
   const command = {
     kind: 'put',
     id,
@@ -87,7 +73,7 @@ export async function putWebhook(
     ...parseVersionCondition(request),
   } as const
   requireAccess(request, putWebhookPermission({ id }))
-  return webhookOrProblem(await webhooks.submit(command, request))
+  return expectReply(await webhooks.submit(command, request), 'webhook')
 }
 
 /**
@@ -98,24 +84,29 @@ function resolveInput(
   input: WebhookInput,
   previous: Webhook | null,
   cipher: WebhookCipher,
-): { readonly definition: WebhookDefinition; readonly secret: string | null } | WebhookProblem {
+): { readonly definition: WebhookDefinition; readonly secret: string | null } {
   const definition = restoreRedactedCredentials(
     definitionFromInput(input),
     previous?.definition ?? null,
     (stored, field) => cipher.decryptCredential(previous!, stored, field),
   )
-  if (typeof definition === 'string') return badRequest(definition)
+  if (typeof definition === 'string') throw badRequest(definition)
   const [stored] = previous?.secrets ?? []
   if (input.secret === REDACTED && stored === undefined)
-    return badRequest(
+    throw badRequest(
       "cannot keep the webhook's secret, because no value is stored: omit it or send the actual value",
     )
   const secret = input.secret === REDACTED ? null : (input.secret ?? null)
   const currentSecret = stored === undefined ? null : cipher.decryptSecret(previous!.id, stored.secret)
   const error = validateWebhook(definition, secret, currentSecret)
-  return error === null ? { definition, secret } : badRequest(error)
+  if (error !== null) throw badRequest(error)
+  return { definition, secret }
 }
 
 function isSameDefinition(a: WebhookDefinition, b: WebhookDefinition | undefined): boolean {
   return JSON.stringify(a) === JSON.stringify(b)
+}
+
+export function generateSecret(environment: Environment): string {
+  return formatSigningSecret(environment.randomBytes(GENERATED_SECRET_BYTES))
 }

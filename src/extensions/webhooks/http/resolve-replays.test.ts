@@ -22,13 +22,11 @@ const TOPICS: SourceTopics = {
 async function replayRanges(request: ReplayRequest, isApart: boolean): Promise<unknown> {
   const definition = { url: 'https://shop.example/', topics: ['orders'] }
   const webhook = { id: 'shop', version: 1, definition, secrets: [], pause: null, failingSinceMs: null }
-  const positions = [{ source, offset: 7, unfinishedCount: 0, isDetached: isApart }]
+  const positions = [{ source, offset: 7, isDetached: isApart }]
   const state: WebhookState = { webhook, status: null, positions }
   const log = new AttemptLog(TOPICS, new ManualEnvironment())
   const replays = await resolveReplays(request, state, TOPICS, log)
-  return 'problemType' in replays
-    ? replays
-    : replays.map(({ startOffset, endOffset }) => [startOffset, endOffset])
+  return replays.map(({ startOffset, endOffset }) => [startOffset, endOffset])
 }
 
 const time = (ms: number) => new Date(ms).toISOString()

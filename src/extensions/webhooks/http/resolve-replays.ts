@@ -1,12 +1,13 @@
+import { groupBy } from '../../../base/collections.ts'
 import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
 import type { JsonOf } from '../../../endpoint/json-schemas.ts'
 import type { SourceTopics } from '../../../state-machine/service/input/source-topics.ts'
 import { partitionKey } from '../../../state-machine/service/outbox/outbox.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import type { PartitionReplay, Webhook, WebhookState } from '../state/commands.ts'
-import type { AttemptLog } from './attempt-log.ts'
+import type { AttemptLog, LoggedAttempt } from './attempt-log.ts'
 import type { WEBHOOK_REPLAY_SCHEMA } from './delivery-schemas.ts'
-import { badRequest, notReady, type WebhookProblem } from './problems.ts'
+import { badRequest, notReady } from './problems.ts'
 
 /** The body of a replay request, which selects the records to deliver to a webhook again. */
 export type ReplayRequest = JsonOf<typeof WEBHOOK_REPLAY_SCHEMA>
@@ -37,13 +38,12 @@ export async function resolveReplays(
   state: WebhookState,
   topics: SourceTopics,
   log: AttemptLog,
-): Promise<readonly PartitionReplay[] | WebhookProblem> {
+): Promise<readonly PartitionReplay[]> {
   const parsed = { ...request, sinceMs: parseRfc3339(request.since), untilMs: parseRfc3339(request.until) }
   const error = validateReplayRequest(request, parsed, state)
-  if (error !== null) return badRequest(error)
+  if (error !== null) throw badRequest(error)
   if (!needsAttemptSearch(request)) return resolveRanges(parsed, state, topics)
-  const found = await findAttemptedOffsets(parsed, state.webhook, log)
-  return 'problemType' in found ? found : replaysOfOffsets(found, topics)
+  return replaysOfOffsets(await findAttemptedOffsets(parsed, state.webhook, log), topics)
 }
 
 function validateReplayRequest(
@@ -87,14 +87,14 @@ async function resolveRanges(
   { topic, partition, ...parsed }: ParsedReplayRequest,
   { webhook, positions }: WebhookState,
   topics: SourceTopics,
-): Promise<readonly PartitionReplay[] | WebhookProblem> {
+): Promise<readonly PartitionReplay[]> {
   const positionsByPartition = new Map(positions.map((position) => [partitionKey(position.source), position]))
-  const lookups: Promise<PartitionReplay | null>[] = []
+  const lookups: Promise<PartitionReplay>[] = []
   for (const name of topic === undefined ? webhook.definition.topics : [topic]) {
     const found = topics.find(name)
     if (found === null) continue
     if (partition !== undefined && partition >= found.partitionCount)
-      return badRequest(
+      throw badRequest(
         `topic ${name} has no partition ${partition}; its partitions are 0 to ${found.partitionCount - 1}`,
       )
     for (let index = partition ?? 0; index < (partition ?? found.partitionCount - 1) + 1; index++) {
@@ -106,21 +106,20 @@ async function resolveRanges(
     }
   }
   const ranges = await Promise.all(lookups)
-  if (ranges.includes(null)) return notReady()
-  return (ranges as PartitionReplay[]).filter(({ startOffset, endOffset }) => startOffset < endOffset)
+  return ranges.filter(({ startOffset, endOffset }) => startOffset < endOffset)
 }
 
-/** Returns the offset range to replay in one partition, or null if the partition's leader is unavailable. */
+/** Returns the offset range to replay in one partition. Throws if the partition's leader is unavailable. */
 async function resolveRange(
   source: PartitionId,
   { sinceMs, untilMs, from_offset: fromOffset, until_offset: untilOffset }: ParsedReplayRequest,
   offsetMax: number,
   topics: SourceTopics,
-): Promise<PartitionReplay | null> {
+): Promise<PartitionReplay> {
   const end = await topics.endOf(source, Number.MAX_SAFE_INTEGER)
   const from = sinceMs === null ? (fromOffset ?? 0) : await topics.offsetAt(source, sinceMs)
   const until = untilMs === null ? (untilOffset ?? offsetMax) : await topics.offsetAt(source, untilMs)
-  if (end === null || from === null || until === null) return null
+  if (end === null || from === null || until === null) throw notReady()
   return {
     source,
     startOffset: Math.max(from, end.startOffset),
@@ -129,11 +128,8 @@ async function resolveRange(
   }
 }
 
-/** The offsets of records found in the attempt log, by topic and partition. */
-type AttemptedOffsets = ReadonlyMap<
-  string,
-  { readonly topic: string; readonly partition: number; readonly offsets: Set<number> }
->
+/** The location of a record that was found in the attempt log. */
+type AttemptedOffset = Pick<LoggedAttempt, 'topic' | 'partition' | 'offset'>
 
 /**
  * Searches the attempt log for the requested message IDs, or for messages that failed and were not delivered
@@ -143,13 +139,12 @@ async function findAttemptedOffsets(
   parsed: ParsedReplayRequest,
   webhook: Webhook,
   log: AttemptLog,
-): Promise<AttemptedOffsets | WebhookProblem> {
+): Promise<readonly AttemptedOffset[]> {
   const { topic, partition, messages, status, sinceMs, untilMs } = parsed
-  const attempted = new Map<string, { topic: string; partition: number; offsets: Set<number> }>()
+  const attempted: AttemptedOffset[] = []
   const remainingIds = messages === undefined ? null : new Set(messages)
   /** The messages whose latest attempt has been visited. */
   const seenIds = new Set<string>()
-  let count = 0
   const nextOffset = await log.search(
     { webhook, sinceMs, beforeOffset: null, timeoutMs: SEARCH_TIMEOUT_MS },
     (attempt) => {
@@ -163,32 +158,22 @@ async function findAttemptedOffsets(
       const isStatusMatch = status === undefined || state === 'dead' || state === 'failed'
       const isPartitionMatch =
         (topic ?? attempt.topic) === attempt.topic && (partition ?? attempt.partition) === attempt.partition
-      if (isStatusMatch && isPartitionMatch) {
-        const key = `${attempt.topic} ${attempt.partition}`
-        const entry = attempted.get(key) ?? {
-          topic: attempt.topic,
-          partition: attempt.partition,
-          offsets: new Set(),
-        }
-        attempted.set(key, entry)
-        entry.offsets.add(offset)
-        count++
-      }
-      return count <= RECORDS_MAX && seenIds.size < SEEN_MESSAGES_MAX && remainingIds?.size !== 0
+      if (isStatusMatch && isPartitionMatch)
+        attempted.push({ topic: attempt.topic, partition: attempt.partition, offset })
+      return attempted.length <= RECORDS_MAX && seenIds.size < SEEN_MESSAGES_MAX && remainingIds?.size !== 0
     },
   )
-  if (nextOffset === undefined) return notReady()
-  if (count > RECORDS_MAX)
-    return badRequest(
+  if (attempted.length > RECORDS_MAX)
+    throw badRequest(
       `more than ${RECORDS_MAX} failed records match this webhook replay: narrow the time range with since and until`,
     )
   if (remainingIds?.size === 0) return attempted
   if (nextOffset !== null)
-    return badRequest(
+    throw badRequest(
       'too many delivery attempts to search for this webhook replay: set since to a later time',
     )
   if (remainingIds !== null)
-    return badRequest(
+    throw badRequest(
       `no webhook delivery attempt was found for these message IDs: ${[...remainingIds].slice(0, 10).join(', ')}`,
     )
   return attempted
@@ -196,16 +181,18 @@ async function findAttemptedOffsets(
 
 /** Returns replays of individual offsets, omitting offsets that are no longer in their partition. */
 async function replaysOfOffsets(
-  attempted: AttemptedOffsets,
+  attempted: readonly AttemptedOffset[],
   topics: SourceTopics,
-): Promise<readonly PartitionReplay[] | WebhookProblem> {
+): Promise<readonly PartitionReplay[]> {
   const replays: PartitionReplay[] = []
-  for (const { topic, partition, offsets: candidates } of attempted.values()) {
+  for (const group of groupBy(attempted, ({ topic, partition }) => `${topic} ${partition}`).values()) {
+    const { topic, partition } = group[0]!
     const found = topics.find(topic)
     if (found === null) continue
     const source = { topicId: found.topicId, partition }
     const end = await topics.endOf(source, Number.MAX_SAFE_INTEGER)
-    if (end === null) return notReady()
+    if (end === null) throw notReady()
+    const candidates = new Set(group.map(({ offset }) => offset))
     const offsets = [...candidates].filter((offset) => offset >= end.startOffset && offset < end.endOffset)
     // The range is empty, so only the listed offsets are read.
     const from = Math.min(...offsets)

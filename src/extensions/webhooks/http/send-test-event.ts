@@ -1,11 +1,11 @@
-import type { Environment } from '../../../base/environment.ts'
-import type { HttpSender } from '../../../base/http-sender.ts'
 import type { Validated } from '../../../endpoint/json-schemas.ts'
+import { redactingSender } from '../credentials.ts'
 import { RecordFilter } from '../filter/record-filter.ts'
 import { WebhookSigner } from '../message/build-request.ts'
 import type { Webhook } from '../state/commands.ts'
 import { classifyResponse } from '../worker/retry-policy.ts'
 import type { WEBHOOK_TEST_REQUEST_SCHEMA } from './delivery-schemas.ts'
+import type { WebhookFacade } from './webhook-facade.ts'
 
 /** The maximum timeout of a test event, during which the API client waits for the result. */
 const TIMEOUT_MS_MAX = 20_000
@@ -18,8 +18,9 @@ const ID_BYTES = 12
 export async function sendTestEvent(
   webhook: Webhook,
   { event_type: type, body }: Validated<typeof WEBHOOK_TEST_REQUEST_SCHEMA>,
-  { environment, sender }: { readonly environment: Environment; readonly sender: HttpSender },
+  webhooks: WebhookFacade,
 ) {
+  const { environment, sender } = webhooks.components
   const atMs = environment.wallMs()
   const example = { type, timestamp: new Date(atMs).toISOString(), data: { test: true } }
   const id = `test_${environment.randomBytes(ID_BYTES).toString('hex')}`
@@ -27,8 +28,6 @@ export async function sendTestEvent(
   const message = {
     id,
     topic: webhook.definition.topics[0]!,
-    partition: 0,
-    offset: 0,
     timestampMs: atMs,
     key: null,
     value: body === undefined ? Buffer.from(JSON.stringify(example)) : applyProjection(webhook, body),
@@ -36,7 +35,7 @@ export async function sendTestEvent(
   }
   const request = new WebhookSigner().buildRequest(webhook, message, atMs)
   const startMs = environment.monotonicMs()
-  const response = await sender.send({
+  const response = await redactingSender(sender, () => webhook.definition).send({
     ...request,
     timeoutMs: Math.min(request.timeoutMs, TIMEOUT_MS_MAX),
   })

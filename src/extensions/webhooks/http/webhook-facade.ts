@@ -1,13 +1,13 @@
+import { sumBy } from '../../../base/collections.ts'
 import { compareStrings, type PageRequest } from '../../../base/page-collector.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
 import { keyPerPartition } from '../../../state-machine/partition-of-key.ts'
-import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
+import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import type { ItemPage } from '../../../state-machine/service/requests/acl-filtered-pagination.ts'
 import { subscribedTopics, type WebhookDefinition } from '../definition.ts'
 import { webhookManifest } from '../manifest.ts'
-import { publicKeyOf } from '../message/signatures.ts'
 import type {
   WebhookCommand,
   WebhookQuery,
@@ -16,8 +16,7 @@ import type {
   WebhookState,
 } from '../state/commands.ts'
 import { WebhookCipher } from '../webhook-cipher.ts'
-import type { WebhookProblem } from './problems.ts'
-import { type WebhookJsonExtras, webhookJson } from './webhook-json.ts'
+import { expectReply, notReady, WebhookError } from './problems.ts'
 
 /** The number of partitions of the webhook service. Webhooks are assigned to them by name. */
 export const WEBHOOK_PARTITION_COUNT = webhookManifest.partitionCount
@@ -27,11 +26,6 @@ const LAG_PARTITIONS_MAX = 1_000
 
 type Port = RoutePort<WebhookCommand, WebhookReply, WebhookQuery>
 type ClientCommand = Exclude<WebhookCommand, { kind: 'progress' }>
-
-/** The parts of a webhook's HTTP representation that the route handler supplies. */
-interface JsonOptions extends Pick<WebhookJsonExtras, 'secret' | 'lag'> {
-  readonly isListItem?: boolean
-}
 
 /**
  * The interface through which HTTP handlers send commands and queries to the webhook state machines of the
@@ -48,12 +42,18 @@ export class WebhookFacade {
     return new WebhookCipher(this.port.keyring)
   }
 
-  /** The error to return if this broker cannot encrypt new secrets, or null if it can. */
-  get keyProblem(): WebhookProblem | null {
+  /** The broker components that handlers use. Throws a `WebhookError` before the service starts. */
+  get components() {
+    const { environment, sender, sourceTopics } = this.port
+    if (environment === null || sender === null || sourceTopics === null) throw notReady()
+    return { environment, sender, sourceTopics }
+  }
+
+  /** Throws a `WebhookError` if this broker cannot encrypt new secrets. */
+  requireSecretsKey(): void {
     const { unavailableReason } = this.port.keyring
-    return unavailableReason === null
-      ? null
-      : { problemType: 'not-ready', detail: `cannot store the webhook's secrets: ${unavailableReason}` }
+    if (unavailableReason !== null)
+      throw new WebhookError('not-ready', `cannot store the webhook's secrets: ${unavailableReason}`)
   }
 
   async submit(command: ClientCommand, request: HttpRequest | null): Promise<WebhookReply | Rejected> {
@@ -82,11 +82,7 @@ export class WebhookFacade {
    * Returns one page of webhooks from all partitions, sorted by name. `next` is the last name if more follow,
    * and otherwise null.
    */
-  async list(
-    page: PageRequest,
-    request: HttpRequest,
-    only?: 'failing',
-  ): Promise<ItemPage<WebhookState> | Rejected> {
+  async list(page: PageRequest, request: HttpRequest, only?: 'failing'): Promise<ItemPage<WebhookState>> {
     if (await this.port.isUnused()) return { items: [], next: null }
     const query = { kind: 'list', page: { ...page, limit: page.limit + 1 }, ...(only && { only }) } as const
     const queries = keyPerPartition(WEBHOOK_PARTITION_COUNT).map((key) =>
@@ -97,9 +93,8 @@ export class WebhookFacade {
      * The last name in each truncated reply. The merged list is complete only up to the smallest of these.
      */
     const truncatedAt: string[] = []
-    for (const reply of await Promise.all(queries)) {
-      if (isRejected(reply)) return reply
-      if (reply.kind !== 'webhooks') continue
+    for (const result of await Promise.all(queries)) {
+      const reply = expectReply(result, 'webhooks')
       states.push(...reply.states)
       if (reply.isTruncated) truncatedAt.push(reply.states.at(-1)!.webhook.id)
     }
@@ -108,22 +103,6 @@ export class WebhookFacade {
     const items = states.filter(({ webhook }) => end === undefined || webhook.id <= end).slice(0, page.limit)
     const hasMore = end !== undefined || states.length > items.length
     return { items, next: hasMore ? items.at(-1)!.webhook.id : null }
-  }
-
-  /**
-   * Returns a webhook's JSON representation. List items omit public keys, because deriving each takes up to a
-   * millisecond.
-   */
-  jsonOf(state: WebhookState, { isListItem = false, ...extras }: JsonOptions) {
-    const { id, definition } = state.webhook
-    const { cipher } = this
-    const sourceTopics = this.port.sourceTopics
-    const missingTopics = definition.topics.filter((topic) => sourceTopics?.find(topic) === null)
-    const plaintexts = state.webhook.secrets.map((item) => cipher.decryptSecret(id, item.secret) ?? '')
-    const publicKeys = isListItem ? [] : plaintexts.map((item) => publicKeyOf(item))
-    const secret =
-      extras.secret === undefined ? undefined : (cipher.decryptSecret(id, extras.secret) ?? undefined)
-    return webhookJson(state, { ...extras, secret, missingTopics, plaintexts, publicKeys })
   }
 
   /**
@@ -140,10 +119,8 @@ export class WebhookFacade {
         const end = await topics.endOf(source, Number.MAX_SAFE_INTEGER)
         return end === null ? null : Math.max(0, end.endOffset - Math.max(offset, end.startOffset))
       })
-    let lag: number | null = 0
-    for (const partitionLag of await Promise.all(queries))
-      lag = lag === null || partitionLag === null ? null : lag + partitionLag
-    return lag
+    const lags = await Promise.all(queries)
+    return lags.includes(null) ? null : sumBy(lags, (lag) => lag!)
   }
 
   /**

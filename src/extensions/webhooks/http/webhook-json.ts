@@ -1,7 +1,10 @@
 import type { JsonOf } from '../../../endpoint/json-schemas.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { mapCredentials, REDACTED } from '../credentials.ts'
-import type { Webhook, WebhookState } from '../state/commands.ts'
+import { publicKeyOf } from '../message/signatures.ts'
+import type { WebhookState } from '../state/commands.ts'
+import { webhookStatus } from '../state/webhook-store.ts'
+import type { WebhookFacade } from './webhook-facade.ts'
 import type { WEBHOOK_SCHEMA } from './webhook-schemas.ts'
 
 /**
@@ -11,19 +14,16 @@ import type { WEBHOOK_SCHEMA } from './webhook-schemas.ts'
 const HINTED_SECRET_LENGTH_MIN = 16
 
 /** The parts of a webhook's HTTP representation that do not come from the state machine. */
-export interface WebhookJsonExtras {
-  readonly missingTopics: readonly string[]
-  /** The plaintext signing secret, if the current request has set it. */
+interface WebhookJsonExtras {
+  /** The encrypted signing secret, if the current request has set it. */
   readonly secret?: string | undefined
   /**
    * The number of records that the webhook has not read yet, or null if it was not requested or is
    * unavailable.
    */
   readonly lag?: number | null
-  /** The decrypted signing secrets, newest first. A secret that cannot be decrypted is an empty string. */
-  readonly plaintexts: readonly string[]
-  /** The public key of each signing secret, or null for a secret that is not an Ed25519 key. */
-  readonly publicKeys: readonly (string | null)[]
+  /** List items omit public keys, because deriving each takes up to a millisecond. */
+  readonly isListItem?: boolean
 }
 
 /**
@@ -32,9 +32,11 @@ export interface WebhookJsonExtras {
  */
 export function webhookJson(
   { webhook, status, denial, isUndecryptable = false }: WebhookState,
-  { missingTopics, secret, plaintexts, publicKeys, lag = null }: WebhookJsonExtras,
+  { cipher, port }: WebhookFacade,
+  { secret: newSecret, lag = null, isListItem = false }: WebhookJsonExtras = {},
 ): JsonOf<typeof WEBHOOK_SCHEMA> {
   const { id, secrets, pause, failingSinceMs } = webhook
+  const secret = newSecret === undefined ? null : cipher.decryptSecret(id, newSecret)
   const definition = mapCredentials(webhook.definition, () => REDACTED)
   const { key: _, ...tls } = definition.tls ?? {}
   const blockedReason = denial !== undefined ? 'unauthorized' : isUndecryptable ? 'secrets_unavailable' : null
@@ -42,18 +44,22 @@ export function webhookJson(
     id,
     ...definition,
     ...(definition.tls === undefined ? {} : { tls }),
-    ...(secret === undefined ? {} : { secret }),
-    secrets: secrets.map(({ untilMs }, index) => ({
-      ends_with: plaintexts[index]!.length < HINTED_SECRET_LENGTH_MIN ? '' : plaintexts[index]!.slice(-4),
-      until: formatTime(untilMs),
-      ...(publicKeys[index] ? { public_key: publicKeys[index] } : {}),
-    })),
+    ...(secret === null ? {} : { secret }),
+    secrets: secrets.map((stored) => {
+      const plaintext = cipher.decryptSecret(id, stored.secret) ?? ''
+      const publicKey = isListItem ? null : publicKeyOf(plaintext)
+      return {
+        ends_with: plaintext.length < HINTED_SECRET_LENGTH_MIN ? '' : plaintext.slice(-4),
+        until: formatTime(stored.untilMs),
+        ...(publicKey === null ? {} : { public_key: publicKey }),
+      }
+    }),
     state: {
       status: webhookStatus(webhook, denial !== undefined || isUndecryptable),
       reason: pause?.reason ?? blockedReason,
       since: formatTime(pause?.atMs ?? null),
       failing_since: formatTime(failingSinceMs),
-      missing_topics: missingTopics,
+      missing_topics: definition.topics.filter((topic) => port.sourceTopics?.find(topic) === null),
       lag,
       breaker: status?.breaker ?? null,
       in_flight: status?.inFlight ?? 0,
@@ -64,15 +70,6 @@ export function webhookJson(
       ...ownershipFields(webhook.owner, denial),
     },
   }
-}
-
-/**
- * Returns a webhook's public status. `isBlocked` means that a permission or the key to decrypt its secrets is
- * missing.
- */
-export function webhookStatus({ pause }: Webhook, isBlocked: boolean): 'active' | 'paused' | 'disabled' {
-  if (pause === null) return isBlocked ? 'paused' : 'active'
-  return pause.reason === 'paused' ? 'paused' : 'disabled'
 }
 
 function formatTime(ms: number | null): string | null {

@@ -1,24 +1,18 @@
+import { chunksOf } from '../../../base/collections.ts'
 import { parseVersionCondition } from '../../../endpoint/conditional-requests.ts'
 import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { enumOf } from '../../../endpoint/json-schemas.ts'
 import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
 import { REDACTED } from '../credentials.ts'
-import { formatSigningSecret, validateSigningSecret } from '../message/signing-secret.ts'
+import { validateSigningSecret } from '../message/signing-secret.ts'
 import { putWebhookPermission, webhookOwnerPermissions } from '../permissions.ts'
 import type { WebhookInput } from '../validate-webhook.ts'
-import {
-  notReady,
-  stateOf,
-  unwrap,
-  webhookOrProblem,
-  webhookProblem,
-  webhookProblemResponse,
-  webhookProblemStatus,
-} from './problems.ts'
-import { GENERATED_SECRET_BYTES, putWebhook } from './put-webhook.ts'
+import { expectReply, stateOf, WebhookError, webhookProblem } from './problems.ts'
+import { generateSecret, putWebhook } from './put-webhook.ts'
 import { WEBHOOK_ROUTE_DOCS } from './route-docs.ts'
 import type { WebhookFacade } from './webhook-facade.ts'
+import { webhookJson } from './webhook-json.ts'
 import {
   NEW_WEBHOOK_SCHEMA,
   SECRET_ROTATION_SCHEMA,
@@ -59,8 +53,7 @@ const listWebhooks = defineListRoute('/v1/webhooks', {
   ),
   read: (webhooks: WebhookFacade, page, request, only) => webhooks.list(page, request, only),
   nameOf: ({ webhook }) => webhook.id,
-  toJson: (state, webhooks) => webhooks.jsonOf(state, { isListItem: true }),
-  unavailable: (rejection) => webhookProblemResponse(notReady(rejection)),
+  toJson: (state, webhooks) => webhookJson(state, webhooks, { isListItem: true }),
 })
 
 const crud = defineCrudRoutes('/v1/webhooks/:id', {
@@ -70,18 +63,18 @@ const crud = defineCrudRoutes('/v1/webhooks/:id', {
   async read({ parameters }, webhooks: WebhookFacade) {
     const state = stateOf(await webhooks.get(parameters.id))
     const lag = await webhooks.fetchLag(state)
-    return { json: webhooks.jsonOf(state, { lag }), version: state.webhook.version }
+    return { json: webhookJson(state, webhooks, { lag }), version: state.webhook.version }
   },
   // The handshake waits for the receiver's response.
   isSlowToSave: (body) => body.handshake === true,
   async save(request, webhooks) {
     const { parameters, body } = request
-    const { state, isNew = false, secret } = unwrap(await putWebhook(webhooks, parameters.id, body, request))
-    return { json: webhooks.jsonOf(state, { secret }), version: state.webhook.version, isNew }
+    const { state, isNew = false, secret } = await putWebhook(webhooks, parameters.id, body, request)
+    return { json: webhookJson(state, webhooks, { secret }), version: state.webhook.version, isNew }
   },
   async remove(request, webhooks) {
     const command = { kind: 'delete', id: request.parameters.id, ...parseVersionCondition(request) } as const
-    return webhooks.jsonOf(stateOf(await webhooks.submit(command, request)), {})
+    return webhookJson(stateOf(await webhooks.submit(command, request)), webhooks)
   },
 })
 
@@ -91,7 +84,7 @@ function pauseOrResume(kind: 'pause' | 'resume') {
     responseSchemas: { 200: WEBHOOK_SCHEMA },
     async handle(request, webhooks: WebhookFacade) {
       const state = stateOf(await webhooks.submit({ kind, id: request.parameters.id }, request))
-      return jsonResponse(200, webhooks.jsonOf(state, {}))
+      return jsonResponse(200, webhookJson(state, webhooks))
     },
   })
 }
@@ -111,10 +104,8 @@ const putWebhooks = defineRoute('POST', '/v1/webhooks', {
     // A missing permission rejects the whole request, before any webhook is saved.
     for (const input of inputs) webhooks.port.authorize(request, webhookOwnerPermissions(input))
     const outcomes = []
-    for (let from = 0; from < inputs.length; from += BATCH_CONCURRENCY) {
-      const chunk = inputs.slice(from, from + BATCH_CONCURRENCY)
+    for (const chunk of chunksOf(inputs, BATCH_CONCURRENCY))
       outcomes.push(...(await Promise.all(chunk.map((input) => putBatchItem(webhooks, input, request)))))
-    }
     return jsonResponse(200, { webhooks: outcomes })
   },
 })
@@ -124,10 +115,15 @@ async function putBatchItem(webhooks: WebhookFacade, input: NamedWebhook, reques
   const { idempotency } = request
   // Each webhook is a separate command, so it needs its own idempotency key.
   const itemIdempotency = idempotency && { idempotency: { ...idempotency, key: `${idempotency.key}\n${id}` } }
-  const reply = await putWebhook(webhooks, id, input, { ...request, ...itemIdempotency, headers: {} })
-  if ('problemType' in reply) return { id, status: webhookProblemStatus(reply), detail: reply.detail }
-  const { state, isNew, secret } = reply
-  return { id, status: isNew ? 201 : 200, webhook: webhooks.jsonOf(state, { secret, isListItem: true }) }
+  const itemRequest = { ...request, ...itemIdempotency, headers: {} }
+  try {
+    const { state, isNew, secret } = await putWebhook(webhooks, id, input, itemRequest)
+    const webhook = webhookJson(state, webhooks, { secret, isListItem: true })
+    return { id, status: isNew ? 201 : 200, webhook }
+  } catch (error) {
+    if (!(error instanceof WebhookError)) throw error
+    return { id, status: error.response.status, detail: error.detail }
+  }
 }
 
 const rotateWebhookSecret = defineRoute('POST', '/v1/webhooks/:id/rotate', {
@@ -139,17 +135,15 @@ const rotateWebhookSecret = defineRoute('POST', '/v1/webhooks/:id/rotate', {
     const { secret: providedSecret, grace_ms: graceMs } = request.body
     const { id } = request.parameters
     const { webhook } = stateOf(await webhooks.get(id))
-    const { environment } = webhooks.port
-    if (environment === null) return webhookProblemResponse(notReady())
     if (providedSecret === REDACTED)
       return webhookProblem('bad-request', `the new signing secret cannot be the placeholder ${REDACTED}`)
-    const secret = providedSecret ?? formatSigningSecret(environment.randomBytes(GENERATED_SECRET_BYTES))
+    const secret = providedSecret ?? generateSecret(webhooks.components.environment)
     const error = validateSigningSecret(secret, webhook.definition.mode ?? 'standard')
     if (error !== null) return webhookProblem('bad-request', error)
-    const { keyProblem, cipher } = webhooks
-    if (keyProblem !== null) return webhookProblemResponse(keyProblem)
+    webhooks.requireSecretsKey()
+    const { cipher } = webhooks
     const command = { kind: 'rotate', id, secret: cipher.encryptSecret(id, secret), graceMs } as const
-    const reply = unwrap(webhookOrProblem(await webhooks.submit(command, request)))
-    return jsonResponse(200, webhooks.jsonOf(reply.state, { secret: reply.secret }))
+    const reply = expectReply(await webhooks.submit(command, request), 'webhook')
+    return jsonResponse(200, webhookJson(reply.state, webhooks, { secret: reply.secret }))
   },
 })

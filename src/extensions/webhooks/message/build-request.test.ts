@@ -28,8 +28,6 @@ function record(
   return {
     id: 'msg_1',
     topic: 'orders',
-    partition: 0,
-    offset: 7,
     timestampMs: RECORD_MS,
     key: Buffer.from('order 17'),
     value: value === null ? null : Buffer.from(value as string),

@@ -5,8 +5,6 @@ export interface WebhookMessage {
   /** The `webhook-id`: printable ASCII without a dot, the same on each attempt. */
   readonly id: string
   readonly topic: string
-  readonly partition: number
-  readonly offset: number
   /** The record's timestamp in Unix milliseconds, or -1 if it has none. */
   readonly timestampMs: number
   readonly key: Buffer | null

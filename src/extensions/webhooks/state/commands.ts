@@ -128,8 +128,6 @@ export type WebhookQuery =
 
 /** A webhook's committed read position in a partition. */
 interface PartitionPosition extends SharedOffset {
-  /** The number of unfinished deliveries before `offset`. */
-  readonly unfinishedCount: number
   /**
    * Whether the webhook reads the partition on its own. If false, it shares a reader with the other caught-up
    * webhooks, and may already be past `offset`.

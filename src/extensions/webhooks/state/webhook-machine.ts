@@ -27,7 +27,6 @@ import type { ServiceSample } from '../../../state-machine/service/status/servic
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../attempts-topic.ts'
 import { deadLetterOrigin, webhookDeadLetterTopic } from '../dead-letter-topic.ts'
 import { subscribedTopics } from '../definition.ts'
-import { webhookStatus } from '../http/webhook-json.ts'
 import { webhookDenialReason } from '../permissions.ts'
 import { disabledRecord } from '../worker/attempt-record.ts'
 import type {
@@ -49,6 +48,7 @@ import {
   UNFINISHED_DELIVERY_BYTES,
   WebhookStore,
   webhookBytes,
+  webhookStatus,
 } from './webhook-store.ts'
 
 type Decision = ServiceDecision<WebhookCommand, WebhookEvent, WebhookReply>
@@ -273,7 +273,6 @@ export class WebhookMachine
       .map((cursor) => ({
         source: cursor.source,
         offset: this.store.positionOf(cursor),
-        unfinishedCount: cursor.unfinished.size,
         isDetached: cursor.isDetached,
       }))
     const status = this.store.statusOf(webhook.id)

@@ -69,10 +69,6 @@ export class WebhookStore {
     this.memory = memory
   }
 
-  get size(): number {
-    return this.#webhooks.size
-  }
-
   get(id: string): StoredWebhook | undefined {
     return this.#webhooks.get(id)
   }
@@ -203,4 +199,13 @@ export class WebhookStore {
       }
     return first
   }
+}
+
+/**
+ * Returns a webhook's public status. `isBlocked` means that a permission or the key to decrypt its secrets is
+ * missing.
+ */
+export function webhookStatus({ pause }: Webhook, isBlocked: boolean): 'active' | 'paused' | 'disabled' {
+  if (pause === null) return isBlocked ? 'paused' : 'active'
+  return pause.reason === 'paused' ? 'paused' : 'disabled'
 }

@@ -147,11 +147,7 @@ describe('a circuit breaker', () => {
       const nowMs = breaker.nextProbeMs()
       expect(breaker.availablePermits(0, 5, nowMs)).toBe(1)
       const request = breaker.acquire()
-      expect([request.transition, breaker.state, breaker.availablePermits(1, 5, nowMs)]).toEqual([
-        'half_opened',
-        'half_open',
-        0,
-      ])
+      expect([breaker.state, breaker.availablePermits(1, 5, nowMs)]).toEqual(['half_open', 0])
       expect(breaker.recordFailure(request, nowMs)).toBe('opened')
       pauses.push(breaker.nextProbeMs() - nowMs)
     }

@@ -31,15 +31,13 @@ export type CircuitBreakerSettings = JsonOf<typeof CIRCUIT_BREAKER_SCHEMA>
 
 type BreakerState = 'closed' | 'open' | 'half_open'
 /** A state change of a circuit breaker, returned so that the caller can log it. */
-export type BreakerTransition = 'opened' | 'half_opened' | 'closed'
+export type BreakerTransition = 'opened' | 'closed'
 
 /**
  * Represents a request that the circuit breaker has admitted. Pass it to `recordSuccess` or `recordFailure`.
  */
 export interface BreakerPermit {
   readonly generation: number
-  /** `half_opened` if the request is a probe, and otherwise null. */
-  readonly transition: BreakerTransition | null
 }
 
 /**
@@ -119,9 +117,8 @@ export class CircuitBreaker {
       this.#state !== 'half_open',
       'a half-open webhook circuit breaker must have only one probe request in flight',
     )
-    if (this.#state === 'closed') return { generation: this.#generation, transition: null }
-    this.#transitionTo('half_open')
-    return { generation: this.#generation, transition: 'half_opened' }
+    if (this.#state === 'open') this.#transitionTo('half_open')
+    return { generation: this.#generation }
   }
 
   /**

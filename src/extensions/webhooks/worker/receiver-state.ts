@@ -154,7 +154,6 @@ export class ReceiverState {
   startRequest(): StartedRequest {
     this.#rateLimiter?.consume()
     const permit = this.#breaker?.acquire()
-    this.#logTransition(permit?.transition)
     return { url: this.#webhook.definition.url, sequence: ++this.#sequence, breaker: this.#breaker, permit }
   }
 
@@ -196,9 +195,8 @@ export class ReceiverState {
     return throttleBackoffMs(retry, Math.max(1, this.#backoff.count), THROTTLE_MS_MAX, random)
   }
 
-  #logTransition(transition: BreakerTransition | null | undefined): void {
-    if (transition === 'opened' || transition === 'closed')
-      this.#dependencies.committer.recordBreakerChange(this.#webhook, transition)
+  #logTransition(transition: BreakerTransition | null): void {
+    if (transition !== null) this.#dependencies.committer.recordBreakerChange(this.#webhook, transition)
   }
 
   /**

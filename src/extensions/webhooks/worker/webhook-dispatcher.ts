@@ -35,7 +35,7 @@ import {
 import { RetryQueue } from './retry-queue.ts'
 
 interface DispatcherDependencies {
-  readonly sender: HttpSender
+  readonly sender: Pick<HttpSender, 'send'>
   readonly pending: Set<PendingRequest>
   readonly environment: Environment
   readonly loader: RecordLoader
@@ -377,7 +377,7 @@ export class WebhookDispatcher {
     const messageId = messageIdOf(topicId, partition, offset, headers)
     // A record from the scheduler was written for this webhook, so it is not projected.
     const value = topic === WEBHOOK_CALLS_TOPIC ? record.value : this.filter.project(record.value)
-    const message = { id: messageId, topic, partition, offset, timestampMs, key, value, headers }
+    const message = { id: messageId, topic, timestampMs, key, value, headers }
     const outcome = await sender.send(this.#signer.buildRequest(this.#webhook, message, atMs), pending)
     this.#countInFlight(delivery, -1)
     const wasExpedited = this.#retries.endAttempt(delivery)

@@ -69,8 +69,8 @@ it.each<[string, SourceTopic | null, boolean, boolean]>([
   expect(cursors.some((cursor) => cursor.source.partition === 1)).toBe(isKept)
 })
 
-it('keeps a dead letter until its deleted topic is recreated', () => {
-  const { machine } = createFixture()
+it('keeps a dead letter until its deleted topic is recreated, unless the webhook has left the source topic', () => {
+  const { machine, submit } = createFixture()
   const record = { source, topic: 'orders', offset: 5, timestamp: 0, key: null, value: null, headers: [] }
   const records = [webhookDeadLetter(record, 'hook', { status: 500 } as never)]
   const successor = { topicId: 'topic of letters' as Uuid, partition: 0 }
@@ -79,4 +79,7 @@ it('keeps a dead letter until its deleted topic is recreated', () => {
   expect(machine.undeliverable(returned, fakeServiceContext(0, successor)).effects).toEqual([
     { target: successor, records },
   ])
+  const definition = { url: 'https://example.com/', topics: ['other'], dead_letter: 'stolen' }
+  submit({ kind: 'put', id: 'hook', definition, secret: null, starts: [] })
+  expect(machine.undeliverable(returned, fakeServiceContext(0, successor))).toEqual({ events: [] })
 })

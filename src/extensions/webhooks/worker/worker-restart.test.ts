@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest'
+import { beforeEach, expect, it, onTestFinished } from 'vitest'
 import { until } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import type { HttpSender } from '../../../base/http-sender.ts'
@@ -11,6 +11,14 @@ import type { PartitionId, SourceRecord } from '../../../state-machine/service/s
 import type { WebhookDefinition } from '../definition.ts'
 import { WebhookStore } from '../state/webhook-store.ts'
 import { WebhookWorker } from './webhook-worker.ts'
+
+let environment: ManualEnvironment
+/** The offsets of the records that the receiver has accepted. */
+let sent: number[]
+beforeEach(() => {
+  environment = new ManualEnvironment()
+  sent = []
+})
 
 const TOPIC = 'orders'
 const SOURCE: PartitionId = { topicId: 'a topic of sixteen'.slice(0, 16) as Uuid, partition: 0 }
@@ -52,13 +60,8 @@ function recordAt(offset: number): SourceRecord {
 }
 
 /** Creates a worker whose receiver returns 200, unless `senderOverrides` replaces `send`. */
-function workerOf(
-  store: WebhookStore,
-  environment: ManualEnvironment,
-  sent: number[],
-  senderOverrides: Partial<HttpSender> = {},
-): WebhookWorker {
-  return new WebhookWorker(store, {
+function startWorker(store: WebhookStore, senderOverrides: Partial<HttpSender> = {}): WebhookWorker {
+  const worker = new WebhookWorker(store, {
     saturatedTopics: () => new Set(),
     isOutboxFull: () => false,
     submit: () => ({ decided: undefined, committed: new Promise(() => {}) }),
@@ -93,16 +96,15 @@ function workerOf(
     environment,
     logger: silentLogger,
   })
+  onTestFinished(() => worker.close())
+  return worker
 }
 
 it.each(['none', 'key', 'partition'] as const)(
   'reads pending records in batches after a failover, with ordering %s',
   async (ordering) => {
-    const environment = new ManualEnvironment()
-    const sent: number[] = []
-    const worker = workerOf(storeOf({ ordering }), environment, sent)
+    startWorker(storeOf({ ordering }))
     await until(() => sent.length === PENDING_COUNT, { environment, stepMs: 10 })
-    worker.close()
     const inOrder = Array.from({ length: PENDING_COUNT }, (_, offset) => offset)
     expect(sent.toSorted((a, b) => a - b)).toEqual(inOrder)
     if (ordering === 'partition') expect(sent).toEqual(inOrder)
@@ -112,27 +114,21 @@ it.each(['none', 'key', 'partition'] as const)(
 )
 
 it("waits only for the retry delay if the previous leader's clock was an hour ahead", async () => {
-  const environment = new ManualEnvironment()
-  const sent: number[] = []
   const retry = { schedule_ms: [2_000, 5_000], jitter: 0 }
-  const worker = workerOf(storeOf({ retry }, 2, environment.wallMs() + 3_600_000), environment, sent)
+  startWorker(storeOf({ retry }, 2, environment.wallMs() + 3_600_000))
   await until(() => sent.length > 0, { environment, stepMs: 100 })
-  worker.close()
   expect(environment.monotonicMs()).toBeGreaterThanOrEqual(5_000)
   expect(environment.monotonicMs()).toBeLessThan(6_000)
 })
 
 it('waits only for the retry delay if the clock is set back while the record key is being read', async () => {
-  const environment = new ManualEnvironment()
-  const sent: number[] = []
   const retry = { schedule_ms: [2_000, 5_000], jitter: 0 }
   const store = storeOf({ retry, ordering: 'key' }, 2, environment.wallMs())
-  const worker = workerOf(store, environment, sent)
+  startWorker(store)
   const backMs = environment.wallMs() - 3_600_000
   environment.advance(LOOKUP_MS / 2)
   environment.wallMs = () => backMs + Math.floor(environment.monotonicMs())
   await until(() => sent.length > 0, { environment, stepMs: 100 })
-  worker.close()
   expect(environment.monotonicMs()).toBeLessThan(6_000)
 })
 
@@ -141,18 +137,14 @@ it.each([
   { rate_limit: { limit: 1, window: '1s', algorithm: 'later' } },
   { filter: [{ header: 'region', not_in: ['eu'], later: 1 }] },
 ])('does not deliver for a webhook with settings from a newer release: %j', async (settings) => {
-  const environment = new ManualEnvironment()
-  const sent: number[] = []
-  const worker = workerOf(storeOf(settings as unknown as Partial<WebhookDefinition>), environment, sent)
+  startWorker(storeOf(settings as unknown as Partial<WebhookDefinition>))
   await until(() => environment.monotonicMs() > 2_000, { environment, stepMs: 100 })
-  worker.close()
   expect(sent).toEqual([])
 })
 
 it("aborts in-flight requests on losing leadership, so that they do not arrive after the new leader's", async () => {
-  const environment = new ManualEnvironment()
   const requests: string[] = []
-  const worker = workerOf(storeOf({ ordering: 'partition' }), environment, [], {
+  const worker = startWorker(storeOf({ ordering: 'partition' }), {
     send: (_, pending) => {
       requests.push('sent')
       pending?.add({ abort: () => requests.push('abandoned') })
@@ -166,3 +158,24 @@ it("aborts in-flight requests on losing leadership, so that they do not arrive a
   worker.close()
   expect(requests).toEqual(['sent', 'abandoned'])
 })
+
+it('resends a throttled record without using up its attempts', async () => {
+  const store = storeOf({ ordering: 'partition', retry: { schedule_ms: [] } })
+  startWorker(store, { send: async () => ({ status: 429, headers: {}, body: '' }) })
+  await until(() => environment.monotonicMs() > 6_000, { environment, stepMs: 100 })
+  expect(store.counts).toMatchObject({ throttled: 3, failed: 0, dead: 0 })
+})
+
+it.each([
+  ['dead_letter', PENDING_COUNT / 3],
+  ['wait', 0],
+] as const)(
+  'with when_parked_full=%s, dead-letters %i records of three failing keys',
+  async (policy, dead) => {
+    const definition = { ordering: 'key', max_parked: PENDING_COUNT, when_parked_full: policy } as const
+    const store = storeOf(definition, 5, environment.wallMs() + 10_000)
+    startWorker(store)
+    await until(() => environment.monotonicMs() > 2_000, { environment, stepMs: 100 })
+    expect(store.counts.dead).toBe(dead)
+  },
+)

@@ -3,6 +3,7 @@ import { fakeServiceContext } from '../../../../test/support/fakes/service-conte
 import { silentLogger } from '../../../base/logger.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { ServiceMachine } from '../service-machine.ts'
+import { adapterCodec, type InternalEvent } from './adapter-event.ts'
 import { PoisonPills } from './poison-pills.ts'
 import { ServiceAdapter } from './service-adapter.ts'
 
@@ -14,13 +15,15 @@ const deferringMachine: ServiceMachine<string, string, string> = {
   checkpoint: () => [].values(),
 }
 
+const source = { topicId: 'source-topic-id!' as Uuid, partition: 0 }
+const target = { topicId: 'target-topic-id!' as Uuid, partition: 0 }
+
+function adapterOf(machine: typeof deferringMachine) {
+  return new ServiceAdapter(machine, () => target, new PoisonPills(silentLogger, 0), 1_000_000)
+}
+
 test('replies to a parked command when its timer fires', () => {
-  const adapter = new ServiceAdapter(
-    deferringMachine,
-    () => 'no-topic',
-    new PoisonPills(silentLogger, 0),
-    1_000_000,
-  )
+  const adapter = adapterOf(deferringMachine)
   const { replies } = adapter.decide({ kind: 'due', ids: [3] }, 4, fakeServiceContext())
   expect(replies).toEqual([
     { requestId: 3, reply: 'now' },
@@ -30,13 +33,10 @@ test('replies to a parked command when its timer fires', () => {
 
 test('consumes a digest atomically, in the same batch as its source position', () => {
   const takeDigest = (digest: unknown) => (digest === 'coarse' ? null : { events: [`took ${digest}`] })
-  const adapter = new ServiceAdapter(
-    { ...deferringMachine, input: { consumeDigest: takeDigest, isFull: () => false } },
-    () => 'no-topic',
-    new PoisonPills(silentLogger, 0),
-    1_000_000,
-  )
-  const source = { topicId: 'source-topic-id!' as Uuid, partition: 0 }
+  const adapter = adapterOf({
+    ...deferringMachine,
+    input: { consumeDigest: takeDigest, isFull: () => false },
+  })
   const consume = (fromOffset: number, endOffset: number, digest: string) => {
     const slice = { source, fromOffset, endOffset, startOffset: 0, digest }
     let step = adapter.decide({ kind: 'consume', slice }, 4, fakeServiceContext())
@@ -61,8 +61,7 @@ test('consumes a digest atomically, in the same batch as its source position', (
 
 test('a full state machine rejects source records but still accepts timers', () => {
   const full = { ...deferringMachine, input: { consumeDigest: () => null, isFull: () => true } }
-  const adapter = new ServiceAdapter(full, () => 'no-topic', new PoisonPills(silentLogger, 0), 1_000_000)
-  const source = { topicId: 'source-topic-id!' as Uuid, partition: 0 }
+  const adapter = adapterOf(full)
   const slice = { source, fromOffset: 0, endOffset: 1, startOffset: 0, digest: 'a' }
   expect(adapter.isOverloaded({ kind: 'consume', slice })).toBe(true)
   expect(adapter.isOverloaded({ kind: 'due', ids: [1] })).toBe(false)
@@ -73,7 +72,7 @@ test('a machine sees the principal of a command, and none for a timer', () => {
     ...deferringMachine,
     decide: (_command, _requestId, context) => ({ events: [String(context.principal)] }),
   }
-  const adapter = new ServiceAdapter(echo, () => 'no-topic', new PoisonPills(silentLogger, 0), 1_000_000)
+  const adapter = adapterOf(echo)
   const command = adapter.decide({ kind: 'command', command: 'x', principal: 'ann' }, 1, fakeServiceContext())
   const timer = adapter.decide(
     { kind: 'timer', key: 'k', command: 'x', isEndOfIteration: false },
@@ -84,7 +83,6 @@ test('a machine sees the principal of a command, and none for a timer', () => {
 })
 
 test('a machine cannot write to a topic that was not authorized in the same decision', () => {
-  const target = { topicId: 'target-topic-id!' as Uuid, partition: 0 }
   const record = { key: null, value: null }
   const writer: ServiceMachine<string, string, string> = {
     ...deferringMachine,
@@ -93,8 +91,25 @@ test('a machine cannot write to a topic that was not authorized in the same deci
       return { events: [], effects: [{ target, records: [record] }] }
     },
   }
-  const adapter = new ServiceAdapter(writer, () => target, new PoisonPills(silentLogger, 0), 1_000_000)
+  const adapter = adapterOf(writer)
   const decide = (command: string) => adapter.decide({ kind: 'command', command }, 1, fakeServiceContext())
   expect(decide('routed').effects).toHaveLength(1)
   expect(() => decide('reused')).toThrow('without authorization')
+})
+
+test('a checkpoint keeps the producer state, unsent records and source positions', () => {
+  const events: InternalEvent[] = [
+    { kind: 'producer', producerId: 7 },
+    { kind: 'target', target, epoch: 1, epochStart: 2, nextSequence: 5, deliveredSequence: 3 },
+    { kind: 'effects', target, firstSequence: 4, timestamp: 9, records: [{ key: null, value: null }] },
+    { kind: 'position', source, offset: 10, missed: 1 },
+    { kind: 'limit', source, untilOffset: 20 },
+  ]
+  const adapter = adapterOf(deferringMachine)
+  for (const internal of events) adapter.apply({ internal, event: null })
+  const codec = adapterCodec<string>(null as never)
+  const records = Array.from(adapter.checkpoint(), (event) => codec.encode(event!))
+  expect(records.map(({ key, value, headers }) => codec.decode(key, value, headers)?.internal)).toEqual(
+    events,
+  )
 })

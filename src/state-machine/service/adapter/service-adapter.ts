@@ -47,8 +47,8 @@ type ClientCommand<Command> = Extract<AdapterCommand<Command>, { kind: 'command'
 const EAGER_COMMIT_SHARE = 1 / 8
 
 /**
- * Adapts a `ServiceMachine` to `CommandProcessor`. It routes each command and event either to the service or to
- * the state that all services have: the outbox, consumed offsets, idempotency keys and fencing tokens.
+ * Adapts a `ServiceMachine` to `CommandProcessor`. It routes each command and event either to the service or
+ * to the state that all services have: the outbox, consumed offsets, idempotency keys and fencing tokens.
  *
  * The adapter stores its state in the service's log, so that state changes atomically with the service's
  * events. The adapter performs no I/O; `ServiceInstance` does.

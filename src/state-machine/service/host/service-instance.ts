@@ -198,16 +198,10 @@ export class ServiceInstance<Command, Event, Reply, Query>
       environment,
       logger,
       batchBytesMax: sizes.effectBatchBytesMax,
-      callbacks: {
-        onProducerId: (producerId) => this.#trySubmit({ kind: 'producer', producerId }),
-        onAcknowledged: (target, sequence) => this.#trySubmit({ kind: 'acknowledged', target, sequence }),
-        onProducerStateLost: (target, sequence) =>
-          this.#trySubmit({ kind: 'producer-state-lost', target, sequence }),
-        onTopicDeleted: ({ topicId }) => {
-          const committed = this.#trySubmit({ kind: 'topic-deleted', topicId })
-          createMissingTopics(this.machine, lookups, access)
-          return committed
-        },
+      submit: (command) => {
+        const committed = this.#trySubmit(command)
+        if (command.kind === 'topic-deleted') createMissingTopics(this.machine, lookups, access)
+        return committed
       },
     })
   }

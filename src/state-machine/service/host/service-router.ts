@@ -5,12 +5,10 @@ import type { Uuid } from '../../../base/uuid.ts'
 import { ProblemError } from '../../../endpoint/http-problem.ts'
 import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
 import type { Fence, LockTokenLookup } from '../../../model/broker/fencing-token.ts'
-import type { Caller } from '../../hosted-machine.ts'
 import type { InternalTopic } from '../../internal-topic.ts'
 import { MachineHost } from '../../machine-host.ts'
 import { isRejected, type Rejected } from '../../pending-requests.ts'
 import type { EventCodec } from '../../state-machine.ts'
-import type { AdapterCommand } from '../adapter/adapter-command.ts'
 import { adapterCodec } from '../adapter/adapter-event.ts'
 import { PoisonPills } from '../adapter/poison-pills.ts'
 import { InputClient } from '../input/input-client.ts'
@@ -58,8 +56,8 @@ const FIRST_LEADER_TIMEOUT_MS = 5_000
 const LEADER_POLL_MS = 20
 
 /**
- * A built-in service on one broker. It takes clients' commands and queries to the state machine that owns their
- * key, and creates the service's topic on first use.
+ * A built-in service on one broker. It takes clients' commands and queries to the state machine that owns
+ * their key, and creates the service's topic on first use.
  */
 export class ServiceRouter<Command, Event, Reply, Query = never> {
   readonly budget: MemoryBudget
@@ -111,7 +109,6 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
   async submit(
     key: string,
     command: Command,
-    caller: Caller<Command> | null = null,
     idempotency?: IdempotencyKey,
     fence?: Fence,
     principal?: string,
@@ -125,7 +122,6 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
     if (leaderless !== null) await this.#waitForLeader(leaderless)
     const idempotencyField =
       idempotency === undefined ? {} : { idempotency: { ...idempotency, key: `${idempotency.key}\n${key}` } }
-    const wrappedCaller = caller === null || idempotency !== undefined ? null : adapterCaller(caller)
     const fenceField = fence === undefined ? {} : { fence: await this.#resolveFence(fence) }
     const principalField = principal === undefined ? {} : { principal }
     const adapterCommand = {
@@ -135,7 +131,7 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
       ...idempotencyField,
       ...fenceField,
     } as const
-    const reply = await this.partitions.submit(key, adapterCommand, wrappedCaller, queueOf(key, principal))
+    const reply = await this.partitions.submit(key, adapterCommand, null, queueOf(key, principal))
     if (isIdempotencyRejection(reply)) throw new ProblemError(idempotencyProblem(reply))
     if (fence !== undefined && isFenceRejection(reply)) throw new ProblemError(fenceProblem(reply))
     return reply as Reply | Rejected
@@ -228,16 +224,4 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
  */
 function queueOf(key: string, principal: string | undefined): string {
   return principal === undefined ? `key ${key}` : `user ${principal}`
-}
-
-function adapterCaller<Command>({
-  client,
-  onClose,
-  disconnectCommand,
-}: Caller<Command>): Caller<AdapterCommand<Command>> {
-  return {
-    client,
-    onClose,
-    disconnectCommand: (requestId) => ({ kind: 'command', command: disconnectCommand(requestId) }),
-  }
 }

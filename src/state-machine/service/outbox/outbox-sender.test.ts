@@ -5,7 +5,7 @@ import type { Uuid } from '../../../base/uuid.ts'
 import { batchProducerEpoch } from '../../../protocol/record-batch.ts'
 import { decodeRecords } from '../../../protocol/records.ts'
 import { Outbox } from './outbox.ts'
-import { type OutboxProduceResult, OutboxSender, type OutboxSenderCallbacks } from './outbox-sender.ts'
+import { type OutboxProduceResult, OutboxSender } from './outbox-sender.ts'
 
 const TARGET = { topicId: 'target-topic-id!' as Uuid, partition: 0 }
 const RETRIES_MS = 20_000
@@ -15,9 +15,9 @@ const RETRIES_MS = 20_000
  * `acceptsReport` determines whether the state machine commits a report.
  */
 function createFixture(
-  acceptsReport: (reported: keyof OutboxSenderCallbacks) => boolean,
+  acceptsReport: (reported: string) => boolean,
   results: OutboxProduceResult[] = [],
-  onReport: (reported: keyof OutboxSenderCallbacks, outbox: Outbox) => void = () => {},
+  onReport: (reported: string, outbox: Outbox) => void = () => {},
 ) {
   const outbox = new Outbox()
   const records = ['a', 'b'].map((value) => ({ key: null, value: Buffer.from(value) }))
@@ -25,13 +25,6 @@ function createFixture(
   const environment = new ManualEnvironment()
   const sent: string[] = []
   const reported: string[] = []
-  const reporter =
-    (report: keyof OutboxSenderCallbacks) =>
-    async (..._args: unknown[]) => {
-      reported.push(report)
-      onReport(report, outbox)
-      return acceptsReport(report)
-    }
   const { logger, lines } = recordingLogger('warn')
   const sender = new OutboxSender({
     outbox,
@@ -46,11 +39,10 @@ function createFixture(
         return results.shift() ?? { kind: 'committed' }
       },
     },
-    callbacks: {
-      onProducerId: reporter('onProducerId'),
-      onAcknowledged: reporter('onAcknowledged'),
-      onProducerStateLost: reporter('onProducerStateLost'),
-      onTopicDeleted: reporter('onTopicDeleted'),
+    async submit({ kind }) {
+      reported.push(kind)
+      onReport(kind, outbox)
+      return acceptsReport(kind)
     },
   })
   sender.onCommitted({ target: TARGET, lastSequence: 1 })
@@ -70,7 +62,7 @@ test('sends nothing until the producer ID is committed', async () => {
     () => isCommitted,
     [],
     (reported, outbox) => {
-      if (reported === 'onProducerId') outbox.apply({ kind: 'producer', producerId: 7 })
+      if (reported === 'producer') outbox.apply({ kind: 'producer', producerId: 7 })
     },
   )
   await advance(environment)
@@ -83,11 +75,11 @@ test('sends nothing until the producer ID is committed', async () => {
 test('retries reporting an acknowledgement until the state machine accepts it', async () => {
   let count = 0
   const { environment, sent, reported } = createFixture(
-    (report) => report !== 'onAcknowledged' || ++count === 3,
+    (report) => report !== 'acknowledged' || ++count === 3,
   )
   await advance(environment)
   expect(sent.length).toBe(1)
-  expect(reported).toEqual(['onProducerId', 'onAcknowledged', 'onAcknowledged', 'onAcknowledged'])
+  expect(reported).toEqual(['producer', 'acknowledged', 'acknowledged', 'acknowledged'])
   expect(environment.pendingTimers).toBe(0)
 })
 
@@ -95,15 +87,15 @@ test('retries reporting a deleted topic until the state machine accepts it, then
   let count = 0
   const deletedResults: OutboxProduceResult[] = [{ kind: 'topic-deleted' }, { kind: 'topic-deleted' }]
   const { environment, sent, reported } = createFixture(
-    (report) => report !== 'onTopicDeleted' || ++count === 2,
+    (report) => report !== 'topic-deleted' || ++count === 2,
     deletedResults,
     (report, outbox) => {
-      if (report === 'onTopicDeleted' && count === 1)
+      if (report === 'topic-deleted' && count === 1)
         outbox.apply({ kind: 'topic-deleted', topicId: TARGET.topicId })
     },
   )
   await advance(environment)
-  expect(reported).toEqual(['onProducerId', 'onTopicDeleted', 'onTopicDeleted'])
+  expect(reported).toEqual(['producer', 'topic-deleted', 'topic-deleted'])
   expect(sent.length).toBe(2)
   expect(environment.pendingTimers).toBe(0)
 })
@@ -111,10 +103,10 @@ test('retries reporting a deleted topic until the state machine accepts it, then
 test('commits a new epoch before using it for a target that lost its producer state', async () => {
   let isCommitted = false
   const { environment, sent } = createFixture(
-    (report) => report !== 'onProducerStateLost' || isCommitted,
+    (report) => report !== 'producer-state-lost' || isCommitted,
     [{ kind: 'out-of-order', lastSequence: null }],
     (reported, outbox) => {
-      const restart = reported === 'onProducerStateLost' ? outbox.epochBumpEvent(TARGET, -1) : null
+      const restart = reported === 'producer-state-lost' ? outbox.epochBumpEvent(TARGET, -1) : null
       if (restart !== null) outbox.apply(restart)
     },
   )

@@ -4,7 +4,7 @@ import type { Environment } from '../../../base/environment.ts'
 import type { Logger } from '../../../base/logger.ts'
 import { sleep } from '../../../base/timing.ts'
 import { encodeBatch } from '../../../protocol/records.ts'
-import type { OutgoingEffects } from '../adapter/adapter-command.ts'
+import type { AdapterCommand, OutgoingEffects } from '../adapter/adapter-command.ts'
 import { type PartitionId, partitionLogFields } from '../service-machine.ts'
 import type { Outbox, PendingSequenceRange } from './outbox.ts'
 
@@ -39,19 +39,6 @@ export interface EffectTargets {
   newProducerId(): Promise<number | null>
 }
 
-/**
- * The callbacks through which the outbox sender updates the state machine. Each resolves to true once the
- * update is committed, or to false if it was rejected.
- */
-export interface OutboxSenderCallbacks {
-  onProducerId(producerId: number): Promise<boolean>
-  /** Reports that the target has committed all records up to and including `sequence`. */
-  onAcknowledged(target: PartitionId, sequence: number): Promise<boolean>
-  /** Reports that the target's producer state is missing, or is behind the acknowledged `sequence`. */
-  onProducerStateLost(target: PartitionId, sequence: number): Promise<boolean>
-  onTopicDeleted(target: PartitionId): Promise<boolean>
-}
-
 /** The sending progress for one target partition. Sequences are inclusive. */
 interface TargetProgress {
   readonly target: PartitionId
@@ -66,7 +53,8 @@ interface TargetProgress {
 interface OutboxSenderOptions {
   readonly outbox: Outbox
   readonly targets: EffectTargets
-  readonly callbacks: OutboxSenderCallbacks
+  /** Updates the state machine. Resolves to true after the commit, or to false if it was rejected. */
+  submit(command: AdapterCommand<never>): Promise<boolean>
   readonly environment: Environment
   readonly logger: Logger
   /** The maximum size of a batch. A larger record is sent in its own batch. */
@@ -151,15 +139,17 @@ export class OutboxSender {
 
   async #commitProducerId(): Promise<boolean> {
     const producerId = this.#outbox.producerId ?? (await this.#options.targets.newProducerId())
-    return producerId !== null && !this.#isClosed && this.#options.callbacks.onProducerId(producerId)
+    return producerId !== null && !this.#isClosed && this.#options.submit({ kind: 'producer', producerId })
   }
 
   /** Sends the next batch to a target and resolves to whether delivery has advanced. */
   async #sendNext(progress: TargetProgress): Promise<boolean> {
     const { target } = progress
-    const { callbacks, targets, batchBytesMax } = this.#options
-    if (progress.needsEpochBump)
-      progress.needsEpochBump = !(await callbacks.onProducerStateLost(target, progress.ackedSequence))
+    const { submit, targets, batchBytesMax } = this.#options
+    if (progress.needsEpochBump) {
+      const sequence = progress.ackedSequence
+      progress.needsEpochBump = !(await submit({ kind: 'producer-state-lost', target, sequence }))
+    }
     if (progress.needsEpochBump || !this.#isActive(progress)) return false
     // If the topic was deleted, its records may have been returned to the state machine in the meantime.
     progress.ackedSequence = Math.max(progress.ackedSequence, progress.range.deliveredSequence)
@@ -192,9 +182,8 @@ export class OutboxSender {
    */
   async #onTopicDeleted({ target, range }: TargetProgress): Promise<boolean> {
     const { deliveredSequence } = range
-    return (
-      (await this.#options.callbacks.onTopicDeleted(target)) && range.deliveredSequence > deliveredSequence
-    )
+    const isCommitted = await this.#options.submit({ kind: 'topic-deleted', topicId: target.topicId })
+    return isCommitted && range.deliveredSequence > deliveredSequence
   }
 
   #onAcknowledged(progress: TargetProgress, sequence: number): boolean {
@@ -211,7 +200,7 @@ export class OutboxSender {
   async #reportAcknowledged(progress: TargetProgress): Promise<void> {
     const { target, ackedSequence } = progress
     while (this.#isActive(progress) && progress.ackedSequence === ackedSequence) {
-      if (await this.#options.callbacks.onAcknowledged(target, ackedSequence)) return
+      if (await this.#options.submit({ kind: 'acknowledged', target, sequence: ackedSequence })) return
       await this.#backOff(RETRY_MS_MAX)
     }
   }

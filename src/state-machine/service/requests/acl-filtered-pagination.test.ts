@@ -21,7 +21,6 @@ async function readAllPages(limit: number, isAllowed: (name: string) => boolean)
         isAllowed,
       },
     )
-    if ('rejected' in page) throw new Error('unexpected rejection')
     expect(page.items.length).toBeLessThanOrEqual(limit)
     names.push(...page.items)
     cursors.push(page.next)
@@ -45,10 +44,3 @@ it.each([
     }
   },
 )
-
-it('propagates a rejection from the source', async () => {
-  const rejected = { rejected: 'loading' } as const
-  const page = { prefix: '', after: '', limit: 1 }
-  const source = { read: async () => rejected, nameOf: String, isAllowed: () => true }
-  expect(await readAuthorizedPage(page, source)).toBe(rejected)
-})

@@ -1,5 +1,4 @@
 import type { PageRequest } from '../../../base/page-collector.ts'
-import { isRejected, type Rejected } from '../../pending-requests.ts'
 
 /** One page of named items. `next` is the name after which the next page starts, or null on the last page. */
 export interface ItemPage<Item> {
@@ -8,7 +7,7 @@ export interface ItemPage<Item> {
 }
 
 interface PageSource<Item> {
-  read(page: PageRequest): Promise<ItemPage<Item> | Rejected>
+  read(page: PageRequest): Promise<ItemPage<Item>>
   nameOf(item: Item): string
   isAllowed(name: string): boolean
 }
@@ -18,11 +17,10 @@ interface PageSource<Item> {
  * next page.
  */
 export function trimPage<Item>(
-  found: readonly Item[] | Rejected,
+  found: readonly Item[],
   limit: number,
   nameOf: (item: Item) => string,
-): ItemPage<Item> | Rejected {
-  if (isRejected(found)) return found
+): ItemPage<Item> {
   const items = found.slice(0, limit)
   return { items, next: found.length > limit ? nameOf(items.at(-1)!) : null }
 }
@@ -37,10 +35,9 @@ const SCAN_PAGE_SIZE = 1_000
 export async function readAuthorizedPage<Item>(
   page: PageRequest,
   { read, nameOf, isAllowed }: PageSource<Item>,
-): Promise<ItemPage<Item> | Rejected> {
+): Promise<ItemPage<Item>> {
   for (let request = page; ; ) {
     const found = await read(request)
-    if (isRejected(found)) return found
     const { next } = found
     const allowed = found.items.filter((item) => isAllowed(nameOf(item)))
     const items = allowed.slice(0, page.limit)

@@ -106,15 +106,15 @@ interface ListDefinition<Plural extends string, Schema, Item, Context, Subset> {
   readonly schema: { readonly properties: Record<NoInfer<Plural>, unknown> } & Schema
   /** The schema of the query parameter `only`, which selects a subset of the items. */
   readonly only?: { readonly type: 'string'; readonly enum: readonly Subset[] }
+  /** Reads one page. If the service is unavailable, it ends the request with `failWith`. */
   read(
     context: Context,
     page: PageRequest,
     request: HttpRequest,
     only: NoInfer<Subset> | undefined,
-  ): Promise<ItemPage<Item> | Rejected>
+  ): Promise<ItemPage<Item>>
   nameOf(item: Item): string
   toJson(item: Item, context: Context): NoInfer<ItemOf<JsonOf<Schema>, Plural>>
-  unavailable(rejection: Rejected): ProblemResponse
 }
 
 type ItemOf<Page, Key extends string> = Page extends Record<Key, readonly (infer Item)[]> ? Item : never
@@ -143,7 +143,6 @@ export function defineListRoute<Plural extends string, Schema, Item, Context, Su
         nameOf: list.nameOf,
         isAllowed: (name) => request.isVisible('describe', list.resourceType, name),
       })
-      if (isRejected(found)) return list.unavailable(found)
       const items = found.items.map((item): unknown => list.toJson(item, context))
       return jsonResponse(200, { [list.plural]: items, next: found.next })
     },

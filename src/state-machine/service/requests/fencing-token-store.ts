@@ -1,5 +1,5 @@
 import type { MemoryPool } from '../../../base/memory-pool.ts'
-import { createProblemResponse } from '../../../endpoint/http-problem.ts'
+import { defineProblems } from '../../../endpoint/http-problem.ts'
 import type { HttpResponse } from '../../../endpoint/http-route.ts'
 import type { Fence } from '../../../model/broker/fencing-token.ts'
 import { StateMap } from '../../state-map.ts'
@@ -87,17 +87,15 @@ export function isFenceRejection(reply: unknown): reply is FenceRejection {
   return typeof reply === 'object' && reply !== null && 'rejectedFence' in reply
 }
 
-const STALE = { name: 'fence-stale', status: 409, title: 'Stale fencing token' }
-const UNKNOWN = { name: 'fence-unknown', status: 503, title: 'Fencing token cannot be verified' }
-const NEVER_ISSUED = {
-  name: 'fence-never-issued',
-  status: 409,
-  title: 'Fencing token was never issued',
-}
+const problem = defineProblems({
+  'fence-stale': { status: 409, title: 'Stale fencing token' },
+  'fence-unknown': { status: 503, title: 'Fencing token cannot be verified' },
+  'fence-never-issued': { status: 409, title: 'Fencing token was never issued' },
+})
 
 /** Returns the HTTP 409 response for a fencing token that is larger than any token issued for its lock. */
 export function tokenNeverIssuedProblem({ lock, token }: Fence): HttpResponse {
-  return createProblemResponse(NEVER_ISSUED, `fencing token ${token} was never issued for lock ${lock}`)
+  return problem('fence-never-issued', `fencing token ${token} was never issued for lock ${lock}`)
 }
 
 /**
@@ -105,12 +103,10 @@ export function tokenNeverIssuedProblem({ lock, token }: Fence): HttpResponse {
  * cannot be verified.
  */
 export function fenceProblem({ rejectedFence: { lock, token }, oldest }: FenceRejection): HttpResponse {
-  if (oldest === null) {
-    const detail = `the state of lock ${lock} is temporarily unavailable: retry shortly`
-    return { ...createProblemResponse(UNKNOWN, detail), headers: { 'retry-after': '1' } }
-  }
-  return createProblemResponse(
-    STALE,
+  if (oldest === null)
+    return problem('fence-unknown', `the state of lock ${lock} is temporarily unavailable: retry shortly`)
+  return problem(
+    'fence-stale',
     `fencing token ${token} for lock ${lock} is stale: the oldest valid token is ${oldest}`,
   )
 }

@@ -288,39 +288,34 @@ function bytesOf({ user, key, requestHash, reply }: StoredReply): number {
   return overheadBytes + 2 * (user.length + key.length) + requestHash.length + (reply?.length ?? 0)
 }
 
-interface IdempotencyProblem extends ProblemKind {
+interface IdempotencyProblem extends Omit<ProblemKind, 'name'> {
   readonly detail: string
 }
 
 const PROBLEMS: Readonly<Record<IdempotencyRejection['idempotencyError'], IdempotencyProblem>> = {
   reused: {
-    name: 'idempotency-key-reused',
     status: 422,
     title: 'Idempotency-Key already used',
     detail: 'this Idempotency-Key was used for a different request: use a new key for each request',
   },
   'in-progress': {
-    name: 'idempotency-key-in-progress',
     status: 409,
     title: 'Request with this Idempotency-Key in progress',
     detail: 'the first request with this Idempotency-Key has not finished yet: retry shortly',
   },
   'response-lost': {
-    name: 'idempotency-key-response-lost',
     status: 409,
     title: 'Response for this Idempotency-Key lost',
     detail:
       'the broker failed after applying some or all of the first request with this Idempotency-Key: check the current state, then send any remaining changes with a new Idempotency-Key',
   },
   superseded: {
-    name: 'idempotency-key-superseded',
     status: 409,
     title: 'Idempotency-Key superseded',
     detail:
       'the slot of this Idempotency-Key was already used with a higher sequence number: send one request at a time per slot',
   },
   'too-many': {
-    name: 'idempotency-key-too-many',
     status: 503,
     title: 'Too many idempotency keys',
     detail:
@@ -332,7 +327,7 @@ const PROBLEMS: Readonly<Record<IdempotencyRejection['idempotencyError'], Idempo
 export function idempotencyProblem({ idempotencyError, limit }: IdempotencyRejection): HttpResponse {
   const { detail, ...kind } = PROBLEMS[idempotencyError]
   return createProblemResponse(
-    kind,
+    { name: `idempotency-key-${idempotencyError}`, ...kind },
     limit === undefined ? detail : `cannot store the response: ${limit}: ${detail}`,
   )
 }

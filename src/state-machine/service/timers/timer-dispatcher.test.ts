@@ -17,6 +17,7 @@ function createFixture(find: (source: PartitionId, offsets: readonly number[]) =
   const dispatched: (readonly [id: number, isThere: boolean])[] = []
   const rescheduled: number[] = []
   const reads: number[] = []
+  const access = { ...UNRESTRICTED_ACCESS }
   const dispatcher = new TimerDispatcher({
     adapter: {
       missingTopics: new Map(),
@@ -24,7 +25,7 @@ function createFixture(find: (source: PartitionId, offsets: readonly number[]) =
       quotas: { isCongested: () => false },
       recordFor: (id) => references.get(id) ?? null,
     },
-    access: UNRESTRICTED_ACCESS,
+    access,
     lookups: {
       find: async (source, offsets) => {
         reads.push(offsets.length)
@@ -48,7 +49,7 @@ function createFixture(find: (source: PartitionId, offsets: readonly number[]) =
     await settled()
     return isAccepted
   }
-  return { environment, references, dispatched, again: rescheduled, reads, dispatch }
+  return { access, environment, references, dispatched, rescheduled, reads, dispatch }
 }
 
 function foundRecords(
@@ -90,12 +91,9 @@ it('retries an unreadable source without blocking other sources', async () => {
 })
 
 it('reschedules the excess timers of an unreadable source so that its backlog blocks no other source', async () => {
-  const {
-    environment,
-    dispatched,
-    again: rescheduled,
-    dispatch,
-  } = createFixture((source, offsets) => (source === FAILING_SOURCE ? null : foundRecords(source, offsets)))
+  const { environment, dispatched, rescheduled, dispatch } = createFixture((source, offsets) =>
+    source === FAILING_SOURCE ? null : foundRecords(source, offsets),
+  )
   for (let first = 0; first < 30_000; first += 1_000) {
     expect(
       await dispatch(FAILING_SOURCE, ...Array.from({ length: 1_000 }, (_, index) => first + index)),
@@ -118,15 +116,19 @@ it('uses smaller reads if the records do not fit in one', async () => {
 })
 
 it('reports a deleted record as missing, but reschedules the timer if its record has moved', async () => {
-  const {
-    references,
-    dispatched,
-    again: rescheduled,
-    dispatch,
-  } = createFixture((source, offsets) => {
+  const { references, dispatched, rescheduled, dispatch } = createFixture((source, offsets) => {
     references.set(2, { source: FAILING_SOURCE, offset: 40, topicId: HEALTHY_SOURCE.topicId })
     return { ...foundRecords(source, offsets), records: [] }
   })
   await dispatch(HEALTHY_SOURCE, 1, 2)
   expect([dispatched, rescheduled]).toEqual([[[1, false]], [2]])
+})
+
+it('reschedules a timer if the owner loses a permission while its record is read', async () => {
+  const { access, dispatched, rescheduled, dispatch } = createFixture((source, offsets) => {
+    access.sourceDenial = () => 'revoked'
+    return foundRecords(source, offsets)
+  })
+  await dispatch(HEALTHY_SOURCE, 1)
+  expect([dispatched, rescheduled]).toEqual([[], [1]])
 })
