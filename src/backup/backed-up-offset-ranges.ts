@@ -1,4 +1,4 @@
-import type { NamedPartition } from './cluster-source.ts'
+import type { NamedPartition } from '../model/broker/cluster-snapshot.ts'
 import type { BackupManifest, ManifestPartition } from './repository/manifest.ts'
 import { partitionRefKey } from './repository/pack-file-compaction.ts'
 import type { PartitionRef } from './repository/pack-file-writer.ts'

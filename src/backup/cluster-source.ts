@@ -1,41 +1,8 @@
-import type { PartitionRef } from './repository/pack-file-writer.ts'
-
-export interface NamedPartition extends PartitionRef {
-  readonly topic: string
-}
-
-/**
- * A partition's leader and offset range in a cluster snapshot. All committed records are below `endOffset`.
- */
-export interface SnapshotPartition extends NamedPartition {
-  readonly leader: number
-  readonly leaderEpoch: number
-  readonly startOffset: number
-  readonly endOffset: number
-}
-
-/**
- * A consistent set of offsets for all partitions, captured while writes were paused. The records below these
- * offsets are what the cluster would contain after a power failure at that time.
- */
-export interface ClusterSnapshot {
-  readonly clusterId: string
-  readonly takenAtMs: number
-  /** How long writes were paused to take the snapshot. */
-  readonly pauseMs: number
-  readonly partitions: readonly SnapshotPartition[]
-  /** Partitions omitted from the snapshot because they had no leader. */
-  readonly skippedPartitions: readonly NamedPartition[]
-}
-
-/**
- * How far a partition's leader has compacted its log. No record at or after `compactedTo` has caused the
- * removal of an earlier record.
- */
-export interface CompactionProgress extends PartitionRef {
-  readonly leaderEpoch: number
-  readonly compactedTo: number
-}
+import type {
+  ClusterSnapshot,
+  LeaderCompaction,
+  SnapshotPartition,
+} from '../model/broker/cluster-snapshot.ts'
 
 /** The broker's HTTP operations that a backup needs in addition to the Kafka protocol. */
 export interface ClusterSnapshotApi {
@@ -44,7 +11,7 @@ export interface ClusterSnapshotApi {
   /** Creates, renews or releases a hold, which delays the trimming of state machine logs for 60 s. */
   setHold(id: string, isHeld: boolean): Promise<void>
   /** Returns the current compaction progress of every partition that has a leader. */
-  compactions(): Promise<readonly CompactionProgress[]>
+  compactions(): Promise<readonly LeaderCompaction[]>
 }
 
 /** Complete, consecutive record batches read from a log. `to` is the offset after the last batch. */

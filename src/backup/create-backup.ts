@@ -1,15 +1,11 @@
+import { rethrowAssertion } from '../base/assert.ts'
+import { sumBy } from '../base/collections.ts'
 import type { Environment } from '../base/environment.ts'
-import { sleep } from '../base/timing.ts'
+import { PeriodicTask, sleep } from '../base/timing.ts'
 import { isReservedTopic } from '../broker/metadata/internal-topics.ts'
+import type { ClusterSnapshot, SnapshotPartition } from '../model/broker/cluster-snapshot.ts'
 import { StoredPartitions } from './backed-up-offset-ranges.ts'
-import {
-  type ClusterSnapshot,
-  type ClusterSource,
-  type FetchedBatches,
-  PartitionReadError,
-  type SnapshotPartition,
-} from './cluster-source.ts'
-import { holdLogs } from './log-hold.ts'
+import { type ClusterSource, type FetchedBatches, PartitionReadError } from './cluster-source.ts'
 import { consumeWithReadAhead } from './read-ahead.ts'
 import {
   type BackupManifest,
@@ -30,6 +26,8 @@ const PACK_BYTES_MAX = 256 * 1024 * 1024
 const SNAPSHOT_ATTEMPTS_MAX = 10
 /** Delay before the first snapshot retry. Each later retry waits this much longer. */
 const SNAPSHOT_RETRY_BACKOFF_MS = 200
+/** A quarter of the time after which a broker ends a hold. */
+const HOLD_RENEWAL_INTERVAL_MS = 15_000
 
 /** Progress of a running backup. */
 interface BackupProgress {
@@ -98,9 +96,7 @@ class BackupRun {
   readonly #packs: PackRef[] = []
   #writer: PackWriter | null = null
   #nextOrder = 1
-  #newBytes = 0
-  #doneOffsetCount = 0
-  #totalOffsetCount = 0
+  readonly #progress = { doneOffsetCount: 0, totalOffsetCount: 0, newBytes: 0 }
 
   constructor(options: BackupOptions) {
     this.#options = options
@@ -262,8 +258,8 @@ class BackupRun {
     const failed: FailedReads = new Map()
     try {
       const reads = await this.#planReads(snapshot, stale, failed)
-      this.#totalOffsetCount = this.#doneOffsetCount
-      for (const { partition, from } of reads) this.#totalOffsetCount += partition.endOffset - from
+      const plannedCount = sumBy(reads, ({ partition, from }) => partition.endOffset - from)
+      this.#progress.totalOffsetCount = this.#progress.doneOffsetCount + plannedCount
       // Held logs keep growing, so they must not wait for user topics, which can take hours.
       const internalReads = reads.filter(({ partition }) => isReservedTopic(partition.topic))
       const userReads = reads.filter(({ partition }) => !isReservedTopic(partition.topic))
@@ -376,14 +372,9 @@ class BackupRun {
   }
 
   #reportProgress(count: number, byteLength: number): void {
-    this.#doneOffsetCount += count
-    this.#newBytes += byteLength
-    const { onProgress } = this.#options
-    onProgress?.({
-      doneOffsetCount: this.#doneOffsetCount,
-      totalOffsetCount: this.#totalOffsetCount,
-      newBytes: this.#newBytes,
-    })
+    this.#progress.doneOffsetCount += count
+    this.#progress.newBytes += byteLength
+    this.#options.onProgress?.({ ...this.#progress })
   }
 
   #openPack(): PackWriter {
@@ -429,9 +420,25 @@ class BackupRun {
       ...{ sequence: (previous?.sequence ?? 0) + 1, clusterId, takenAtMs, sweptAtMs: retained.sweptAtMs },
       partitionCount: partitions.length,
       byteLength: packs.reduce((sum, { byteLength }) => sum + byteLength, 0),
-      newBytes: this.#newBytes,
+      newBytes: this.#progress.newBytes,
       ...summarizeBehindPartitions(partitions),
       ...{ packs, partitions },
     }
+  }
+}
+
+/**
+ * Delays the trimming of the brokers' state machine logs until the returned function is called. Errors are
+ * ignored, because a backup detects a trimmed log when it reads.
+ */
+async function holdLogs(api: ClusterSource, environment: Environment): Promise<() => Promise<void>> {
+  const id = environment.randomBytes(12).toString('hex')
+  const setHeld = (isHeld: boolean) => api.setHold(id, isHeld).catch(rethrowAssertion)
+  await setHeld(true)
+  const renewals = new PeriodicTask(environment, HOLD_RENEWAL_INTERVAL_MS, () => setHeld(true)).start()
+  return async () => {
+    if (renewals.isClosed) return
+    renewals.close()
+    await setHeld(false)
   }
 }

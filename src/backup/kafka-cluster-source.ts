@@ -6,6 +6,11 @@ import type { Cluster } from '../kafka-client/cluster.ts'
 import { ResponseBufferPool } from '../kafka-client/connection/response-buffer-pool.ts'
 import { type FetchLimits, fetchOutcomes, fetchRequest } from '../kafka-client/consume/fetch-request.ts'
 import { partitionKey } from '../kafka-client/topic-partition.ts'
+import type {
+  ClusterSnapshot,
+  LeaderCompaction,
+  SnapshotPartition,
+} from '../model/broker/cluster-snapshot.ts'
 import { ERROR_CODES } from '../protocol/error-codes.ts'
 import {
   defaultDescribeConfigsRequest,
@@ -21,13 +26,10 @@ import {
 } from '../protocol/record-batch.ts'
 import { metadataFormatVersion } from '../storage/directory/directory-format.ts'
 import {
-  type ClusterSnapshot,
   type ClusterSnapshotApi,
   type ClusterSource,
-  type CompactionProgress,
   type FetchedBatches,
   PartitionReadError,
-  type SnapshotPartition,
 } from './cluster-source.ts'
 import { StoreError } from './store/object-store.ts'
 
@@ -86,7 +88,7 @@ export class KafkaClusterSource implements ClusterSource {
     return this.#snapshotApi.setHold(id, isHeld)
   }
 
-  compactions(): Promise<readonly CompactionProgress[]> {
+  compactions(): Promise<readonly LeaderCompaction[]> {
     return this.#snapshotApi.compactions()
   }
 

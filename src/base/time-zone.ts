@@ -1,3 +1,5 @@
+import { getOrCreate } from './collections.ts'
+
 /** A period in which a time zone's UTC offset is constant. Times are in epoch seconds. */
 interface OffsetPeriod {
   readonly startS: number
@@ -105,9 +107,7 @@ export class TimeZone {
 
   #cachedOffsetAt(atS: number): number {
     if (this.#offsets.size >= CACHED_OFFSETS_MAX) this.#offsets.clear()
-    const offsetS = this.#offsets.get(atS) ?? this.#offsetAt(atS)
-    this.#offsets.set(atS, offsetS)
-    return offsetS
+    return getOrCreate(this.#offsets, atS, () => this.#offsetAt(atS))
   }
 
   /**

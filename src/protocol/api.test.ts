@@ -3,7 +3,6 @@ import {
   API_NAMES,
   API_TABLE,
   apiOfKey,
-  decodeRequest,
   decodeResponse,
   encodeRequest,
   encodeResponse,
@@ -88,7 +87,7 @@ describe('request and response framing', () => {
     const reader = new Reader(frame)
     const header = readRequestHeader(reader)
     expect(header).toEqual({ apiKey: 3, apiVersion: 12, correlationId: 5, clientId: 'me', bodyStart: 13 })
-    expect(decodeRequest(API_TABLE.Metadata, 12, frame, header.bodyStart)).toEqual(
+    expect(API_TABLE.Metadata.readRequest(new Reader(frame, header.bodyStart), 12)).toEqual(
       API_TABLE.Metadata.readRequest(reader, 12),
     )
   })
@@ -150,7 +149,7 @@ describe('request and response framing', () => {
 
   test('uses schema defaults for fields that an older version lacks', () => {
     const frame = Buffer.from('0003' + '0000' + '00000001' + 'ffff' + '00000000', 'hex')
-    expect(decodeRequest(API_TABLE.Metadata, 0, frame, 10)).toEqual({
+    expect(API_TABLE.Metadata.readRequest(new Reader(frame, 10), 0)).toEqual({
       topics: [],
       allowAutoTopicCreation: true,
       includeClusterAuthorizedOperations: false,

@@ -164,7 +164,7 @@ export function encodeRequest<Name extends ApiName>(
   writer.int16(version)
   writer.int32(correlationId)
   writer.string(clientId, false)
-  if (version >= api.flexibleFrom) writer.unsignedVarint(0)
+  if (requestHeaderVersion(api as Api, version) === 2) writer.unsignedVarint(0)
   api.writeRequest(writer, version, request)
   return writer.finishFrame()
 }
@@ -187,19 +187,6 @@ export function encodeResponse<Name extends ApiName>(
   if (version >= api.flexibleFrom && api.name !== 'ApiVersions') writer.unsignedVarint(0)
   api.writeResponse(writer, version, response)
   return writer.finishFrame()
-}
-
-/**
- * Decodes the request body that starts at `bodyStart`.
- * @throws MalformedError
- */
-export function decodeRequest<Name extends ApiName>(
-  api: Api<Name>,
-  version: number,
-  frame: Buffer,
-  bodyStart: number,
-): RequestOf<Name> {
-  return api.readRequest(new Reader(frame, bodyStart), version)
 }
 
 /**

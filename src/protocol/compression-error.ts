@@ -18,10 +18,6 @@ export class DecompressionError extends Error {
   }
 }
 
-export function isDecompressionError(error: unknown): error is DecompressionError {
-  return error instanceof DecompressionError
-}
-
 export function corruptDataError(message: string): DecompressionError {
   return new DecompressionError('corrupt', message)
 }

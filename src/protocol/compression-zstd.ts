@@ -1,4 +1,5 @@
 import * as zlib from 'node:zlib'
+import { sumBy } from '../base/collections.ts'
 import { corruptDataError, DecompressionError, outputTooLargeError } from './compression-error.ts'
 import {
   type NativeZstdDecoder,
@@ -81,12 +82,8 @@ export function decompressZstd(
   scratch: DecompressionScratch | null = null,
 ): Buffer {
   const native = nativeZstdDecoder()
-  return decompressZstdFrames(
-    native === null ? requireCodec() : wrapNativeDecoder(native),
-    data,
-    bytesMax,
-    scratch,
-  )
+  const decoder = native === null ? requireCodec() : wrapNativeDecoder(native)
+  return decompressZstdFrames(decoder, data, bytesMax, scratch)
 }
 
 /**
@@ -353,10 +350,8 @@ function readFrameHeader(data: Buffer, position: number): FrameHeader {
  */
 export function zstdBytesBound(data: Buffer): number {
   try {
-    return parseFrames(data, Number.MAX_SAFE_INTEGER).reduce(
-      (sum, { bytesBound, contentBytes }) => sum + (contentBytes < 0 ? bytesBound : contentBytes),
-      0,
-    )
+    const frames = parseFrames(data, Number.MAX_SAFE_INTEGER)
+    return sumBy(frames, ({ bytesBound, contentBytes }) => (contentBytes < 0 ? bytesBound : contentBytes))
   } catch (error) {
     if (error instanceof DecompressionError) return 0
     throw error

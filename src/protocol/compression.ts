@@ -8,7 +8,7 @@ import { compressZstd, decompressZstd, isZstdLoaded, loadZstd, zstdBytesBound } 
 import type { DecompressionScratch } from './decompression-buffer.ts'
 import type { Compression } from './record-batch.ts'
 
-export { DecompressionError, type DecompressionErrorKind, isDecompressionError } from './compression-error.ts'
+export { DecompressionError, type DecompressionErrorKind } from './compression-error.ts'
 export { DecompressionScratch } from './decompression-buffer.ts'
 
 /** Any compression type except `none`. */

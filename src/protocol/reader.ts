@@ -180,12 +180,6 @@ export class Reader {
     return values
   }
 
-  uuidArray(count: number): Uuid[] {
-    const values: Uuid[] = []
-    for (let index = 0; index < count; index++) values.push(this.uuid())
-    return values
-  }
-
   stringArray(count: number, flexible: boolean): string[] {
     const values: string[] = []
     for (let index = 0; index < count; index++) values.push(this.string(flexible))

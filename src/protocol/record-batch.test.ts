@@ -3,7 +3,6 @@ import { capturedBytes } from '../../test/support/data/captured-file-reader.ts'
 import { writeInt16, writeInt32, writeInt64 } from '../base/bytes.ts'
 import {
   addToSequence,
-  BATCH_HEADER_BYTES,
   batchAttributes,
   batchBaseOffset,
   batchBaseSequence,
@@ -25,7 +24,6 @@ import {
   batchProducerId,
   batchRecordCount,
   isBatchCrcValid,
-  isSingleBatch,
   stampBatch,
   stampCreateTime,
   stampLogAppendTime,
@@ -280,13 +278,5 @@ describe('validateProducedBatch', () => {
       const isOutsideCrc = bit >> 3 >= 12 && bit >> 3 < 16
       expect(validate(flipped) === null).toBe(isOutsideCrc)
     }
-  })
-
-  it('uses the length field to check that there is exactly one batch', () => {
-    const batch = batchOf()
-    expect(isSingleBatch(batch, 0, batch.length)).toBe(true)
-    expect(isSingleBatch(Buffer.concat([batch, batch]), batch.length, 2 * batch.length)).toBe(true)
-    expect(isSingleBatch(Buffer.concat([batch, batch]), 0, 2 * batch.length)).toBe(false)
-    expect(isSingleBatch(batch, 0, BATCH_HEADER_BYTES - 1)).toBe(false)
   })
 })

@@ -383,11 +383,6 @@ export function emptyBatch(baseOffset: number, endOffset: number, leaderEpoch: n
  */
 export type ProducedBatchErrorKind = 'corrupt' | 'invalid-record' | 'unsupported-compression'
 
-/** Returns whether `buffer[position, end)` holds exactly one batch, according to the length field (D1). */
-export function isSingleBatch(buffer: Buffer, position: number, end: number): boolean {
-  return end - position >= BATCH_HEADER_BYTES && batchBytes(buffer, position) === end - position
-}
-
 /**
  * Validates a produced batch in `buffer[position, end)` in Kafka's order: framing, CRC, then header fields
  * (D1, D3, D4). Returns the error or null, and never throws. Does not parse the records. Like Kafka, ignores

@@ -1,10 +1,9 @@
 import { unzigzag32 } from '../base/bytes.ts'
 import {
   DECOMPRESSION_LIMITS,
-  type DecompressionError,
+  DecompressionError,
   type DecompressionLimits,
   decompress,
-  isDecompressionError,
 } from './compression.ts'
 import {
   BATCH_HEADER_BYTES,
@@ -316,7 +315,7 @@ export class RecordCursor {
       try {
         return decompress(compression, block, this.#limits)
       } catch (error) {
-        if (!isDecompressionError(error)) throw error
+        if (!(error instanceof DecompressionError)) throw error
         this.decompressionError = error
       }
     }

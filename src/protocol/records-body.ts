@@ -1,9 +1,8 @@
 import {
   ASYNC_GUNZIP_BYTES_MIN,
-  type DecompressionError,
+  DecompressionError,
   type DecompressionLimits,
   gunzipAsync,
-  isDecompressionError,
 } from './compression.ts'
 import {
   BATCH_HEADER_BYTES,
@@ -50,7 +49,7 @@ export async function decompressBatchAsync(
   try {
     return replaceBatchBody(batch, position, await gunzipAsync(block, limits), 'none')
   } catch (error) {
-    if (isDecompressionError(error)) return error
+    if (error instanceof DecompressionError) return error
     throw error
   }
 }

@@ -1,10 +1,9 @@
 import {
   type CompressionCodec,
-  type DecompressionError,
+  DecompressionError,
   type DecompressionLimits,
   type DecompressionScratch,
   decompressProduced,
-  isDecompressionError,
 } from './compression.ts'
 import {
   BATCH_HEADER_BYTES,
@@ -165,7 +164,7 @@ export function decompressRecords(
       scratch,
     )
   } catch (error) {
-    if (!isDecompressionError(error)) throw error
+    if (!(error instanceof DecompressionError)) throw error
     const { kind, message } = error
     const result = malformed('bad-compression', -1, NO_TIMESTAMP, NONE_REJECTED)
     return { ...result, decompressionError: { kind, message } }

@@ -239,10 +239,6 @@ export class Writer {
     for (const value of values) this.int64(value)
   }
 
-  uuidArray(values: readonly Uuid[]): void {
-    for (const value of values) this.uuid(value)
-  }
-
   stringArray(values: readonly string[], flexible: boolean): void {
     for (const value of values) this.string(value, flexible)
   }

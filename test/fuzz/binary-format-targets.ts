@@ -1,9 +1,9 @@
 import {
   compress,
   DECOMPRESSION_LIMITS,
+  DecompressionError,
   DecompressionScratch,
   decompress,
-  isDecompressionError,
 } from '../../src/protocol/compression.ts'
 import {
   batchCompression,
@@ -117,7 +117,7 @@ export const compression: FuzzTarget = {
       invariant(length <= bytesMax, `${codec} exceeded its output limit`)
       return `${codec} decompressed`
     } catch (error) {
-      if (isDecompressionError(error)) return `${codec} ${error.kind}`
+      if (error instanceof DecompressionError) return `${codec} ${error.kind}`
       throw error
     }
   },

@@ -1,4 +1,4 @@
-import { compress, isDecompressionError } from '../../src/protocol/compression.ts'
+import { compress, DecompressionError } from '../../src/protocol/compression.ts'
 import { BATCH_HEADER_BYTES, COMPRESSIONS, writeBatchCrc } from '../../src/protocol/record-batch.ts'
 import {
   type DecodedRecord,
@@ -68,7 +68,7 @@ export function recordsOf(batch: Buffer): readonly DecodedRecord[] | null {
   try {
     return decodeRecords(batch)
   } catch (error) {
-    if (error instanceof MalformedRecordsError || isDecompressionError(error)) return null
+    if (error instanceof MalformedRecordsError || error instanceof DecompressionError) return null
     throw error
   }
 }

@@ -2,9 +2,9 @@ import { connect, type Socket } from 'node:net'
 import { ZERO_UUID } from '../../src/base/uuid.ts'
 import { API_TABLE, type Api, encodeRequest } from '../../src/protocol/api.ts'
 import {
+  batchBytes,
   batchRecordCount,
   isBatchCrcValid,
-  isSingleBatch,
   validateBatchHeader,
 } from '../../src/protocol/record-batch.ts'
 import { UnwritableError } from '../../src/protocol/writer.ts'
@@ -213,7 +213,7 @@ export class ProduceTarget implements FuzzTarget {
     if (errorCode === 0) {
       invariant(
         validateBatchHeader(batch, 0, batch.length) === null &&
-          isSingleBatch(batch, 0, batch.length) &&
+          batchBytes(batch, 0) === batch.length &&
           isBatchCrcValid(batch, 0),
         'an invalid batch was accepted',
       )

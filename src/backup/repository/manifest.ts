@@ -1,4 +1,5 @@
 import { gzipSync } from 'node:zlib'
+import { getOrCreate } from '../../base/collections.ts'
 import { FORMAT_VERSION, unsupportedFormatMessage } from '../../base/format-version.ts'
 import { validateTopicName } from '../../broker/metadata/topic-name.ts'
 import { exactObject } from '../../endpoint/json-schemas.ts'
@@ -177,8 +178,7 @@ export function summarizeBehindPartitions(
 export function encodeManifest({ partitions, packs, sweptAtMs, ...header }: BackupManifest): Buffer {
   const topics = new Map<string, TopicEntry>()
   for (const { topic, topicId, partition, leaderEpoch, startOffset, endOffset, ...rest } of partitions) {
-    const entry = topics.get(topicId) ?? [topic, topicId, []]
-    topics.set(topicId, entry)
+    const entry = getOrCreate(topics, topicId, (): TopicEntry => [topic, topicId, []])
     const { packOrderMin, lastEpoch, isBehind } = rest
     entry[2].push([partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch, Number(isBehind)])
   }

@@ -1,3 +1,4 @@
+import { sumBy } from '../../base/collections.ts'
 import type { ObjectStore } from '../store/object-store.ts'
 import type { ManifestPartition } from './manifest.ts'
 import {
@@ -103,10 +104,8 @@ export class PackRewriter {
    */
   async #sweep(packs: readonly PackRef[]): Promise<readonly PackRef[]> {
     const liveBytes = await mapConcurrently(packs, async (pack) => {
-      let byteLength = 0
-      for (const extent of await readExtents(this.#store, pack))
-        if (this.#live.ownerOf(pack, extent) !== null) byteLength += extent.byteLength
-      return byteLength
+      const extents = await readExtents(this.#store, pack)
+      return sumBy(extents, (extent) => (this.#live.ownerOf(pack, extent) === null ? 0 : extent.byteLength))
     })
     const retained: PackRef[] = []
     let rewriteCount = 0

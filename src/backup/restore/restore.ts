@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
@@ -160,15 +161,13 @@ async function loadMetadata({
 function createLogConfigLookup(state: MetadataState): (topic: string) => LogConfig {
   const options = BrokerOptions.from({})
   const configs = new Map<string, LogConfig>()
-  return (topic) => {
-    const cached = configs.get(topic)
-    if (cached !== undefined) return cached
-    const overrides = effectiveOverrides(topic, state.topics.get(topic)?.configs ?? new Map(), options)
-    const config = logConfigOf(topicConfigOf(overrides, options, state.dynamicConfigs))
-    // Individual writes need not be durable: everything is synced before the restore ends.
-    configs.set(topic, { ...config, durability: 'cached', shouldPreallocate: false })
-    return configs.get(topic)!
-  }
+  return (topic) =>
+    getOrCreate(configs, topic, () => {
+      const overrides = effectiveOverrides(topic, state.topics.get(topic)?.configs ?? new Map(), options)
+      const config = logConfigOf(topicConfigOf(overrides, options, state.dynamicConfigs))
+      // Individual writes need not be durable: everything is synced before the restore ends.
+      return { ...config, durability: 'cached', shouldPreallocate: false }
+    })
 }
 
 class RestoreRun {

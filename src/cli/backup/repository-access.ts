@@ -2,16 +2,13 @@ import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import { InvalidArgumentError } from 'commander'
 import type { Compactions, Snapshot } from '../../../sdk/javascript/src/generated/paths.ts'
-import {
-  type ClusterSnapshot,
-  type CompactionProgress,
-  PartitionReadError,
-} from '../../backup/cluster-source.ts'
+import { PartitionReadError } from '../../backup/cluster-source.ts'
 import { KafkaClusterSource } from '../../backup/kafka-cluster-source.ts'
 import { Repository } from '../../backup/repository/repository.ts'
 import { type ObjectStore, StoreError, type StoreLock } from '../../backup/store/object-store.ts'
 import { openObjectStore } from '../../backup/store/open-store.ts'
 import type { Cluster } from '../../kafka-client/cluster.ts'
+import type { ClusterSnapshot, LeaderCompaction } from '../../model/broker/cluster-snapshot.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_USAGE, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -214,7 +211,7 @@ function snapshotFromResponse(snapshot: Snapshot): ClusterSnapshot {
   }
 }
 
-function compactionsFromResponse({ partitions }: Compactions): readonly CompactionProgress[] {
+function compactionsFromResponse({ partitions }: Compactions): readonly LeaderCompaction[] {
   return partitions.map((entry) => ({
     topicId: entry.topic_id,
     partition: entry.partition,

@@ -1,7 +1,7 @@
 import { ByteBudget } from '../../base/byte-budget.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import type { Timer } from '../../base/environment.ts'
-import { isDecompressionError, loadCompression } from '../../protocol/compression.ts'
+import { DecompressionError, loadCompression } from '../../protocol/compression.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { Compression } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
@@ -382,7 +382,7 @@ export class Producer {
 }
 
 function asError(error: unknown): Error {
-  if (isDecompressionError(error))
+  if (error instanceof DecompressionError)
     return new InvalidOperationError(`cannot compress the batch: ${error.message}`, { cause: error })
   return error instanceof Error ? error : new Error(String(error))
 }

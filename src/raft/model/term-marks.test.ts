@@ -50,7 +50,7 @@ describe('term marks', () => {
 
   it('drops marks beyond the log end offset and keeps those at it', () => {
     const subject = marks([1, 0], [2, 5], [3, 5], [4, 6])
-    expect(subject.dropBeyond(5)).toBe(1)
+    subject.truncateTo(subject.positionAt(5))
     expect(subject.last().term).toBe(3)
   })
 

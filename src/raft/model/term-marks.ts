@@ -220,6 +220,12 @@ export class Marks {
     return { term, minor, offset: endOffset }
   }
 
+  /** Returns the position of `offset` in the last mark that starts at or before it. */
+  positionAt(offset: number): LogPosition {
+    const { term, minor } = this.at(this.indexAt(offset))
+    return { term, minor, offset }
+  }
+
   /**
    * Drops the term marks after `position`, which must be in the log. Earlier marks at the same offset remain.
    */
@@ -236,18 +242,6 @@ export class Marks {
   /** Replaces the log's entire history of Raft terms and voter changes with the single entry `mark`. */
   resetTo(mark: Mark): void {
     this.#marks = [mark]
-  }
-
-  /**
-   * Drops the term marks that start after `endOffset`, and returns their number. Marks exactly at `endOffset`
-   * are log entries and remain.
-   */
-  dropBeyond(endOffset: number): number {
-    let count = this.#marks.length
-    while (count > 1 && this.#marks[count - 1]!.startOffset > endOffset) count--
-    const dropped = this.#marks.length - count
-    this.#marks.length = count
-    return dropped
   }
 
   /**

@@ -12,6 +12,7 @@ import {
   batchRecordCount,
   COMPRESSION_MASK,
   DELETE_HORIZON_BIT,
+  emptyBatch,
   isBatchCrcValid,
   NO_TIMESTAMP,
   readBatchHeader,
@@ -93,7 +94,7 @@ export class CompactionFilter {
   /** The gzipped form of `pendingCompression`, set by the caller. */
   compressed: Buffer | null = null
   readonly #options: CompactionFilterOptions
-  readonly #cursor: RecordCursor
+  readonly #cursor = new RecordCursor(emptyBatch(0, 1, 0))
   #starts = new Int32Array(1024)
   #ends = new Int32Array(1024)
   #timestamps = new Float64Array(1024)
@@ -107,7 +108,6 @@ export class CompactionFilter {
 
   constructor(options: CompactionFilterOptions) {
     this.#options = options
-    this.#cursor = new RecordCursor(EMPTY_BATCH, 0)
   }
 
   get isFull(): boolean {
@@ -337,9 +337,6 @@ export class CompactionFilter {
     return this.outputBytes
   }
 }
-
-const EMPTY_BATCH = Buffer.alloc(BATCH_HEADER_BYTES)
-EMPTY_BATCH.writeInt32BE(BATCH_HEADER_BYTES - 12, 8)
 
 /** Returns whether the batch has a delete horizon that has passed. */
 function isPastHorizon(buffer: Buffer, position: number, nowMs: number): boolean {

@@ -5,6 +5,7 @@ import {
   batchLastOffset,
   batchMaxTimestamp,
   batchNextOffset,
+  emptyBatch,
   isBatchCrcValid,
 } from '../../protocol/record-batch.ts'
 import { RecordCursor } from '../../protocol/records.ts'
@@ -54,7 +55,6 @@ export interface CompactionCandidate {
   readonly endOffset: number
   /** The fraction of the range's bytes that has not been compacted yet, from 0 to 1. */
   readonly dirtyRatio: number
-  readonly dirtyBytes: number
   /** Whether the oldest uncompacted record has exceeded the maximum compaction lag. */
   readonly isOverdue: boolean
 }
@@ -159,18 +159,17 @@ export class LogCompactor {
     }
     if (firstDirty === null) return null
     const isOverdue = await this.#isOverdue(firstDirty, limits)
-    return { endOffset, dirtyBytes, dirtyRatio: dirtyBytes / (cleanBytes + dirtyBytes), isOverdue }
+    return { endOffset, dirtyRatio: dirtyBytes / (cleanBytes + dirtyBytes), isOverdue }
   }
 
   async #isOverdue(segment: Segment, { nowMs, lagMsMax }: CompactionLimits): Promise<boolean> {
     const cutoffMs = nowMs - lagMsMax
     if (cutoffMs <= 0) return false
     if (segment.firstTimestamp < 0 && segment.byteLength > 0) {
-      const header = await segment.file.use((file) =>
+      const header = await this.#withFile(segment, (file) =>
         readHeaderAt(file, segment.logPath, 0, segment.byteLength),
       )
       segment.firstTimestamp = batchMaxTimestamp(header, 0)
-      this.#segments.cacheSealed(segment)
     }
     return segment.firstTimestamp >= 0 && segment.firstTimestamp < cutoffMs
   }
@@ -244,11 +243,11 @@ export class LogCompactor {
     })
     const transactions = new CompactionTransactionTracker(this.#aborted.between(from, options.endOffset))
     let mapEndOffset = options.endOffset
-    let cursor: RecordCursor | null = null
+    const cursor = new RecordCursor(emptyBatch(0, 1, 0))
     let isMidBatch = false
     const collectKeys: BatchVisitor = (buffer, position, decompressed) => {
       const [readable, at] = decompressed === null ? [buffer, position] : [decompressed, 0]
-      if (cursor !== null && isMidBatch) cursor.relocate(readable, at)
+      if (isMidBatch) cursor.relocate(readable, at)
       else {
         if (batchLastOffset(buffer, position) < from) return 'continue'
         if (batchIsControl(buffer, position)) {
@@ -256,8 +255,7 @@ export class LogCompactor {
           return 'continue'
         }
         if (transactions.isAborted(buffer, position) || !isBatchCrcValid(buffer, position)) return 'continue'
-        if (cursor === null) cursor = new RecordCursor(readable, at)
-        else cursor.reset(readable, at)
+        cursor.reset(readable, at)
       }
       isMidBatch = true
       for (let budget = SLICE_COST_MAX; budget > 0; budget -= recordCost(cursor)) {
@@ -402,23 +400,18 @@ export class LogCompactor {
   }
 
   /** Returns the offset after the last batch in the segment file, or −1 if the file is empty. */
-  async #lastBatchEnd(segment: Segment): Promise<number> {
-    const shared = await segment.file.acquire()
-    try {
+  #lastBatchEnd(segment: Segment): Promise<number> {
+    return this.#withFile(segment, async (file) => {
       await segment.loadIndexes(this.#log.config.indexIntervalBytes)
       const index = segment.offsetIndex
       const from = index === null || index.count === 0 ? 0 : index.positionAt(index.count - 1)
       let endOffset = -1
-      await walkHeaders(shared.file, segment.logPath, from, segment.byteLength, (buffer, at) => {
+      await walkHeaders(file, segment.logPath, from, segment.byteLength, (buffer, at) => {
         endOffset = batchNextOffset(buffer, at)
         return true
       })
       return endOffset
-    } finally {
-      shared.release()
-      // The segment is open now. Register it with the cache, which decides when to close it.
-      this.#segments.cacheSealed(segment)
-    }
+    })
   }
 
   /** Visits a segment's batches in throttled time slices, and awaits `onPause` after each slice. */
@@ -430,8 +423,7 @@ export class LogCompactor {
   ): Promise<void> {
     checkSegmentComplete(segment)
     const end = segment.byteLength
-    const shared = await segment.file.acquire()
-    try {
+    await this.#withFile(segment, async (file) => {
       let at = 0
       let action = 'continue' as ScanAction
       let sliceStartMs = 0
@@ -449,18 +441,14 @@ export class LogCompactor {
       }
       while (at < end && action !== 'stop') {
         this.#throwIfStopped(options)
-        const next = await walkBatches(shared.file, segment.logPath, at, end, onBatch)
+        const next = await walkBatches(file, segment.logPath, at, end, onBatch)
         this.#readBytes += next - at
         at = next
         await decompressor.waitUntilReady()
         await onPause()
         await this.#throttle(options)
       }
-    } finally {
-      shared.release()
-      // The segment is open now. Register it with the cache, which decides when to close it.
-      this.#segments.cacheSealed(segment)
-    }
+    })
   }
 
   async #throttle({ bytesPerSecondMax }: CompactionRunOptions): Promise<void> {
@@ -484,6 +472,15 @@ export class LogCompactor {
     const { truncationCount, isTruncating } = this.#log.batches
     if (truncationCount + this.#log.corruptRanges.repairCount !== this.#changeCount) return true
     return this.#log.isBeingRepaired || isTruncating || endOffset > this.#segments.active.baseOffset
+  }
+
+  async #withFile<T>(segment: Segment, use: (file: OpenFile) => Promise<T>): Promise<T> {
+    try {
+      return await segment.file.use(use)
+    } finally {
+      // The segment is open now. Register it with the cache, which decides when to close it.
+      this.#segments.cacheSealed(segment)
+    }
   }
 
   #nowMs(): number {

@@ -1,3 +1,4 @@
+import { isSameList } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { coalesce } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
@@ -70,7 +71,7 @@ export class KafkaCheckpointWriter {
     const timeSlice = new TimeSlice(this.#environment)
     for (const [name, offsetOf] of OFFSET_CHECKPOINTS) {
       const chunks = await formatCheckpointChunks(logList, offsetOf, timeSlice)
-      if (areChunksEqual(this.#written.get(name), chunks)) continue
+      if (isSameList(this.#written.get(name) ?? [], chunks)) continue
       const path = `${this.#path}/${name}`
       await writeFileAndSync(this.#fileSystem, `${path}.tmp`, (file) => writeChunks(file, chunks))
       await this.#fileSystem.rename(`${path}.tmp`, path)
@@ -152,10 +153,6 @@ async function hasContent(fileSystem: FileSystem, path: string, content: Buffer)
   const reading = withFile(fileSystem, path, 'read', (file) => file.read(actual, 0))
   const count = await reading.catch(nullIfMissing).catch(nullIfDamaged)
   return count === content.length && content.equals(actual.subarray(0, count))
-}
-
-function areChunksEqual(a: readonly string[] | undefined, b: readonly string[]): boolean {
-  return a?.length === b.length && b.every((chunk, index) => chunk === a[index])
 }
 
 async function writeChunks(file: OpenFile, chunks: readonly string[]): Promise<void> {

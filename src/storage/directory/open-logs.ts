@@ -8,7 +8,8 @@ import type { JournalGroup } from '../journal/journal-record.ts'
 import type { Log } from '../log/log.ts'
 import type { LogConfig } from '../log/log-config.ts'
 import type { LogContext, LogHooks } from '../log/log-context.ts'
-import { LogLoader, type RecoveryReport, type ScannedEpoch } from '../recovery/log-loader.ts'
+import { LogLoader, type RecoveryReport } from '../recovery/log-loader.ts'
+import type { EpochStart } from './checkpoint-files.ts'
 import { loadCleanerCheckpoint } from './kafka-checkpoint-writer.ts'
 import { KafkaFileReader } from './kafka-file-reader.ts'
 import { handleMissingPartitions } from './partition-directories.ts'
@@ -78,14 +79,8 @@ export async function reopenLog(options: OpenLogsOptions, context: LogContext, l
   const { group, cleanedEnd } = log
   const kafkaFiles = new KafkaFileReader(context.fileSystem, options.path)
   const state = { cleanedEnd, purgedEnd: 0, isMissing: false }
-  const opened = await openPartition(
-    options,
-    context,
-    kafkaFiles,
-    partitionName(log.topic, log.partition),
-    group,
-    state,
-  )
+  const name = partitionName(log.topic, log.partition)
+  const opened = await openPartition(options, context, kafkaFiles, name, group, state)
   await context.journal.durable(context.journal.lastLsn)
   return opened!.log
 }
@@ -172,7 +167,7 @@ async function hasSegment(context: LogContext, path: string): Promise<boolean> {
  * Converts the leader epochs of an imported Kafka log to term marks, which record the start offset of each
  * Raft term. They list no voters, so a new term must set the voters.
  */
-function epochsToMarks(epochs: readonly ScannedEpoch[], startOffset: number, endOffset: number): Mark[] {
+function epochsToMarks(epochs: readonly EpochStart[], startOffset: number, endOffset: number): Mark[] {
   const marks = epochs.map(({ epoch, startOffset: start }) => ({
     term: epoch,
     minor: 0,

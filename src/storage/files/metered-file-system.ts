@@ -1,3 +1,4 @@
+import { addTo } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { Histogram } from '../../base/histogram.ts'
 import { JOURNAL_NAME } from './file-names.ts'
@@ -26,9 +27,7 @@ class FileMetrics {
   ])
 
   recordFailure(operation: 'write' | 'sync', error: unknown, path: string): void {
-    const counts = this.failures.get(operation)!
-    const { kind } = asStorageError(error, path)
-    counts.set(kind, (counts.get(kind) ?? 0) + 1)
+    addTo(this.failures.get(operation)!, asStorageError(error, path).kind, 1)
   }
 }
 

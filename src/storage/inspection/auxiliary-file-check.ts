@@ -5,6 +5,7 @@ import { formatFileOffset, parseFileOffset, SNAPSHOT_SUFFIX } from '../files/fil
 import { type FileSystem, readFileIfExists } from '../files/file-system.ts'
 import { FormatError } from '../files/format-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
+import { parseSnapshotOffsets, snapshotFileName } from '../log/log-snapshots.ts'
 import {
   decodeAbortedTransactions,
   encodeAbortedTransactions,
@@ -38,9 +39,7 @@ export async function checkAuxiliaryFiles(context: AuxiliaryCheckContext): Promi
   for (const name of names) {
     const path = `${context.path}/${name}`
     if (INDEX_NAME.test(name) && !logs.has(name.replace(INDEX_NAME, '.log')))
-      context.findings.add('stale', path, 'the segment file for this index is missing', {
-        repairs: [{ action: 'remove', path }],
-      })
+      reportStaleFile(context, path, 'the segment file for this index is missing')
     const snapshotOffset = parseFileOffset(name, SNAPSHOT_SUFFIX)
     if (snapshotOffset !== null) await checkSnapshot(context, path, snapshotOffset)
   }
@@ -50,18 +49,16 @@ export async function checkAuxiliaryFiles(context: AuxiliaryCheckContext): Promi
 }
 
 async function checkSnapshot(context: AuxiliaryCheckContext, path: string, offset: number): Promise<void> {
-  const repairs = [{ action: 'remove' as const, path }]
   if (!context.hasSegmentError && offset > context.endOffset) {
     const message = `the producer snapshot is for offset ${offset}, but the log ends at ${context.endOffset}`
-    context.findings.add('stale', path, message, { repairs })
+    reportStaleFile(context, path, message)
     return
   }
   const snapshot = readProducerSnapshot(
     (await readFileIfExists(context.fileSystem, path)) ?? Buffer.alloc(0),
     offset,
   )
-  if (!Array.isArray(snapshot))
-    context.findings.add('stale', path, `invalid producer snapshot: ${snapshot.error}`, { repairs })
+  if (!Array.isArray(snapshot)) reportStaleFile(context, path, `invalid producer snapshot: ${snapshot.error}`)
 }
 
 /**
@@ -74,7 +71,7 @@ async function checkTransactionIndexes(
   names: readonly string[],
 ): Promise<void> {
   const { fileSystem, findings, group } = context
-  const snapshots = names.flatMap((name) => parseFileOffset(name, SNAPSHOT_SUFFIX) ?? [])
+  const snapshots = parseSnapshotOffsets(names)
   const present = new Set(names)
   const baseOffsets = names.flatMap((name) => parseFileOffset(name, '.log') ?? [])
   for (const baseOffset of baseOffsets) {
@@ -84,9 +81,7 @@ async function checkTransactionIndexes(
     const laterSnapshots = snapshots.filter((offset) => offset > baseOffset)
     const error = validateTransactionIndex(bytes, baseOffset, laterSnapshots.length > 0 ? group : null)
     if (error === null) continue
-    const snapshotPaths = laterSnapshots.map(
-      (offset) => `${context.path}/${formatFileOffset(offset)}${SNAPSHOT_SUFFIX}`,
-    )
+    const snapshotPaths = laterSnapshots.map((offset) => `${context.path}/${snapshotFileName(offset)}`)
     const removed = bytes === null ? snapshotPaths : [...snapshotPaths, path]
     const repairs = removed.map((file) => ({ action: 'remove' as const, path: file }))
     const isIncompleteWrite = laterSnapshots.length === 0 && baseOffset === baseOffsets.at(-1)
@@ -134,13 +129,8 @@ export async function checkTextFile(
 function checkEpochs(context: AuxiliaryCheckContext, text: string): void {
   const last = parseLeaderEpochCheckpoint(text).at(-1)
   if (last === undefined || context.hasSegmentError || last.startOffset <= context.endOffset) return
-  const path = `${context.path}/leader-epoch-checkpoint`
-  context.findings.add(
-    'stale',
-    path,
-    `leader epoch ${last.epoch} starts at offset ${last.startOffset}, but the log ends at ${context.endOffset}`,
-    { repairs: [{ action: 'remove', path }] },
-  )
+  const message = `leader epoch ${last.epoch} starts at offset ${last.startOffset}, but the log ends at ${context.endOffset}`
+  reportStaleFile(context, `${context.path}/leader-epoch-checkpoint`, message)
 }
 
 function checkTopicId(context: AuxiliaryCheckContext, text: string): void {
@@ -151,4 +141,8 @@ function checkTopicId(context: AuxiliaryCheckContext, text: string): void {
     `${context.path}/partition.metadata`,
     `the file has topic id ${uuidToString(topicId)}, but the journal (Raft state file) expects ${uuidToString(context.group.topicId)}`,
   )
+}
+
+function reportStaleFile({ findings }: AuxiliaryCheckContext, path: string, message: string): void {
+  findings.add('stale', path, message, { repairs: [{ action: 'remove', path }] })
 }

@@ -1,14 +1,11 @@
-import { systemEnvironment } from '../../base/environment.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import { TERMS_SKIPPED } from '../../raft/model/unsafe-recovery-term-gap.ts'
-import { DirectoryHealth } from '../files/directory-health.ts'
 import { partitionName } from '../files/file-names.ts'
 import type { FileSystem } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
-import { Journal } from '../journal/journal.ts'
 import { groupsByPartitionName, loadJournal } from '../journal/journal-loader.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { resolveInspectionTarget } from './inspection-target.ts'
+import { openOfflineJournal, resolveInspectionTarget } from './inspection-target.ts'
 
 /** The local replica of a partition whose other replicas are permanently lost. */
 interface SurvivingReplica {
@@ -83,8 +80,7 @@ export async function forceSingleVoter(
   directory: string,
   replicas: readonly SurvivingReplica[],
 ): Promise<void> {
-  const health = new DirectoryHealth()
-  const journal = await Journal.open({ fileSystem, environment: systemEnvironment, health, directory })
+  const journal = await openOfflineJournal(fileSystem, directory)
   const newTermFor = ({ group, knownTerm = 0 }: SurvivingReplica): number =>
     Math.max(group.term, group.marks.last().term, knownTerm) + TERMS_SKIPPED
   for (const replica of replicas) await replica.abortOpenTransactions?.(newTermFor(replica))

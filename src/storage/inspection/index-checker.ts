@@ -6,6 +6,7 @@ import {
 } from '../../protocol/record-batch.ts'
 import { type FileSystem, readFileIfExists } from '../files/file-system.ts'
 import { OFFSET_ENTRY_BYTES, OffsetIndex, TIME_ENTRY_BYTES, TimeIndex } from '../log/sparse-index.ts'
+import type { ListedSegment } from './inspection-target.ts'
 
 /** An inconsistency at a byte position of an index file. */
 interface IndexError {
@@ -31,28 +32,25 @@ export class IndexChecker {
   #maxTimestamp = -1
   /** The largest timestamp of the batches that have records. A closed segment's time index ends with it. */
   #maxRecordTimestamp = -1
-  #isActive = false
+  readonly #isActive: boolean
 
-  private constructor(path: string, baseOffset: number) {
+  private constructor(path: string, baseOffset: number, isActive: boolean) {
     this.#path = path
+    this.#isActive = isActive
     this.#baseOffset = baseOffset
   }
 
-  /**
-   * Loads a segment's indexes. `path` is the segment's path without the extension. The active segment's
-   * indexes may be incomplete or missing.
-   */
+  /** Loads a segment's indexes. The active segment's indexes may be incomplete or missing. */
   static async open(
     fileSystem: FileSystem,
-    path: string,
-    segment: { readonly baseOffset: number; readonly byteLength: number; readonly isActive: boolean },
+    segment: ListedSegment,
+    isActive: boolean,
   ): Promise<IndexChecker> {
-    const { baseOffset, byteLength, isActive } = segment
-    const checker = new IndexChecker(path, baseOffset)
-    checker.#isActive = isActive
+    const path = segment.path.slice(0, -'.log'.length)
+    const checker = new IndexChecker(path, segment.baseOffset, isActive)
     const offsets = emptyIfPreallocated(await readFileIfExists(fileSystem, `${path}.index`))
     const times = emptyIfPreallocated(await readFileIfExists(fileSystem, `${path}.timeindex`))
-    checker.#offsets = offsets === null ? null : OffsetIndex.decode(offsets, byteLength)
+    checker.#offsets = offsets === null ? null : OffsetIndex.decode(offsets, segment.byteLength)
     checker.#times = times === null ? null : TimeIndex.decode(times)
     if (offsets === null && !isActive) checker.#addError('.index', 0, 'the index file is missing')
     if (offsets !== null && checker.#offsets === null)

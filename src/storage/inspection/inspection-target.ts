@@ -1,3 +1,5 @@
+import { systemEnvironment } from '../../base/environment.ts'
+import { DirectoryHealth } from '../files/directory-health.ts'
 import {
   baseName,
   JOURNAL_NAME,
@@ -9,6 +11,7 @@ import {
 } from '../files/file-names.ts'
 import type { FileSystem } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
+import { Journal } from '../journal/journal.ts'
 import { groupsByPartitionName, loadJournal } from '../journal/journal-loader.ts'
 
 /**
@@ -103,4 +106,36 @@ async function resolvePartition(
     isDataDirectory: false,
     partitions: [{ path, ...parsed, onlySegment }],
   }
+}
+
+/** A segment's `.log` file. */
+export interface ListedSegment {
+  readonly baseOffset: number
+  readonly path: string
+  readonly byteLength: number
+}
+
+/** Lists the segment files of a partition, or only its selected segment, in offset order. */
+export async function listSegments(
+  fileSystem: FileSystem,
+  target: PartitionTarget,
+): Promise<ListedSegment[]> {
+  const segments: ListedSegment[] = []
+  for (const name of await fileSystem.list(target.path)) {
+    const baseOffset = parseFileOffset(name, '.log')
+    if (baseOffset === null || (target.onlySegment !== null && baseOffset !== target.onlySegment)) continue
+    const path = `${target.path}/${name}`
+    segments.push({ baseOffset, path, byteLength: (await fileSystem.stat(path))!.byteLength })
+  }
+  return segments
+}
+
+/** Opens the journal of a stopped broker for a repair. */
+export function openOfflineJournal(fileSystem: FileSystem, directory: string): Promise<Journal> {
+  return Journal.open({
+    fileSystem,
+    environment: systemEnvironment,
+    health: new DirectoryHealth(),
+    directory,
+  })
 }

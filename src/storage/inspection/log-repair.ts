@@ -1,3 +1,4 @@
+import { groupBy } from '../../base/collections.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { baseName, parentDirectory, parseFileOffset } from '../files/file-names.ts'
 import {
@@ -17,15 +18,9 @@ const QUARANTINE_SUFFIX = '.torn'
 
 /** Returns the repairs for the findings, without duplicates and in the order in which to apply them. */
 export function collectRepairs(findings: readonly Finding[]): RepairAction[] {
-  const seen = new Set<string>()
-  const repairs: RepairAction[] = []
-  for (const repair of findings.flatMap((finding) => finding.repairs)) {
-    const key = `${repair.action} ${repair.path}`
-    if (seen.has(key)) continue
-    seen.add(key)
-    repairs.push(repair)
-  }
-  return repairs
+  const repairs = findings.flatMap((finding) => finding.repairs)
+  const duplicates = groupBy(repairs, ({ action, path }) => `${action} ${path}`)
+  return Array.from(duplicates.values(), ([first]) => first!)
 }
 
 /**

@@ -1,4 +1,3 @@
-import { systemEnvironment } from '../../base/environment.ts'
 import { encodeEndTransactionMarker } from '../../protocol/control-record.ts'
 import {
   BATCH_HEADER_BYTES,
@@ -8,11 +7,9 @@ import {
   stampBatch,
 } from '../../protocol/record-batch.ts'
 import { createPartitionDirectory } from '../directory/partition-directories.ts'
-import { DirectoryHealth } from '../files/directory-health.ts'
 import {
   formatFileOffset,
   isDeletedPartitionName,
-  parseFileOffset,
   partitionName,
   REPAIR_TEMP_SUFFIX,
 } from '../files/file-names.ts'
@@ -25,7 +22,6 @@ import {
   writeFully,
 } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
-import { Journal } from '../journal/journal.ts'
 import { groupsByPartitionName, loadJournal } from '../journal/journal-loader.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { readExactly } from '../log/batch-header-scan.ts'
@@ -34,7 +30,12 @@ import { removeSnapshotsAfter } from '../log/log-snapshots.ts'
 import { toNonTransactionalBatch } from '../log/non-transactional-batch.ts'
 import { findValidBatches, isZeroFilledFrom, scanSegment } from '../recovery/segment-scan.ts'
 import { otherVotersOf } from './force-single-voter.ts'
-import { type PartitionTarget, resolveInspectionTarget } from './inspection-target.ts'
+import {
+  listSegments,
+  openOfflineJournal,
+  type PartitionTarget,
+  resolveInspectionTarget,
+} from './inspection-target.ts'
 import { applyRepair, type ByteRange, copyRange } from './log-repair.ts'
 import { type ResolvedTransactionPart, resolveTransactionOutcomes } from './transaction-outcomes.ts'
 import { type ScannedTransactions, type TransactionPart, TransactionScanner } from './transaction-scanner.ts'
@@ -189,12 +190,7 @@ class LossyRepair {
    * written.
    */
   async #allowGaps(): Promise<void> {
-    const journal = await Journal.open({
-      fileSystem: this.#fileSystem,
-      environment: systemEnvironment,
-      health: new DirectoryHealth(),
-      directory: this.directory,
-    })
+    const journal = await openOfflineJournal(this.#fileSystem, this.directory)
     const { ref, purgedEnd } = this.group
     const endOffset = this.lostRanges.at(-1)!.to
     journal.append({ type: 'gaps', ref })
@@ -362,14 +358,8 @@ class LossScanner {
   async run(): Promise<LossScanResult> {
     const { path } = this.#target
     const isMissing = (await this.#fileSystem.stat(path)) === null
-    const entries = isMissing ? [] : await this.#fileSystem.list(path)
-    const plans: SegmentPlan[] = []
-    for (const name of entries) {
-      const baseOffset = parseFileOffset(name, '.log')
-      if (baseOffset === null) continue
-      const { byteLength } = (await this.#fileSystem.stat(`${path}/${name}`))!
-      plans.push({ baseOffset, path: `${path}/${name}`, byteLength, parts: [], dropped: [] })
-    }
+    const segments = isMissing ? [] : await listSegments(this.#fileSystem, this.#target)
+    const plans = segments.map((segment): SegmentPlan => ({ ...segment, parts: [], dropped: [] }))
     const claimedEnd = Math.max(this.#group.claim?.offset ?? 0, this.#group.startOffset)
     const firstBase = plans[0]?.baseOffset ?? claimedEnd
     if (firstBase > this.#group.startOffset) {

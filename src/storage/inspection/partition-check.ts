@@ -7,8 +7,6 @@ import {
   batchRecordCount,
 } from '../../protocol/record-batch.ts'
 import { findRecordFormatError } from '../../protocol/records.ts'
-import type { LogPosition } from '../../raft/model/log-position.ts'
-import { formatFileOffset, parseFileOffset } from '../files/file-names.ts'
 import { type FileSystem, type OpenFile, withFile } from '../files/file-system.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { decideRecovery, type RecoveryDecision, type ScanErrorKind } from '../recovery/recovery-decision.ts'
@@ -16,7 +14,7 @@ import { findValidBatches, isZeroFilledFrom, scanSegment } from '../recovery/seg
 import { checkAuxiliaryFiles } from './auxiliary-file-check.ts'
 import type { FindingCollector, RepairAction } from './finding.ts'
 import { IndexChecker } from './index-checker.ts'
-import type { PartitionTarget } from './inspection-target.ts'
+import { type ListedSegment, listSegments, type PartitionTarget } from './inspection-target.ts'
 
 /** The amount of data that an offline log check has scanned. */
 export interface LogCheckCounts {
@@ -42,12 +40,6 @@ interface PartitionCheckOptions {
   onBytes(byteCount: number): void
 }
 
-interface SegmentFile {
-  readonly baseOffset: number
-  readonly path: string
-  readonly byteLength: number
-}
-
 const SCAN_ERROR_MESSAGES: Readonly<Record<ScanErrorKind, string>> = {
   truncated: 'the file ends in the middle of a batch',
   zeros: 'found zeros instead of a record batch',
@@ -68,7 +60,7 @@ const SKIPPABLE_ERRORS = new Set<ScanErrorKind>(['bad-crc', 'bad-offset'])
 export class PartitionChecker {
   readonly #target: PartitionTarget
   readonly #options: PartitionCheckOptions
-  #segments: SegmentFile[] = []
+  #segments: ListedSegment[] = []
   /** The end offset of the log's intact prefix. */
   #endOffset = 0
   #nextOffset = 0
@@ -86,7 +78,7 @@ export class PartitionChecker {
   async run(): Promise<void> {
     const { fileSystem, group, findings } = this.#options
     const { path, onlySegment } = this.#target
-    await this.#listSegments()
+    this.#segments = await listSegments(fileSystem, this.#target)
     const first = this.#segments[0]?.baseOffset ?? 0
     this.#nextOffset = first
     this.#endOffset = group === null ? first : Math.max(first, group.startOffset)
@@ -109,42 +101,23 @@ export class PartitionChecker {
     })
   }
 
-  async #listSegments(): Promise<void> {
-    const { fileSystem } = this.#options
-    const { path, onlySegment } = this.#target
-    for (const name of await fileSystem.list(path)) {
-      const baseOffset = parseFileOffset(name, '.log')
-      if (baseOffset === null || (onlySegment !== null && baseOffset !== onlySegment)) continue
-      const stat = await fileSystem.stat(`${path}/${name}`)
-      this.#segments.push({
-        baseOffset,
-        path: `${path}/${formatFileOffset(baseOffset)}`,
-        byteLength: stat!.byteLength,
-      })
-    }
-  }
-
   async #checkSegment(index: number): Promise<void> {
     const { fileSystem, findings, counts } = this.#options
     const segment = this.#segments[index]!
-    const logPath = `${segment.path}.log`
     counts.segments++
     if (segment.baseOffset < this.#nextOffset) {
       this.#hasError = true
       findings.add(
         'damaged',
-        logPath,
+        segment.path,
         `segments overlap: this segment starts at offset ${segment.baseOffset}, but the previous one ends at ${this.#nextOffset}`,
       )
     } else if (segment.baseOffset > this.#nextOffset) {
-      this.#reportGap(logPath, segment.baseOffset)
+      this.#reportGap(segment)
     }
     this.#nextOffset = segment.baseOffset
-    await withFile(fileSystem, logPath, 'read', async (file) => {
-      const indexes = await IndexChecker.open(fileSystem, segment.path, {
-        ...segment,
-        isActive: index === this.#segments.length - 1,
-      })
+    await withFile(fileSystem, segment.path, 'read', async (file) => {
+      const indexes = await IndexChecker.open(fileSystem, segment, index === this.#segments.length - 1)
       const isIntact = await this.#readSegment(index, file, indexes)
       this.#wasSegmentCorrupt = !isIntact
       if (!isIntact) return
@@ -156,23 +129,23 @@ export class PartitionChecker {
   /**
    * Reports an offset gap before a segment. Only a log from Kafka can have a legitimate gap between segments.
    */
-  #reportGap(logPath: string, baseOffset: number): void {
+  #reportGap({ path, baseOffset }: ListedSegment): void {
     const { findings, group } = this.#options
     const range = `from offset ${this.#nextOffset} to ${baseOffset - 1}`
     if (group === null)
-      findings.add('note', logPath, `no records ${range} (caused by compaction or by a lost segment file)`)
+      findings.add('note', path, `no records ${range} (caused by compaction or by a lost segment file)`)
     else if (baseOffset > group.startOffset && !this.#wasSegmentCorrupt)
       findings.add(
         'damaged',
-        logPath,
+        path,
         `records ${range} are missing before this segment: a segment file was lost or truncated`,
       )
   }
 
-  #reportIndexes(segment: SegmentFile, indexes: IndexChecker): void {
+  #reportIndexes(segment: ListedSegment, indexes: IndexChecker): void {
     const repair: RepairAction = {
       action: 'rebuild-indexes',
-      path: `${segment.path}.log`,
+      path: segment.path,
       position: segment.byteLength,
     }
     for (const [index, { path, position, message }] of indexes.errors.entries())
@@ -211,7 +184,7 @@ export class PartitionChecker {
     return isIntact
   }
 
-  #onValidBatch(segment: SegmentFile, buffer: Buffer, position: number, filePosition: number): void {
+  #onValidBatch(segment: ListedSegment, buffer: Buffer, position: number, filePosition: number): void {
     const { counts, findings, shouldDecodeRecords } = this.#options
     counts.batches++
     counts.records += batchRecordCount(buffer, position)
@@ -224,13 +197,13 @@ export class PartitionChecker {
     if (error === null) return
     findings.add(
       'damaged',
-      `${segment.path}.log`,
+      segment.path,
       `the batch at offset ${batchBaseOffset(buffer, position)} has a valid CRC, but its records cannot be decoded: ${error}`,
       { position: filePosition },
     )
   }
 
-  #checkEpoch(segment: SegmentFile, buffer: Buffer, position: number, filePosition: number): void {
+  #checkEpoch(segment: ListedSegment, buffer: Buffer, position: number, filePosition: number): void {
     const { group, findings } = this.#options
     const epoch = batchLeaderEpoch(buffer, position)
     const base = batchBaseOffset(buffer, position)
@@ -245,7 +218,7 @@ export class PartitionChecker {
     this.#lastEpoch = Math.max(this.#lastEpoch, epoch)
     if (message === null || this.#hasReportedEpoch) return
     this.#hasReportedEpoch = true
-    findings.add('damaged', `${segment.path}.log`, message, { position: filePosition })
+    findings.add('damaged', segment.path, message, { position: filePosition })
   }
 
   /**
@@ -260,12 +233,11 @@ export class PartitionChecker {
   ): Promise<number> {
     const { findings } = this.#options
     const segment = this.#segments[index]!
-    const logPath = `${segment.path}.log`
     const isFirst = !this.#hasError
     this.#hasError = true
     const decision = isFirst ? await this.#classifyScanError(index, file, position, error) : null
     if (decision?.kind === 'truncate') {
-      findings.add('torn', logPath, `${SCAN_ERROR_MESSAGES[error]}: incomplete write`, {
+      findings.add('torn', segment.path, `${SCAN_ERROR_MESSAGES[error]}: incomplete write`, {
         position,
         repairs: this.#truncationRepairs(index, position),
       })
@@ -273,7 +245,7 @@ export class PartitionChecker {
     }
     const reason = decision?.kind === 'damaged' ? ` (${decision.reason})` : ''
     const location = this.#nextOffset > 0 ? `after offset ${this.#nextOffset - 1}` : 'in the first batch'
-    findings.add('damaged', logPath, `${SCAN_ERROR_MESSAGES[error]}, ${location}${reason}`, { position })
+    findings.add('damaged', segment.path, `${SCAN_ERROR_MESSAGES[error]}, ${location}${reason}`, { position })
     return SKIPPABLE_ERRORS.has(error) ? readBatchLength(file, position, segment.byteLength) : 0
   }
 
@@ -292,7 +264,7 @@ export class PartitionChecker {
       this.#nextOffset,
     )
     for (const later of this.#segments.slice(index + 1)) {
-      const result = await withFile(fileSystem, `${later.path}.log`, 'read', (laterFile) =>
+      const result = await withFile(fileSystem, later.path, 'read', (laterFile) =>
         findValidBatches(laterFile, 0, later.byteLength, this.#nextOffset),
       )
       if (result.lastValidEndOffset === null) continue
@@ -300,7 +272,7 @@ export class PartitionChecker {
       hasZeroBlock = false
     }
     return decideRecovery({
-      end: this.#validEndPosition(),
+      end: group?.marks.positionAt(this.#nextOffset) ?? { term: 0, minor: 0, offset: this.#nextOffset },
       error,
       lastValidEndOffset,
       hasZeroBlock,
@@ -309,26 +281,16 @@ export class PartitionChecker {
     })
   }
 
-  /** Returns the Raft log position at the end of the intact prefix, as startup recovery would compute it. */
-  #validEndPosition(): LogPosition {
-    const { group } = this.#options
-    const offset = this.#nextOffset
-    if (group === null) return { term: 0, minor: 0, offset }
-    const { term, minor } = group.marks.at(group.marks.indexAt(offset))
-    return { term, minor, offset }
-  }
-
   #truncationRepairs(index: number, position: number): RepairAction[] {
     const repairs: RepairAction[] = this.#segments
       .slice(index + 1)
-      .map(({ path }) => ({ action: 'quarantine', path: `${path}.log` }))
+      .map(({ path }) => ({ action: 'quarantine', path }))
     const { path, byteLength } = this.#segments[index]!
-    const logPath = `${path}.log`
-    if (position === 0 && index > 0) return [...repairs, { action: 'quarantine', path: logPath }]
+    if (position === 0 && index > 0) return [...repairs, { action: 'quarantine', path }]
     return [
       ...repairs,
-      { action: 'truncate', path: logPath, position, byteLength: byteLength - position },
-      { action: 'rebuild-indexes', path: logPath, position },
+      { action: 'truncate', path, position, byteLength: byteLength - position },
+      { action: 'rebuild-indexes', path, position },
     ]
   }
 

@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../base/collections.ts'
 import { readEndTransactionMarker } from '../../protocol/control-record.ts'
 import {
   batchBaseOffset,
@@ -57,8 +58,7 @@ export class TransactionScanner {
       if (marker !== null) this.#endTransaction(producerId, marker.committed)
       return
     }
-    const parts = this.#open.get(producerId) ?? []
-    this.#open.set(producerId, parts)
+    const parts = getOrCreate(this.#open, producerId, () => [])
     const producerEpoch = batchProducerEpoch(buffer, at)
     let part = parts.at(-1)
     if (part === undefined || part.firstOffset < this.#gapEnd || part.producerEpoch !== producerEpoch) {

@@ -341,8 +341,7 @@ function decodeBody(type: JournalRecord['type'], ref: number, body: unknown[]): 
 export function applyJournalRecord(groups: Map<number, JournalGroup>, record: JournalRecord): void {
   if (record.type === 'create') {
     const { ref, topicId, topic, partition, replicaId, term, startOffset } = record
-    const marks = new Marks(record.marks)
-    const group = {
+    groups.set(ref, {
       ref,
       topicId,
       topic,
@@ -350,7 +349,7 @@ export function applyJournalRecord(groups: Map<number, JournalGroup>, record: Jo
       replicaId,
       term,
       votedFor: null,
-      marks,
+      marks: new Marks(record.marks),
       startOffset,
       isResetting: false,
       pendingTruncationOffset: null,
@@ -361,8 +360,7 @@ export function applyJournalRecord(groups: Map<number, JournalGroup>, record: Jo
       segments: new Map(),
       txnIndexCrcs: new Map(),
       cleanedEnd: null,
-    }
-    groups.set(ref, group)
+    })
     return
   }
   const group = groups.get(record.ref)

@@ -433,7 +433,6 @@ export class Journal {
     const snapshotLsn = this.#lastLsn
     const bytes = await this.#encodeSnapshot()
     const snapshotPath = `${directory}/${JOURNAL_SNAPSHOT_NAME}`
-    const journalPath = `${directory}/${JOURNAL_NAME}`
     const file = await this.#writeTemporaryFiles(bytes)
     // Keep using the current file until there is enough disk space to compact it.
     if (file === null) return
@@ -441,8 +440,8 @@ export class Journal {
     if ((await fileSystem.stat(snapshotPath)) !== null) await rename(snapshotPath, `${snapshotPath}.old`)
     await rename(`${snapshotPath}.tmp`, snapshotPath)
     await this.#retryWhileExhausted(() => syncDirectoryStrict(fileSystem, directory))
-    await rename(journalPath, `${journalPath}.old`)
-    await rename(`${journalPath}.tmp`, journalPath)
+    await rename(this.path, `${this.path}.old`)
+    await rename(`${this.path}.tmp`, this.path)
     await this.#retryWhileExhausted(() => syncDirectoryStrict(fileSystem, directory))
     await this.#file.close()
     this.#file = file

@@ -310,8 +310,7 @@ export class LogReplica {
       await this.#batches.resetTo(startOffset, lsn, () => this.#finishTruncation())
       return
     }
-    const { term, minor } = marks.at(marks.indexAt(endOffset))
-    const keep = { term, minor, offset: endOffset }
+    const keep = marks.positionAt(endOffset)
     await this.#truncateBatches(
       endOffset,
       this.#markWriter.truncateAndAppend(keep, [], { truncatesBatches: true, keepsClaim: true }),

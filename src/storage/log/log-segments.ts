@@ -60,10 +60,6 @@ export class LogSegments {
     this.list = segments
   }
 
-  get count(): number {
-    return this.list.length
-  }
-
   get active(): Segment {
     return this.list[this.list.length - 1]!
   }

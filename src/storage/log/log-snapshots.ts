@@ -157,7 +157,7 @@ export class LogSnapshots {
   }
 }
 
-function snapshotFileName(offset: number): string {
+export function snapshotFileName(offset: number): string {
   return `${formatFileOffset(offset)}${SNAPSHOT_SUFFIX}`
 }
 

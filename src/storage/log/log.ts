@@ -133,7 +133,7 @@ export class Log {
   }
 
   get segmentCount(): number {
-    return this.batches.segments.count
+    return this.batches.segments.list.length
   }
 
   /**
@@ -455,7 +455,7 @@ export class Log {
     if (this.startOffset > this.durableEndOffset) return 0
     const blockedEnd = this.#expiredBlockedEnd(nowMs)
     if (blockedEnd !== null) return this.advanceStartTo(Math.min(blockedEnd, firstNeededOffset))
-    const segmentCount = segments.count
+    const segmentCount = segments.list.length
     const expiredCount = this.#countExpired(nowMs, Math.min(this.highWatermark, firstNeededOffset))
     if (expiredCount === 0) return this.advanceStartTo(this.startOffset)
     let startOffset = segments.list[Math.min(expiredCount, segmentCount - 1)]!.baseOffset

@@ -98,19 +98,13 @@ export class Segment {
 
   constructor(directory: SegmentDirectory, baseOffset: number, options: SegmentOptions) {
     const { fileSystem, openFiles } = directory.context
-    const {
-      createdMs,
-      jitterMs = 0,
-      isOnDisk = false,
-      hasIndexFiles = false,
-      preallocatedBytes = 0,
-    } = options
+    const { isOnDisk = false, hasIndexFiles = false, preallocatedBytes = 0 } = options
     this.#directory = directory
     this.baseOffset = baseOffset
     this.endOffset = baseOffset
     this.path = `${directory.path}/${formatFileOffset(baseOffset)}`
-    this.createdMs = createdMs
-    this.jitterMs = jitterMs
+    this.createdMs = options.createdMs
+    this.jitterMs = options.jitterMs ?? 0
     this.file = new SegmentFile({ openFiles, path: `${this.path}.log`, isOnDisk, preallocatedBytes })
     this.#indexFiles = new IndexFiles(fileSystem, this.path, hasIndexFiles)
     this.#offsetIndex = isOnDisk ? null : new OffsetIndex()

@@ -377,16 +377,12 @@ export class TransactionIndex {
   }
 
   async #append(baseOffset: number, entries: readonly AbortedTransaction[], position: number): Promise<void> {
-    await withFile(
-      this.#fileSystem,
-      `${this.#directory}/${indexFileName(baseOffset)}`,
-      'update',
-      async (file) => {
-        const crc = await writeEntries(file, entries, position, this.#checksums?.txnIndexCrc(baseOffset) ?? 0)
-        await file.sync()
-        this.#checksums?.setTxnIndexCrc(baseOffset, crc)
-      },
-    )
+    const path = `${this.#directory}/${indexFileName(baseOffset)}`
+    await withFile(this.#fileSystem, path, 'update', async (file) => {
+      const crc = await writeEntries(file, entries, position, this.#checksums?.txnIndexCrc(baseOffset) ?? 0)
+      await file.sync()
+      this.#checksums?.setTxnIndexCrc(baseOffset, crc)
+    })
   }
 
   /** Rewrites a segment's index file from the in-memory entries below `limitOffset`. */

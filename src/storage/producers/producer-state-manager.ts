@@ -18,6 +18,7 @@ import {
   NO_SEQUENCE,
 } from '../../protocol/record-batch.ts'
 import type { FormatErrorCode } from '../files/format-error.ts'
+import type { AbortedTransaction } from '../log/transaction-index.ts'
 import type { PendingProducerSnapshot } from './pending-producer-snapshot.ts'
 import type { DuplicateBatch, ProducerSlab } from './producer-slab.ts'
 import { type ProducerSnapshotEntry, visitProducerSnapshot } from './producer-snapshot.ts'
@@ -45,16 +46,8 @@ export type ProducerCheckResult =
 type MarkerCheckResult = 'ok' | 'fenced' | 'coordinator-fenced'
 
 /** A committed or aborted transaction. `firstOffset` is its first record and `lastOffset` is its marker. */
-interface CompletedTransaction {
-  readonly producerId: number
-  readonly firstOffset: number
-  readonly lastOffset: number
+interface CompletedTransaction extends AbortedTransaction {
   readonly isAborted: boolean
-  /**
-   * The last stable offset after this transaction: the start of the oldest open transaction, or else the
-   * offset after the marker.
-   */
-  readonly lastStableOffset: number
 }
 
 const OK: ProducerCheckResult = { kind: 'ok' }

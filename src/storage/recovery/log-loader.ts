@@ -5,6 +5,7 @@ import {
   batchNextOffset,
 } from '../../protocol/record-batch.ts'
 import { comparePositions, type LogPosition } from '../../raft/model/log-position.ts'
+import type { EpochStart } from '../directory/checkpoint-files.ts'
 import { isCorruptOrUnreadable, StorageError } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { walkHeadersAndMarkers } from '../log/batch-header-scan.ts'
@@ -38,12 +39,6 @@ export interface RecoveryReport {
   readonly error: StorageError | null
 }
 
-/** A leader epoch found in the batches of an imported log, and its first offset. */
-export interface ScannedEpoch {
-  readonly epoch: number
-  readonly startOffset: number
-}
-
 interface OpenLogRequest {
   readonly path: string
   readonly topic: string
@@ -55,7 +50,7 @@ interface OpenLogRequest {
   /** The log start offset of an imported log, or null if its directory does not specify one. */
   readonly startOffset: number | null
   /** Adds an imported log to the Raft journal, with the leader epochs found in its batches. */
-  registerImported(epochs: readonly ScannedEpoch[], startOffset: number, endOffset: number): JournalGroup
+  registerImported(epochs: readonly EpochStart[], startOffset: number, endOffset: number): JournalGroup
   /** Whether the journal lists the log, but its directory does not exist. */
   readonly isMissing: boolean
   /** Whether the previous process shut down cleanly. */
@@ -80,7 +75,7 @@ export class LogLoader {
   readonly #summaries: SegmentSummaryStore
   readonly #segmentLoader: SegmentLoader
   #fileBytes = new Map<Segment, number>()
-  readonly #epochs: ScannedEpoch[] = []
+  readonly #epochs: EpochStart[] = []
   /** The cached directory listing, or null if the directory has changed since it was listed. */
   #fileNames: readonly string[] | null = null
   #scannedBytes = 0
@@ -110,7 +105,10 @@ export class LogLoader {
       return this.#finish(group!, 'damaged')
     }
     const { journal } = this.#context
-    await this.#listSegments()
+    const { names, fileBytes } = await this.#segmentLoader.list()
+    this.#fileNames = names
+    this.#fileBytes = fileBytes
+    for (const segment of fileBytes.keys()) this.#segments.push(segment)
     if (group?.isResetting) {
       await this.#removeSegments(0)
       await this.#context.fileSystem.syncDirectory(path)
@@ -163,8 +161,7 @@ export class LogLoader {
     })
     log.batches.raisePurgedEnd(Math.min(this.#request.purgedEnd, log.endOffset))
     await this.#restoreState(log)
-    const { endOffset } = log
-    const damage = log.damage
+    const { endOffset, damage } = log
     const report = {
       topic,
       partition,
@@ -192,13 +189,6 @@ export class LogLoader {
     const from = this.#damageClaim === null ? null : this.#segments.at(-1)!.endOffset
     const claim = this.#damageClaim ?? this.#endPosition(this.#segments.at(-1)!)
     if (from !== damagedFrom) this.#context.journal.append({ type: 'damage', ref, from, claim })
-  }
-
-  async #listSegments(): Promise<void> {
-    const { names, fileBytes } = await this.#segmentLoader.list()
-    this.#fileNames = names
-    this.#fileBytes = fileBytes
-    for (const segment of fileBytes.keys()) this.#segments.push(segment)
   }
 
   /** Opens a log whose directory is missing, as an empty and damaged log. The directory is not created. */
@@ -428,9 +418,7 @@ export class LogLoader {
     const { endOffset } = segment
     if (group === null) return { term: this.#epochs.at(-1)?.epoch ?? 0, minor: 0, offset: endOffset }
     // Records below the log start offset do not count as lost.
-    const offset = Math.max(endOffset, group.startOffset)
-    const { term, minor } = group.marks.at(group.marks.indexAt(offset))
-    return { term, minor, offset }
+    return group.marks.positionAt(Math.max(endOffset, group.startOffset))
   }
 
   #decideRecovery(

@@ -1,11 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import {
-  decideRecovery,
-  matchesRecoveryRule,
-  RECOVERY_RULES,
-  type RecoveryScanResult,
-  recoveryConditionsOf,
-} from './recovery-decision.ts'
+import { decideRecovery, type RecoveryScanResult } from './recovery-decision.ts'
 
 const at = (offset: number, term = 1): RecoveryScanResult['end'] => ({ term, minor: 0, offset })
 
@@ -71,47 +65,5 @@ describe('decideRecovery', () => {
     expect(decideRecovery({ ...INTACT, error: 'bad-crc', lastValidEndOffset: 120 })).toMatchObject({
       claim: at(120),
     })
-  })
-})
-
-describe('RECOVERY_RULES', () => {
-  const scanErrors = [
-    null,
-    'truncated',
-    'zeros',
-    'bad-header',
-    'bad-crc',
-    'bad-offset',
-    'bad-epoch',
-    'unreadable',
-  ]
-  const combinations = [null, at(99), at(100), at(101), at(0, 2)].flatMap((claim) =>
-    (scanErrors as RecoveryScanResult['error'][]).flatMap((fault) =>
-      [null, 120].flatMap((validBeyond) =>
-        [false, true].flatMap((hasZeroBlock) =>
-          [false, true].map((wasClosed) => ({
-            ...{
-              end: at(100),
-              claim,
-              error: fault,
-              lastValidEndOffset: validBeyond,
-              hasZeroBlock,
-              wasCleanShutdown: wasClosed,
-            },
-          })),
-        ),
-      ),
-    ),
-  )
-  const rowsFor = (findings: RecoveryScanResult) =>
-    RECOVERY_RULES.filter((row) => matchesRecoveryRule(row, recoveryConditionsOf(findings)))
-
-  it('has exactly one row for every combination of findings', () => {
-    expect(combinations.filter((findings) => rowsFor(findings).length !== 1)).toEqual([])
-  })
-
-  it('has no unreachable rows', () => {
-    const used = new Set(combinations.flatMap(rowsFor))
-    expect(RECOVERY_RULES.filter((row) => !used.has(row))).toEqual([])
   })
 })

@@ -240,7 +240,7 @@ export class ModelLog implements ReplicatedLog {
       if (batch?.baseOffset !== this.endOffset || batch.term !== marks.termAt(batch.baseOffset)) break
       this.batches.push(batch)
     }
-    marks.dropBeyond(this.endOffset)
+    marks.truncateTo(marks.positionAt(Math.max(this.endOffset, marks.first().startOffset)))
     const { term } = marks.last()
     this.hardState = hardState.term >= term ? hardState : { term, votedFor: null }
     this.#base = { hardState: this.hardState, marks: [...marks.list()], startOffset }

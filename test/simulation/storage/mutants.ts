@@ -176,8 +176,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         'src/storage/recovery/recovery-decision.js',
-        "error: 'unreadable' },\n        decision: 'damaged',",
-        "error: 'unreadable' },\n        decision: 'truncate',",
+        "damaged(end, 'the disk returned a read error')",
+        "{ kind: 'truncate' }",
       ),
     ],
   },

@@ -4,7 +4,6 @@ import {
   API_TABLE,
   type Api,
   type ApiName,
-  decodeRequest,
   decodeResponse,
   encodeRequest,
   encodeResponse,
@@ -29,7 +28,7 @@ export async function throughCodecs<Name extends ApiName>(
   const api = API_TABLE[name] as unknown as Api<Name>
   const sent = frameOf(encodeRequest(api, apiVersion, 1, clientId, request))
   const header = readRequestHeader(new Reader(sent))
-  const received = decodeRequest(api, apiVersion, sent, header.bodyStart)
+  const received = api.readRequest(new Reader(sent, header.bodyStart), apiVersion)
   const context: RequestContext = {
     apiVersion,
     clientId: header.clientId,

@@ -1,13 +1,15 @@
 import {
-  type ClusterSnapshot,
   type ClusterSource,
-  type CompactionProgress,
   type FetchedBatches,
   PartitionReadError,
-  type SnapshotPartition,
 } from '../../../src/backup/cluster-source.ts'
 import { systemEnvironment } from '../../../src/base/environment.ts'
 import { uuidToString } from '../../../src/base/uuid.ts'
+import type {
+  ClusterSnapshot,
+  LeaderCompaction,
+  SnapshotPartition,
+} from '../../../src/model/broker/cluster-snapshot.ts'
 import type { DataDirectory } from '../../../src/storage/directory/data-directory.ts'
 import { partitionName } from '../../../src/storage/files/file-names.ts'
 import type { FileSystem } from '../../../src/storage/files/file-system.ts'
@@ -93,7 +95,7 @@ export class DirectorySource implements ClusterSource {
     return found.epoch === epoch ? found.endOffset : null
   }
 
-  async compactions(): Promise<readonly CompactionProgress[]> {
+  async compactions(): Promise<readonly LeaderCompaction[]> {
     return [...this.directory.logs.values()].map(({ topicId, partition, marks, compactedTo }) => {
       return { topicId: uuidToString(topicId), partition, leaderEpoch: marks.last().term, compactedTo }
     })

@@ -6,7 +6,6 @@ import {
   type Api,
   type ApiName,
   apiOfKey,
-  decodeRequest,
   encodeResponse,
   type RequestOf,
   type ResponseOf,
@@ -124,7 +123,7 @@ export class FakeBroker {
     if (api === undefined || handler === undefined) return void socket.destroy()
     const { apiVersion: version, correlationId } = header
     const isSupported = version <= api.versionMax
-    const request = isSupported ? decodeRequest(api, version, frame, header.bodyStart) : null
+    const request = isSupported ? api.readRequest(new Reader(frame, header.bodyStart), version) : null
     this.received.push({ api: api.name, version, correlationId, connection, request })
     const response = await handler(request, { version, correlationId, connection })
     if (response === NO_RESPONSE) return
