@@ -2,21 +2,23 @@
 
 import { array, int8, int16, int32, message, responseTo, string } from '../schema.ts'
 
+const aclFilter = {
+  resourceTypeFilter: int8(),
+  resourceNameFilter: string({ nullable: true }),
+  patternTypeFilter: int8({ default: 3 }),
+  principalFilter: string({ nullable: true }),
+  hostFilter: string({ nullable: true }),
+  operation: int8(),
+  permissionType: int8(),
+}
+
 export const DescribeAclsRequest = message({
   kind: 'request',
   name: 'DescribeAcls',
   key: 29,
   versions: '1-3',
   flexible: '2+',
-  fields: {
-    resourceTypeFilter: int8(),
-    resourceNameFilter: string({ nullable: true }),
-    patternTypeFilter: int8({ default: 3 }),
-    principalFilter: string({ nullable: true }),
-    hostFilter: string({ nullable: true }),
-    operation: int8(),
-    permissionType: int8(),
-  },
+  fields: aclFilter,
 })
 
 export const DescribeAclsResponse = responseTo(DescribeAclsRequest, {
@@ -70,15 +72,7 @@ export const DeleteAclsRequest = message({
   versions: '1-3',
   flexible: '2+',
   fields: {
-    filters: array().of({
-      resourceTypeFilter: int8(),
-      resourceNameFilter: string({ nullable: true }),
-      patternTypeFilter: int8({ default: 3 }),
-      principalFilter: string({ nullable: true }),
-      hostFilter: string({ nullable: true }),
-      operation: int8(),
-      permissionType: int8(),
-    }),
+    filters: array().of(aclFilter),
   },
 })
 

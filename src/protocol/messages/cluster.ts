@@ -104,11 +104,13 @@ export const UnregisterBrokerRequest = message({
   },
 })
 
-export const UnregisterBrokerResponse = responseTo(UnregisterBrokerRequest, {
+const outcome = {
   throttleTimeMs: int32(),
   errorCode: int16(),
   errorMessage: string({ nullable: true }),
-})
+}
+
+export const UnregisterBrokerResponse = responseTo(UnregisterBrokerRequest, outcome)
 
 export const AddRaftVoterRequest = message({
   kind: 'request',
@@ -130,11 +132,7 @@ export const AddRaftVoterRequest = message({
   },
 })
 
-export const AddRaftVoterResponse = responseTo(AddRaftVoterRequest, {
-  throttleTimeMs: int32(),
-  errorCode: int16(),
-  errorMessage: string({ nullable: true }),
-})
+export const AddRaftVoterResponse = responseTo(AddRaftVoterRequest, outcome)
 
 export const RemoveRaftVoterRequest = message({
   kind: 'request',
@@ -149,8 +147,4 @@ export const RemoveRaftVoterRequest = message({
   },
 })
 
-export const RemoveRaftVoterResponse = responseTo(RemoveRaftVoterRequest, {
-  throttleTimeMs: int32(),
-  errorCode: int16(),
-  errorMessage: string({ nullable: true }),
-})
+export const RemoveRaftVoterResponse = responseTo(RemoveRaftVoterRequest, outcome)

@@ -62,7 +62,7 @@ export const AlterConfigsRequest = message({
   },
 })
 
-export const AlterConfigsResponse = responseTo(AlterConfigsRequest, {
+const alterResults = {
   throttleTimeMs: int32(),
   responses: array().of({
     errorCode: int16(),
@@ -70,7 +70,9 @@ export const AlterConfigsResponse = responseTo(AlterConfigsRequest, {
     resourceType: int8(),
     resourceName: string(),
   }),
-})
+}
+
+export const AlterConfigsResponse = responseTo(AlterConfigsRequest, alterResults)
 
 export const IncrementalAlterConfigsRequest = message({
   kind: 'request',
@@ -92,15 +94,7 @@ export const IncrementalAlterConfigsRequest = message({
   },
 })
 
-export const IncrementalAlterConfigsResponse = responseTo(IncrementalAlterConfigsRequest, {
-  throttleTimeMs: int32(),
-  responses: array().of({
-    errorCode: int16(),
-    errorMessage: string({ nullable: true }),
-    resourceType: int8(),
-    resourceName: string(),
-  }),
-})
+export const IncrementalAlterConfigsResponse = responseTo(IncrementalAlterConfigsRequest, alterResults)
 
 export const ListConfigResourcesRequest = message({
   kind: 'request',

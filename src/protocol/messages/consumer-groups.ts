@@ -1,6 +1,7 @@
 /** Schemas of the consumer group protocol with broker-side assignment (KIP-848). */
 
 import { array, bool, int8, int16, int32, message, responseTo, string, struct, uuid } from '../schema.ts'
+import { groupHeartbeatResult, partitionsOfTopicId } from './common-structs.ts'
 
 export const ConsumerGroupHeartbeatRequest = message({
   kind: 'request',
@@ -18,27 +19,11 @@ export const ConsumerGroupHeartbeatRequest = message({
     subscribedTopicNames: array({ nullable: true, default: null }).of(string()),
     subscribedTopicRegex: string({ versions: '1+', nullable: true, default: null }),
     serverAssignor: string({ nullable: true, default: null }),
-    topicPartitions: array({ nullable: true, default: null }).of({
-      topicId: uuid(),
-      partitions: array().of(int32()),
-    }),
+    topicPartitions: array({ nullable: true, default: null }).of(partitionsOfTopicId),
   },
 })
 
-export const ConsumerGroupHeartbeatResponse = responseTo(ConsumerGroupHeartbeatRequest, {
-  throttleTimeMs: int32(),
-  errorCode: int16(),
-  errorMessage: string({ nullable: true, default: null }),
-  memberId: string({ nullable: true, default: null }),
-  memberEpoch: int32(),
-  heartbeatIntervalMs: int32(),
-  assignment: struct({ nullable: true, default: null }).of({
-    topicPartitions: array().of({
-      topicId: uuid(),
-      partitions: array().of(int32()),
-    }),
-  }),
-})
+export const ConsumerGroupHeartbeatResponse = responseTo(ConsumerGroupHeartbeatRequest, groupHeartbeatResult)
 
 export const ConsumerGroupDescribeRequest = message({
   kind: 'request',

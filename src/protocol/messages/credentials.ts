@@ -60,6 +60,11 @@ export const AlterUserScramCredentialsResponse = responseTo(AlterUserScramCreden
   }),
 })
 
+const principal = {
+  principalType: string(),
+  principalName: string(),
+}
+
 export const CreateDelegationTokenRequest = message({
   kind: 'request',
   name: 'CreateDelegationToken',
@@ -69,10 +74,7 @@ export const CreateDelegationTokenRequest = message({
   fields: {
     ownerPrincipalType: string({ versions: '3+', nullable: true }),
     ownerPrincipalName: string({ versions: '3+', nullable: true }),
-    renewers: array().of({
-      principalType: string(),
-      principalName: string(),
-    }),
+    renewers: array().of(principal),
     maxLifetimeMs: int64(),
   },
 })
@@ -134,10 +136,7 @@ export const DescribeDelegationTokenRequest = message({
   versions: '1-3',
   flexible: '2+',
   fields: {
-    owners: array({ nullable: true }).of({
-      principalType: string(),
-      principalName: string(),
-    }),
+    owners: array({ nullable: true }).of(principal),
   },
 })
 
@@ -153,10 +152,7 @@ export const DescribeDelegationTokenResponse = responseTo(DescribeDelegationToke
     maxTimestamp: int64(),
     tokenId: string(),
     hmac: bytes(),
-    renewers: array().of({
-      principalType: string(),
-      principalName: string(),
-    }),
+    renewers: array().of(principal),
   }),
   throttleTimeMs: int32(),
 })

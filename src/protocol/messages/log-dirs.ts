@@ -1,6 +1,7 @@
 /** Schemas of the log directory APIs (KIP-113, KIP-827). */
 
 import { array, bool, int16, int32, int64, message, responseTo, string } from '../schema.ts'
+import { partitionError, partitionsOfTopic } from './common-structs.ts'
 
 export const AlterReplicaLogDirsRequest = message({
   kind: 'request',
@@ -23,10 +24,7 @@ export const AlterReplicaLogDirsResponse = responseTo(AlterReplicaLogDirsRequest
   throttleTimeMs: int32(),
   results: array().of({
     topicName: string(),
-    partitions: array().of({
-      partitionIndex: int32(),
-      errorCode: int16(),
-    }),
+    partitions: array().of(partitionError),
   }),
 })
 
@@ -37,10 +35,7 @@ export const DescribeLogDirsRequest = message({
   versions: '1-5',
   flexible: '2+',
   fields: {
-    topics: array({ nullable: true }).of({
-      topic: string(),
-      partitions: array().of(int32()),
-    }),
+    topics: array({ nullable: true }).of(partitionsOfTopic),
   },
 })
 

@@ -1,6 +1,7 @@
 /** Committed offsets of groups (KIP-447, KIP-496, KIP-709, KIP-848). */
 
 import { array, bool, int16, int32, int64, message, responseTo, string, uuid } from '../schema.ts'
+import { partitionError, partitionIndexesOfTopic, topicErrors } from './common-structs.ts'
 
 export const OffsetCommitRequest = message({
   kind: 'request',
@@ -32,10 +33,7 @@ export const OffsetCommitResponse = responseTo(OffsetCommitRequest, {
   topics: array().of({
     name: string({ versions: '2-9', ignorable: true }),
     topicId: uuid({ versions: '10+', ignorable: true }),
-    partitions: array().of({
-      partitionIndex: int32(),
-      errorCode: int16(),
-    }),
+    partitions: array().of(partitionError),
   }),
 })
 
@@ -47,10 +45,7 @@ export const OffsetFetchRequest = message({
   flexible: '6+',
   fields: {
     groupId: string({ versions: '1-7' }),
-    topics: array({ versions: '1-7', nullable: '2+' }).of({
-      name: string(),
-      partitionIndexes: array().of(int32()),
-    }),
+    topics: array({ versions: '1-7', nullable: '2+' }).of(partitionIndexesOfTopic),
     groups: array({ versions: '8+' }).of({
       groupId: string(),
       memberId: string({ versions: '9+', nullable: true, default: null, ignorable: true }),
@@ -115,11 +110,5 @@ export const OffsetDeleteRequest = message({
 export const OffsetDeleteResponse = responseTo(OffsetDeleteRequest, {
   errorCode: int16(),
   throttleTimeMs: int32(),
-  topics: array().of({
-    name: string(),
-    partitions: array().of({
-      partitionIndex: int32(),
-      errorCode: int16(),
-    }),
-  }),
+  topics: array().of(topicErrors),
 })

@@ -17,6 +17,7 @@ import {
   struct,
   uuid,
 } from '../schema.ts'
+import { nodeEndpoint } from './common-structs.ts'
 
 export const ProduceRequest = message({
   kind: 'request',
@@ -61,12 +62,7 @@ export const ProduceResponse = responseTo(ProduceRequest, {
     }),
   }),
   throttleTimeMs: int32(),
-  nodeEndpoints: array({ versions: '10+', tag: 0 }).of({
-    nodeId: int32(),
-    host: string(),
-    port: int32(),
-    rack: string({ nullable: true, default: null }),
-  }),
+  nodeEndpoints: array({ versions: '10+', tag: 0 }).of(nodeEndpoint),
 })
 
 export const FetchRequest = message({
@@ -144,12 +140,7 @@ export const FetchResponse = responseTo(FetchRequest, {
       records: records({ nullable: true }),
     }),
   }),
-  nodeEndpoints: array({ versions: '16+', tag: 0 }).of({
-    nodeId: int32(),
-    host: string(),
-    port: int32(),
-    rack: string({ nullable: true, default: null }),
-  }),
+  nodeEndpoints: array({ versions: '16+', tag: 0 }).of(nodeEndpoint),
 })
 
 export const ListOffsetsRequest = message({

@@ -18,15 +18,17 @@ export const DescribeClientQuotasRequest = message({
   },
 })
 
+const entity = {
+  entityType: string(),
+  entityName: string({ nullable: true }),
+}
+
 export const DescribeClientQuotasResponse = responseTo(DescribeClientQuotasRequest, {
   throttleTimeMs: int32(),
   errorCode: int16(),
   errorMessage: string({ nullable: true }),
   entries: array({ nullable: true }).of({
-    entity: array().of({
-      entityType: string(),
-      entityName: string({ nullable: true }),
-    }),
+    entity: array().of(entity),
     values: array().of({
       key: string(),
       value: float64(),
@@ -42,10 +44,7 @@ export const AlterClientQuotasRequest = message({
   flexible: '1+',
   fields: {
     entries: array().of({
-      entity: array().of({
-        entityType: string(),
-        entityName: string({ nullable: true }),
-      }),
+      entity: array().of(entity),
       ops: array().of({
         key: string(),
         value: float64(),
@@ -61,9 +60,6 @@ export const AlterClientQuotasResponse = responseTo(AlterClientQuotasRequest, {
   entries: array().of({
     errorCode: int16(),
     errorMessage: string({ nullable: true }),
-    entity: array().of({
-      entityType: string(),
-      entityName: string({ nullable: true }),
-    }),
+    entity: array().of(entity),
   }),
 })

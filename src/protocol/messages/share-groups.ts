@@ -17,6 +17,7 @@ import {
   struct,
   uuid,
 } from '../schema.ts'
+import { groupHeartbeatResult, nodeEndpoint, partitionsOfTopicId } from './common-structs.ts'
 
 export const ShareGroupHeartbeatRequest = message({
   kind: 'request',
@@ -33,20 +34,7 @@ export const ShareGroupHeartbeatRequest = message({
   },
 })
 
-export const ShareGroupHeartbeatResponse = responseTo(ShareGroupHeartbeatRequest, {
-  throttleTimeMs: int32(),
-  errorCode: int16(),
-  errorMessage: string({ nullable: true, default: null }),
-  memberId: string({ nullable: true, default: null }),
-  memberEpoch: int32(),
-  heartbeatIntervalMs: int32(),
-  assignment: struct({ nullable: true, default: null }).of({
-    topicPartitions: array().of({
-      topicId: uuid(),
-      partitions: array().of(int32()),
-    }),
-  }),
-})
+export const ShareGroupHeartbeatResponse = responseTo(ShareGroupHeartbeatRequest, groupHeartbeatResult)
 
 export const ShareGroupDescribeRequest = message({
   kind: 'request',
@@ -89,6 +77,18 @@ export const ShareGroupDescribeResponse = responseTo(ShareGroupDescribeRequest, 
   }),
 })
 
+const topicAcknowledgements = {
+  topicId: uuid(),
+  partitions: array().of({
+    partitionIndex: int32(),
+    acknowledgementBatches: array().of({
+      firstOffset: int64(),
+      lastOffset: int64(),
+      acknowledgeTypes: array().of(int8()),
+    }),
+  }),
+}
+
 export const ShareFetchRequest = message({
   kind: 'request',
   name: 'ShareFetch',
@@ -106,21 +106,8 @@ export const ShareFetchRequest = message({
     batchSize: int32(),
     shareAcquireMode: int8({ versions: '2+', ignorable: true }),
     isRenewAck: bool({ versions: '2+' }),
-    topics: array().of({
-      topicId: uuid(),
-      partitions: array().of({
-        partitionIndex: int32(),
-        acknowledgementBatches: array().of({
-          firstOffset: int64(),
-          lastOffset: int64(),
-          acknowledgeTypes: array().of(int8()),
-        }),
-      }),
-    }),
-    forgottenTopicsData: array().of({
-      topicId: uuid(),
-      partitions: array().of(int32()),
-    }),
+    topics: array().of(topicAcknowledgements),
+    forgottenTopicsData: array().of(partitionsOfTopicId),
   },
 })
 
@@ -149,12 +136,7 @@ export const ShareFetchResponse = responseTo(ShareFetchRequest, {
       }),
     }),
   }),
-  nodeEndpoints: array().of({
-    nodeId: int32(),
-    host: string(),
-    port: int32(),
-    rack: string({ nullable: true, default: null }),
-  }),
+  nodeEndpoints: array().of(nodeEndpoint),
 })
 
 export const ShareAcknowledgeRequest = message({
@@ -168,17 +150,7 @@ export const ShareAcknowledgeRequest = message({
     memberId: string({ nullable: true }),
     shareSessionEpoch: int32(),
     isRenewAck: bool({ versions: '2+' }),
-    topics: array().of({
-      topicId: uuid(),
-      partitions: array().of({
-        partitionIndex: int32(),
-        acknowledgementBatches: array().of({
-          firstOffset: int64(),
-          lastOffset: int64(),
-          acknowledgeTypes: array().of(int8()),
-        }),
-      }),
-    }),
+    topics: array().of(topicAcknowledgements),
   },
 })
 
@@ -199,12 +171,7 @@ export const ShareAcknowledgeResponse = responseTo(ShareAcknowledgeRequest, {
       }),
     }),
   }),
-  nodeEndpoints: array().of({
-    nodeId: int32(),
-    host: string(),
-    port: int32(),
-    rack: string({ nullable: true, default: null }),
-  }),
+  nodeEndpoints: array().of(nodeEndpoint),
 })
 
 export const DescribeShareGroupOffsetsRequest = message({

@@ -2,6 +2,11 @@
 
 import { array, int8, int16, int32, int64, message, string, struct, uint16 } from '../schema.ts'
 
+const keyValue = {
+  key: string(),
+  value: string(),
+}
+
 export const StreamsGroupMetadataValue = message({
   kind: 'record-value',
   name: 'StreamsGroupMetadataValue',
@@ -12,10 +17,7 @@ export const StreamsGroupMetadataValue = message({
     epoch: int32(),
     metadataHash: int64(),
     validatedTopologyEpoch: int32({ tag: 0, default: -1 }),
-    lastAssignmentConfigs: array({ tag: 1, nullable: true }).of({
-      key: string(),
-      value: string(),
-    }),
+    lastAssignmentConfigs: array({ tag: 1, nullable: true }).of(keyValue),
   },
 })
 
@@ -37,10 +39,7 @@ export const StreamsGroupMemberMetadataValue = message({
       host: string(),
       port: uint16(),
     }),
-    clientTags: array().of({
-      key: string(),
-      value: string(),
-    }),
+    clientTags: array().of(keyValue),
   },
 })
 
@@ -74,7 +73,7 @@ export const StreamsGroupTargetAssignmentMemberValue = message({
   },
 })
 
-const streamsGroupCurrentMemberAssignmentValueTaskIds = {
+const assignedTaskIds = {
   subtopologyId: string(),
   partitions: array().of(int32()),
   assignmentEpochs: array({ tag: 0, nullable: true }).of(int32()),
@@ -90,25 +89,20 @@ export const StreamsGroupCurrentMemberAssignmentValue = message({
     memberEpoch: int32(),
     previousMemberEpoch: int32(),
     state: int8(),
-    activeTasks: array().of(streamsGroupCurrentMemberAssignmentValueTaskIds),
-    standbyTasks: array().of(streamsGroupCurrentMemberAssignmentValueTaskIds),
-    warmupTasks: array().of(streamsGroupCurrentMemberAssignmentValueTaskIds),
-    activeTasksPendingRevocation: array().of(streamsGroupCurrentMemberAssignmentValueTaskIds),
-    standbyTasksPendingRevocation: array().of(streamsGroupCurrentMemberAssignmentValueTaskIds),
-    warmupTasksPendingRevocation: array().of(streamsGroupCurrentMemberAssignmentValueTaskIds),
+    activeTasks: array().of(assignedTaskIds),
+    standbyTasks: array().of(assignedTaskIds),
+    warmupTasks: array().of(assignedTaskIds),
+    activeTasksPendingRevocation: array().of(assignedTaskIds),
+    standbyTasksPendingRevocation: array().of(assignedTaskIds),
+    warmupTasksPendingRevocation: array().of(assignedTaskIds),
   },
 })
-
-const topicConfig = {
-  key: string(),
-  value: string(),
-}
 
 const topicInfo = {
   name: string(),
   partitions: int32(),
   replicationFactor: int16(),
-  topicConfigs: array().of(topicConfig),
+  topicConfigs: array().of({ key: string(), value: string() }),
 }
 
 export const StreamsGroupTopologyValue = message({

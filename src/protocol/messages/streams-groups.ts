@@ -13,6 +13,7 @@ import {
   struct,
   uint16,
 } from '../schema.ts'
+import { partitionsOfTopic } from './common-structs.ts'
 
 const keyValue = {
   key: string(),
@@ -35,6 +36,11 @@ const taskOffset = {
 const taskIds = {
   subtopologyId: string(),
   partitions: array().of(int32()),
+}
+
+const endpoint = {
+  host: string(),
+  port: uint16(),
 }
 
 export const StreamsGroupHeartbeatRequest = message({
@@ -71,26 +77,13 @@ export const StreamsGroupHeartbeatRequest = message({
     standbyTasks: array({ nullable: true, default: null }).of(taskIds),
     warmupTasks: array({ nullable: true, default: null }).of(taskIds),
     processId: string({ nullable: true, default: null }),
-    userEndpoint: struct({ nullable: true, default: null }).of({
-      host: string(),
-      port: uint16(),
-    }),
+    userEndpoint: struct({ nullable: true, default: null }).of(endpoint),
     clientTags: array({ nullable: true, default: null }).of(keyValue),
     taskOffsets: array({ nullable: true, default: null }).of(taskOffset),
     taskEndOffsets: array({ nullable: true, default: null }).of(taskOffset),
     shutdownApplication: bool(),
   },
 })
-
-const topicPartition = {
-  topic: string(),
-  partitions: array().of(int32()),
-}
-
-const streamsGroupHeartbeatResponseTaskIds = {
-  subtopologyId: string(),
-  partitions: array().of(int32()),
-}
 
 export const StreamsGroupHeartbeatResponse = responseTo(StreamsGroupHeartbeatRequest, {
   throttleTimeMs: int32(),
@@ -105,17 +98,14 @@ export const StreamsGroupHeartbeatResponse = responseTo(StreamsGroupHeartbeatReq
     statusCode: int8(),
     statusDetail: string(),
   }),
-  activeTasks: array({ nullable: true, default: null }).of(streamsGroupHeartbeatResponseTaskIds),
-  standbyTasks: array({ nullable: true, default: null }).of(streamsGroupHeartbeatResponseTaskIds),
-  warmupTasks: array({ nullable: true, default: null }).of(streamsGroupHeartbeatResponseTaskIds),
+  activeTasks: array({ nullable: true, default: null }).of(taskIds),
+  standbyTasks: array({ nullable: true, default: null }).of(taskIds),
+  warmupTasks: array({ nullable: true, default: null }).of(taskIds),
   endpointInformationEpoch: int32(),
   partitionsByUserEndpoint: array({ nullable: true, default: null }).of({
-    userEndpoint: struct().of({
-      host: string(),
-      port: uint16(),
-    }),
-    activePartitions: array().of(topicPartition),
-    standbyPartitions: array().of(topicPartition),
+    userEndpoint: struct().of(endpoint),
+    activePartitions: array().of(partitionsOfTopic),
+    standbyPartitions: array().of(partitionsOfTopic),
   }),
 })
 
@@ -131,33 +121,10 @@ export const StreamsGroupDescribeRequest = message({
   },
 })
 
-const streamsGroupDescribeResponseTaskOffset = {
-  subtopologyId: string(),
-  partition: int32(),
-  offset: int64(),
-}
-
-const streamsGroupDescribeResponseTaskIds = {
-  subtopologyId: string(),
-  partitions: array().of(int32()),
-}
-
 const assignment = {
-  activeTasks: array().of(streamsGroupDescribeResponseTaskIds),
-  standbyTasks: array().of(streamsGroupDescribeResponseTaskIds),
-  warmupTasks: array().of(streamsGroupDescribeResponseTaskIds),
-}
-
-const streamsGroupDescribeResponseKeyValue = {
-  key: string(),
-  value: string(),
-}
-
-const streamsGroupDescribeResponseTopicInfo = {
-  name: string(),
-  partitions: int32(),
-  replicationFactor: int16(),
-  topicConfigs: array().of(streamsGroupDescribeResponseKeyValue),
+  activeTasks: array().of(taskIds),
+  standbyTasks: array().of(taskIds),
+  warmupTasks: array().of(taskIds),
 }
 
 export const StreamsGroupDescribeResponse = responseTo(StreamsGroupDescribeRequest, {
@@ -175,8 +142,8 @@ export const StreamsGroupDescribeResponse = responseTo(StreamsGroupDescribeReque
         subtopologyId: string(),
         sourceTopics: array().of(string()),
         repartitionSinkTopics: array().of(string()),
-        stateChangelogTopics: array().of(streamsGroupDescribeResponseTopicInfo),
-        repartitionSourceTopics: array().of(streamsGroupDescribeResponseTopicInfo),
+        stateChangelogTopics: array().of(topicInfo),
+        repartitionSourceTopics: array().of(topicInfo),
       }),
     }),
     members: array().of({
@@ -188,13 +155,10 @@ export const StreamsGroupDescribeResponse = responseTo(StreamsGroupDescribeReque
       clientHost: string(),
       topologyEpoch: int32(),
       processId: string(),
-      userEndpoint: struct({ nullable: true, default: null }).of({
-        host: string(),
-        port: uint16(),
-      }),
-      clientTags: array().of(streamsGroupDescribeResponseKeyValue),
-      taskOffsets: array().of(streamsGroupDescribeResponseTaskOffset),
-      taskEndOffsets: array().of(streamsGroupDescribeResponseTaskOffset),
+      userEndpoint: struct({ nullable: true, default: null }).of(endpoint),
+      clientTags: array().of(keyValue),
+      taskOffsets: array().of(taskOffset),
+      taskEndOffsets: array().of(taskOffset),
       assignment: struct().of(assignment),
       targetAssignment: struct().of(assignment),
       isClassic: bool(),

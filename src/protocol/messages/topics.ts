@@ -4,6 +4,7 @@
  */
 
 import { array, bool, int8, int16, int32, message, responseTo, string, uuid } from '../schema.ts'
+import { partitionIndexesOfTopic, partitionsOfTopic } from './common-structs.ts'
 
 export const CreateTopicsRequest = message({
   kind: 'request',
@@ -112,10 +113,7 @@ export const ElectLeadersRequest = message({
   flexible: '2+',
   fields: {
     electionType: int8({ versions: '1+' }),
-    topicPartitions: array({ nullable: true }).of({
-      topic: string(),
-      partitions: array().of(int32()),
-    }),
+    topicPartitions: array({ nullable: true }).of(partitionsOfTopic),
     timeoutMs: int32({ default: 60000 }),
   },
 })
@@ -175,10 +173,7 @@ export const ListPartitionReassignmentsRequest = message({
   flexible: '0+',
   fields: {
     timeoutMs: int32({ default: 60000 }),
-    topics: array({ nullable: true, default: null }).of({
-      name: string(),
-      partitionIndexes: array().of(int32()),
-    }),
+    topics: array({ nullable: true, default: null }).of(partitionIndexesOfTopic),
   },
 })
 

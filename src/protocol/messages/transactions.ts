@@ -1,6 +1,7 @@
 /** Idempotent and transactional producers (KIP-98, KIP-360, KIP-447, KIP-664, KIP-890). */
 
 import { array, bool, int8, int16, int32, int64, message, responseTo, string } from '../schema.ts'
+import { partitionIndexesOfTopic, partitionsOfTopic, topicErrors } from './common-structs.ts'
 
 export const InitProducerIdRequest = message({
   kind: 'request',
@@ -120,10 +121,7 @@ export const WriteTxnMarkersRequest = message({
       producerId: int64(),
       producerEpoch: int16(),
       transactionResult: bool(),
-      topics: array().of({
-        name: string(),
-        partitionIndexes: array().of(int32()),
-      }),
+      topics: array().of(partitionIndexesOfTopic),
       coordinatorEpoch: int32(),
       transactionVersion: int8({ versions: '2+', ignorable: true }),
     }),
@@ -133,13 +131,7 @@ export const WriteTxnMarkersRequest = message({
 export const WriteTxnMarkersResponse = responseTo(WriteTxnMarkersRequest, {
   markers: array().of({
     producerId: int64(),
-    topics: array().of({
-      name: string(),
-      partitions: array().of({
-        partitionIndex: int32(),
-        errorCode: int16(),
-      }),
-    }),
+    topics: array().of(topicErrors),
   }),
 })
 
@@ -171,13 +163,7 @@ export const TxnOffsetCommitRequest = message({
 
 export const TxnOffsetCommitResponse = responseTo(TxnOffsetCommitRequest, {
   throttleTimeMs: int32(),
-  topics: array().of({
-    name: string(),
-    partitions: array().of({
-      partitionIndex: int32(),
-      errorCode: int16(),
-    }),
-  }),
+  topics: array().of(topicErrors),
 })
 
 export const DescribeProducersRequest = message({
@@ -187,10 +173,7 @@ export const DescribeProducersRequest = message({
   versions: '0',
   flexible: '0+',
   fields: {
-    topics: array().of({
-      name: string(),
-      partitionIndexes: array().of(int32()),
-    }),
+    topics: array().of(partitionIndexesOfTopic),
   },
 })
 
@@ -235,10 +218,7 @@ export const DescribeTransactionsResponse = responseTo(DescribeTransactionsReque
     transactionStartTimeMs: int64(),
     producerId: int64(),
     producerEpoch: int16(),
-    topics: array().of({
-      topic: string(),
-      partitions: array().of(int32()),
-    }),
+    topics: array().of(partitionsOfTopic),
   }),
 })
 
