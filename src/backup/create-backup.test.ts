@@ -3,7 +3,7 @@ import { DirectorySource } from '../../test/support/fakes/directory-backup-sourc
 import { fill, flush, openCompacted, persistProgress } from '../../test/support/fixtures/compacted-log.ts'
 import { compact } from '../../test/support/fixtures/compaction.ts'
 import { MemoryBackups } from '../../test/support/fixtures/memory-backups.ts'
-import { append, readAll, startTerm, TOPIC_ID } from '../../test/support/fixtures/storage.ts'
+import { append, appendFlushed, readAll, startTerm, TOPIC_ID } from '../../test/support/fixtures/storage.ts'
 import { type Environment, systemEnvironment } from '../base/environment.ts'
 import { uuidFromRandom } from '../base/uuid.ts'
 import type { DataDirectory } from '../storage/directory/data-directory.ts'
@@ -35,16 +35,15 @@ async function newLog(
   return log
 }
 
-/** Creates a backup source with two partition logs of one batch each. */
-async function createSource(): Promise<{ source: DirectorySource; first: Log; second: Log }> {
+/** Creates a backup source with two partition logs of one batch each, and an empty repository. */
+async function createSource(environment = systemEnvironment) {
   const source = await DirectorySource.open(new MemoryFileSystem())
   const first = await newLog(source.directory, 0)
   const second = await newLog(source.directory, 1)
   for (const log of [first, second]) {
-    append(log, { records: 3 })
-    await log.flushAll()
+    await appendFlushed(log, 1, { records: 3 })
   }
-  return { source, first, second }
+  return { source, first, second, backups: new MemoryBackups(undefined, environment) }
 }
 
 /** Reads the contents of `log` from the latest backup. */
@@ -109,12 +108,10 @@ describe('the log of a service', () => {
 
 describe('incremental backup', () => {
   it('reads only what the repository does not have', async () => {
-    const { source, first, second } = await createSource()
-    const backups = new MemoryBackups()
+    const { source, first, second, backups } = await createSource()
     await backups.take(source)
     expect(source.reads.splice(0)).toEqual(['t-0@0', 't-1@0'])
-    append(second, { records: 2 })
-    await second.flushAll()
+    await appendFlushed(second, 1, { records: 2 })
     const { newBytes, sequence } = await backups.take(source)
     expect(source.reads.splice(0)).toEqual(['t-1@3'])
     expect({ sequence, isSmall: newBytes < 250 }).toEqual({ sequence: 2, isSmall: true })
@@ -124,8 +121,7 @@ describe('incremental backup', () => {
   })
 
   it('references few packs even after many backups', async () => {
-    const { source, first, second } = await createSource()
-    const backups = new MemoryBackups()
+    const { source, first, second, backups } = await createSource()
     for (let round = 0; round < 70; round++) {
       append(round % 3 === 0 ? first : second)
       await Promise.all([first.flushAll(), second.flushAll()])
@@ -145,16 +141,41 @@ describe('incremental backup', () => {
     await source.close()
   })
 
+  it('drops expired records from its packs after an hour, and keeps all others', async () => {
+    let nowMs = 0
+    const { source, first, second, backups } = await createSource({
+      ...systemEnvironment,
+      wallMs: () => nowMs,
+    })
+    for (const log of [first, first, second]) {
+      await appendFlushed(log, 1, { valueBytes: 5000 })
+      await backups.take(source)
+    }
+    first.highWatermark = first.endOffset
+    await first.advanceStartTo(first.endOffset)
+    nowMs += 3_600_000
+    const { packs, byteLength } = await backups.take(source)
+    expect([packs.length, byteLength]).toEqual([2, second.sizeBytes])
+    expect(await backedUpBytes(backups, second)).toEqual(await readAll(second))
+    expect(await verifyRepository(backups.repository, false)).toEqual(intact)
+  })
+
+  it('neither adds nor deletes a backup after losing the repository lock', async () => {
+    const { source, backups } = await createSource()
+    const backup = await backups.take(source)
+    vi.spyOn(backups.store, 'lock').mockResolvedValue({ isHeld: false, release: async () => {} })
+    await expect(backups.take(source)).rejects.toThrow('lost the lock')
+    await expect(backups.repository.delete([backup], () => false)).rejects.toThrow('lost the lock')
+    expect(await backups.repository.latest()).toEqual(backup)
+  })
+
   it('rereads a log that was truncated and then appended to', async () => {
-    const { source, first } = await createSource()
-    const backups = new MemoryBackups()
-    append(first, { records: 5 })
-    await first.flushAll()
+    const { source, first, backups } = await createSource()
+    await appendFlushed(first, 1, { records: 5 })
     await backups.take(source)
     await first.replica.truncateTo({ term: 1, minor: 0, offset: 3 })
     startTerm(first, 2)
-    append(first, { records: 9 })
-    await first.flushAll()
+    await appendFlushed(first, 1, { records: 9 })
     source.reads.splice(0)
     await backups.take(source)
     expect(source.reads).toEqual(['t-0@0'])
@@ -162,11 +183,9 @@ describe('incremental backup', () => {
   })
 
   it('rereads a log whose tail was replaced by records from an earlier epoch', async () => {
-    const { source, first } = await createSource()
-    const backups = new MemoryBackups()
+    const { source, first, backups } = await createSource()
     startTerm(first, 2)
-    append(first, { records: 5 })
-    await first.flushAll()
+    await appendFlushed(first, 1, { records: 5 })
     await backups.take(source)
     await first.replica.truncateTo({ term: 1, minor: 0, offset: 3 })
     append(first, { records: 9 })
@@ -179,8 +198,7 @@ describe('incremental backup', () => {
   })
 
   it('reads nothing after leader changes without new records', async () => {
-    const { source, first } = await createSource()
-    const backups = new MemoryBackups()
+    const { source, first, backups } = await createSource()
     for (const term of [2, 3, 4]) {
       await source.directory.journal.durable(startTerm(first, term))
       await backups.take(source)
@@ -212,14 +230,12 @@ describe('incremental backup', () => {
   })
 
   it('takes a new cluster snapshot if the log start offset advances during the read', async () => {
-    const { source, first } = await createSource()
-    const backups = new MemoryBackups()
+    const { source, first, backups } = await createSource()
     let isFirst = true
     source.beforeRead = async ({ partition }) => {
       if (partition !== 0 || !isFirst) return
       isFirst = false
-      append(first, { records: 4 })
-      await first.flushAll()
+      await appendFlushed(first, 1, { records: 4 })
       first.highWatermark = first.endOffset
       await first.advanceStartTo(3)
     }
@@ -232,8 +248,7 @@ describe('incremental backup', () => {
   })
 
   it('rereads a compacted topic if a tombstone may have expired since the last backup', async () => {
-    const { source } = await createSource()
-    const backups = new MemoryBackups()
+    const { source, backups } = await createSource()
     source.tombstones = new Map([['t', 60_000]])
     source.takenAtMs = Date.now() - 10_000
     await backups.take(source)
@@ -247,12 +262,10 @@ describe('incremental backup', () => {
   })
 
   it('keeps the earlier data of an unavailable partition, reports it, and catches up later', async () => {
-    const { source, first } = await createSource()
-    const backups = new MemoryBackups()
+    const { source, first, backups } = await createSource()
     await backups.take(source)
     const before = await readAll(first)
-    append(first, { records: 5 })
-    await first.flushAll()
+    await appendFlushed(first, 1, { records: 5 })
     source.leaderless.add('t-0')
     for (let count = 0; count < 20; count++)
       expect(await backups.take(source, true)).toMatchObject({ behindCount: 1, behind: ['t:0'] })
@@ -269,8 +282,7 @@ describe('incremental backup', () => {
   })
 
   it('rereads a compacted partition after an outage, because tombstones may have expired', async () => {
-    const { source } = await createSource()
-    const backups = new MemoryBackups()
+    const { source, backups } = await createSource()
     source.tombstones = new Map([['t', 60_000]])
     source.takenAtMs = Date.now()
     await backups.take(source)
@@ -283,18 +295,14 @@ describe('incremental backup', () => {
   })
 
   it('keeps the earlier data of a partition that becomes unavailable after a reread', async () => {
-    const { source, first, second } = await createSource()
-    const backups = new MemoryBackups(undefined, IMMEDIATE_TIMERS)
-    append(first, { records: 5 })
-    await first.flushAll()
+    const { source, first, second, backups } = await createSource(IMMEDIATE_TIMERS)
+    await appendFlushed(first, 1, { records: 5 })
     await backups.take(source)
     const before = await readAll(first)
     await first.replica.truncateTo({ term: 1, minor: 0, offset: 3 })
     startTerm(first, 2)
-    append(first, { records: 1 })
-    await first.flushAll()
-    append(second)
-    await second.flushAll()
+    await appendFlushed(first, 1, { records: 1 })
+    await appendFlushed(second)
     const { read } = source
     let isFirst = true
     source.read = async function* (partition, from) {
@@ -331,12 +339,10 @@ describe('incremental backup', () => {
   })
 
   it('skips an unreadable partition if partial backups are allowed', async () => {
-    const { source, first, second } = await createSource()
-    const backups = new MemoryBackups(undefined, IMMEDIATE_TIMERS)
+    const { source, first, second, backups } = await createSource(IMMEDIATE_TIMERS)
     await backups.take(source)
     for (const log of [first, second]) {
-      append(log, { records: 2 })
-      await log.flushAll()
+      await appendFlushed(log, 1, { records: 2 })
     }
     source.beforeRead = async ({ partition }) => {
       if (partition === 0) throw new PartitionReadError('damaged')
@@ -351,13 +357,11 @@ describe('incremental backup', () => {
   })
 
   it('never skips an essential internal topic', async () => {
-    const { source } = await createSource()
-    const backups = new MemoryBackups(undefined, IMMEDIATE_TIMERS)
+    const { source, backups } = await createSource(IMMEDIATE_TIMERS)
     const topic = { topic: '__consumer_offsets', topicId: uuidFromRandom(Buffer.alloc(16, 8)), partition: 0 }
     const log = await source.directory.createPartition({ ...topic, replicaId: '1', voters: ['1'] })
     startTerm(log, 1)
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     source.beforeRead = async ({ topic: name }) => {
       if (name === topic.topic) throw new PartitionReadError('damaged')
     }
@@ -365,19 +369,16 @@ describe('incremental backup', () => {
   })
 
   it('rejects a repository that belongs to another cluster', async () => {
-    const { source } = await createSource()
-    const backups = new MemoryBackups()
+    const { source, backups } = await createSource()
     await backups.take(source)
     const other = await createSource()
     await expect(backups.take(other.source)).rejects.toThrow(/use a separate repository for each cluster/)
   })
 
   it('commits nothing if interrupted, and its orphaned packs are pruned', async () => {
-    const { source, first } = await createSource()
-    const backups = new MemoryBackups()
+    const { source, first, backups } = await createSource()
     await backups.take(source)
-    append(first)
-    await first.flushAll()
+    await appendFlushed(first)
     const { put } = backups.store
     backups.store.put = async (key, content) => {
       if (key.startsWith('backups/')) throw new StoreError('unavailable', 'gone')
@@ -393,13 +394,11 @@ describe('incremental backup', () => {
   })
 
   it('fails verification if it contains duplicate records', async () => {
-    const { source, first } = await createSource()
-    const backups = new MemoryBackups()
+    const { source, first, backups } = await createSource()
     await backups.take(source)
     await first.replica.truncateTo({ term: 1, minor: 0, offset: 0 })
     startTerm(first, 2)
-    append(first, { records: 3 })
-    await first.flushAll()
+    await appendFlushed(first, 1, { records: 3 })
     const backup = await backups.take(source)
     expect(await verifyRepository(backups.repository, false)).toEqual(intact)
     const partitions = backup.partitions.map((partition) => ({ ...partition, packOrderMin: 1 }))
@@ -410,8 +409,7 @@ describe('incremental backup', () => {
   })
 
   it('fails if a required pack is lost before or during the backup', async () => {
-    const { source, first } = await createSource()
-    const backups = new MemoryBackups()
+    const { source, first, backups } = await createSource()
     const { put } = backups.store
     backups.store.put = async (key, content) => {
       await put.call(backups.store, key, content)
@@ -421,8 +419,7 @@ describe('incremental backup', () => {
     expect(await backups.repository.latest()).toBeNull()
     backups.store.put = put
     const { packs } = await backups.take(source)
-    append(first)
-    await first.flushAll()
+    await appendFlushed(first)
     await backups.store.delete(`packs/${packs[0]!.name}`)
     await expect(backups.take(source)).rejects.toThrow('back up to a new repository')
     expect(await backups.store.list('packs/')).toEqual([])

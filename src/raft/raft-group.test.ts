@@ -37,3 +37,14 @@ it('the higher pre-candidate starts an election after a full heartbeat interval 
   second.tickPreCandidate()
   expect(second.role).toBe('candidate')
 })
+
+it('does not count a vote that was granted in an earlier term', () => {
+  const [candidate] = simultaneousPreVotes()
+  candidate.onPersisted(candidate.takeReady()!.hardState!)
+  const { term, commit: position } = candidate
+  const vote = { from: '2.0', to: '1.0', isPreVote: false, isGranted: true, position }
+  candidate.step({ type: 'vote-reply', ...vote, term: term - 1 }, false)
+  expect(candidate.role).toBe('candidate')
+  candidate.step({ type: 'vote-reply', ...vote, term }, false)
+  expect(candidate.role).toBe('elected')
+})

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import {
   append,
+  appendFlushed,
   baseOffsets,
   openTestLog,
   readAll,
@@ -51,8 +52,7 @@ describe('checkpoint races', () => {
   it('delays the deletion of a log until a pending checkpoint ends, without failing either', async () => {
     for (const blocked of ['write', 'open'] as const) {
       const { log, directory, fileSystem } = await openTestLog({ hooksOf: () => new SeenOffsets() })
-      for (let index = 0; index < 3; index++) append(log, { valueBytes: MEGABYTE })
-      await log.flushAll()
+      await appendFlushed(log, 3, { valueBytes: MEGABYTE })
       const suffix = blocked === 'write' ? '.log' : '.index'
       const release = blockOperations(
         fileSystem,
@@ -75,8 +75,7 @@ describe('checkpoint races', () => {
 describe('log start offset races', () => {
   it('resolves concurrent advances only after the new offset is durable', async () => {
     const { log, fileSystem } = await openTestLog()
-    for (let index = 0; index < 9; index++) append(log)
-    await log.flushAll()
+    await appendFlushed(log, 9)
     log.highWatermark = 9
     const release = blockOperations(
       fileSystem,
@@ -99,8 +98,7 @@ describe('log start offset races', () => {
       environment,
       config: { segmentBytesMax: 300, retentionMs: 1000 },
     })
-    for (let index = 0; index < 6; index++) append(log, { timestamp: environment.wallMs() })
-    await log.flushAll()
+    await appendFlushed(log, 6, { timestamp: environment.wallMs() })
     log.onProgress = () => {
       log.highWatermark = log.durableEndOffset
     }

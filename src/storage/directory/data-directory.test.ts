@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import {
   append,
+  appendFlushed,
   baseOffsets,
   openAsLeader,
   openDirectory,
@@ -111,8 +112,7 @@ describe('DataDirectory partitions', () => {
       environment,
       config: { fileDeleteDelayMs: 100 },
     })
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     await directory.deletePartition(log)
     expect([directory.logs.size, log.appendRejection()]).toEqual([0, 'closed'])
     expect(
@@ -143,8 +143,7 @@ describe('DataDirectory partitions', () => {
       environment,
       config: { fileDeleteDelayMs: 100 },
     })
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     fileSystem.onOperation = (operation) => (operation.kind === kind ? fault : null)
     const deleted = directory.deletePartition(log)
     await settled()
@@ -160,8 +159,7 @@ describe('DataDirectory partitions', () => {
 
   it('completes a deletion that is in progress on close', async () => {
     const { fileSystem, directory, log } = await openTestLog()
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     let rename: () => void = () => {}
     fileSystem.delay = ({ kind }) =>
       kind === 'rename'
@@ -248,8 +246,7 @@ describe('Kafka checkpoint files', () => {
   it('are written at every checkpoint and on close', async () => {
     const environment = new ManualEnvironment()
     const { fileSystem, directory, log } = await openTestLog({ environment, checkpointMs: 1000 })
-    for (let index = 0; index < 10; index++) append(log)
-    await log.flushAll()
+    await appendFlushed(log, 10)
     log.highWatermark = 10
     await log.advanceStartTo(4)
     await directory.journal.durable(startTerm(log, 6))
@@ -305,8 +302,7 @@ it.each(['truncated', 'reset', 'truncated on a full disk'])(
       const spec = { topic: 't', topicId: TOPIC_ID, partition: 0, replicaId: '1', voters: ['1', '2', '3'] }
       const log = await directory.createPartition(spec)
       startTerm(log, 1, spec.voters)
-      append(log, { records: 3 })
-      await log.flushAll()
+      await appendFlushed(log, 1, { records: 3 })
       if (scenario === 'truncated on a full disk') fileSystem.capacityBytes = fileSystem.usedBytes()
       for (const _ of ['kept', 'truncated']) append(log, { records: 3 })
       const mark = log.marks.last()

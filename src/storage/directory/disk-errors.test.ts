@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { append, openTestLog } from '../../../test/support/fixtures/storage.ts'
+import { appendFlushed, openTestLog } from '../../../test/support/fixtures/storage.ts'
 import { settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts'
@@ -29,8 +29,7 @@ it('reserves disk space again after an operator deleted the reserve file', async
 
 it('fails a timestamp lookup in a truncated batch instead of parsing uninitialized memory', async () => {
   const { log, fileSystem } = await openTestLog()
-  append(log, { valueBytes: 1000 })
-  await log.flushAll()
+  await appendFlushed(log, 1, { valueBytes: 1000 })
   const file = await fileSystem.open(log.segmentPathOf(0), 'update')
   await file.truncate(BATCH_HEADER_BYTES + 10)
   await expect(log.offsetForTimestamp(0, log.endOffset)).rejects.toMatchObject({ kind: 'corrupt' })

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { append, openTestLog, startTerm } from '../../../test/support/fixtures/storage.ts'
+import { append, appendFlushed, openTestLog, startTerm } from '../../../test/support/fixtures/storage.ts'
 import { settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
@@ -18,8 +18,7 @@ async function createFixture(isSlow = (path: string) => path.endsWith('.log')) {
     if (gate !== null && isSlow(path) && kind !== 'read') await gate
   }
   const { log, directory } = await openTestLog({ fileSystem, environment, logger })
-  append(log)
-  await log.flushAll()
+  await appendFlushed(log)
   const stall = () => {
     gate = new Promise((resolve) => {
       resume = () => {
@@ -70,8 +69,7 @@ describe('DiskStallMonitor', () => {
     await advance(1)
     expect(logged.at(-1)).toContain('disk is responding again')
     expect([log.appendRejection(), log.durableEndOffset, directory.failure]).toEqual([null, 2, null])
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     await directory.close()
   })
 

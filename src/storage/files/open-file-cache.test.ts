@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { type DiskSlots, diskSlots } from '../../../test/support/fakes/open-file-limit.ts'
 import {
   append,
+  appendFlushed,
   baseOffsets,
   openDirectory,
   readBytes,
@@ -60,8 +61,7 @@ describe('OpenFileCache with more logs than file descriptors', () => {
     const logs = await openLeaderLogs(directory, 40)
     for (let round = 0; round < 3; round++)
       for (const log of logs) {
-        append(log)
-        await log.flushAll()
+        await appendFlushed(log)
       }
     for (const log of logs) expect(baseOffsets((await readBytes(log, 0)).bytes)).toEqual([0, 1, 2])
     expect(slots.peak).toBe(SLOTS)
@@ -104,8 +104,7 @@ it('keeps files open for readers, and fails other logs with no-descriptors until
   const { directory, environment } = await opened(slots)
   const logs = await openLeaderLogs(directory, SLOTS + 1)
   for (const log of logs) {
-    append(log, { valueBytes: 100_000 })
-    await log.flushAll()
+    await appendFlushed(log, 1, { valueBytes: 100_000 })
   }
   const reads = await Promise.all(logs.slice(0, SLOTS).map((log) => log.read(0, 1 << 20, 1, true)))
   const last = logs[SLOTS]!

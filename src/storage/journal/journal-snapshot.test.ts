@@ -5,9 +5,11 @@ import type { Uuid } from '../../base/uuid.ts'
 import type { Mark } from '../../raft/model/term-marks.ts'
 import { applyJournalRecord, type JournalGroup, type JournalRecord } from './journal-record.ts'
 import { decodeJournalSnapshot, JournalSnapshotEncoder } from './journal-snapshot.ts'
+import { decodeSegmentSummary } from './segment-summary.ts'
 
 const TOPIC = 't'.repeat(16) as Uuid
 const REPLICA = 'r'.repeat(16) as Uuid
+const SUMMARY = decodeSegmentSummary([1, 2, 3, 4, 5, 6, 7, 8])
 
 function mark(term: number, startOffset: number): Mark {
   return { term, minor: 0, startOffset, voters: ['1'], oldVoters: null }
@@ -33,6 +35,7 @@ function createGroups(count: number): Map<number, JournalGroup> {
       applyJournalRecord(groups, { type: 'mark', ref, mark: mark(9, ref), dropsEmpty: false })
     if (ref % 5 === 0)
       applyJournalRecord(groups, { type: 'claim', ref, position: { term: 9, minor: 0, offset: ref } })
+    if (ref % 13 === 0) applyJournalRecord(groups, { type: 'segment', ref, baseOffset: 9, summary: SUMMARY })
     if (ref % 11 === 0)
       applyJournalRecord(groups, { type: 'damage', ref, from: 3, claim: { term: 9, minor: 0, offset: ref } })
   }

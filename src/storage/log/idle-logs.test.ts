@@ -1,5 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { append, openAsLeader, openDirectory, SeenOffsets } from '../../../test/support/fixtures/storage.ts'
+import {
+  append,
+  appendFlushed,
+  openAsLeader,
+  openDirectory,
+  SeenOffsets,
+} from '../../../test/support/fixtures/storage.ts'
 import type { DataDirectory } from '../directory/data-directory.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
 
@@ -25,8 +31,7 @@ async function closedLogWith(count: number): Promise<MemoryFileSystem> {
   const fileSystem = new MemoryFileSystem()
   const directory = await openDirectory(fileSystem, HOOKS)
   const log = await openAsLeader(directory)
-  for (let index = 0; index < count; index++) append(log)
-  await log.flushAll()
+  await appendFlushed(log, count)
   log.highWatermark = log.durableEndOffset
   await directory.close()
   return fileSystem
@@ -59,8 +64,7 @@ describe('an empty log', () => {
     await openAsLeader(await openDirectory(fileSystem, HOOKS))
     const next = fileSystem.crash()
     const log = await openAsLeader(await openDirectory(next, HOOKS))
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     const restarted = await openDirectory(next.crash(), HOOKS)
     expect(restarted.get('t', 0)!.endOffset).toBe(1)
     expect(restarted.recoveryReports).toMatchObject([{ outcome: 'intact' }])
@@ -109,8 +113,7 @@ describe('a log that has been idle since startup', () => {
   it('writes its leader epoch checkpoint after a crash', async () => {
     const fileSystem = new MemoryFileSystem()
     const log = await openAsLeader(await openDirectory(fileSystem, HOOKS))
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     const next = fileSystem.crash()
     const directory = await reopen(next)
     await directory.checkpoint()
@@ -152,8 +155,7 @@ describe('a log with few records', () => {
     const fileSystem = new MemoryFileSystem()
     const directory = await openDirectory(fileSystem, HOOKS)
     const log = await openAsLeader(directory)
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     directory.journal.writeClaims()
     await directory.journal.durable(directory.journal.lastLsn)
     const claimedDisk = fileSystem.kill()

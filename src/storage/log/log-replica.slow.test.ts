@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { appendKeyed } from '../../../test/support/fixtures/compaction.ts'
 import {
   append,
+  appendFlushed,
   baseOffsets,
   openDirectory,
   openTestLog,
@@ -29,8 +30,7 @@ describe('terms and truncation', () => {
     append(log)
     startTerm(log, 4)
     append(log)
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     expect(log.endOffsetForEpoch(1)).toEqual({ epoch: 1, endOffset: 1 })
     expect(log.endOffsetForEpoch(3)).toEqual({ epoch: 1, endOffset: 1 })
     expect(log.endOffsetForEpoch(4)).toEqual({ epoch: 4, endOffset: 3 })
@@ -39,8 +39,7 @@ describe('terms and truncation', () => {
 
   it('acknowledges a term mark only once it is durable', async () => {
     const { log, directory } = await openTestLog()
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     expect(log.replica.durablePosition()).toEqual({ term: 1, minor: 0, offset: 1 })
     const lsn = startTerm(log, 2)
     expect(log.replica.position()).toEqual({ term: 2, minor: 0, offset: 1 })
@@ -58,11 +57,9 @@ describe('terms and truncation', () => {
         config: { ...SMALL_SEGMENTS, indexIntervalBytes: 200 },
         tailCache: new TailCache(capacity),
       })
-      for (let index = 0; index < 40; index++) append(log)
-      await log.flushAll()
+      await appendFlushed(log, 40)
       await directory.journal.durable(startTerm(log, 2))
-      for (let index = 0; index < 40; index++) append(log)
-      await log.flushAll()
+      await appendFlushed(log, 40)
       for (let offset = 20; offset < 40; offset++) await readBytes(log, offset, 100)
       const position = { term: 1, minor: 0, offset: 25 }
       const mark = { term: 7, minor: 0, startOffset: 25, voters: ['1'], oldVoters: null }
@@ -70,8 +67,7 @@ describe('terms and truncation', () => {
       expect([log.endOffset, log.writtenEndOffset <= 25, log.marks.last().term]).toEqual([25, true, 7])
       await truncation
       append(log)
-      append(log, { records: 10 })
-      await log.flushAll()
+      await appendFlushed(log, 1, { records: 10 })
       expect(baseOffsets(await readAll(log))).toEqual(Array.from({ length: 27 }, (_, index) => index))
       expect(baseOffsets((await readBytes(log, 28, 1000)).bytes)).toEqual([26])
       const restarted = (await openDirectory(fileSystem.crash(), { config: SMALL_SEGMENTS })).get('t', 0)!
@@ -87,8 +83,7 @@ describe('terms and truncation', () => {
         tailCache: new TailCache(capacity),
         config: { indexIntervalBytes: 200 },
       })
-      for (let index = 0; index < 10; index++) append(log)
-      await log.flushAll()
+      await appendFlushed(log, 10)
       let isTruncated = false
       const truncation = log.replica.truncateTo({ term: 1, minor: 0, offset: truncateOffset }).then(() => {
         isTruncated = true
@@ -138,16 +133,14 @@ describe('terms and truncation', () => {
 
   it('discards in-flight writes above the truncation offset', async () => {
     const { log, fileSystem } = await openTestLog()
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     append(log, { valueBytes: 100 })
     append(log, { valueBytes: 100 })
     await Promise.resolve()
     await Promise.resolve()
     await log.replica.truncateTo({ term: 1, minor: 0, offset: 2 })
     expect([log.endOffset, log.durableEndOffset]).toEqual([2, 2])
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     const restarted = (await openDirectory(fileSystem.crash())).get('t', 0)!
     expect(baseOffsets(await readAll(restarted))).toEqual([0, 1, 2])
   })
@@ -155,8 +148,7 @@ describe('terms and truncation', () => {
   it('ignores a stale background fsync after a truncation and a switch to fsync mode', async () => {
     const environment = new ManualEnvironment()
     const { log, fileSystem } = await openTestLog({ environment, config: { durability: 'cached' } })
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     append(log)
     await settled()
     await log.replica.truncateTo({ term: 1, minor: 0, offset: 1 })
@@ -210,8 +202,7 @@ describe('terms and truncation', () => {
       const ends = new Set<number>()
       for (let stopAt = 0, isDone = false; !isDone; stopAt++) {
         const { fileSystem, directory, log } = await openTestLog({ config: SMALL_SEGMENTS })
-        for (let index = 0; index < 30; index++) append(log)
-        await log.flushAll()
+        await appendFlushed(log, 30)
         await persistClaims(directory)
         let operationsLeft = stopAt
         fileSystem.delay = () => (operationsLeft-- > 0 ? Promise.resolve() : new Promise(() => {}))
@@ -225,8 +216,7 @@ describe('terms and truncation', () => {
         expect(restarted.damage).toBeNull()
         expect(restarted.marks.last().term).toBe(restarted.endOffset === 7 ? 2 : 1)
         ends.add(restarted.endOffset)
-        append(restarted)
-        await restarted.flushAll()
+        await appendFlushed(restarted)
         expect((await readAll(restarted)).length).toBeGreaterThan(0)
       }
       expect([...ends].sort()).toEqual([30, 7])
@@ -235,13 +225,11 @@ describe('terms and truncation', () => {
   it('keeps records appended after a truncation or reset across a power failure', async () => {
     for (const isReset of [true, false]) {
       const { fileSystem, log } = await openTestLog({ config: SMALL_SEGMENTS })
-      for (let index = 0; index < 30; index++) append(log)
-      await log.flushAll()
+      await appendFlushed(log, 30)
       const mark = { term: 2, minor: 0, startOffset: isReset ? 90 : 7, voters: ['1'], oldVoters: null }
       if (isReset) await log.replica.resetTo(mark, 90)
       else await log.replica.truncateTo({ ...log.replica.position(), offset: 7 }, [mark])
-      append(log)
-      await log.flushAll()
+      await appendFlushed(log)
       const restarted = (await openDirectory(fileSystem.crash(), { config: SMALL_SEGMENTS })).get('t', 0)!
       expect(restarted.endOffset).toBe(log.endOffset)
     }
@@ -250,8 +238,7 @@ describe('terms and truncation', () => {
   it.each(['reset', 'truncation'])('allows a directory checkpoint at every step of a %s', async (change) => {
     for (let steps = 0, isDone = false; !isDone; steps += 3) {
       const { directory, fileSystem, log } = await openTestLog({ config: SMALL_SEGMENTS })
-      for (let index = 0; index < 30; index++) append(log)
-      await log.flushAll()
+      await appendFlushed(log, 30)
       const offset = change === 'reset' ? 90 : 7
       const mark = { term: 2, minor: 0, startOffset: offset, voters: ['1'], oldVoters: null }
       const changed =
@@ -261,8 +248,7 @@ describe('terms and truncation', () => {
       for (let step = 0; step < steps; step++) await Promise.resolve()
       isDone = !log.replica.isTruncating
       await Promise.all([directory.checkpoint(), changed])
-      append(log)
-      await log.flushAll()
+      await appendFlushed(log)
       const reopen = (await openDirectory(fileSystem.crash(), { config: SMALL_SEGMENTS })).get('t', 0)!
       expect(reopen.endOffset).toBe(offset + 1)
     }
@@ -270,8 +256,7 @@ describe('terms and truncation', () => {
 
   it('advances the durability claim when a term mark becomes durable after the preceding records', async () => {
     const { directory, log } = await openTestLog()
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     await persistClaims(directory)
     await directory.journal.durable(startTerm(log, 2, ['1', '2', '3']))
     await persistClaims(directory)
@@ -281,14 +266,11 @@ describe('terms and truncation', () => {
   it('raises the durability claim to the term and offset of valid batches found after corruption', async () => {
     const { fileSystem, directory, log } = await openTestLog()
     const { length } = append(log)
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     await persistClaims(directory)
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     await directory.journal.durable(startTerm(log, 2))
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     const next = fileSystem.kill()
     next.poke('/data/t-0/00000000000000000000.log', 2 * length, Buffer.from([0xff]))
     const { replica } = (await openDirectory(next)).get('t', 0)!
@@ -319,8 +301,7 @@ describe('terms and truncation', () => {
     const restarted = (await openDirectory(later)).get('t', 0)!
     expect([restarted.damage === null, restarted.replica.claim]).toEqual([false, claim])
     await restarted.replica.truncateDamage()
-    for (let index = 0; index < 5; index++) append(restarted)
-    await restarted.flushAll()
+    await appendFlushed(restarted, 5)
     const repaired = (await openDirectory(later.crash())).get('t', 0)!
     expect([repaired.damage, repaired.endOffset]).toEqual([null, 20])
   })
@@ -329,8 +310,7 @@ describe('terms and truncation', () => {
     const { fileSystem, log } = await openTestLog()
     await log.replica.resetTo({ term: 1, minor: 0, startOffset: 0, voters: ['1'], oldVoters: null }, 55)
     append(log, { baseOffset: 50, records: 10 })
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     expect([log.startOffset, log.endOffset, log.replica.durablePosition().offset]).toEqual([55, 61, 61])
     expect(baseOffsets((await readBytes(log, 55)).bytes)).toEqual([50, 60])
     const restarted = (await openDirectory(fileSystem.crash())).get('t', 0)!
@@ -340,15 +320,13 @@ describe('terms and truncation', () => {
 
   it('resets to a new offset and term', async () => {
     const { log, fileSystem } = await openTestLog({ config: SMALL_SEGMENTS })
-    for (let index = 0; index < 30; index++) append(log)
-    await log.flushAll()
+    await appendFlushed(log, 30)
     await log.replica.resetTo(
       { term: 5, minor: 2, startOffset: 90, voters: ['1', '2'], oldVoters: ['1'] },
       100,
     )
     expect(log.replica.position()).toEqual({ term: 5, minor: 2, offset: 100 })
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     expect(baseOffsets(await readAll(log))).toEqual([100])
     const restarted = (await openDirectory(fileSystem.crash())).get('t', 0)!
     expect([restarted.startOffset, restarted.endOffset, restarted.marks.count]).toEqual([100, 101, 1])

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { appendKeyed } from '../../../test/support/fixtures/compaction.ts'
 import {
   append,
+  appendFlushed,
   baseOffsets,
   openAsLeader,
   openDirectory,
@@ -26,8 +27,7 @@ describe('retention', () => {
       environment,
       config: { ...SMALL_SEGMENTS, retentionMs: 1000, fileDeleteDelayMs: 5000 },
     })
-    for (let index = 0; index < 50; index++) append(log, { timestamp: environment.wallMs() })
-    await log.flushAll()
+    await appendFlushed(log, 50, { timestamp: environment.wallMs() })
     environment.advance(2000)
     expect(await log.applyRetention(environment.wallMs())).toBe(0)
     log.highWatermark = 20
@@ -49,8 +49,7 @@ describe('retention', () => {
       environment,
       config: { ...SMALL_SEGMENTS, retentionMs: 1000, fileDeleteDelayMs: 100 },
     })
-    for (let index = 0; index < 30; index++) append(log, { timestamp: environment.wallMs() })
-    await log.flushAll()
+    await appendFlushed(log, 30, { timestamp: environment.wallMs() })
     log.highWatermark = 20
     environment.advance(2000)
     fileSystem.onOperation = ({ kind }) => (kind === 'rename' ? 'no-space' : null)
@@ -69,14 +68,12 @@ describe('retention', () => {
   it('deletes an expired active segment and continues at the same end offset', async () => {
     const environment = new ManualEnvironment()
     const { log } = await openTestLog({ environment, config: { retentionMs: 1000 } })
-    append(log, { timestamp: environment.wallMs() })
-    await log.flushAll()
+    await appendFlushed(log, 1, { timestamp: environment.wallMs() })
     log.highWatermark = 1
     environment.advance(2000)
     expect(await log.applyRetention(environment.wallMs())).toBe(1)
     expect([log.startOffset, log.endOffset, log.segmentCount]).toEqual([1, 1, 1])
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     expect(baseOffsets(await readAll(log))).toEqual([1])
   })
 
@@ -84,8 +81,7 @@ describe('retention', () => {
     const environment = new ManualEnvironment()
     const config = { ...SMALL_SEGMENTS, retentionMs: 1000, retentionBytes: 1, hasDeletePolicy: false }
     const { log } = await openTestLog({ environment, config })
-    for (let index = 0; index < 30; index++) append(log, { timestamp: environment.wallMs() })
-    await log.flushAll()
+    await appendFlushed(log, 30, { timestamp: environment.wallMs() })
     log.highWatermark = 30
     environment.advance(2000)
     expect(await log.applyRetention(environment.wallMs())).toBe(0)
@@ -95,8 +91,7 @@ describe('retention', () => {
   it('keeps a deleted segment readable for in-flight reads', async () => {
     const { log, environment } = await openTestLog({ config: SMALL_SEGMENTS, tailCache: new TailCache(0) })
     const first = append(log)
-    for (let index = 0; index < 30; index++) append(log)
-    await log.flushAll()
+    await appendFlushed(log, 30)
     const read = await log.read(0, first.length, 30, true)
     if ('outOfRange' in read || Buffer.isBuffer(read.source.parts[0]))
       throw new Error('expected a file region')
@@ -139,8 +134,7 @@ describe('retention', () => {
 
   it('H1: durably advances the log start offset for DeleteRecords, even within a segment', async () => {
     const { log, fileSystem } = await openTestLog()
-    for (let index = 0; index < 10; index++) append(log)
-    await log.flushAll()
+    await appendFlushed(log, 10)
     log.highWatermark = 10
     await log.advanceStartTo(4)
     expect(log.read(3, 100, 10, true)).toEqual({ outOfRange: true })
@@ -151,8 +145,7 @@ describe('retention', () => {
   it('H1: never advances the log start offset past the durable end', async () => {
     const config = { durability: 'cached' } as const
     const { log, fileSystem } = await openTestLog({ config })
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     for (let index = 0; index < 4; index++) append(log)
     await settled()
     expect([log.writtenEndOffset, log.durableEndOffset]).toEqual([5, 1])
@@ -238,8 +231,7 @@ describe('timestamp lookup', () => {
     for (const timestamp of [10, 50, 5000, 20, 40]) append(log, { records: 3, timestamp })
     for (let index = 0; index < 50; index++) append(log)
     append(log, { records: 2, timestamp: 1_800_000_000_000 })
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     expect(await log.maxTimestampOffset(1000)).toMatchObject({ offset: 66, timestamp: 1_800_000_000_001 })
   })
 })
@@ -282,11 +274,9 @@ describe('a directory with many logs', () => {
       voters: [],
     })
     await directory.journal.durable(startTerm(second, 1))
-    append(first)
-    await first.flushAll()
+    await appendFlushed(first)
     expect((await readBytes(first, 0)).isFromFile).toBe(false)
-    for (let index = 0; index < 30; index++) append(second, { valueBytes: 1000 })
-    await second.flushAll()
+    await appendFlushed(second, 30, { valueBytes: 1000 })
     expect(tailCache.usedBytes).toBeLessThanOrEqual(20_000)
     expect((await readBytes(first, 0)).isFromFile).toBe(true)
     expect((await readBytes(second, 29)).isFromFile).toBe(false)

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { ReplicaGroup } from '../../../test/support/fixtures/replica-group.ts'
-import { append, openDirectory, openTestLog } from '../../../test/support/fixtures/storage.ts'
+import { append, appendFlushed, openDirectory, openTestLog } from '../../../test/support/fixtures/storage.ts'
 import { settled, until } from '../../../test/support/runtime/wait.ts'
 import { JOURNAL_NAME } from '../files/file-names.ts'
 
@@ -61,8 +61,7 @@ it.each(['open', 'write'] as const)(
       const disk = stop === 'crash' ? fileSystem.crash() : fileSystem.kill()
       const log = (await openDirectory(disk)).get('t', 0)!
       expect([log.damage, log.startOffset, log.endOffset]).toEqual([null, 16, 16])
-      append(log, { baseOffset: 15, records: 3 })
-      await log.flushAll()
+      await appendFlushed(log, 1, { baseOffset: 15, records: 3 })
       const restarted = (await openDirectory(disk.crash())).get('t', 0)!
       expect([restarted.damage, restarted.startOffset, restarted.endOffset]).toEqual([null, 16, 18])
     }

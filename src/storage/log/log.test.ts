@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import {
   append,
+  appendFlushed,
   baseOffsets,
   batchFor,
   openDirectory,
@@ -36,8 +37,7 @@ describe('append and read', () => {
   it('E5: serves the batch that contains the offset', async () => {
     for (const capacity of [0, 1048576]) {
       const { log } = await openTestLog({ tailCache: new TailCache(capacity) })
-      for (let index = 0; index < 10; index++) append(log, { records: 5 })
-      await log.flushAll()
+      await appendFlushed(log, 10, { records: 5 })
       const { bytes } = await readBytes(log, 27, 100_000)
       expect(baseOffsets(bytes)[0]).toBe(25)
     }
@@ -68,8 +68,7 @@ describe('append and read', () => {
     for (const capacity of [0, 1048576]) {
       const { log } = await openTestLog({ tailCache: new TailCache(capacity) })
       const batch = append(log, { valueBytes: 5000 })
-      append(log)
-      await log.flushAll()
+      await appendFlushed(log)
       expect((await readBytes(log, 0, 10, 2, true)).bytes.length).toBe(batch.length)
       expect((await readBytes(log, 0, 10, 2, false)).bytes.length).toBe(0)
     }
@@ -77,8 +76,7 @@ describe('append and read', () => {
 
   it('E7: returns no data at the end offset, and out of range outside the log', async () => {
     const { log } = await openTestLog()
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     expect(log.read(1, 100, 1, true)).toMatchObject({ endOffset: 1, source: { byteLength: 0 } })
     expect(log.read(2, 100, 1, true)).toEqual({ outOfRange: true })
     expect(log.read(-1, 100, 1, true)).toEqual({ outOfRange: true })
@@ -95,15 +93,13 @@ describe('append and read', () => {
     'reports write progress before the fsync only if a caller is waiting: %s',
     async (isAwaited) => {
       const { log } = await openTestLog()
-      append(log)
-      await log.flushAll()
+      await appendFlushed(log)
       log.hasWriteWaiters = () => isAwaited
       let wasNotifiedBeforeSync = false
       log.onProgress = () => {
         wasNotifiedBeforeSync ||= log.writtenEndOffset > log.durableEndOffset
       }
-      append(log)
-      await log.flushAll()
+      await appendFlushed(log)
       expect([log.durableEndOffset, wasNotifiedBeforeSync]).toEqual([2, isAwaited])
     },
   )
@@ -111,16 +107,14 @@ describe('append and read', () => {
   it('serves small tail reads from memory and large ones from the file', async () => {
     const { log } = await openTestLog()
     append(log)
-    append(log, { valueBytes: 100_000 })
-    await log.flushAll()
+    await appendFlushed(log, 1, { valueBytes: 100_000 })
     expect((await readBytes(log, 0, 1e6, 1)).isFromFile).toBe(false)
     expect((await readBytes(log, 0, 1e6, 2)).isFromFile).toBe(true)
   })
 
   it('locates sequential reads without disk I/O', async () => {
     const { log, fileSystem } = await openTestLog({ tailCache: new TailCache(0) })
-    for (let index = 0; index < 500; index++) append(log, { valueBytes: 500 })
-    await log.flushAll()
+    await appendFlushed(log, 500, { valueBytes: 500 })
     let from = 0
     const before = fileSystem.operationCount
     while (from < 500) {
@@ -139,8 +133,7 @@ describe('append and read', () => {
     for (let index = 0; index < 30; index++) append(log, { records: 2 })
     const { segmentCount } = log
     append(log, { baseOffset: 100 })
-    append(log, { baseOffset: 200 })
-    await log.flushAll()
+    await appendFlushed(log, 1, { baseOffset: 200 })
     expect(log.segmentCount).toBeLessThanOrEqual(segmentCount + 1)
     const offsets = baseOffsets(await readAll(log, 300))
     expect(offsets).toEqual([...Array.from({ length: 30 }, (_, index) => index * 2), 60, 100, 101, 200])
@@ -165,22 +158,19 @@ describe('append and read', () => {
 describe('group commit', () => {
   it('uses one write and one fsync for all appends of an event loop iteration', async () => {
     const { log, fileSystem } = await openTestLog()
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     const kinds: string[] = []
     fileSystem.onOperation = (operation) => {
       kinds.push(operation.kind)
       return null
     }
-    for (let index = 0; index < 100; index++) append(log)
-    await log.flushAll()
+    await appendFlushed(log, 100)
     expect(kinds).toEqual(['write', 'sync'])
   })
 
   it('counts only data written before an fsync started as durable', async () => {
     const { log, fileSystem } = await openTestLog()
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     const syncs: (() => void)[] = []
     fileSystem.delay = ({ kind }) =>
       kind === 'sync' ? new Promise((resolve) => syncs.push(resolve)) : Promise.resolve()
@@ -228,8 +218,7 @@ describe('a log on a full disk', () => {
   it('rejects appends, leaves no partial batch and recovers when space is freed', async () => {
     const environment = new ManualEnvironment()
     const { log, fileSystem } = await openTestLog({ environment })
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     fileSystem.capacityBytes = fileSystem.usedBytes() + 50
     const before = fileSystem.peek('/data/t-0/00000000000000000000.log')
     append(log, { valueBytes: 1000 })
@@ -247,8 +236,7 @@ describe('a log on a full disk', () => {
 
   it('drops unwritten batches on close and keeps the written ones', async () => {
     const { log, fileSystem, directory } = await openTestLog()
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     fileSystem.capacityBytes = fileSystem.usedBytes() + 50
     append(log, { valueBytes: 1000 })
     await settled()
@@ -261,8 +249,7 @@ describe('a log on a full disk', () => {
 
   it('reopens intact if it was closed with written but unsynced batches', async () => {
     const { log, fileSystem, directory } = await openTestLog()
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     let resume: () => void = () => {}
     fileSystem.delay = ({ kind }) =>
       kind === 'sync'
@@ -294,8 +281,7 @@ describe('a log on a failing disk', () => {
     'fails the data directory after a failed %s, without retrying',
     async (kind) => {
       const { log, fileSystem, directory } = await openTestLog()
-      append(log)
-      await log.flushAll()
+      await appendFlushed(log)
       let failures = 0
       directory.onFailure = () => failures++
       let progress = 0
@@ -359,8 +345,7 @@ describe('segment rolling', () => {
     const { log } = await openTestLog()
     append(log)
     append(log, { baseOffset: 2 ** 31 + 5 })
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     expect(log.segmentCount).toBe(3)
     expect(baseOffsets(await readAll(log))).toEqual([0, 2 ** 31 + 5, 2 ** 31 + 6])
   })

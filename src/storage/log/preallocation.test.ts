@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import {
   append,
+  appendFlushed,
   baseOffsets,
   openAsLeader,
   openDirectory,
@@ -50,8 +51,7 @@ describe('segment preallocation', () => {
         truncatedBytes: 0,
       })
       await directory.journal.durable(startTerm(restarted, restarted.replica.hardState.term + 1))
-      append(restarted)
-      await restarted.flushAll()
+      await appendFlushed(restarted)
       expect(baseOffsets(await readAll(restarted))).toEqual([0, 1, 2, 3, 4, 5])
       await directory.close()
     },
@@ -69,16 +69,14 @@ describe('segment preallocation', () => {
     const next = await killed
     expect(segmentFileSizes(next, 0)).toEqual([SEGMENT_BYTES])
     const restarted = await openAsLeader(await openDirectory(next, { config: CONFIG }))
-    append(restarted)
-    await restarted.flushAll()
+    await appendFlushed(restarted)
     const directory = await openDirectory(next.crash(), { config: CONFIG })
     expect(directory.recoveryReports).toMatchObject([{ outcome: 'intact', endOffset: 1 }])
   })
 
   it('closes without a free file descriptor and trims the file at the next startup', async () => {
     const { fileSystem, directory, log } = await openTestLog({ config: CONFIG })
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     // A file that is idle between two checkpoints is closed.
     for (let count = 0; count < 2; count++) await directory.checkpoint()
     fileSystem.onOperation = ({ kind }) => (kind === 'open' ? 'no-descriptors' : null)

@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import {
   append,
+  appendFlushed,
   baseOffsets,
+  batchFor,
   openAsLeader,
   openDirectory,
   openTestLog,
@@ -15,6 +17,8 @@ import { ManualEnvironment } from '../../base/environment.ts'
 import { formatPartitionMetadata } from '../directory/checkpoint-files.ts'
 import type { DataDirectory } from '../directory/data-directory.ts'
 import type { MemoryFileSystem } from '../files/memory-file-system.ts'
+import { checkLog } from '../inspection/log-check.ts'
+import { applyRepair, collectRepairs } from '../inspection/log-repair.ts'
 import type { Log } from '../log/log.ts'
 
 const LOG_PATH = '/data/t-0/00000000000000000000.log'
@@ -25,8 +29,7 @@ async function openFilledLog(
   config = {},
 ): Promise<{ fileSystem: MemoryFileSystem; log: Log; directory: DataDirectory }> {
   const opened = await openTestLog({ config })
-  for (let index = 0; index < count; index++) append(opened.log)
-  await opened.log.flushAll()
+  await appendFlushed(opened.log, count)
   return opened
 }
 
@@ -100,8 +103,7 @@ describe('startup after a clean shutdown', () => {
     const second = await openDirectory(fileSystem)
     expect(second.recoveryReports).toMatchObject([{ outcome: 'clean', endOffset: 1 }])
     const restarted = await openAsLeader(second)
-    append(restarted)
-    await restarted.flushAll()
+    await appendFlushed(restarted)
     expect(await reopen(fileSystem.crash())).toMatchObject({ outcome: 'intact', log: { endOffset: 2 } })
   })
 
@@ -117,12 +119,26 @@ describe('startup after a clean shutdown', () => {
 })
 
 describe('startup after a kill', () => {
+  it.each(['startup', 'log repair'])('%s drops a new segment whose first batch is torn', async (actor) => {
+    const { fileSystem, log } = await openFilledLog(3)
+    const next = fileSystem.kill()
+    const path = '/data/t-0/00000000000000000003.log'
+    next.poke(path, 0, batchFor(log).subarray(0, 70))
+    if (actor === 'log repair') {
+      const { findings } = await checkLog(next, '/data', { shouldDecodeRecords: true })
+      for (const repair of collectRepairs(findings)) await applyRepair(next, repair)
+      expect(next.peek(`${path}.torn`)).toHaveLength(70)
+    }
+    await appendFlushed((await reopen(next)).log)
+    expect(await next.stat(path)).toBeNull()
+    expect(baseOffsets(await readAll((await reopen(next.crash())).log))).toEqual(offsetsTo(4))
+  })
+
   it('scans a bounded number of bytes regardless of the write rate', async () => {
     const environment = new ManualEnvironment()
     const { fileSystem, directory, log } = await openTestLog({ environment })
     for (let index = 0; index < 25; index++) {
-      append(log, { valueBytes: 4 * 1024 * 1024 })
-      await log.flushAll()
+      await appendFlushed(log, 1, { valueBytes: 4 * 1024 * 1024 })
       await directory.journal.durable(directory.journal.lastLsn)
     }
     const { outcome, scannedBytes } = await reopen(fileSystem.kill())
@@ -150,13 +166,11 @@ describe('startup after a kill', () => {
       environment,
       config: { indexIntervalBytes: 300 },
     })
-    for (let index = 0; index < 1000; index++) append(log)
-    await log.flushAll()
+    await appendFlushed(log, 1000)
     environment.advance(1000)
     if (hasCheckpoint) await directory.checkpoint()
     await directory.journal.durable(directory.journal.lastLsn)
-    for (let index = 0; index < 10; index++) append(log)
-    await log.flushAll()
+    await appendFlushed(log, 10)
     const {
       log: restarted,
       outcome,
@@ -171,8 +185,7 @@ describe('startup after a kill', () => {
 
   it('scans from the start if the batch headers below the durability claim are inconsistent', async () => {
     const { fileSystem, log, directory, environment } = await openTestLog()
-    for (let index = 0; index < 20; index++) append(log)
-    await log.flushAll()
+    await appendFlushed(log, 20)
     ;(environment as ManualEnvironment).advance(1000)
     await directory.journal.durable(directory.journal.lastLsn)
     const next = fileSystem.kill()
@@ -230,8 +243,7 @@ describe('startup after a power failure', () => {
     next.poke(LOG_PATH, bytes.length, batch.subarray(0, 50))
     const { log, outcome, cutBytes } = await reopen(next)
     expect([outcome, cutBytes, log.endOffset]).toEqual(['truncated', 50, 20])
-    append(log)
-    await log.flushAll()
+    await appendFlushed(log)
     expect(baseOffsets(await readAll(log))).toEqual(offsetsTo(21))
     expect(next.peek(LOG_PATH).length).toBe(bytes.length + batch.length)
   })
@@ -331,8 +343,7 @@ describe('corruption detection', () => {
   async function killedAfterClaim(count: number): Promise<MemoryFileSystem> {
     const environment = new ManualEnvironment()
     const { fileSystem, log, directory } = await openTestLog({ environment })
-    for (let index = 0; index < count; index++) append(log)
-    await log.flushAll()
+    await appendFlushed(log, count)
     environment.advance(1000)
     await directory.journal.durable(directory.journal.lastLsn)
     return fileSystem.kill()
@@ -363,8 +374,7 @@ describe('corruption detection', () => {
 
   it('treats an unwritten page as a torn write even if later pages were written', async () => {
     const { fileSystem, log } = await openFilledLog(1)
-    for (let index = 0; index < 20; index++) append(log, { valueBytes: 1500 })
-    await log.flushAll()
+    await appendFlushed(log, 20, { valueBytes: 1500 })
     const next = fileSystem.kill()
     next.poke(LOG_PATH, 8192, Buffer.alloc(4096))
     const { log: restarted, outcome } = await reopen(next)
@@ -389,8 +399,7 @@ describe('corruption detection', () => {
       { term: 9, minor: 0, startOffset: end.offset, voters: ['1'], oldVoters: null },
     ])
     expect(second.log.appendRejection()).toBeNull()
-    append(second.log)
-    await second.log.flushAll()
+    await appendFlushed(second.log)
     await second.directory.close()
     expect((await reopen(next.crash())).log.endOffset).toBe(end.offset + 1)
   })
@@ -400,8 +409,7 @@ describe('importing a Kafka log directory', () => {
   it('converts leader epochs to term marks', async () => {
     const { fileSystem, log, directory } = await openFilledLog(30, SMALL_SEGMENTS)
     await directory.journal.durable(startTerm(log, 5))
-    for (let index = 0; index < 5; index++) append(log)
-    await log.flushAll()
+    await appendFlushed(log, 5)
     await directory.close()
     const next = fileSystem.kill()
     for (const name of ['raft.journal', 'meta.properties']) await next.unlink(`/data/${name}`)
