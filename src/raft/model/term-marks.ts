@@ -22,6 +22,12 @@ export interface Mark {
   readonly oldVoters: readonly ReplicaId[] | null
 }
 
+/** A leader epoch and its first offset: one line of `leader-epoch-checkpoint`. */
+export interface EpochStart {
+  readonly epoch: number
+  readonly startOffset: number
+}
+
 /**
  * The term mark of a new log that has received nothing yet. It has no voters, so the replica does not start
  * an election.
@@ -273,8 +279,8 @@ export class Marks {
    * Returns the entries of Kafka's leader-epoch-checkpoint file: one for each term that has, or may still
    * get, batches.
    */
-  epochs(): { epoch: number; startOffset: number }[] {
-    const epochs: { epoch: number; startOffset: number }[] = []
+  epochs(): EpochStart[] {
+    const epochs: EpochStart[] = []
     for (const { term, startOffset } of this.#marks) {
       while (epochs.length > 0 && epochs.at(-1)!.startOffset === startOffset) epochs.pop()
       if (epochs.at(-1)?.epoch !== term) epochs.push({ epoch: term, startOffset })

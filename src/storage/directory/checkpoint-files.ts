@@ -1,4 +1,5 @@
 import { type Uuid, uuidFromString, uuidToString } from '../../base/uuid.ts'
+import type { EpochStart } from '../../raft/model/term-marks.ts'
 import { FormatError } from '../files/format-error.ts'
 
 /**
@@ -11,12 +12,6 @@ interface CheckpointOffset {
   readonly topic: string
   readonly partition: number
   readonly offset: number
-}
-
-/** A leader epoch and its first offset: one line of `leader-epoch-checkpoint`. */
-export interface EpochStart {
-  readonly epoch: number
-  readonly startOffset: number
 }
 
 /** Contents of meta.properties, version 1. */

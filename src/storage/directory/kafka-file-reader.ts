@@ -1,10 +1,10 @@
 import type { Uuid } from '../../base/uuid.ts'
+import type { EpochStart } from '../../raft/model/term-marks.ts'
 import { partitionName } from '../files/file-names.ts'
 import { type FileSystem, readFileIfExists } from '../files/file-system.ts'
 import { FormatError } from '../files/format-error.ts'
 import { StorageError } from '../files/storage-error.ts'
 import {
-  type EpochStart,
   parseLeaderEpochCheckpoint,
   parseOffsetCheckpoint,
   parsePartitionMetadata,

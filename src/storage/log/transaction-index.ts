@@ -21,7 +21,7 @@ import type { SegmentSummaryStore } from './segment-summary-store.ts'
 
 /**
  * An aborted transaction: the offsets of its first record and its abort marker, and the last stable offset
- * after the abort.
+ * after the abort: the start of the oldest open transaction, or else the offset after the marker.
  */
 export interface AbortedTransaction {
   readonly producerId: number

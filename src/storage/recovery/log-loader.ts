@@ -5,7 +5,7 @@ import {
   batchNextOffset,
 } from '../../protocol/record-batch.ts'
 import { comparePositions, type LogPosition } from '../../raft/model/log-position.ts'
-import type { EpochStart } from '../directory/checkpoint-files.ts'
+import type { EpochStart } from '../../raft/model/term-marks.ts'
 import { isCorruptOrUnreadable, StorageError } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { walkHeadersAndMarkers } from '../log/batch-header-scan.ts'
