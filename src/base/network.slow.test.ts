@@ -135,13 +135,11 @@ describe.each<[string, () => Setup]>([
     expect(nearReader.ends).toEqual([])
   })
 
-  test('applies backpressure to the writer until the reader resumes', async () => {
+  test('applies backpressure to the writer until the reader starts', async () => {
     const setup = setUp()
     const { near, far } = await connectPair(setup)
     const reader = new RecordingReader(64 * 1024)
     near.start(new RecordingReader())
-    far.start(reader)
-    far.pause()
     const bytes = pattern(16 * 1024 * 1024)
     let isWritten = false
     near.write([bytes], () => {
@@ -150,7 +148,7 @@ describe.each<[string, () => Setup]>([
     for (let turnCount = 0; turnCount < 50; turnCount++) await nextTurn()
     expect([isWritten, reader.byteLength]).toEqual([false, 0])
     expect(near.bufferedBytes).toBeGreaterThan(0)
-    far.resume()
+    far.start(reader)
     await setup.until(() => reader.byteLength === bytes.length)
     await setup.until(() => isWritten)
     expect(reader.bytes.equals(bytes)).toBe(true)
@@ -158,10 +156,8 @@ describe.each<[string, () => Setup]>([
 
   test('calls the callbacks of pending writes when the connection closes', async () => {
     const setup = setUp()
-    const { near, far } = await connectPair(setup)
+    const { near } = await connectPair(setup)
     near.start(new RecordingReader())
-    far.start(new RecordingReader())
-    far.pause()
     let writtenCount = 0
     const written = (): void => void writtenCount++
     near.write([pattern(16 * 1024 * 1024)], written)

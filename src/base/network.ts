@@ -28,9 +28,6 @@ export interface NetworkConnection {
    * asynchronously, when the kernel has accepted the data or the connection has closed.
    */
   write(buffers: readonly Buffer[], onWritten: () => void): void
-  /** Stops reading until `resume`. The peer's writes stall once the kernel's buffers are full. */
-  pause(): void
-  resume(): void
   /** Closes the connection immediately, and discards data that the kernel has not accepted. */
   destroy(): void
 }

@@ -153,20 +153,6 @@ class SocketConnection implements NetworkConnection, DirectReader {
     socket.uncork()
   }
 
-  pause(): void {
-    const { socket } = this
-    socket.pause()
-    // An earlier `resume` in this tick starts reading at the end of the tick despite the pause, so pause
-    // again.
-    process.nextTick(() => {
-      if (socket.isPaused()) socket.pause()
-    })
-  }
-
-  resume(): void {
-    this.socket.resume()
-  }
-
   destroy(): void {
     this.#isClosed = true
     this.socket.destroy()

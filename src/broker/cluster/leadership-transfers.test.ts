@@ -6,7 +6,7 @@ import { promisesSettled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import type { PeerSchema } from '../../base/peer-schemas.ts'
-import { createPeerRoute, type PeerRequestHandler, type PeerRoute } from '../peers/peer-requests.ts'
+import type { PeerRequestHandler, PeerRoute } from '../peers/peer-requests.ts'
 import { startLeaderBalancer } from './leader-balancer.ts'
 import { LeadershipTransfers } from './leadership-transfers.ts'
 
@@ -22,7 +22,7 @@ async function createFixture(...disconnected: number[]) {
   const handlers = new Map<string, PeerRoute>()
   const peers = {
     serve: <Body>(name: string, shape: PeerSchema<Body>, handler: PeerRequestHandler<Body>) =>
-      void handlers.set(name, createPeerRoute(shape, handler)),
+      void handlers.set(name, { schema: shape, handler: handler } as PeerRoute),
     request: async () => [],
     isConnected: (node: number) => !disconnected.includes(node),
   }

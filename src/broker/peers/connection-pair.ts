@@ -146,16 +146,6 @@ export class ConnectionPair {
     return this.isOpen ? this.#requests : null
   }
 
-  get bufferedBytes(): number {
-    let sum = 0
-    for (const connection of this.#allConnections()) sum += connection.bufferedBytes
-    return sum
-  }
-
-  pauseData(isPaused: boolean): void {
-    this.#connections.data?.setPaused(isPaused)
-  }
-
   tick(): void {
     for (const connection of this.#allConnections()) if (!connection.isClosed) connection.tick()
   }

@@ -44,7 +44,6 @@ export class FrameConnection implements ConnectionReader {
   readonly #reader: FrameReader
   readonly #writer = new FrameWriter()
   #isFlushScheduled = false
-  #isPaused = false
   #hasSentSinceTick = false
   #silentTicks = 0
 
@@ -99,14 +98,6 @@ export class FrameConnection implements ConnectionReader {
     })
   }
 
-  /** Pauses or resumes reading. Frames that were already read are still delivered. */
-  setPaused(isPaused: boolean): void {
-    if (isPaused === this.#isPaused || this.isClosed) return
-    this.#isPaused = isPaused
-    if (isPaused) this.#wire.pause()
-    else this.#wire.resume()
-  }
-
   /**
    * Sends a keepalive if the connection was idle, and aborts if the peer has been silent for too long. Call
    * once per second.
@@ -114,8 +105,7 @@ export class FrameConnection implements ConnectionReader {
   tick(): void {
     if (!this.#hasSentSinceTick) this.send(TRANSPORT_FRAME_KINDS.keepalive, KEEPALIVE_HEADER)
     this.#hasSentSinceTick = false
-    if (this.#isPaused) this.#silentTicks = 0
-    else if (++this.#silentTicks > SILENT_TICKS_MAX)
+    if (++this.#silentTicks > SILENT_TICKS_MAX)
       this.abort(new HeartbeatTimeoutError('no heartbeat from the other broker for 5 s'))
   }
 

@@ -31,7 +31,7 @@ const DIRECT = null
 
 /** The dependencies and callbacks of a `PeerDialer`. */
 export interface DialerOwner extends ConnectionPairOwner {
-  context(): PeerContext
+  readonly context: PeerContext
   readonly relays: Relays
   relaysTo(node: number): number[]
   /** Returns a strictly increasing id for the next connection pair. */
@@ -167,14 +167,14 @@ export class PeerDialer {
     purpose: ConnectionPurpose & { channel: PeerChannel },
     onComplete: (connection: FrameConnection, remote: Hello) => void,
   ): void {
-    const { network } = this.#owner.context()
+    const { network } = this.#owner.context
     const connecting =
       route === DIRECT
         ? network.connect(this.#host, this.#port, CONNECT_TIMEOUT_MS)
         : this.#owner.relays.connect(route, this.#node, purpose.channel, CONNECT_TIMEOUT_MS)
     const startHandshake = (wire: NetworkConnection): void => {
       this.#handshake = new PeerHandshake(wire, {
-        context: this.#owner.context(),
+        context: this.#owner.context,
         purpose,
         validate: (remote) => this.#validatePeer(remote),
         onComplete: (connection, remote) => {
@@ -203,7 +203,7 @@ export class PeerDialer {
       )
     if (this.#pair !== null && this.#pair.remote.incarnation !== incarnation)
       throw new PeerRejectedError('outdated', `node ${nodeId} restarted during the connection attempt`)
-    checkRelease(this.#owner.context(), remote)
+    checkRelease(this.#owner.context, remote)
   }
 
   #onAttemptFailed(attempt: number, route: Route, error: Error): void {

@@ -240,7 +240,7 @@ describe('a peer that does not read', () => {
   test('blocks the data channel at 8 MiB until it resumes reading', async () => {
     const fixture = new PeerFixture()
     const [broker1, broker2] = await fixture.pair()
-    broker2.peers.pauseData(1, true)
+    const resume = fixture.network.stallNewest('b2', 'b1')
     const bytes = Buffer.alloc(1024 * 1024, 1)
     let releasedCount = 0
     let sentCount = 0
@@ -250,12 +250,12 @@ describe('a peer that does not read', () => {
     }
     expect(sentCount).toBeGreaterThanOrEqual(8)
     expect(sentCount).toBeLessThanOrEqual(10)
-    expect(broker1.peers.bufferedBytes(2)).toBeGreaterThan(7 * 1024 * 1024)
+    expect(sentCount - releasedCount).toBeGreaterThan(7)
     expect(broker1.peers.send(2, 'control', KIND, ['urgent'])).toBe(true)
-    await fixture.pass(10_000)
+    await fixture.pass(3000)
     expect(broker2.frames.map(({ fields }) => fields)).toEqual([['urgent']])
     expect(broker1.events).toEqual(['+2'])
-    broker2.peers.pauseData(1, false)
+    resume()
     await fixture.pass(500)
     expect(broker1.events).toEqual(['+2', '2 data drained'])
     expect([broker2.frames.length, releasedCount]).toEqual([sentCount + 1, sentCount])
@@ -263,8 +263,8 @@ describe('a peer that does not read', () => {
 
   test('has its queued buffers released on disconnect', async () => {
     const fixture = new PeerFixture()
-    const [broker1, broker2] = await fixture.pair()
-    broker2.peers.pauseData(1, true)
+    const [broker1] = await fixture.pair()
+    fixture.network.stallNewest('b2', 'b1')
     let releasedCount = 0
     for (let count = 0; count < 4; count++)
       broker1.peers.send(2, 'data', KIND, [], [Buffer.alloc(1024 * 1024)], () => releasedCount++)

@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts'
+import { getOrCreate } from '../../base/collections.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import { errorFields, type LogFields, type Logger } from '../../base/logger.ts'
 import type { NetworkConnection, NetworkListener } from '../../base/network.ts'
@@ -13,19 +14,12 @@ import {
   type Frame,
 } from './frame.ts'
 import { type FrameConnection, HeartbeatTimeoutError } from './frame-connection.ts'
-import {
-  checkRelease,
-  duplicateNodeIdError,
-  type Hello,
-  type PeerContext,
-  type PeerIdentity,
-} from './hello.ts'
+import { checkRelease, duplicateNodeIdError, type Hello, type PeerContext } from './hello.ts'
 import { NonMemberConnection, type NonMemberRequest, requestAsNonMember } from './non-member-connection.ts'
 import { type DialerOwner, PeerDialer } from './peer-dialer.ts'
 import { PeerHandshake } from './peer-handshake.ts'
 import { PeerRejectedError } from './peer-rejected-error.ts'
 import {
-  createPeerRoute,
   PeerRequestError,
   type PeerRequestHandler,
   type PeerRoute,
@@ -55,7 +49,7 @@ interface PeerListener {
    * Called when both connections to `node` are established. Unacknowledged messages on earlier connections
    * may have been lost.
    */
-  onConnected(node: number, info: PeerIdentity): void
+  onConnected(node: number): void
   onDisconnected(node: number): void
   /** Called for each application frame. Its fields are untrusted and must be validated. */
   onFrame(node: number, frame: Frame): void
@@ -103,7 +97,8 @@ interface PeerNetworkOptions extends PeerContext {
  * two brokers is down, their connections run through a third broker (see `Relays`).
  */
 export class PeerNetwork {
-  #context: PeerContext
+  /** The identity and credentials with which this broker connects to others. */
+  readonly context: PeerContext
   readonly #owner: DialerOwner
   readonly #listener: PeerListener
   readonly #peers = new Map<number, Peer>()
@@ -121,14 +116,14 @@ export class PeerNetwork {
 
   private constructor(options: PeerNetworkOptions) {
     const { environment, logger, listener, payloadBytesMax = PAYLOAD_BYTES_MAX } = options
-    this.#context = options
+    this.context = options
     this.#listener = listener
     this.#log = new LogThrottle(logger, environment)
     this.#rejectionLog = new RejectedConnectionLog(this.#log, environment)
     this.#keepalive = new PeriodicTask(environment, KEEPALIVE_INTERVAL_MS, () => this.#tick())
     const relays = new Relays({
       environment,
-      nodeId: () => this.#context.identity.nodeId,
+      nodeId: options.identity.nodeId,
       relayPairOf: (node) => this.#relayPairOf(node),
       accept: (wire) => this.#accept(wire),
     })
@@ -137,7 +132,7 @@ export class PeerNetwork {
       relays,
       handlers: { byName: this.#handlers, onError: this.#logHandlerError },
       frameBytesMax: FRAME_PREFIX_BYTES + FRAME_HEADER_BYTES_MAX + payloadBytesMax,
-      context: () => this.#context,
+      context: options,
       relaysTo: (node) =>
         [...this.#peers.keys()].filter((id) => id !== node && this.#relayPairOf(id) !== null),
       nextPairId: () => ++this.#lastPairId,
@@ -167,11 +162,6 @@ export class PeerNetwork {
     return this.#server!.port
   }
 
-  /** The identity and credentials with which this broker connects to others. */
-  get context(): PeerContext {
-    return this.#context
-  }
-
   /** Closes all connections without notifying the `PeerListener`. Pending requests fail. */
   async close(): Promise<void> {
     this.#isClosed = true
@@ -186,19 +176,13 @@ export class PeerNetwork {
     await this.#server?.close()
   }
 
-  /** Sets this broker's identity once it has joined a cluster. `addPeer` requires that identity. */
-  join(clusterId: string, nodeId: number): void {
-    assert(this.#peers.size === 0, 'the node id must not change after connecting to other brokers')
-    this.#context = { ...this.#context, identity: { ...this.#context.identity, clusterId, nodeId } }
-  }
-
   /**
    * Keeps a connection to `node`, reconnecting as needed, until `removePeer`. Call again to update the
    * address.
    */
   addPeer(node: number, host: string, port: number): void {
     assert(!this.#isClosed, 'a stopped broker must not connect to other brokers')
-    const { nodeId } = this.#context.identity
+    const { nodeId } = this.context.identity
     assert(
       nodeId !== null && nodeId !== node,
       'a broker must have a node id, different from that of the broker it connects to',
@@ -225,7 +209,7 @@ export class PeerNetwork {
   revalidatePeers(): void {
     for (const peer of this.#peers.values()) {
       const { pair, dialer } = peer
-      if (pair === null || (this.#context.validateFeatures?.(pair.remote.features) ?? null) === null) continue
+      if (pair === null || (this.context.validateFeatures?.(pair.remote.features) ?? null) === null) continue
       pair.close()
       peer.pair = null
       dialer?.scheduleReconnect()
@@ -252,11 +236,6 @@ export class PeerNetwork {
     return this.isConnected(node) ? (this.#pairOf(node)?.remote.directoryId ?? null) : null
   }
 
-  /** Returns the bytes queued for `node` that the kernel has not accepted yet. */
-  bufferedBytes(node: number): number {
-    return this.#pairOf(node)?.bufferedBytes ?? 0
-  }
-
   /**
    * Sends a frame with plain-data `fields` and the concatenation of `bytes` as its payload. `kind` must be at
    * least APPLICATION_FRAME_KIND_MIN. An accepted frame is lost only if the connection is lost.
@@ -281,14 +260,6 @@ export class PeerNetwork {
   }
 
   /**
-   * Pauses or resumes reading the data channel from `node`, to apply TCP backpressure. The control channel is
-   * unaffected. A new connection starts unpaused.
-   */
-  pauseData(node: number, isPaused: boolean): void {
-    this.#pairOf(node)?.pauseData(isPaused)
-  }
-
-  /**
    * Calls the request handler `name` on `node` and resolves with its response. Rejects with a
    * PeerRequestError. `client` names the queue of a forwarded request (see `PeerRequests`).
    */
@@ -301,7 +272,7 @@ export class PeerNetwork {
 
   /** Sends one request to a broker known only by its address, for example to join its cluster. */
   requestAsNonMember(request: NonMemberRequest): Promise<unknown> {
-    return requestAsNonMember(this.#context, request)
+    return requestAsNonMember(this.context, request)
   }
 
   /**
@@ -309,12 +280,12 @@ export class PeerNetwork {
    * rejected.
    */
   serve<Body>(name: string, schema: PeerSchema<Body>, handler: PeerRequestHandler<Body>): void {
-    this.#handlers.set(name, createPeerRoute(schema, handler))
+    this.#handlers.set(name, { schema, handler } as PeerRoute)
   }
 
   /** Registers the handler for `name` requests on non-member connections only. */
   serveNonMembers<Body>(name: string, schema: PeerSchema<Body>, handler: PeerRequestHandler<Body>): void {
-    this.#nonMemberHandlers.set(name, createPeerRoute(schema, handler))
+    this.#nonMemberHandlers.set(name, { schema, handler } as PeerRoute)
   }
 
   #accept(wire: NetworkConnection): void {
@@ -327,7 +298,7 @@ export class PeerNetwork {
       oldest.abort(new Error('too many inter-broker connections are waiting to complete their handshake'))
     }
     const handshake = new PeerHandshake(wire, {
-      context: this.#context,
+      context: this.context,
       purpose: null,
       validate: (remote) => this.#validatePeer(remote),
       onComplete: (connection, remote) => {
@@ -359,7 +330,7 @@ export class PeerNetwork {
       )
     }
     const { nodeId, incarnation, pairId } = remote
-    const localNodeId = this.#context.identity.nodeId
+    const localNodeId = this.context.identity.nodeId
     if (this.#removed.has(nodeId!))
       throw new PeerRejectedError('removed', `node ${nodeId} was removed from the cluster`)
     if (nodeId! < localNodeId!)
@@ -367,7 +338,7 @@ export class PeerNetwork {
         'wrong-direction',
         `node ${nodeId} must wait for node ${localNodeId} to open the connection between the two brokers`,
       )
-    checkRelease(this.#context, remote)
+    checkRelease(this.context, remote)
     const peer = this.#peers.get(nodeId!)
     if (peer?.incarnations.slice(0, -1).includes(incarnation))
       throw new PeerRejectedError(
@@ -395,7 +366,7 @@ export class PeerNetwork {
       peer.pair!.add(channel, connection)
       return
     }
-    const { environment } = this.#context
+    const { environment } = this.context
     const handlers = { byName: this.#nonMemberHandlers, onError: this.#logHandlerError }
     const nonMember = new NonMemberConnection(connection, environment, handlers, (error) => {
       this.#nonMembers.delete(nonMember)
@@ -428,7 +399,7 @@ export class PeerNetwork {
   }
 
   #onOpened(pair: ConnectionPair): void {
-    const { node, remote } = pair
+    const { node } = pair
     const peer = this.#peers.get(node)!
     peer.isConnected = true
     this.#keepalive.start()
@@ -439,7 +410,7 @@ export class PeerNetwork {
         'connected to another broker through a relay because the direct connection failed; check the network between the two brokers',
         { node, relay: pair.relay },
       )
-    this.#listener.onConnected(node, remote)
+    this.#listener.onConnected(node)
   }
 
   #onEnded(pair: ConnectionPair, error: Error | null): void {
@@ -455,12 +426,8 @@ export class PeerNetwork {
   }
 
   #getOrCreatePeer(node: number): Peer {
-    let peer = this.#peers.get(node)
-    if (peer === undefined) {
-      peer = { pair: null, isConnected: false, dialer: null, incarnations: [] }
-      this.#peers.set(node, peer)
-    }
-    return peer
+    const create = (): Peer => ({ pair: null, isConnected: false, dialer: null, incarnations: [] })
+    return getOrCreate(this.#peers, node, create)
   }
 
   /**

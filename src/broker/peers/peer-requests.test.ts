@@ -217,7 +217,7 @@ describe('a request to another broker', () => {
 describe('a non-member broker', () => {
   const join = { host: 'b1', port: PEER_PORT, name: 'join', body: 'please', timeoutMs: 1000 }
 
-  test('can call only non-member handlers, and connects as a peer after joining', async () => {
+  test('can call only non-member handlers', async () => {
     const fixture = new PeerFixture()
     const broker1 = await fixture.start(1)
     const nonMember = await fixture.start(null, { host: 'b7', clusterId: null })
@@ -232,10 +232,6 @@ describe('a non-member broker', () => {
       { failure: 'rejected', rejection: 'unknown-request' },
     ])
     expect(fixture.network.wireCount).toBe(0)
-    nonMember.peers.join('meadow', 7)
-    nonMember.peers.addPeer(1, 'b1', PEER_PORT)
-    await fixture.pass(20)
-    expect(broker1.events).toEqual(['+7'])
   })
 
   test('receives the reason for a failed request', async () => {

@@ -96,14 +96,6 @@ export interface PeerRoute {
   readonly handler: PeerRequestHandler<unknown>
 }
 
-/** Pairs a peer request schema with its handler. Erases the body type so that routes can share a table. */
-export function createPeerRoute<Body>(
-  schema: PeerSchema<Body>,
-  handler: PeerRequestHandler<Body>,
-): PeerRoute {
-  return { schema, handler: handler as PeerRequestHandler<unknown> }
-}
-
 /** The request handlers for either members or non-members, and a callback for their unexpected errors. */
 export interface PeerRequestHandlers {
   readonly byName: ReadonlyMap<string, PeerRoute>

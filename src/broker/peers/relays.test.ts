@@ -43,8 +43,8 @@ test.each([
 test('a relayed connection delivers frames larger than its window in order, and applies back-pressure', async () => {
   const fixture = new PeerFixture({ pieceBytesMax: 100_000 })
   fixture.network.block('b1', 'b3')
-  const [broker1, broker2, broker3] = await startAll(fixture, 3)
-  broker1!.peers.pauseData(3, true)
+  const [broker1, , broker3] = await startAll(fixture, 3)
+  const resume = fixture.network.stallNewest('b1', 'b2')
   const sent: Buffer[] = []
   let releasedCount = 0
   for (;;) {
@@ -53,8 +53,8 @@ test('a relayed connection delivers frames larger than its window in order, and 
     sent.push(bytes)
     await fixture.pass(100)
   }
-  expect([broker1!.frames.length, broker2!.peers.bufferedBytes(1)]).toEqual([0, 0])
-  broker1!.peers.pauseData(3, false)
+  expect([broker1!.frames.length, releasedCount]).toEqual([0, 0])
+  resume()
   await fixture.pass(1000)
   expect(broker1!.frames.map(({ bytes }, index) => bytes.equals(sent[index]!))).toEqual(sent.map(() => true))
   expect(releasedCount).toBe(sent.length)

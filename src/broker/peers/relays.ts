@@ -29,7 +29,7 @@ interface Envelope {
 /** The dependencies of `Relays` on the local broker. */
 interface RelayHost {
   readonly environment: Environment
-  nodeId(): number | null
+  readonly nodeId: number | null
   /**
    * Returns the open connection pair to `node` if it is direct and `node` has RELAY_FEATURE, or else null.
    */
@@ -65,7 +65,7 @@ export class Relays {
     if (pair === null) return Promise.reject(failure())
     return new Promise((resolve, reject) => {
       const id = Math.floor(environment.random() * TUNNEL_ID_MAX)
-      const request: Envelope = { source: nodeId()!, target: node, id, channel, step: 'open', position: 0 }
+      const request: Envelope = { source: nodeId!, target: node, id, channel, step: 'open', position: 0 }
       const timer = environment.setTimer(timeoutMs, () => entry.tunnel.destroy())
       const entry = this.#createTunnel(pair, request, () => {
         timer.cancel()
@@ -87,7 +87,7 @@ export class Relays {
     const envelope = decodeEnvelope(fields)
     const { source, target, step } = envelope
     const isHandled =
-      target === this.#host.nodeId()
+      target === this.#host.nodeId
         ? this.#receive(pair, envelope, bytes)
         : source === pair.node && send(this.#host.relayPairOf(target), envelope, bytes, release)
     if (!isHandled && step !== 'close') send(pair, replyTo(envelope, 'close'))

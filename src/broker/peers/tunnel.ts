@@ -51,7 +51,6 @@ export class Tunnel implements NetworkConnection {
   #receivedEnd = 0
   #consumedEnd = 0
   #reportedEnd = 0
-  #isPaused = false
   #isEnded = false
   /** Set when the tunnel has closed, with the reason to report to the reader. */
   #pendingClose: { readonly reason: Error | null } | null = null
@@ -76,15 +75,6 @@ export class Tunnel implements NetworkConnection {
     for (const piece of pieces) this.bufferedBytes += piece.length
     this.#writes.push({ pieces: pieces.filter(({ length }) => length > 0), written })
     this.#transmit()
-  }
-
-  pause(): void {
-    this.#isPaused = true
-  }
-
-  resume(): void {
-    this.#isPaused = false
-    this.#defer(this.#deliver)
   }
 
   destroy(): void {
@@ -153,7 +143,7 @@ export class Tunnel implements NetworkConnection {
   }
 
   readonly #deliver = (): void => {
-    while (this.#reader !== null && !this.#isPaused && this.#unread.length > 0) {
+    while (this.#reader !== null && this.#unread.length > 0) {
       const bytes = this.#unread[0]!
       const count = bytes.copy(this.#reader.nextBuffer())
       if (count === bytes.length) this.#unread.shift()

@@ -78,6 +78,13 @@ export class MemoryNetwork {
     for (const wire of this.#wires) wire.wake()
   }
 
+  /** Stops `host` from reading its newest connection with `other`. Returns a function that resumes it. */
+  stallNewest(host: string, other: string): () => void {
+    const wire = [...this.#wires].findLast(({ from, to }) => from === host && to === other)!
+    wire.pause()
+    return () => wire.resume()
+  }
+
   /** Both hosts see their connections to each other as reset. */
   reset(one: string, other: string): void {
     const names = [`${one} ${other}`, `${other} ${one}`]
