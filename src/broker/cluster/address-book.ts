@@ -1,17 +1,16 @@
 import type { Logger } from '../../base/logger.ts'
-import { listOf, objectOf } from '../../base/peer-schemas.ts'
+import { listOf } from '../../base/peer-schemas.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { ADDRESS_BOOK_NAME } from '../../storage/files/file-names.ts'
 import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../../storage/files/file-system.ts'
 import { isCorruptOrUnreadable, StorageError } from '../../storage/files/storage-error.ts'
 import { decodeMetadataBatches } from '../metadata/decode-metadata-batches.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PeerBroker } from './cluster-join.ts'
-import { ADDRESS_FIELDS, isNodeId } from './metadata-command-schema.ts'
+import { isPeerBroker, type PeerBroker } from './cluster-join.ts'
 
 const MEMBERS_MAX = 10_000
 
-const isMemberList = listOf(objectOf<PeerBroker>({ id: isNodeId, ...ADDRESS_FIELDS }), MEMBERS_MAX)
+const isMemberList = listOf(isPeerBroker, MEMBERS_MAX)
 
 /**
  * The last known peer addresses of the other brokers, persisted in a file in the data directory. A starting

@@ -6,7 +6,7 @@ import { BROKERS_MAX } from '../metadata/broker-registration.ts'
 import { formatHostAndPort } from '../options/host-and-port.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import type { AddressBook } from './address-book.ts'
-import type { PeerBroker } from './cluster-join.ts'
+import { isPeerBroker, type PeerBroker } from './cluster-join.ts'
 import { ADDRESS_FIELDS, isNodeId } from './metadata-command-schema.ts'
 
 const REQUEST = 'exchange-address'
@@ -28,7 +28,7 @@ const isResponse = objectOf({
    * The addresses that the responder has for other brokers. They can be stale, so they only serve as
    * candidates to probe.
    */
-  members: listOf(objectOf<PeerBroker>({ id: isNodeId, ...ADDRESS_FIELDS }), BROKERS_MAX),
+  members: listOf(isPeerBroker, BROKERS_MAX),
 })
 
 interface DiscoveryOptions {

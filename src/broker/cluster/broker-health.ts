@@ -23,7 +23,7 @@ interface BrokerHealthDependencies extends Omit<ClusterContext, 'peers' | 'logge
   /** This broker's connection to its cluster, or null if it has no inter-broker listener. */
   readonly member: ClusterMember | null
   readonly claims: AddressClaimReceiver | null
-  readonly services: ServiceHooks | null
+  readonly services: ServiceHooks
   readonly secretsKey: { readonly problem: string | null }
 }
 
@@ -66,7 +66,7 @@ export class BrokerHealth {
         "hanging transactions that block read_committed consumers (see 'millrace transaction abort')",
         hanging.map(({ partition, firstOffset }) => `${nameOf(partition)} at offset ${firstOffset}`),
       ),
-      ...(this.#dependencies.services?.healthProblems() ?? []),
+      ...this.#dependencies.services.healthProblems(),
       ...problemIfAny('clock', clock.problem),
       ...problemIfAny('secrets-key', this.#dependencies.secretsKey.problem),
       ...problemIfAny('address-conflict', conflict && describeAddressConflict(conflict)),

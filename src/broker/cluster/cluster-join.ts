@@ -35,9 +35,9 @@ const JOINED_FILE_NAME = 'joined-cluster'
 const JOINING_ID_FILE_NAME = 'joining-directory-id'
 
 /** The id and peer address of a broker. */
-export interface PeerBroker extends PeerAddress {
-  readonly id: number
-}
+export type PeerBroker = Infer<typeof isPeerBroker>
+/** Validates the id and peer address of a broker. */
+export const isPeerBroker = objectOf({ id: isNodeId, ...ADDRESS_FIELDS })
 
 /** The cluster id, node id and data directory id with which a broker starts. */
 export interface BrokerIdentity {
@@ -75,7 +75,7 @@ type JoinResponse = Infer<typeof isResponse>
 const isResponse = objectOf({
   clusterId: boundedString(100),
   nodeId: isNodeId,
-  members: listOf(objectOf<PeerBroker>({ id: isNodeId, ...ADDRESS_FIELDS }), BROKERS_MAX),
+  members: listOf(isPeerBroker, BROKERS_MAX),
 })
 
 /**

@@ -48,7 +48,7 @@ import { MetadataReconciler } from './metadata-reconciler.ts'
 import { MetadataVoterHandover } from './metadata-voter-handover.ts'
 import { PartitionReconciler } from './partition-reconciler.ts'
 import { startAddressClaims } from './peer-address-conflicts.ts'
-import { PeerControllerClient } from './peer-controller-client.ts'
+import type { PeerControllerClient } from './peer-controller-client.ts'
 import { PreferredLeaderElections } from './preferred-leader-elections.ts'
 import { ReplicaRangeReader } from './replica-range-reader.ts'
 import type { ReplicationTransport } from './replication-transport.ts'
@@ -71,6 +71,7 @@ interface ClusterMemberContext extends BootstrapContext {
   readonly host: string
   readonly addresses: AddressBook
   readonly clock: ClusterClock
+  readonly registry: PartitionRegistry
 }
 
 /**
@@ -79,12 +80,13 @@ interface ClusterMemberContext extends BootstrapContext {
  */
 export class ClusterMember {
   readonly peers: PeerNetwork
+  /** The monitor of the metadata quorum, or null before `attachMetadata`. */
+  quorum: MetadataQuorumMonitor | null = null
   readonly #context: ClusterMemberContext
   /** The brokers that have announced a shutdown. They get no leaderships, which they would only hand on. */
   readonly #stoppingBrokers: Set<number>
   readonly #closeCallbacks: (() => void)[] = []
   #metadata: MetadataNode | null = null
-  #quorum: MetadataQuorumMonitor | null = null
   #membership: MembershipMonitor | null = null
   #voterHandover: MetadataVoterHandover | null = null
   #rangeReader: ReplicaRangeReader | null = null
@@ -111,8 +113,8 @@ export class ClusterMember {
    * Returns the broker components that cluster tasks and inter-broker request handlers share. Call only after
    * `attachMetadata`.
    */
-  #clusterContext(registry: PartitionRegistry): ClusterContext {
-    return { ...this.#context, peers: this.peers, metadata: this.#metadata!, registry }
+  #clusterContext(): ClusterContext {
+    return { ...this.#context, peers: this.peers, metadata: this.#metadata! }
   }
 
   /** Opens the peer listener. Rejects if the `peer.listener` address cannot be bound. */
@@ -181,28 +183,15 @@ export class ClusterMember {
   }
 
   /**
-   * Creates a client that forwards metadata commands to the controller. `partition` is the local replica of
-   * the metadata log, which knows the current controller.
-   */
-  createControllerClient(partition: Partition): PeerControllerClient {
-    return new PeerControllerClient(this.peers, this.#context.environment, partition.replica.consensus)
-  }
-
-  /**
    * Drives `metadata` from the metadata log: as the controller while this broker leads the log, otherwise as
    * a follower. Also connects to every registered broker.
    */
-  attachMetadata(
-    partition: Partition,
-    metadata: MetadataNode,
-    controllerClient: PeerControllerClient,
-    registry: PartitionRegistry,
-  ): void {
-    const { environment, logger, options, clusterId, addresses, directoryId } = this.#context
+  attachMetadata(partition: Partition, metadata: MetadataNode, controllerClient: PeerControllerClient): void {
+    const { environment, logger, options, clusterId, addresses, directoryId, registry } = this.#context
     const { peers } = this
     const { consensus } = partition.replica
     this.#metadata = metadata
-    const context = this.#clusterContext(registry)
+    const context = this.#clusterContext()
     this.#context.replication.attachMetadata(metadata)
     const controllerLog = new ControllerLogReader(partition, this.peers)
     const loader = this.#own(new MetadataLoader(partition, metadata, environment, logger, controllerLog))
@@ -229,7 +218,7 @@ export class ClusterMember {
     serveMembership(peers, metadata)
     const self = { nodeId: options.nodeId, directoryId, hasController: () => consensus.leader !== null }
     this.#membership = this.#own(new MembershipMonitor({ ...self, addresses, peers, environment }))
-    this.#quorum = this.#own(new MetadataQuorumMonitor(partition, peers, environment))
+    this.quorum = this.#own(new MetadataQuorumMonitor(partition, peers, environment))
     const initialBrokers = options.get('peer.initial.brokers') ?? []
     serveBootstrapStatus(peers, { clusterId, initialBrokers })
     void logForeignInitialBrokers(peers, initialBrokers, logger)
@@ -286,18 +275,14 @@ export class ClusterMember {
    * Starts the reconcilers that manage the replicas and leadership of local partitions. Call it once the
    * partitions are open.
    */
-  attachPartitions(
-    registry: PartitionRegistry,
-    health: DirectoryHealth,
-    throttleRules: ReplicationThrottleRules,
-  ): void {
-    const context = this.#clusterContext(registry)
+  attachPartitions(health: DirectoryHealth, throttleRules: ReplicationThrottleRules): void {
+    const context = this.#clusterContext()
     this.#context.replication.throttle.rules = throttleRules
     this.#own(new PartitionReconciler(context))
     this.#own(startLeadershipDrainer(context, this.#canLead))
     this.#own(new DiskHealthReconciler(context, health))
     this.#own(startDiskSpaceReporter(context, health))
-    this.#rangeReader = new ReplicaRangeReader(this.peers, registry)
+    this.#rangeReader = new ReplicaRangeReader(this.peers, context.registry)
   }
 
   /** Returns the replicas on other brokers from which a corrupt local replica can be repaired. */
@@ -340,18 +325,13 @@ export class ClusterMember {
     return this.#voterHandover?.desiredVoters() ?? null
   }
 
-  /** The monitor of the metadata quorum, or null before `attachMetadata`. */
-  get quorum(): MetadataQuorumMonitor | null {
-    return this.#quorum
-  }
-
   /**
    * Starts serving leadership transfer requests and, if enabled, automatic leader rebalancing. Returns the
    * entry point for preferred leader elections.
    */
-  startLeaderElections(registry: PartitionRegistry): PreferredLeaderElections {
-    const context = this.#clusterContext(registry)
-    const { environment, metadata, options, peers } = context
+  startLeaderElections(): PreferredLeaderElections {
+    const context = this.#clusterContext()
+    const { environment, metadata, options, peers, registry } = context
     const transfers = new LeadershipTransfers(peers, registry, environment)
     if (options.get('auto.leader.rebalance.enable')) {
       const partitions = () => registry.partitions()
@@ -406,18 +386,18 @@ export class ClusterMember {
   }
 
   /** Performs a controlled shutdown: hands this broker's leaderships to other brokers if possible. */
-  async prepareShutdown(registry: PartitionRegistry): Promise<void> {
-    const { environment, options } = this.#context
-    const brokers = [...(this.#metadata?.image.brokers.keys() ?? [])]
-    const others = brokers.filter((id) => id !== options.nodeId)
+  async prepareShutdown(): Promise<void> {
+    const { environment, options, registry } = this.#context
+    const { image } = this.#metadata!
+    const others = [...image.brokers.keys()].filter((id) => id !== options.nodeId)
     this.#stoppingBrokers.add(options.nodeId)
     await Promise.allSettled(
       others.map((id) => this.peers.request(id, STOPPING_REQUEST, null, ANNOUNCE_MS_MAX)),
     )
     await this.#voterHandover?.waitUntilSafeToStop()
-    await this.#handOverMetadata(registry)
+    await this.#handOverMetadata()
     // Skip brokers that are draining, leaving or in maintenance. They would only hand the leadership on.
-    const brokerStates = this.#metadata === null ? new Map() : brokerStatesOf(this.#metadata.image)
+    const brokerStates = brokerStatesOf(image)
     const isEligible = (node: number): boolean => !brokerStates.has(node) && this.#canLead(node)
     await handOverLeaderships(registry.partitions(), environment, HANDOVER_TIMEOUT_MS, isEligible)
   }
@@ -426,8 +406,8 @@ export class ClusterMember {
    * Hands over the controller role. This comes first, so that new partition leaders can report to the
    * controller at once. Until they do, clients are still directed to this broker.
    */
-  async #handOverMetadata(registry: PartitionRegistry): Promise<void> {
-    const { environment, options } = this.#context
+  async #handOverMetadata(): Promise<void> {
+    const { environment, options, registry } = this.#context
     const log = registry.privatePartition(METADATA_TOPIC)
     const metadata = this.#metadata
     if (log?.replica.isReadyLeader !== true || metadata === null) return

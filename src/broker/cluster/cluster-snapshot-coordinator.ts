@@ -7,6 +7,7 @@ import {
   objectOf,
   oneOf,
 } from '../../base/peer-schemas.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
 import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
 import type {
@@ -106,8 +107,7 @@ export class ClusterSnapshotCoordinator {
   /** When each partition that had no leader at `#observedMs` was first seen without one. */
   #leaderlessSinceMs: ReadonlyMap<string, number> = new Map()
   #observedMs = Number.NEGATIVE_INFINITY
-  /** Settles when the last queued snapshot has finished. */
-  #lastSnapshot: Promise<unknown> = Promise.resolve()
+  readonly #queue = new SerialQueue()
 
   constructor(options: CoordinatorOptions) {
     this.#options = options
@@ -118,7 +118,7 @@ export class ClusterSnapshotCoordinator {
     this.#peers?.serve(SNAPSHOT_REQUEST, isSnapshotRequest, (request) => {
       if (this.#controllerId !== registry.nodeId)
         throw new PeerRequestRejection('not-leader', 'this broker is not the controller')
-      return this.#enqueue(request)
+      return this.#queue.run(() => this.#takeWithRetries(request))
     })
   }
 
@@ -152,7 +152,7 @@ export class ClusterSnapshotCoordinator {
     const deadlineMs = environment.monotonicMs() + RETRY_TIMEOUT_MS
     do {
       const leader = this.#controllerId
-      if (leader === registry.nodeId) return this.#enqueue(request)
+      if (leader === registry.nodeId) return this.#queue.run(() => this.#takeWithRetries(request))
       const canForward = leader !== null && peers !== null
       const response = canForward
         ? await tryRequest(peers, leader, SNAPSHOT_REQUEST, request, SNAPSHOT_MS_MAX)
@@ -161,12 +161,6 @@ export class ClusterSnapshotCoordinator {
       await sleep(environment, RETRY_MS)
     } while (environment.monotonicMs() < deadlineMs)
     return incompleteRejection([METADATA_PARTITION], [])
-  }
-
-  #enqueue(request: SnapshotRequest): Promise<ClusterSnapshot | SnapshotRejection> {
-    const snapshot = this.#lastSnapshot.then(() => this.#takeWithRetries(request))
-    this.#lastSnapshot = snapshot.catch(() => {})
-    return snapshot
   }
 
   async #takeWithRetries(request: SnapshotRequest): Promise<ClusterSnapshot | SnapshotRejection> {
@@ -308,8 +302,7 @@ export class ClusterSnapshotCoordinator {
       missing.push(METADATA_PARTITION)
     for (const { name, id, partitions: topicPartitions } of topics) {
       const topicId = uuidToString(id)
-      for (let partition = 0; partition < topicPartitions.length; partition++)
-        add(name, id, topicId, partition)
+      for (const { index } of topicPartitions) add(name, id, topicId, index)
     }
     return { partitions, missing }
   }

@@ -156,7 +156,8 @@ export class MetadataLoader {
     const { appliedEndOffset } = this.#metadata
     const isIncremental = Number.isFinite(appliedEndOffset) && appliedEndOffset >= log.startOffset
     if (isIncremental) this.#pendingImage = null
-    else this.#startRebuild(log.startOffset)
+    else if (this.#pendingImage === null || this.#pendingImage.endOffset < log.startOffset)
+      this.#pendingImage = this.#emptyImage(log.startOffset)
     const fromOffset = this.#pendingImage?.endOffset ?? appliedEndOffset
     if (fromOffset >= replica.highWatermark) {
       this.#publishIfComplete()
@@ -176,11 +177,6 @@ export class MetadataLoader {
     if (isIncremental) this.#metadata.applyCommitted(events, read.endOffset)
     else applyEvents(this.#pendingImage!, events, read.endOffset)
     return true
-  }
-
-  #startRebuild(startOffset: number): void {
-    if (this.#pendingImage !== null && this.#pendingImage.endOffset >= startOffset) return
-    this.#pendingImage = this.#emptyImage(startOffset)
   }
 
   #emptyImage(startOffset: number): PendingImage {

@@ -4,7 +4,7 @@ import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import { allVoters, isQuorum, type Voters } from '../../raft/quorum.ts'
 import { voterCandidates } from '../metadata/broker-states.ts'
 import { selectMetadataVoters, VOTERS_MIN } from '../metadata/metadata-voters.ts'
-import { resolveBrokerOption } from '../options/resolved-option.ts'
+import { brokerOptionValue } from '../options/resolved-option.ts'
 import type { Consensus } from '../partition/consensus.ts'
 import { tryRequest } from '../peers/peer-network.ts'
 import { PeerRequestRejection } from '../peers/peer-requests.ts'
@@ -54,7 +54,7 @@ export class MetadataVoterHandover {
 
   get #votersMax(): number {
     const { dynamicConfigs } = this.#context.metadata.image
-    return Number(resolveBrokerOption('metadata.voters.max', this.#context.options, dynamicConfigs).value)
+    return brokerOptionValue('metadata.voters.max', this.#context.options, dynamicConfigs)
   }
 
   /**
@@ -85,17 +85,12 @@ export class MetadataVoterHandover {
    */
   async #queryVoteNeeded(): Promise<boolean | null> {
     const { self, leader, voters, isRaftLeader } = this.#consensus
-    const isLast = ![...this.#context.metadata.image.brokers.keys()].some(this.#isStaying)
+    const { metadata, peers } = this.#context
+    const isLast = ![...metadata.image.brokers.keys()].some(this.#isStaying)
     if (isLast || !allVoters(voters).includes(self)) return false
     if (isRaftLeader) return this.#areStoppingVotersNeeded()
     if (leader === null) return null
-    const isNeeded = await tryRequest(
-      this.#context.peers,
-      nodeOfReplica(leader),
-      REQUEST,
-      null,
-      REQUEST_MS_MAX,
-    )
+    const isNeeded = await tryRequest(peers, nodeOfReplica(leader), REQUEST, null, REQUEST_MS_MAX)
     return isNeeded === undefined ? null : isNeeded === true
   }
 

@@ -18,7 +18,7 @@ const MACHINE_REQUEST = 'machine'
 const NOT_LEADER = { rejected: 'not-leader' } as const
 
 /** The state machines of one internal topic's partitions that this broker leads. */
-interface LocalMachines {
+export interface LocalMachines {
   handleForwarded(partition: number, request: unknown, connection: RequesterConnection): Promise<unknown>
 }
 

@@ -1,4 +1,4 @@
-import { getOrCreate } from '../../base/collections.ts'
+import { groupBy } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
 import { brokerStatesOf } from '../metadata/broker-states.ts'
@@ -85,11 +85,7 @@ export class PreferredLeaderElections {
     timeoutMs: number,
     failures: Map<Target, ElectionFailure>,
   ): Promise<boolean> {
-    const byLeader = new Map<number, Election<Target>[]>()
-    for (const election of elections) {
-      const leader = this.#imageOf(election.target)?.leader ?? -1
-      getOrCreate(byLeader, leader, () => []).push(election)
-    }
+    const byLeader = groupBy(elections, ({ target }) => this.#imageOf(target)?.leader ?? -1)
     let shouldRetry = byLeader.delete(-1)
     const requests = [...byLeader].map(async ([leader, leaderElections]) => {
       const transfers = leaderElections.map(({ target }) => this.#transferOf(target))

@@ -5,16 +5,14 @@ import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { LocalTopics } from '../partition/local-topics.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { StateMachinePartition } from '../partition/state-machine-partition.ts'
-import type { RequesterConnection } from '../peers/peer-requests.ts'
-import type { PartitionLeaderRpc } from './partition-leader-rpc.ts'
+import type { LocalMachines, PartitionLeaderRpc } from './partition-leader-rpc.ts'
 
 /**
  * The part of a state machine host that receives leadership changes and requests forwarded by other brokers.
  */
-interface PartitionHost {
+interface PartitionHost extends LocalMachines {
   lead(partition: number, log: MachineLog): Promise<void>
   resign(partition: number): void
-  handleForwarded(partition: number, request: unknown, connection: RequesterConnection): Promise<unknown>
 }
 
 interface Components {

@@ -104,10 +104,7 @@ function validateConfigName(resource: ResourceWithOptions, target: string, name:
   const listenerOption = parseListenerOptionName(name)
   if (PER_LISTENER_OPTIONS.test(name))
     return reject('INVALID_REQUEST', `${name} must be set per listener, as listener.name.NAME.${name}`)
-  if (
-    definition.dynamic !== true ||
-    (listenerOption !== null && !PER_LISTENER_OPTIONS.test(listenerOption.option))
-  )
+  if (definition.dynamic !== true || (listenerOption !== null && !PER_LISTENER_OPTIONS.test(listenerOption)))
     return reject('INVALID_REQUEST', `${name} can only be set at broker startup`)
   if (definition.type === 'password')
     return reject('INVALID_REQUEST', `${name} is a secret and can only be set at broker startup`)

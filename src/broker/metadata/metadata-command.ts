@@ -212,6 +212,7 @@ export type MetadataOutcome =
   | { readonly kind: 'alter-configs'; readonly alterations: readonly ItemOutcome[] }
   | {
       readonly kind: 'allocate-producer-ids'
+      /** The producer ids in [first, first + count). */
       readonly block: { readonly first: number; readonly count: number }
     }
   /** The result of a broker registration. `brokerId` and `epoch` are -1 on an error. */

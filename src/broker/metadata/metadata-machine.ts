@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { SOURCE_OPTIONS } from '../../extensions/service-topics-and-configs.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { FIRST_GENERATION, replicaIdOf } from '../../raft/model/replica-id.ts'
 import { idFloorForTerm } from '../../raft/model/unsafe-recovery-term-gap.ts'
@@ -11,17 +12,18 @@ import {
   type StateMachine,
 } from '../../state-machine/state-machine.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
+import { sourceValueOf } from '../options/service-topic-configs.ts'
+import { requiresFence } from '../options/topic-config.ts'
 import { planFencing, planRegistration, planUnregistration } from './broker-registration.ts'
 import { planBrokerStateRemoval } from './broker-states.ts'
 import { CONFIGS_TOTAL_LENGTH_MAX, planConfigChanges, validateResourceConfigs } from './config-validation.ts'
 import { arePreconditionsMet, planOrphanedCredentialRemovals } from './credential-preconditions.ts'
 import { planFeatureUpgrade, validateEventLevels } from './feature-upgrade.ts'
 import { fixedConfigError } from './internal-topic-configs.ts'
-import { isInternalTopic } from './internal-topics.ts'
+import { isInternalTopic, isReservedTopic } from './internal-topics.ts'
 import {
   type CommandOf,
   type ConfigAlteration,
-  type DiscoveredTopic,
   type ItemOutcome,
   type ItemRejection,
   type MetadataCommand,
@@ -31,9 +33,14 @@ import {
   type TopicOutcome,
 } from './metadata-command.ts'
 import type { MetadataEvent } from './metadata-event.ts'
-import { applyConfigChanges, configsLengthOf, createTopicImage, MetadataState } from './metadata-image.ts'
+import {
+  applyConfigChanges,
+  configsLengthOf,
+  createTopicImage,
+  type MetadataImage,
+  MetadataState,
+} from './metadata-image.ts'
 import { planPartitionReports, planReassignment, planReplicaReconciliation } from './replica-changes.ts'
-import { sourceOptionValidator } from './service-topic-config-validator.ts'
 import { planPartitionsAddition, planTopicCreation, planTopicDeletion } from './topic-changes.ts'
 import { TopicDeletions } from './topic-deletions.ts'
 import { collisionKey, validateTopicName } from './topic-name.ts'
@@ -226,12 +233,12 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       const configsLength = configsLengthOf(topic.configs)
       if (configsLength > remainingLength && !isExempt) return { ...TOO_MANY_CONFIGS, topic: null }
       const sourceError = validateSources(topic.name, topic.configs)
-      if (sourceError !== null) return { ...invalidConfig(sourceError), topic: null }
+      if (sourceError !== null) return { ...reject('INVALID_CONFIG', sourceError), topic: null }
       createdByCollisionKey.set(collisionKey(event.name), event.name)
       remainingLength -= configsLength
       remainingPartitions -= event.replicaIds.length
       events.push(event)
-      return { errorCode: ERROR_CODES.NONE, message: null, topic }
+      return { ...SUCCESS, topic }
     })
     return { outcome: { kind: 'create-topics', topics }, events: command.validateOnly ? [] : events }
   }
@@ -245,7 +252,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       if (deletedIds.has(topic.id)) return { ...duplicateTopicError('name or id'), topic: null }
       deletedIds.add(topic.id)
       events.push({ kind: 'topic-deleted', id: topic.id, name: topic.name })
-      return { errorCode: ERROR_CODES.NONE, message: null, topic }
+      return { ...SUCCESS, topic }
     })
     return { outcome: { kind: 'delete-topics', topics }, events }
   }
@@ -262,7 +269,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       if ('errorCode' in event) return { ...event, topic: null }
       remainingPartitions -= event.replicaIds.length
       events.push(event)
-      return { errorCode: ERROR_CODES.NONE, message: null, topic: this.state.topics.get(addition.name)! }
+      return { ...SUCCESS, topic: this.state.topics.get(addition.name)! }
     })
     return { outcome: { kind: 'create-partitions', topics }, events: command.validateOnly ? [] : events }
   }
@@ -287,7 +294,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       const { event, lengthDelta, configs } = planned
       if (lengthDelta > 0 && lengthDelta > remainingLength) return TOO_MANY_CONFIGS
       const sourceError = alteration.resource === 'topic' ? validateSources(alteration.name, configs) : null
-      if (sourceError !== null) return invalidConfig(sourceError)
+      if (sourceError !== null) return reject('INVALID_CONFIG', sourceError)
       remainingLength -= Math.max(0, lengthDelta)
       events.push(event)
       return SUCCESS
@@ -304,7 +311,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
     const plan = planConfigChanges(alteration, current)
     if ('errorCode' in plan) return plan
     const fixedError = resource === 'topic' ? fixedConfigError(name, plan.changes, this.#options) : null
-    if (fixedError !== null) return { errorCode: ERROR_CODES.POLICY_VIOLATION, message: fixedError }
+    if (fixedError !== null) return reject('POLICY_VIOLATION', fixedError)
     const result = applyConfigChanges(current, plan.changes)
     const rejection = validateResourceConfigs(alteration, result, this.state, this.#options)
     if (rejection !== null) return rejection
@@ -357,8 +364,9 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
     const ids = new Set<string>()
     const broker = this.state.brokers.get(command.brokerId)
     const topics = command.topics.map((discovered): 'known' | 'adopted' | 'conflict' => {
-      const status = this.#adoptionStatusOf(discovered)
-      if (status !== 'new') return status
+      const existing = this.state.topics.get(discovered.name)
+      if (existing?.id === discovered.id) return 'known'
+      if (existing !== undefined || this.state.topicsById.has(discovered.id)) return 'conflict'
       if (broker === undefined || names.has(discovered.name) || ids.has(discovered.id)) return 'conflict'
       const replicaId = replicaIdOf(broker.id, broker.directoryId, FIRST_GENERATION)
       names.add(discovered.name)
@@ -376,17 +384,6 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
     })
     return { outcome: { kind: 'adopt-topics', topics }, events }
   }
-
-  #adoptionStatusOf(discovered: DiscoveredTopic): 'known' | 'conflict' | 'new' {
-    const byName = this.state.topics.get(discovered.name)
-    const byId = this.state.topicsById.get(discovered.id)
-    if (byName === undefined && byId === undefined) return 'new'
-    return byName?.id === discovered.id ? 'known' : 'conflict'
-  }
-}
-
-function invalidConfig(message: string): ItemRejection {
-  return { errorCode: ERROR_CODES.INVALID_CONFIG, message }
 }
 
 const CREDENTIAL_CHANGED: ItemRejection = reject(
@@ -432,4 +429,29 @@ function singleItemResult<Kind extends SingleItemCommandKind>(
 
 function duplicateTopicError(label: string): ItemRejection {
   return reject('INVALID_REQUEST', `The topic ${label} appears more than once in the request`)
+}
+
+/**
+ * Returns a function that applies the services' rules to the configs of each topic in one metadata command,
+ * and returns an error message or null. It must be a topic's last check, because later topics of the command
+ * see the configs that it has accepted.
+ */
+function sourceOptionValidator(image: MetadataImage) {
+  const accepted = new Map<string, ReadonlyMap<string, string>>()
+  const stored = (topic: string) => image.topics.get(topic)?.configs ?? new Map<string, string>()
+  return (name: string, configs: ReadonlyMap<string, string>): string | null => {
+    for (const option of SOURCE_OPTIONS) {
+      const value = sourceValueOf(option, configs)
+      if (value === undefined || option.validate === undefined) continue
+      const error = option.validate(name, value, {
+        currentValue: (topic) => sourceValueOf(option, accepted.get(topic) ?? stored(topic)),
+        validateName: validateTopicName,
+        isReserved: isReservedTopic,
+        requiresFence: (topic) => requiresFence(stored(topic)),
+      })
+      if (error !== null) return error
+    }
+    accepted.set(name, configs)
+    return null
+  }
 }

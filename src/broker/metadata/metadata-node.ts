@@ -10,7 +10,7 @@ import { MachineSupervisor } from '../../state-machine/machine-supervisor.ts'
 import type { Rejection } from '../../state-machine/state-machine.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { type TopicConfig, topicConfigOf } from '../options/topic-config.ts'
-import { type BrokerEndpoint, type PeerAddress, unfencedBrokers } from './broker-image.ts'
+import { type BrokerImage, unfencedBrokers } from './broker-image.ts'
 import { SUPPORTED_FEATURE_RANGES } from './features.ts'
 import { diffImages } from './image-diff.ts'
 import { effectiveOverrides } from './internal-topic-configs.ts'
@@ -37,12 +37,6 @@ import { TopicDeletions } from './topic-deletions.ts'
 /** The controller did not accept the command, or its outcome is unknown. */
 interface CommandRejected {
   readonly rejected: Rejection
-}
-
-/** The producer ids in [first, first + count). */
-interface ProducerIdBlock {
-  readonly first: number
-  readonly count: number
 }
 
 /** The maximum number of topics created by one command, whose events must fit in one log batch. */
@@ -98,10 +92,7 @@ interface MetadataNodeOptions {
 }
 
 /** The advertised client endpoints and peer address of a broker. */
-export interface BrokerAddresses {
-  readonly endpoints: readonly BrokerEndpoint[]
-  readonly peerAddress: PeerAddress | null
-}
+export type BrokerAddresses = Pick<BrokerImage, 'endpoints' | 'peerAddress'>
 
 const NO_ADDRESSES: BrokerAddresses = { endpoints: [], peerAddress: null }
 
@@ -195,7 +186,9 @@ export class MetadataNode {
         const machine = new MetadataMachine(clusterId, options, log.leaderEpoch)
         const onReady = (): void => {
           this.#leaderLog = log
-          this.#catchUp(machine, log.endOffset)
+          if (!this.#needsSnapshot) return
+          this.#needsSnapshot = false
+          this.loadSnapshot(machine.state, new TopicDeletions(machine.deletedTopics), log.endOffset)
         }
         const close = (): void => {
           this.#leaderLog = null
@@ -208,12 +201,6 @@ export class MetadataNode {
       },
     })
     await this.#leadership.load()
-  }
-
-  #catchUp({ state, deletedTopics }: MetadataMachine, endOffset: number): void {
-    if (!this.#needsSnapshot) return
-    this.#needsSnapshot = false
-    this.loadSnapshot(state, new TopicDeletions(deletedTopics), endOffset)
   }
 
   /** Stops acting as the controller. */
@@ -351,7 +338,7 @@ export class MetadataNode {
     const { controllerClient, options, directoryId } = this.#context
     const registration = this.#image.brokers.get(options.nodeId)
     if (controllerClient !== null && this.#image.brokers.size > 1) return
-    if (registration?.directoryId == null || registration.directoryId === directoryId) return
+    if (registration === undefined || registration.directoryId === directoryId) return
     await this.submit({ kind: 'fence-broker', brokerId: registration.id, brokerEpoch: registration.epoch })
   }
 
@@ -517,7 +504,7 @@ export class MetadataNode {
   }
 
   /** Allocates a block of producer ids that are unique in the cluster and never reused. */
-  async allocateProducerIds(): Promise<ProducerIdBlock | CommandRejected> {
+  async allocateProducerIds(): Promise<OutcomeOf<'allocate-producer-ids'>['block'] | CommandRejected> {
     const outcome = await this.submit({ kind: 'allocate-producer-ids', brokerId: this.#image.nodeId })
     return 'rejected' in outcome ? outcome : outcome.block
   }

@@ -1,4 +1,4 @@
-import type { Gauge, Registry } from 'prom-client'
+import type { Gauge } from 'prom-client'
 import type { MetricFamily, MetricSample, MetricSource } from './metric-family.ts'
 
 /** The body and content type of a response to a Prometheus scrape. */
@@ -9,12 +9,10 @@ interface ScrapeResponse {
 
 /**
  * The Prometheus metrics of one broker. Components keep plain numeric counters, which are read only during a
- * scrape. Each broker has its own prom-client registry, created on the first scrape.
+ * scrape. prom-client only formats them, and is loaded on the first scrape.
  */
 export class BrokerMetrics {
   readonly #sources: MetricSource[] = []
-  #registry: Registry | null = null
-  #registeredCount = 0
   #pendingScrape: Promise<ScrapeResponse> | null = null
 
   add(...sources: readonly (MetricSource | MetricFamily[])[]): void {
@@ -36,22 +34,12 @@ export class BrokerMetrics {
 
   async #scrape(): Promise<ScrapeResponse> {
     await Promise.all(this.#sources.map((source) => source.prepare?.()))
-    const registry = await this.#updateRegistry()
-    return { contentType: registry.contentType, text: await registry.metrics() }
-  }
-
-  /**
-   * Returns the prom-client registry, after creating it if necessary and registering any new metric families.
-   */
-  async #updateRegistry(): Promise<Registry> {
     const { Registry } = await import('prom-client')
-    this.#registry ??= new Registry()
-    // The adapter has everything that the registry uses, but the registry's types require prom-client's own
-    // classes.
-    for (const family of this.families.slice(this.#registeredCount))
-      this.#registry.registerMetric(toPromClientMetric(family) as unknown as Gauge)
-    this.#registeredCount = this.families.length
-    return this.#registry
+    const registry = new Registry()
+    // The adapter has everything that the registry uses, but its types require prom-client's own classes.
+    for (const family of this.families)
+      registry.registerMetric(toPromClientMetric(family) as unknown as Gauge)
+    return { contentType: registry.contentType, text: await registry.metrics() }
   }
 }
 

@@ -16,11 +16,8 @@ export function replicationMetrics(
   registry.onLeadership((_partition, isLeading) => {
     if (isLeading) electionCount++
   })
-  const count = (matches: (partition: Partition) => boolean) => (): number => {
-    let total = 0
-    for (const partition of registry.partitions()) if (matches(partition)) total++
-    return total
-  }
+  const count = (matches: (partition: Partition) => boolean) => (): number =>
+    [...registry.partitions()].filter(matches).length
   const isUnderReplicated = (partition: Partition): boolean => {
     const { isReadyLeader, inSync, consensus } = partition.replica
     const assigned = assignedCount(partition)

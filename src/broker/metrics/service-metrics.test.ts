@@ -9,8 +9,8 @@ function jobs(queue: string, value: number): ServiceSample {
 }
 
 function readerOf(samples: readonly ServiceSample[]): () => readonly object[] {
-  const { families } = serviceMetrics([{ metrics: [metric], samples: () => samples }])
-  return () => [...families[0]!.read()]
+  const [family] = serviceMetrics([{ metrics: [metric], samples: () => samples }])
+  return () => [...family!.read()]
 }
 
 it('sums samples that have the same labels', () => {

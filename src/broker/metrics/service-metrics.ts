@@ -4,7 +4,7 @@ import type { MemoryUsage } from '../../state-machine/service/memory-budget.ts'
 import { LIMIT_CONFIGS } from '../../state-machine/service/memory-budget.ts'
 import type { ServiceMetric } from '../../state-machine/service/status/service-metric.ts'
 import type { ServiceStatus } from '../../state-machine/service/status/service-status.ts'
-import type { MetricFamily, MetricSample, MetricSource, Series } from './metric-family.ts'
+import type { MetricFamily, MetricSample, Series } from './metric-family.ts'
 import { counterBy, gaugeBy, metricsPer } from './metric-family.ts'
 import { OVERFLOW_LABEL } from './topic-metrics.ts'
 
@@ -14,12 +14,10 @@ type ServiceMetricProvider = Pick<ServiceStatus, 'metrics' | 'samples'>
 const SERIES_MAX = 100
 
 /** Returns the metrics that the built-in services define themselves. */
-export function serviceMetrics(services: Iterable<ServiceMetricProvider>): MetricSource {
-  return {
-    families: Array.from(services, (service) =>
-      service.metrics.map((metric) => ({ ...metric, read: createBoundedReader(service, metric) })),
-    ).flat(),
-  }
+export function serviceMetrics(services: Iterable<ServiceMetricProvider>): MetricFamily[] {
+  return [...services].flatMap((service) =>
+    service.metrics.map((metric) => ({ ...metric, read: createBoundedReader(service, metric) })),
+  )
 }
 
 /**

@@ -1,3 +1,4 @@
+import { getOrCreate, sumBy } from '../../base/collections.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { countBy, gauge, gaugeBy, type MetricFamily, type MetricSource, metricsPer } from './metric-family.ts'
@@ -50,8 +51,7 @@ export function topicMetrics(registry: PartitionRegistry, limits: SeriesLimits):
       if (reportedPartitions.length < limits.partitionsMax) reportedPartitions.push(partition)
       const hasOwnSeries = totals.has(partition.topic) || totals.size < limits.topicsMax
       const label = hasOwnSeries ? partition.topic : OVERFLOW_LABEL
-      if (!totals.has(label)) totals.set(label, new TopicTotals())
-      totals.get(label)!.add(partition)
+      getOrCreate(totals, label, () => new TopicTotals()).add(partition)
     }
   }
   return {
@@ -139,11 +139,7 @@ function partitionFamilies(partitions: readonly Partition[]): readonly MetricFam
 }
 
 function queueFamilies(registry: PartitionRegistry): readonly MetricFamily[] {
-  const sum = (value: (partition: Partition) => number): number => {
-    let total = 0
-    for (const partition of registry.partitions()) total += value(partition)
-    return total
-  }
+  const sum = (value: (partition: Partition) => number) => sumBy([...registry.partitions()], value)
   return [
     gauge('millrace_partitions', 'Number of partition replicas on this broker.', () => sum(() => 1)),
     gauge(

@@ -4,7 +4,7 @@ import { brokerOptions } from './broker-option-table.ts'
 import { BrokerOptions } from './broker-options.ts'
 import { clientMetricsOptions } from './client-metrics-options.ts'
 import { groupOptions } from './group-options.ts'
-import { parseProperties, parsePropertyEntries, parseSetting } from './properties.ts'
+import { parseProperties, parsePropertyEntries } from './properties.ts'
 import { topicConfigOf } from './topic-config.ts'
 import { topicOptions } from './topic-options.ts'
 
@@ -252,10 +252,5 @@ describe('properties parser', () => {
   it('rejects an invalid escape and an oversized file', () => {
     expect(() => parseProperties('a=1\nb=\\u12')).toThrow('line 2: ')
     expect(() => parseProperties('#'.repeat(1024 * 1024 + 1))).toThrow(OptionsError)
-  })
-
-  it('parses a single name=value setting', () => {
-    expect(parseSetting('sasl.jaas.config=a=b')).toEqual(['sasl.jaas.config', 'a=b'])
-    expect(() => parseSetting('num.partitions')).toThrow('not of the form name=value')
   })
 })

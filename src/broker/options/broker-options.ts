@@ -46,15 +46,12 @@ export class BrokerOptions {
     const controllerListeners = new Set(
       (values['controller.listener.names'] ?? []).map((name) => name.toUpperCase()),
     )
-    const isBrokerListener = (listener: ListenerOptions): boolean => !controllerListeners.has(listener.name)
-    this.listeners = parseListeners('listeners', values['listeners'].join(','), errors).filter(
-      isBrokerListener,
-    )
-    const advertised = parseListeners(
-      'advertised.listeners',
-      (values['advertised.listeners'] ?? []).join(','),
-      errors,
-    ).filter(isBrokerListener)
+    const brokerListeners = (option: 'listeners' | 'advertised.listeners') =>
+      parseListeners(option, values[option] ?? [], errors).filter(
+        ({ name }) => !controllerListeners.has(name),
+      )
+    this.listeners = brokerListeners('listeners')
+    const advertised = brokerListeners('advertised.listeners')
     this.#advertised = new Map(advertised.map((listener) => [listener.name, listener]))
     const protocolMapOption = 'listener.security.protocol.map'
     this.#protocols = parseProtocolMap(protocolMapOption, values[protocolMapOption], errors)
@@ -70,8 +67,8 @@ export class BrokerOptions {
     const errors: string[] = []
     for (const [name, text] of texts) {
       if (isBrokerOption(name)) continue
-      const option = parseListenerOptionName(name)?.option
-      const parsed = option === undefined ? null : parseOption(name, brokerOptions[option], text)
+      const option = parseListenerOptionName(name)
+      const parsed = option === null ? null : parseOption(name, brokerOptions[option], text)
       if (parsed === null) errors.push(unknownOptionMessage(name, Object.keys(brokerOptions)))
       else if ('error' in parsed) errors.push(parsed.error)
     }

@@ -1,15 +1,7 @@
 import { boolean, int, list, long, type OptionDetails, short, string } from '../../base/options.ts'
 import { deadLetterOptions } from './dead-letter-options.ts'
 import type { GroupOptionName } from './group-options.ts'
-import {
-  COALESCED_WRITES,
-  FIXED_LOAD_BUFFER,
-  ignored,
-  NO_INTERNAL_COMPRESSION,
-  NO_THREAD_POOLS,
-  NO_TWO_PHASE_COMMIT,
-  OWN_SHARE_STATE,
-} from './ignored-option-reasons.ts'
+import { COALESCED_WRITES, FIXED_LOAD_BUFFER, ignored, NO_THREAD_POOLS } from './ignored-option-reasons.ts'
 
 /** Returns a function that defines a broker option with the given relation to a group config. */
 function groupConfigOption(relation: string) {
@@ -212,7 +204,7 @@ export const coordinatorOptions = {
     '0',
     'Compression codec ID for the offsets topic. 0 means no compression.',
     {
-      ignoredReason: NO_INTERNAL_COMPRESSION,
+      ignoredReason: 'internal topics are not compressed',
     },
   ),
   'offsets.topic.num.partitions': int(
@@ -299,14 +291,14 @@ export const coordinatorOptions = {
   'transaction.two.phase.commit.enable': boolean(
     'false',
     'Lets producers take part in an externally coordinated two-phase commit (KIP-939).',
-    { ignoredReason: NO_TWO_PHASE_COMMIT },
+    { ignoredReason: 'two-phase commit (InitProducerId version 6) is not supported' },
   ),
   'transactional.id.expiration.ms': int(
     '604800000',
     'Idle time after which a transactional ID expires, in milliseconds.',
     { min: 1 },
   ),
-  ...ignored(OWN_SHARE_STATE, {
+  ...ignored("Millrace stores share state in its own format, without Kafka's share coordinator", {
     'share.coordinator.append.linger.ms': int(
       '-1',
       'Time that the share coordinator waits to batch writes, in milliseconds. -1 means adaptive.',

@@ -3,7 +3,6 @@ import {
   NO_CLIENT_METRICS,
   NO_JVM,
   NO_METRIC_SAMPLING,
-  NO_PROCESS_ROLES,
   NO_PURGATORY,
   NO_THREAD_POOLS,
   TOKEN_BUCKET_QUOTAS,
@@ -48,7 +47,7 @@ export const generalOptions = {
   'process.roles': list('broker,controller', 'Roles of this process: broker, controller or both.', {
     oneOf: ['broker', 'controller'],
     kafkaDifference: 'Kafka has no default',
-    ignoredReason: NO_PROCESS_ROLES,
+    ignoredReason: 'every broker can take part in the metadata quorum',
   }),
   'producer.id.expiration.ms': int(
     '86400000',

@@ -1,18 +1,13 @@
-import { assert } from '../../base/assert.ts'
-import { type OptionDefinition, type OptionValues, parseOption } from '../../base/options.ts'
+import type { OptionValues } from '../../base/options.ts'
 import type { Owner } from '../../model/security/owner.ts'
-import {
-  type BrokerOptionName,
-  type BrokerOptionValues,
-  brokerOptions,
-  isBrokerOption,
-} from './broker-option-table.ts'
+import { type BrokerOptionName, type BrokerOptionValues, isBrokerOption } from './broker-option-table.ts'
 import { DEAD_LETTER_NAME_CONFIG, DEAD_LETTER_OWNER_CONFIG } from './dead-letter-options.ts'
 import { type GroupOptionName, groupOptions } from './group-options.ts'
 import {
+  brokerOptionValue,
   type DynamicBrokerConfigs,
   NO_DYNAMIC_CONFIGS,
-  resolveBrokerOption,
+  parseStored,
   type StaticSettings,
 } from './resolved-option.ts'
 import { parseOwner } from './service-topic-configs.ts'
@@ -145,8 +140,7 @@ export class GroupConfigValues {
   }
 
   broker<Name extends BrokerOptionName>(name: Name): BrokerOptionValues[Name] {
-    const { value } = resolveBrokerOption(name, this.#options, this.#dynamic)
-    return parseStored(name, brokerOptions[name], value) as BrokerOptionValues[Name]
+    return brokerOptionValue(name, this.#options, this.#dynamic)
   }
 
   /** Returns a config's effective value. A number is clamped, because the bounds can change at a restart. */
@@ -185,12 +179,6 @@ export class GroupConfigValues {
     if (min !== null && value < Number(this.broker(min))) return min
     return value > Number(this.broker(max)) ? max : null
   }
-}
-
-function parseStored(name: string, definition: OptionDefinition, text: string | null): unknown {
-  const parsed = parseOption(name, definition, text ?? '')
-  assert('value' in parsed, `the stored value of config ${name} must be valid`)
-  return parsed.value
 }
 
 function settingsOf(values: GroupConfigValues): GroupSettings {

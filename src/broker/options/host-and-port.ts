@@ -20,14 +20,9 @@ export function validateHostAndPort(text: string): string | null {
  * Parses HOST:PORT and removes the brackets of an IPv6 host. `text` must have passed `validateHostAndPort`.
  */
 export function parseHostAndPort(text: string): HostAndPort {
-  const colon = text.trim().lastIndexOf(':')
-  return {
-    host: text
-      .trim()
-      .slice(0, colon)
-      .replace(/^\[|\]$/g, ''),
-    port: Number(text.trim().slice(colon + 1)),
-  }
+  const address = text.trim()
+  const colon = address.lastIndexOf(':')
+  return { host: address.slice(0, colon).replace(/^\[|\]$/g, ''), port: Number(address.slice(colon + 1)) }
 }
 
 /** Parses the value of a listener option. Returns null if the option is unset or `none`. */

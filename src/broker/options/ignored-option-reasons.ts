@@ -5,48 +5,27 @@ import type { OptionTable } from '../../base/options.ts'
  * Millrace.
  */
 
-export const ACLS_LOAD_FIRST = 'ACLs are loaded before any listener opens'
-export const BACKLOG_DEFAULT_DIFFERS = 'when unset, the TCP listen backlog is 511'
-export const SEND_BUFFER_DIFFERS =
-  'when unset, the send buffer is 256 KiB; the config applies only to plaintext sockets on Linux'
 export const SHARED_CHECKPOINT = 'this checkpoint is written together with the log recovery points'
-export const FIXED_CLEANER_BUFFERS = 'the log cleaner uses fixed-size buffers'
-export const FIXED_CLEANER_LOAD_FACTOR = "the log cleaner's load factor is fixed at 0.75"
 export const COALESCED_WRITES = 'the coordinator batches the writes of each event loop iteration'
 export const USES_DURABILITY = 'the durability config controls when logs are flushed'
-export const PARTIAL_JAAS =
-  'only users (`user_NAME="PASSWORD"`) and the options for unsecured OAUTHBEARER tokens are read'
 export const NO_JVM = 'Millrace cannot load Java classes'
-export const NO_KERBEROS = 'Kerberos is not supported'
-export const SINGLE_LZ4_LEVEL = 'the LZ4 encoder has only one compression level'
-export const KERNEL_SIZED_BUFFER = 'the kernel sizes the receive buffer'
 export const NO_KRAFT = 'Millrace uses its own Raft quorum for metadata, not KRaft'
 export const REQUIRES_RESTART = 'a change requires a broker restart'
 export const FIXED_LOAD_BUFFER = 'coordinator state is loaded with a fixed-size buffer'
 export const NO_SASL_CLIENT = 'the broker never acts as a SASL client'
-export const FIXED_SASL_SIZE = 'the SASL message size limit is fixed at 524288 bytes'
 export const NO_THREAD_POOLS = 'Millrace uses one event loop instead of thread pools'
-export const SASL_DEFAULTS_DIFFER =
-  'when unset, the broker offers SCRAM-SHA-512 and SCRAM-SHA-256, and also PLAIN on TLS listeners'
 export const NO_METRIC_SAMPLING = 'Millrace exports Prometheus metrics, which are not sampled'
 export const MANAGED_INTERNALLY = 'Millrace manages shutdown and connections between brokers itself'
 export const SINGLE_DATA_DIR = 'a broker has exactly one data directory'
 export const USES_PEER_PROTOCOL = "brokers use Millrace's own protocol on peer.listener"
-export const NO_INTERNAL_COMPRESSION = 'internal topics are not compressed'
 export const NO_PURGATORY = 'completed requests are released immediately'
 export const TOKEN_BUCKET_QUOTAS = 'Millrace enforces quotas with token buckets instead of sampled windows'
-export const NO_UNCLEAN_ELECTION = 'Raft elects only a replica that has every committed record'
-export const NO_PER_LISTENER_RATE = 'Kafka also supports a per-listener limit on the connection rate'
 export const NO_TIERED_STORAGE = 'tiered storage is not supported'
 export const PUSH_REPLICATION = 'leaders push records to followers with Raft'
-export const NO_PROCESS_ROLES = 'every broker can take part in the metadata quorum'
-export const OWN_SHARE_STATE =
-  "Millrace stores share state in its own format, without Kafka's share coordinator"
 export const NO_CLIENT_METRICS = 'client metrics are not collected'
 export const STORE_FORMAT_DETECTED =
   'the store format is detected from the file content: PEM, or PKCS12 for a key store'
 export const NO_TLS_EQUIVALENT = 'Node.js TLS has no equivalent setting'
-export const NO_TWO_PHASE_COMMIT = 'two-phase commit (InitProducerId version 6) is not supported'
 
 /** Marks all options of an unsupported feature as accepted, but without effect. */
 export function ignored<Table extends OptionTable>(ignoredReason: string, table: Table): Table {

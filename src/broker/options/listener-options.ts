@@ -12,30 +12,17 @@ const MECHANISMS = ['plain', 'scram-sha-256', 'scram-sha-512', 'oauthbearer', 'g
 const PER_LISTENER_OPTION_PATTERN = /^(?:ssl|sasl)\.|^connections\.max\.reauth\.ms$/
 
 /**
- * The parsed name of an option that applies to one listener, and optionally to one SASL mechanism on that
- * listener.
+ * Returns the option in a name such as `listener.name.external.scram-sha-256.sasl.jaas.config`, or null if
+ * the name has another form or the option cannot be set per listener.
  */
-interface ListenerOptionName {
-  readonly listener: string
-  readonly mechanism: string | null
-  readonly option: BrokerOptionName
-}
-
-/**
- * Parses a name such as `listener.name.external.scram-sha-256.sasl.jaas.config`. Returns null if the name has
- * another form or the option cannot be set per listener.
- */
-export function parseListenerOptionName(name: string): ListenerOptionName | null {
+export function parseListenerOptionName(name: string): BrokerOptionName | null {
   if (!name.startsWith(PREFIX)) return null
   const end = name.indexOf('.', PREFIX.length)
   if (end < 0) return null
-  const listener = name.slice(PREFIX.length, end).toUpperCase()
   const rest = name.slice(end + 1)
   const mechanism = MECHANISMS.find((candidate) => rest.startsWith(`${candidate}.`)) ?? null
   const option = mechanism === null ? rest : rest.slice(mechanism.length + 1)
-  return isBrokerOption(option) && PER_LISTENER_OPTION_PATTERN.test(option)
-    ? { listener, mechanism, option }
-    : null
+  return isBrokerOption(option) && PER_LISTENER_OPTION_PATTERN.test(option) ? option : null
 }
 
 /**
@@ -45,7 +32,7 @@ export function parseListenerOptionName(name: string): ListenerOptionName | null
 export function brokerOptionDefinitionOf(name: string): OptionDefinition | null {
   if (isBrokerOption(name)) return brokerOptions[name]
   const listenerOption = parseListenerOptionName(name)
-  return listenerOption === null ? null : brokerOptions[listenerOption.option]
+  return listenerOption === null ? null : brokerOptions[listenerOption]
 }
 
 /**

@@ -39,10 +39,10 @@ function parseListener(text: string): ListenerOptions | null {
   return { name: match[1]!.toUpperCase(), host: match[2] ?? match[3] ?? '', port }
 }
 
-/** Parses a comma-separated list of NAME://host:port entries, and appends any error messages to `errors`. */
-export function parseListeners(option: string, text: string, errors: string[]): ListenerOptions[] {
+/** Parses a list of NAME://host:port entries, and appends any error messages to `errors`. */
+export function parseListeners(option: string, list: readonly string[], errors: string[]): ListenerOptions[] {
   const listeners: ListenerOptions[] = []
-  for (const element of splitList(text)) {
+  for (const element of list) {
     const listener = parseListener(element)
     if (listener === null) errors.push(`${option}: ${element} is not of the form NAME://host:port`)
     else if (listeners.some((other) => other.name === listener.name))

@@ -1,7 +1,5 @@
 import { boolean, double, int, list, long, type OptionTable } from '../../base/options.ts'
 import {
-  FIXED_CLEANER_BUFFERS,
-  FIXED_CLEANER_LOAD_FACTOR,
   NO_THREAD_POOLS,
   SHARED_CHECKPOINT,
   SINGLE_DATA_DIR,
@@ -39,7 +37,7 @@ export const logOptions = withTopicDefaults({
     "Load factor of the log cleaner's deduplication table, from 0 to 1.",
     {
       dynamic: true,
-      ignoredReason: FIXED_CLEANER_LOAD_FACTOR,
+      ignoredReason: "the log cleaner's load factor is fixed at 0.75",
     },
   ),
   'log.cleaner.io.buffer.size': int(
@@ -48,7 +46,7 @@ export const logOptions = withTopicDefaults({
     {
       min: 0,
       dynamic: true,
-      ignoredReason: FIXED_CLEANER_BUFFERS,
+      ignoredReason: 'the log cleaner uses fixed-size buffers',
     },
   ),
   'log.cleaner.io.max.bytes.per.second': double(

@@ -1,13 +1,8 @@
 import { boolean, int, list, long, string } from '../../base/options.ts'
 import {
-  ACLS_LOAD_FIRST,
-  BACKLOG_DEFAULT_DIFFERS,
-  KERNEL_SIZED_BUFFER,
   MANAGED_INTERNALLY,
-  NO_PER_LISTENER_RATE,
   NO_THREAD_POOLS,
   REQUIRES_RESTART,
-  SEND_BUFFER_DIFFERS,
   USES_PEER_PROTOCOL,
 } from './ignored-option-reasons.ts'
 import { validateHostCounts } from './validators.ts'
@@ -28,7 +23,7 @@ export const networkOptions = {
     { min: 0, isMillraceOnly: true },
   ),
   'early.start.listeners': list(null, 'Listeners opened before the authorizer is ready.', {
-    ignoredReason: ACLS_LOAD_FIRST,
+    ignoredReason: 'ACLs are loaded before any listener opens',
   }),
   'inter.broker.listener.name': string(null, 'Name of the listener used between brokers.', {
     ignoredReason: USES_PEER_PROTOCOL,
@@ -51,7 +46,11 @@ export const networkOptions = {
   'max.connection.creation.rate': int(
     '2147483647',
     'Maximum number of new connections per second across all listeners. Further connections are delayed. 0 is treated as 1.',
-    { min: 0, dynamic: true, kafkaDifference: NO_PER_LISTENER_RATE },
+    {
+      min: 0,
+      dynamic: true,
+      kafkaDifference: 'Kafka also supports a per-listener limit on the connection rate',
+    },
   ),
   'max.connections': int(
     '2147483647',
@@ -114,14 +113,14 @@ export const networkOptions = {
     '50',
     'Maximum number of pending connections in the TCP listen backlog.',
     {
-      kafkaDifference: BACKLOG_DEFAULT_DIFFERS,
+      kafkaDifference: 'when unset, the TCP listen backlog is 511',
       min: 1,
     },
   ),
   'socket.receive.buffer.bytes': int(
     '102400',
     "Receive buffer of a socket, in bytes; -1 for the kernel's choice.",
-    { ignoredReason: KERNEL_SIZED_BUFFER },
+    { ignoredReason: 'the kernel sizes the receive buffer' },
   ),
   'socket.request.max.bytes': int(
     '104857600',
@@ -132,7 +131,8 @@ export const networkOptions = {
     '102400',
     "Send buffer of a socket, in bytes; -1 for the kernel's choice.",
     {
-      kafkaDifference: SEND_BUFFER_DIFFERS,
+      kafkaDifference:
+        'when unset, the send buffer is 256 KiB; the config applies only to plaintext sockets on Linux',
     },
   ),
 }

@@ -46,16 +46,6 @@ export function parseProperties(text: string): Map<string, string> {
   return new Map(parsePropertyEntries(text).map(({ name, value }) => [name, value]))
 }
 
-/**
- * Splits `name=value` at the first `=` and trims both parts.
- * @throws OptionsError if the name or the `=` is missing.
- */
-export function parseSetting(setting: string): readonly [name: string, value: string] {
-  const equals = setting.indexOf('=')
-  if (equals <= 0) throw new OptionsError([`${setting} is not of the form name=value`])
-  return [setting.slice(0, equals).trim(), setting.slice(equals + 1).trim()]
-}
-
 interface LogicalLine {
   readonly text: string
   /** The 1-based line number. For a line with continuations, this is the number of its first line. */

@@ -1,6 +1,11 @@
 import { assert } from '../../base/assert.ts'
-import type { OptionDefinition } from '../../base/options.ts'
-import { brokerOptions, isBrokerOption } from './broker-option-table.ts'
+import { type OptionDefinition, parseOption } from '../../base/options.ts'
+import {
+  type BrokerOptionName,
+  type BrokerOptionValues,
+  brokerOptions,
+  isBrokerOption,
+} from './broker-option-table.ts'
 import { topicOptions } from './topic-options.ts'
 
 export type TopicOptionName = keyof typeof topicOptions
@@ -95,10 +100,7 @@ export function resolveBrokerOption(
   dynamic: DynamicBrokerConfigs = NO_DYNAMIC_CONFIGS,
 ): ResolvedOption {
   const synonyms = brokerCandidates(name, options, dynamic, true)
-  const first = synonyms[0]
-  return first === undefined
-    ? { value: null, source: 'default', synonyms }
-    : { value: first.value, source: first.source, synonyms }
+  return { value: synonyms[0]?.value ?? null, source: synonyms[0]?.source ?? 'default', synonyms }
 }
 
 function brokerCandidates(
@@ -118,4 +120,21 @@ function brokerCandidates(
   return candidates.flatMap(([value, source]) =>
     value === null || value === undefined ? [] : [{ name, value, source }],
   )
+}
+
+/** Parses a config value that was validated when it was set. */
+export function parseStored(name: string, definition: OptionDefinition, text: string | null): unknown {
+  const parsed = parseOption(name, definition, text ?? '')
+  assert('value' in parsed, `the stored value of config ${name} must be valid`)
+  return parsed.value
+}
+
+/** Returns the parsed effective value of a broker option. See `resolveBrokerOption`. */
+export function brokerOptionValue<Name extends BrokerOptionName>(
+  name: Name,
+  options: StaticSettings,
+  dynamic: DynamicBrokerConfigs,
+): BrokerOptionValues[Name] {
+  const { value } = resolveBrokerOption(name, options, dynamic)
+  return parseStored(name, brokerOptions[name], value) as BrokerOptionValues[Name]
 }

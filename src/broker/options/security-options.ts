@@ -1,13 +1,9 @@
 import { boolean, className, double, int, list, long, password, short, string } from '../../base/options.ts'
 import {
-  FIXED_SASL_SIZE,
   ignored,
   NO_JVM,
-  NO_KERBEROS,
   NO_SASL_CLIENT,
   NO_TLS_EQUIVALENT,
-  PARTIAL_JAAS,
-  SASL_DEFAULTS_DIFFER,
   STORE_FORMAT_DETECTED,
   USES_PEER_PROTOCOL,
 } from './ignored-option-reasons.ts'
@@ -81,10 +77,14 @@ export const securityOptions = {
     ignoredReason: NO_JVM,
   }),
   'sasl.enabled.mechanisms': list('GSSAPI', 'SASL mechanisms offered to clients.', {
-    kafkaDifference: SASL_DEFAULTS_DIFFER,
+    kafkaDifference:
+      'when unset, the broker offers SCRAM-SHA-512 and SCRAM-SHA-256, and also PLAIN on TLS listeners',
   }),
-  'sasl.jaas.config': password(null, 'JAAS configuration of SASL.', { kafkaDifference: PARTIAL_JAAS }),
-  ...ignored(NO_KERBEROS, {
+  'sasl.jaas.config': password(null, 'JAAS configuration of SASL.', {
+    kafkaDifference:
+      'only users (`user_NAME="PASSWORD"`) and the options for unsecured OAUTHBEARER tokens are read',
+  }),
+  ...ignored('Kerberos is not supported', {
     'sasl.kerberos.kinit.cmd': string('/usr/bin/kinit', 'Path of the Kerberos kinit command.', {
       dynamic: true,
     }),
@@ -252,7 +252,7 @@ export const securityOptions = {
     ignoredReason: NO_JVM,
   }),
   'sasl.server.max.receive.size': int('524288', 'Maximum size of a SASL token a client may send, in bytes.', {
-    ignoredReason: FIXED_SASL_SIZE,
+    ignoredReason: 'the SASL message size limit is fixed at 524288 bytes',
   }),
   'ssl.allow.dn.changes': boolean(
     'false',

@@ -1,4 +1,3 @@
-import { assert } from '../../base/assert.ts'
 import { type OptionDefinition, type OptionValues, parseOption } from '../../base/options.ts'
 import type { SourceConfig } from '../../model/service-topic-option.ts'
 import type { Compression } from '../../protocol/record-batch.ts'
@@ -6,6 +5,7 @@ import type { ServiceRecordRules } from '../../protocol/records-validation.ts'
 import {
   type DynamicBrokerConfigs,
   NO_DYNAMIC_CONFIGS,
+  parseStored,
   resolveTopicOption,
   type StaticSettings,
   type TopicOptionName,
@@ -59,9 +59,7 @@ export function topicConfigOf(
 ): TopicConfig {
   const value = <Name extends TopicOptionName>(name: Name): OptionValues<typeof topicOptions>[Name] => {
     const { value: text } = resolveTopicOption(name, overrides, options, dynamic)
-    const parsed = parseOption(name, topicOptions[name], text ?? '')
-    assert('value' in parsed, `stored topic config ${name} must be valid`)
-    return parsed.value as OptionValues<typeof topicOptions>[Name]
+    return parseStored(name, topicOptions[name], text) as OptionValues<typeof topicOptions>[Name]
   }
   const fields = Object.entries<TopicOption>(topicOptions).flatMap(([name, { field }]) =>
     field === undefined ? [] : [[field, value(name as TopicOptionName)]],

@@ -1,11 +1,6 @@
 import type { OptionDefinition, OptionDetails, OptionType, OptionValue } from '../../base/options.ts'
 import { SOURCE_OPTIONS } from '../../extensions/service-topics-and-configs.ts'
-import {
-  NO_TIERED_STORAGE,
-  NO_UNCLEAN_ELECTION,
-  SINGLE_LZ4_LEVEL,
-  USES_DURABILITY,
-} from './ignored-option-reasons.ts'
+import { NO_TIERED_STORAGE, USES_DURABILITY } from './ignored-option-reasons.ts'
 import { mustBeFalse, validateGzipLevel, validateThrottledReplicas } from './validators.ts'
 
 /** The optional attributes of a topic config. */
@@ -68,7 +63,7 @@ export const topicOptions = {
   'compression.lz4.level': int('9', 'lz4 level of batches the broker compresses.', {
     min: 1,
     max: 17,
-    ignoredReason: SINGLE_LZ4_LEVEL,
+    ignoredReason: 'the LZ4 encoder has only one compression level',
     brokerOption: 'compression.lz4.level',
   }),
   'compression.type': string(
@@ -234,7 +229,10 @@ export const topicOptions = {
   'unclean.leader.election.enable': boolean(
     'false',
     'Allows an out-of-sync replica to become leader as a last resort, which can lose data.',
-    { ignoredReason: NO_UNCLEAN_ELECTION, brokerOption: 'unclean.leader.election.enable' },
+    {
+      ignoredReason: 'Raft elects only a replica that has every committed record',
+      brokerOption: 'unclean.leader.election.enable',
+    },
   ),
   ...serviceTopicOptions,
   'errors.deadletterqueue.group.enable': boolean(

@@ -120,37 +120,29 @@ export function recordsRejection(
   validation: RecordValidationResult,
   config: TopicConfig,
 ): BatchRejection | null {
-  const {
-    error: decodeError,
-    errorIndex: decodeErrorIndex,
-    rejected: invalidRecords,
-    decompressionError,
-  } = validation
-  if (decodeError === null && invalidRecords.length === 0) return null
+  const { error, errorIndex, rejected, decompressionError } = validation
+  if (error === null && rejected.length === 0) return null
   if (decompressionError !== null) {
     if (decompressionError.kind === 'too-large') return tooLargeDecompressed(config)
-    return {
-      errorCode: DECOMPRESSION_ERROR_CODES[decompressionError.kind],
-      message: `failed to decompress the records: ${decompressionError.message}`,
-      recordErrors: NO_RECORD_ERRORS,
-    }
+    const message = `failed to decompress the records: ${decompressionError.message}`
+    return createRejection(DECOMPRESSION_ERROR_CODES[decompressionError.kind], message)
   }
-  const recordErrors = invalidRecords.map(({ index, reason, timestamp }) => ({
+  const recordErrors = rejected.map(({ index, reason, timestamp }) => ({
     batchIndex: index,
     message:
       reason === 'timestamp' ? `timestamp ${timestamp} is out of range` : REJECTION_MESSAGES[reason]!.record,
   }))
-  if (decodeError !== null) {
-    const message = `failed to decode the records: ${decodeError}`
-    if (decodeErrorIndex >= 0) recordErrors.push({ batchIndex: decodeErrorIndex, message })
+  if (error !== null) {
+    const message = `failed to decode the records: ${error}`
+    if (errorIndex >= 0) recordErrors.push({ batchIndex: errorIndex, message })
     return { errorCode: ERROR_CODES.INVALID_RECORD, message, recordErrors }
   }
-  if (invalidRecords.some((record) => record.reason === 'timestamp')) {
+  if (rejected.some((record) => record.reason === 'timestamp')) {
     const { messageTimestampBeforeMaxMs: before, messageTimestampAfterMaxMs: after } = config
     const message = `a record timestamp is out of range: it can be at most ${before} ms in the past or ${after} ms in the future`
     return { errorCode: ERROR_CODES.INVALID_TIMESTAMP, message, recordErrors }
   }
-  const message = REJECTION_MESSAGES[invalidRecords[0]!.reason]!.batch
+  const message = REJECTION_MESSAGES[rejected[0]!.reason]!.batch
   return { errorCode: ERROR_CODES.INVALID_RECORD, message, recordErrors }
 }
 
@@ -180,5 +172,10 @@ function tooLargeDecompressed(config: TopicConfig): BatchRejection {
 }
 
 function tooLarge(message: string): BatchRejection {
-  return { errorCode: ERROR_CODES.MESSAGE_TOO_LARGE, message, recordErrors: NO_RECORD_ERRORS }
+  return createRejection(ERROR_CODES.MESSAGE_TOO_LARGE, message)
+}
+
+/** Returns a rejection that concerns the whole batch, not individual records. */
+export function createRejection(errorCode: number, message: string): BatchRejection {
+  return { errorCode, message, recordErrors: NO_RECORD_ERRORS }
 }

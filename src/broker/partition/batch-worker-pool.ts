@@ -77,9 +77,8 @@ export class BatchWorkerPool {
    * up to 10 s under CPU contention, so callers that have an alternative should not wait for it.
    */
   isReady(): boolean {
-    const createWorker = this.#createWorker
-    if (createWorker === null || this.#isClosed) return false
-    if (this.#threads.length === 0 && !this.#hasSpawnFailed) this.#spawnThread(createWorker)
+    if (this.#createWorker === null || this.#isClosed) return false
+    if (this.#threads.length === 0 && !this.#hasSpawnFailed) this.#spawnThread()
     return this.#threads.some((thread) => thread.isReady)
   }
 
@@ -96,11 +95,10 @@ export class BatchWorkerPool {
     work: BatchWork,
     copy: ArrayBuffer | null = null,
   ): Promise<RecompressionResult> {
-    const createWorker = this.#createWorker
-    if (createWorker === null || this.#isClosed) return processInline(batch, work)
+    if (this.#createWorker === null || this.#isClosed) return processInline(batch, work)
     return new Promise((resolve, reject) => {
       getOrCreate(this.#waiting, owner, () => []).push({ batch, copy, work, resolve, reject })
-      this.#dispatch(createWorker)
+      this.#dispatch()
     })
   }
 
@@ -118,9 +116,9 @@ export class BatchWorkerPool {
   }
 
   /** Sends queued batches to threads with spare capacity, one per owner in round-robin order. */
-  #dispatch(createWorker: () => Worker): void {
+  #dispatch(): void {
     for (const [owner, waiting] of this.#waiting) {
-      const thread = this.#leastLoadedThread(createWorker)
+      const thread = this.#leastLoadedThread()
       if (thread === null) {
         this.#processWaitingInline()
         return
@@ -168,21 +166,19 @@ export class BatchWorkerPool {
    * Returns the least loaded thread, starting another if all are busy and the limit allows. Returns null if
    * no thread exists or can be created.
    */
-  #leastLoadedThread(createWorker: () => Worker): Thread | null {
+  #leastLoadedThread(): Thread | null {
     let leastLoaded: Thread | null = null
     for (const thread of this.#threads)
       if (leastLoaded === null || thread.decompressedBytes < leastLoaded.decompressedBytes)
         leastLoaded = thread
     const isBusy = leastLoaded === null || leastLoaded.pending.length > 0
-    return isBusy && this.#threads.length < THREADS_MAX
-      ? (this.#spawnThread(createWorker) ?? leastLoaded)
-      : leastLoaded
+    return isBusy && this.#threads.length < THREADS_MAX ? (this.#spawnThread() ?? leastLoaded) : leastLoaded
   }
 
-  #spawnThread(createWorker: () => Worker): Thread | null {
+  #spawnThread(): Thread | null {
     let worker: Worker
     try {
-      worker = createWorker()
+      worker = this.#createWorker!()
     } catch {
       this.#hasSpawnFailed = true
       return null
@@ -196,7 +192,7 @@ export class BatchWorkerPool {
       const pending = thread.pending.shift()!
       thread.decompressedBytes -= pending.work.limits.bytesMax
       pending.resolve(this.#resultOf(response))
-      if (!this.#isClosed) this.#dispatch(createWorker)
+      if (!this.#isClosed) this.#dispatch()
     })
     // The 'exit' event always follows, and handles the failure.
     worker.on('error', () => {})
@@ -205,7 +201,7 @@ export class BatchWorkerPool {
       const index = this.#threads.indexOf(thread)
       if (index >= 0) this.#threads.splice(index, 1)
       for (const pending of thread.pending.splice(0)) settleInline(pending)
-      if (!this.#isClosed) this.#dispatch(createWorker)
+      if (!this.#isClosed) this.#dispatch()
     })
     this.#threads.push(thread)
     return thread

@@ -63,7 +63,10 @@ export class Compactor {
   constructor(options: CompactorOptions) {
     this.#options = options
     const intervalMs = () => options.settings().backoffMs
-    this.#task = new PeriodicTask(options.environment, intervalMs, () => this.compactAll())
+    this.#task = new PeriodicTask(options.environment, intervalMs, () => {
+      this.#currentRun = this.#compactAll()
+      return this.#currentRun
+    })
   }
 
   start(): void {
@@ -77,13 +80,6 @@ export class Compactor {
   }
 
   /** Compacts every log that is overdue or above its dirty ratio threshold. Never rejects. */
-  compactAll(): Promise<void> {
-    this.#currentRun ??= this.#compactAll().finally(() => {
-      this.#currentRun = null
-    })
-    return this.#currentRun
-  }
-
   async #compactAll(): Promise<void> {
     // Each log is compacted at most once per round. An unfinished log continues in the next round.
     const seen = new Set<Log>()

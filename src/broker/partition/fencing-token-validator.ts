@@ -4,12 +4,16 @@ import { FenceHeaders } from '../../model/formats/fence-headers.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { RecordCursor } from '../../protocol/record-cursor.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
-import { type BatchRejection, decompressionLimitsOf, type RecordError } from './batch-validation.ts'
+import {
+  type BatchRejection,
+  createRejection,
+  decompressionLimitsOf,
+  type RecordError,
+} from './batch-validation.ts'
 
 /** The maximum number of locks cached per partition. An evicted lock is looked up again. */
 const LOCKS_MAX = 10_000
 const ERRORS_MAX = 1_000
-const NO_RECORD_ERRORS: readonly RecordError[] = []
 /**
  * How long a lock lookup stays valid. Shorter than any lease, so that a producer that paused for a whole
  * lease is checked again.
@@ -179,8 +183,7 @@ const HEADER_ERROR_MESSAGES = {
   malformed: 'the fence.lock header must be a valid lock name, and fence.token must be a positive integer',
 } as const
 
-const LOCK_STATE_UNAVAILABLE: BatchRejection = {
-  errorCode: ERROR_CODES.NOT_ENOUGH_REPLICAS,
-  message: "cannot verify the records' fencing token yet because the lock's state is unavailable: retry",
-  recordErrors: NO_RECORD_ERRORS,
-}
+const LOCK_STATE_UNAVAILABLE = createRejection(
+  ERROR_CODES.NOT_ENOUGH_REPLICAS,
+  "cannot verify the records' fencing token yet because the lock's state is unavailable: retry",
+)

@@ -165,12 +165,12 @@ export class FollowerReplicator {
       return true
     }
     if (!this.#options.canThrottle(follower)) {
-      if (catchUp !== undefined) this.#endCatchUp(follower)
+      this.#endCatchUp(follower)
       return true
     }
     // A replica on a replaced disk stays a voter until its successor has caught up, and must not delay that.
     if (!this.#options.network.isReachable(follower)) {
-      if (catchUp !== undefined) this.#endCatchUp(follower)
+      this.#endCatchUp(follower)
       return false
     }
     if (catchUp?.sentOffset === next.offset) throttle.requeue(catchUp)

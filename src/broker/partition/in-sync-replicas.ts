@@ -6,8 +6,6 @@ interface InSyncCheck {
   readonly endOffset: number
   readonly nowMs: number
   readonly lagMsMax: number
-  /** Returns whether the voter's broker is connected. A disconnected broker may have lost its data. */
-  readonly isReachable: (voter: ReplicaId) => boolean
   /** Returns whether the voter's broker is fenced or unregistered. */
   readonly isLost: (voter: ReplicaId) => boolean
 }
@@ -56,10 +54,11 @@ export class InSyncReplicas {
   }
 
   #isInSync(voter: ReplicaId, consensus: Consensus, check: InSyncCheck): boolean {
-    const { nowMs, lagMsMax, isReachable, isLost } = check
+    const { nowMs, lagMsMax, isLost } = check
     if (voter === consensus.self) return true
     const match = consensus.matchOf(voter)
-    if (match !== null && match.offset >= this.#endOffset && isReachable(voter)) {
+    // A disconnected broker may have lost its data.
+    if (match !== null && match.offset >= this.#endOffset && consensus.isReachable(voter)) {
       if (this.#caughtUpMs.size > 0) this.#caughtUpMs.delete(voter)
       return !isLost(voter)
     }

@@ -95,6 +95,7 @@ export class PartitionRegistry {
   /** The broker's own logs, such as the metadata log, which clients cannot access by name. */
   readonly #privatePartitions: Partition[] = []
   #directory: DataDirectory | null = null
+  /** The cluster metadata, used to look up partitions on other brokers. Null until it is loaded. */
   image: MetadataImage | null = null
   #isDraining = false
   readonly #waiterExpiry: PeriodicTask
@@ -157,8 +158,7 @@ export class PartitionRegistry {
   /** Returns whether the topic's open replicas are exactly those assigned to this broker. */
   isOpen({ id, replicas }: TopicToOpen): boolean {
     const partitions = this.#topicsById.get(id)?.partitions ?? []
-    let count = 0
-    for (const partition of partitions) if (partition !== undefined) count++
+    const count = partitions.filter((partition) => partition !== undefined).length
     return (
       count === replicas.length &&
       replicas.every(({ index, self }) => partitions[index]?.replica.consensus.self === self)
@@ -198,11 +198,6 @@ export class PartitionRegistry {
 
   topicName(topicId: Uuid): string | undefined {
     return (this.#topicsById.get(topicId) ?? this.image?.topicsById.get(topicId))?.name
-  }
-
-  /** Sets the cluster metadata, which is used to look up partitions on other brokers. */
-  setImage(image: MetadataImage): void {
-    this.image = image
   }
 
   /** Returns the node ID of a partition's leader, or null if this broker knows of no leader. */

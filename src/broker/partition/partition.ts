@@ -9,6 +9,7 @@ import {
   batchIsControl,
   batchProducerEpoch,
   batchProducerId,
+  batchRecordCount,
   stampBatch,
   stampCreateTime,
   stampLogAppendTime,
@@ -23,14 +24,13 @@ import type { TopicConfig } from '../options/topic-config.ts'
 import {
   type BatchRejection,
   batchSizeRejection,
+  createRejection,
   decompressionLimitsOf,
-  type RecordError,
   recordsRejection,
   type ValidatedBatch,
   validateRecordsInline,
 } from './batch-validation.ts'
 import { FencingTokenValidator } from './fencing-token-validator.ts'
-import { PartitionTraffic } from './partition-traffic.ts'
 import { RecentRejections } from './recent-produce-rejections.ts'
 import { type Acknowledgement, type Isolation, NO_EPOCH, Replica, type ReplicaOptions } from './replica.ts'
 import { STORAGE_ERROR_MESSAGES } from './storage-error-messages.ts'
@@ -87,7 +87,6 @@ type AppendResult =
 const HEADER_WARNING_INTERVAL_MS = 3_600_000
 /** The minimum interval between log messages about failed reads of one partition. */
 const ERROR_LOG_INTERVAL_MS = 10_000
-const NO_RECORD_ERRORS: readonly RecordError[] = []
 const NO_TRANSACTIONS: readonly AbortedTransaction[] = []
 
 const PRODUCER_ERRORS = {
@@ -455,11 +454,27 @@ export class Partition {
   }
 }
 
-function createRejection(errorCode: number, message: string): BatchRejection {
-  return { errorCode, message, recordErrors: NO_RECORD_ERRORS }
-}
-
 /** Encodes a transaction marker as a control batch, without its base offset and leader epoch (E12). */
 export function encodeMarkerBatch(marker: TransactionMarker, timestampMs: number): Buffer {
   return encodeEndTransactionMarker({ ...marker, committed: marker.isCommit, timestamp: timestampMs })
+}
+
+/** Counts the bytes and records produced to and fetched from one partition since this broker opened it. */
+class PartitionTraffic {
+  producedBytes = 0
+  producedRecords = 0
+  fetchedBytes = 0
+  fetchedRecords = 0
+
+  /** Counts an appended batch. */
+  recordProduce(batch: Buffer): void {
+    this.producedBytes += batch.length
+    this.producedRecords += batchRecordCount(batch, 0)
+  }
+
+  /** Counts the bytes and the offset range returned in a fetch response. */
+  recordFetch(byteLength: number, fromOffset: number, endOffset: number): void {
+    this.fetchedBytes += byteLength
+    this.fetchedRecords += endOffset - fromOffset
+  }
 }

@@ -147,7 +147,6 @@ export class Replica {
       endOffset: this.#log.endOffset,
       nowMs: this.#options.environment.monotonicMs(),
       lagMsMax,
-      isReachable: (voter) => this.#options.network.isReachable(voter),
       isLost,
     })
     if (this.#isrWaiters.count > 0 && this.inSync.length < this.#replicasMin)

@@ -1,3 +1,4 @@
+import { chunksOf } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
@@ -97,8 +98,8 @@ export class SourceRemovalGuard {
     const current = this.#metadata.image.topicsById.get(topicId)
     if (current === undefined || !sources.reads(current.name, sourceConfigOf(current.configs))) return true
     const missing = current.partitions.filter(({ index }) => !registered.has(index))
-    for (let from = 0; from < missing.length; from += CONCURRENT_WRITES_MAX) {
-      const writes = missing.slice(from, from + CONCURRENT_WRITES_MAX).map(({ index: partition }) => {
+    for (const chunk of chunksOf(missing, CONCURRENT_WRITES_MAX)) {
+      const writes = chunk.map(({ index: partition }) => {
         const ifVersion = machines[partition % machines.length]?.version
         const limit = { source: { topicId, partition }, untilOffset: Number.POSITIVE_INFINITY }
         return ifVersion !== undefined && input.storeLimit({ ...limit, ifVersion })

@@ -201,11 +201,8 @@ export class HostedServices implements ServiceHooks {
   }
 
   firstNeededOffset(partition: Partition): Promise<number> | null {
-    return lowestOffset(
-      [...this.#sourceRetentionGuards, ...this.#workerRetentionGuards].map((guard) =>
-        guard.firstNeededOffset(partition),
-      ),
-    )
+    const guards = [...this.#sourceRetentionGuards, ...this.#workerRetentionGuards]
+    return lowestOffset(guards.map((guard) => guard.firstNeededOffset(partition)))
   }
 
   compactionLimit(partition: Partition): Promise<number> | null {

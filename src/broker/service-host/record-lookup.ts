@@ -1,6 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
-import { either, integerInRange, listOf, objectOf } from '../../base/peer-schemas.ts'
+import { type Infer, integerInRange, listOf, objectOf, optional } from '../../base/peer-schemas.ts'
 import { type RecordCursor, readRecord } from '../../protocol/records.ts'
 import type { BuiltInService } from '../../state-machine/service/define-service.ts'
 import { cloneRecord } from '../../state-machine/service/input/source-log.ts'
@@ -36,18 +36,12 @@ const RESULT_BYTES_MAX = 4 * 1024 * 1024
 const SCAN_GAP_MAX = 200
 
 /** The offsets to fetch, optionally with a size limit per record (`ServiceSources.recordBytesMax`). */
-type Lookup = readonly number[] | BoundedLookup
+type Lookup = Infer<typeof isLookup>
 
-interface BoundedLookup {
-  readonly offsets: readonly number[]
-  readonly recordBytesMax: number
-}
-
-const isOffsets = listOf(integerInRange(0), OFFSETS_MAX)
-const isLookup = either(
-  isOffsets,
-  objectOf<BoundedLookup>({ offsets: isOffsets, recordBytesMax: integerInRange(0) }),
-)
+const isLookup = objectOf({
+  offsets: listOf(integerInRange(0), OFFSETS_MAX),
+  recordBytesMax: optional(integerInRange(0)),
+})
 
 /**
  * Fetches records by offset for services that store only record positions, such as delayed delivery. Also
@@ -70,14 +64,8 @@ export class RecordLookup {
     this.#readers = new SourcePartitionCache(options, 1)
     this.#environment = options.environment
     this.#logger = options.logger
-    this.#recordsQuery = registerLeaderQuery(
-      options,
-      SOURCE_RECORDS_REQUEST,
-      isLookup,
-      (partition, lookup) =>
-        'offsets' in lookup
-          ? this.#findLocally(partition, lookup.offsets, lookup.recordBytesMax)
-          : this.#findLocally(partition, lookup, Number.POSITIVE_INFINITY),
+    this.#recordsQuery = registerLeaderQuery(options, SOURCE_RECORDS_REQUEST, isLookup, (partition, lookup) =>
+      this.#findLocally(partition, lookup),
     )
   }
 
@@ -85,8 +73,7 @@ export class RecordLookup {
   forService({ sources, partitionCount }: BuiltInService): RecordLookups {
     const recordBytesMax = sources?.recordBytesMax
     return {
-      find: (source, offsets) =>
-        this.#recordsQuery(source, recordBytesMax === undefined ? offsets : { offsets, recordBytesMax }),
+      find: (source, offsets) => this.#recordsQuery(source, { offsets, recordBytesMax }),
       configOf: (topicId) => {
         const topic = this.#metadata.image.topicsById.get(topicId)
         return topic === undefined ? null : sourceConfigOf(topic.configs)
@@ -134,8 +121,7 @@ export class RecordLookup {
 
   async #findLocally(
     partition: Partition,
-    offsets: readonly number[],
-    recordBytesMax: number,
+    { offsets, recordBytesMax = Number.POSITIVE_INFINITY }: Lookup,
   ): Promise<FoundRecords | null> {
     // A new leader may not know the committed offset yet.
     if (offsets.at(-1)! >= partition.replica.lastStableOffset) return null

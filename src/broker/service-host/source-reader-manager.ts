@@ -39,7 +39,7 @@ export class SourceReaderManager {
   readonly #states = new Map<Partition, ReaderState>()
   readonly #limits: SourceReadLimits
   #isStartingReaders = false
-  #unsubscribe: () => void = () => {}
+  #subscriptions: readonly (() => void)[] = []
   #isClosed = false
 
   constructor(
@@ -64,7 +64,7 @@ export class SourceReaderManager {
 
   start(): void {
     const { metadata, registry } = this.#dependencies
-    const subscriptions = [
+    this.#subscriptions = [
       registry.onLeadership((partition, isLeading) => {
         if (isLeading) this.#onBecomeLeader(partition)
         else this.#removeReader(partition)
@@ -79,9 +79,6 @@ export class SourceReaderManager {
             this.#applyTopicConfig(partition)
       }),
     ]
-    this.#unsubscribe = () => {
-      for (const unsubscribe of subscriptions) unsubscribe()
-    }
     this.#reconcileLedPartitions()
   }
 
@@ -92,7 +89,7 @@ export class SourceReaderManager {
 
   close(): void {
     this.#isClosed = true
-    this.#unsubscribe()
+    for (const unsubscribe of this.#subscriptions) unsubscribe()
     this.#limits.close()
     for (const { reader } of this.#states.values()) reader?.close()
   }

@@ -1,12 +1,10 @@
-import { assert } from '../../base/assert.ts'
 import { filterInBackground } from '../../base/background-scan.ts'
-import type { Environment } from '../../base/environment.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { ALLOW_ALL_AUTHORIZER } from '../../model/security/access-control.ts'
 import { createTopicVisibility } from '../../model/security/permissions.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
-import type { FileSystem } from '../../storage/files/file-system.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
+import type { AppendRejection } from '../../storage/log/log-context.ts'
 import type { AdminPorts, LogDirectory } from '../api/admin/handler-dependencies.ts'
 import { createAdminHandlers } from '../api/admin/handlers.ts'
 import { partitionLeaderOf, reachableBrokers } from '../api/admin/reachable-brokers.ts'
@@ -159,26 +157,19 @@ function createCoordinatorLocator(
 
 /** Adapts the broker's components to the interface that the Kafka admin API handlers use. */
 function createAdminPorts(
-  { options, environment, fileSystem }: ResolvedSettings,
+  settings: ResolvedSettings,
   components: BrokerComponents,
   advertisedApis: () => readonly AdvertisedApi[],
 ): AdminPorts {
   const { metadata, registry, localTopics, elections, quorum, quotas } = components
-  const metadataPartition = registry.privatePartition(METADATA_TOPIC)
-  assert(metadataPartition !== undefined, 'the metadata log must be open')
+  const { options, environment } = settings
   return {
     metadata,
     options,
     environment,
     partitions: localTopics,
     elections,
-    logDirectory: createLogDirectory(
-      environment,
-      options.dataDirectory,
-      fileSystem,
-      registry,
-      metadataPartition,
-    ),
+    logDirectory: createLogDirectory(settings, registry),
     describeQuorum: () => quorum.describe(),
     checkHealth: () => components.health.report(),
     advertisedApis,
@@ -191,21 +182,20 @@ function createAdminPorts(
       const permissions = enabledSourceOptions(values).flatMap((option) =>
         option.permissions(topic, values.get(option.name)),
       )
-      return JSON.stringify(components.services?.owners.ownerOf(caller, permissions))
+      return JSON.stringify(components.services.owners.ownerOf(caller, permissions))
     },
-    groupOwnerOf: (caller) => JSON.stringify(components.services?.owners.ownerForAnyTopic(caller)),
+    groupOwnerOf: (caller) => JSON.stringify(components.services.owners.ownerForAnyTopic(caller)),
     quotas,
     resolveHost: resolveByDns,
   }
 }
 
 function createLogDirectory(
-  environment: Environment,
-  path: string,
-  fileSystem: FileSystem,
+  { options, environment, fileSystem }: ResolvedSettings,
   registry: PartitionRegistry,
-  metadataPartition: Partition,
 ): LogDirectory {
+  const path = options.dataDirectory
+  const metadataPartition = registry.privatePartition(METADATA_TOPIC)!
   const isFull = ({ log }: Partition): boolean => log.appendRejection() === 'full' || log.isLowOnSpace
   return {
     path,
@@ -232,10 +222,7 @@ function createLogDirectory(
 }
 
 /** The reasons for a rejected write that mean that the entire data directory is offline. */
-const OFFLINE_REASONS: ReadonlySet<ReturnType<Partition['log']['appendRejection']>> = new Set([
-  'failed',
-  'stalled',
-])
+const OFFLINE_REASONS = new Set<AppendRejection | null>(['failed', 'stalled'])
 
 function clampToSafeInteger(bytes: number): number {
   return Math.min(bytes, Number.MAX_SAFE_INTEGER)

@@ -3,6 +3,7 @@ import { IpNetwork } from '../../base/ip-network.ts'
 import { encryptedNetwork, nodeNetwork } from '../../base/node-network.ts'
 import { DirectHttpSender } from '../../egress/direct-http-sender.ts'
 import { createSystemDnsLookup, localAddresses } from '../../egress/system-dns-lookup.ts'
+import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
 import { AdmissionControl } from '../../gateway/admission/admission-control.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
 import { DataDirectory } from '../../storage/directory/data-directory.ts'
@@ -14,14 +15,17 @@ import { BrokerSecurity } from '../auth/broker-security.ts'
 import { openPeerTls } from '../auth/listener-tls.ts'
 import { SecretsKeyManager } from '../auth/secrets-key-manager.ts'
 import type { BoundAddress, BrokerSettings } from '../broker-settings.ts'
+import { ACTIVITY_QUERY, ACTIVITY_REQUEST } from '../cluster/activity-schema.ts'
 import { BrokerHealth } from '../cluster/broker-health.ts'
 import { ClusterClock } from '../cluster/cluster-clock.ts'
 import type { ClusterSnapshotCoordinator } from '../cluster/cluster-snapshot-coordinator.ts'
 import { MetadataQuorumMonitor } from '../cluster/metadata-quorum-monitor.ts'
 import { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import { ReplicationTransport } from '../cluster/replication-transport.ts'
+import { ENVELOPE_REQUEST, ENVELOPE_STEP } from '../envelope/envelope-schema.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import type { BrokerMetrics } from '../metrics/broker-metrics.ts'
+import type { KafkaListener } from '../net/kafka-listener.ts'
 import { processDescriptorBudget } from '../net/open-file-limit.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
@@ -35,6 +39,7 @@ import { BUILT_IN_SERVICES, HostedServices } from '../service-host/hosted-servic
 import { EffectWriter } from '../service-host/outbox-record-writer.ts'
 import { LazyShareDelivery } from '../share/lazy-share-delivery.ts'
 import { LazyShareState } from '../share/state/lazy-share-state.ts'
+import type { AdminComponents, BrokerAdminBackend } from './admin-backend.ts'
 import type { BrokerComponents, ResolvedSettings, ServingComponents } from './broker-components.ts'
 import { createBrokerDispatcher } from './broker-dispatcher.ts'
 import type { BrokerHttpServer } from './broker-http-server.ts'
@@ -47,7 +52,6 @@ import {
 import { openCoordinators } from './coordinators.ts'
 import { GatewayListeners } from './gateway-listeners.ts'
 import { openKafkaListeners } from './kafka-listeners.ts'
-import { serveAdminBackend } from './lazy-admin-backend.ts'
 import { createLogFileSlots } from './log-file-descriptor-budget.ts'
 import { startMaintenanceTasks } from './maintenance-tasks.ts'
 import { openMetadata, reconcileLogs } from './metadata-log.ts'
@@ -186,14 +190,9 @@ export class Broker {
     return this.#components.dispatcher.served.advertised
   }
 
-  /**
-   * Takes a consistent cluster snapshot for a backup, which blocks producers for a few milliseconds. See
-   * `ClusterSnapshotCoordinator.take`.
-   */
-  takeClusterSnapshot(
-    ...args: Parameters<ClusterSnapshotCoordinator['take']>
-  ): ReturnType<ClusterSnapshotCoordinator['take']> {
-    return this.#components.clusterSnapshots.take(...args)
+  /** Takes consistent cluster snapshots for backups. */
+  get clusterSnapshots(): ClusterSnapshotCoordinator {
+    return this.#components.clusterSnapshots
   }
 
   /**
@@ -256,7 +255,7 @@ async function openComponents(
   add(opened, { metadata: await openMetadata(settings, opened, defaults) })
   add(opened, { claims: startAddressClaimReceiver(settings, opened) })
   const { registry, directory, member, metadata } = opened
-  registry.setImage(metadata.image)
+  registry.image = metadata.image
   add(opened, { localTopics: new LocalTopics({ registry, metadata, environment, logger }) })
   await opened.localTopics.start(await reconcileLogs(settings, directory, metadata))
 
@@ -268,7 +267,7 @@ async function openComponents(
   const audit = new AuditTopicWriter(metadata, effects)
   add(opened, { security: await BrokerSecurity.open(settings, metadata, (records) => audit.write(records)) })
   const secretsKey = await SecretsKeyManager.open(settings, metadata, member?.peers ?? null)
-  add(opened, { elections: member?.startLeaderElections(registry) ?? null })
+  add(opened, { elections: member?.startLeaderElections() ?? null })
   const metadataLog = registry.privatePartition(METADATA_TOPIC)!
   add(opened, { quorum: member?.quorum ?? new MetadataQuorumMonitor(metadataLog, null, environment) })
   const hosting = { ...settings, ...opened, effects, keyring: secretsKey.keyring }
@@ -297,7 +296,7 @@ async function startServing(
   const loadAdminBackend = serveAdminBackend(settings, opened, tcpListeners)
   await reportUnsafeRecoveries(settings, directory.path, security.audit)
   const throttles = createReplicationThrottleRules(settings.options, metadata, registry, settings.environment)
-  member?.attachPartitions(registry, directory.health, throttles)
+  member?.attachPartitions(directory.health, throttles)
   await member?.registerAddresses(await resolveAdvertisedEndpoints(settings, opened.listeners))
   add(opened, startMaintenanceTasks(settings, opened))
   httpServer?.onReady(opened, tcpListeners, loadAdminBackend)
@@ -316,7 +315,7 @@ async function closeComponents(opened: Partial<OpenComponents>): Promise<void> {
   await opened.gateways?.close()
   await security?.audit?.close()
   // A controlled shutdown requires a broker that has attached its partitions and registered its addresses.
-  if (opened.gateways !== undefined) await member?.prepareShutdown(registry!)
+  if (opened.gateways !== undefined) await member?.prepareShutdown()
   opened.logMaintenance?.close()
   opened.localTopics?.close()
   registry?.drain()
@@ -427,4 +426,28 @@ function createEndpointAdmission({ options, environment }: BrokerSettings): Admi
     'http.max.waiting.requests': options.get('http.max.waiting.requests'),
     'http.max.waiting.requests.per.user': options.get('http.max.waiting.requests.per.user'),
   })
+}
+
+/**
+ * Serves the admin API's requests from other brokers, which a broker without an HTTP listener must do too.
+ * Returns a function that loads the backend on first use.
+ */
+function serveAdminBackend(
+  settings: ResolvedSettings,
+  components: AdminComponents,
+  listeners: readonly KafkaListener[],
+): () => Promise<AdminBackend> {
+  let loading: Promise<BrokerAdminBackend> | undefined
+  const load = () => {
+    loading ??= import('./admin-backend.ts').then(
+      ({ BrokerAdminBackend }) => new BrokerAdminBackend(settings, components, listeners),
+    )
+    return loading
+  }
+  const peers = components.member?.peers
+  peers?.serve(ENVELOPE_REQUEST, ENVELOPE_STEP, async (step, _from, peer) =>
+    (await load()).receiver.handle(step, peer),
+  )
+  peers?.serve(ACTIVITY_REQUEST, ACTIVITY_QUERY, async (query) => (await load()).localActivity(query))
+  return load
 }

@@ -2,9 +2,7 @@ import { localAddressFor } from '../../base/local-address.ts'
 import type { Network } from '../../base/network.ts'
 import { nodeNetwork } from '../../base/node-network.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import { batchBytes } from '../../protocol/record-batch.ts'
 import { findValidBatchPrefix } from '../../protocol/record-batch-prefix.ts'
-import { visitEventBatch } from '../../state-machine/log-replay.ts'
 import { readMetaProperties } from '../../storage/directory/directory-identity.ts'
 import { JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME } from '../../storage/files/file-names.ts'
 import { type FileSystem, readFileIfExists } from '../../storage/files/file-system.ts'
@@ -17,8 +15,8 @@ import { ClusterMember } from '../cluster/cluster-member.ts'
 import { AddressClaimReceiver, rejectIfMarked } from '../cluster/peer-address-conflicts.ts'
 import type { ReplicationTransport } from '../cluster/replication-transport.ts'
 import type { BrokerEndpoint, BrokerImage } from '../metadata/broker-image.ts'
+import { decodeMetadataBatches } from '../metadata/decode-metadata-batches.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
-import { metadataEventCodec } from '../metadata/metadata-codec.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { formatHostAndPort, isLoopback, parseHostAndPort } from '../options/host-and-port.ts'
 import { isWildcard } from '../options/listeners.ts'
@@ -157,20 +155,19 @@ async function failIfJournalLost(
  */
 export async function openClusterMember(
   settings: ResolvedSettings,
-  { directory, identity }: Pick<BrokerComponents, 'directory' | 'identity'>,
+  { directory, identity, registry }: Pick<BrokerComponents, 'directory' | 'identity' | 'registry'>,
   replication: ReplicationTransport,
   network: Network,
 ): Promise<ClusterMember | null> {
-  const { options, environment, logger, fileSystem } = settings
+  const { options, logger, fileSystem } = settings
   const { clusterId, directoryId } = directory
   try {
     const host = await resolvePeerHost(options, settings.network)
     const addresses = await AddressBook.open(fileSystem, directory.path, logger)
     for (const peer of identity.members) addresses.set(peer)
     await addresses.flush()
-    const localBroker = { clusterId, directoryId, host, clock: settings.clock }
-    const memberOptions = { options, environment, logger, network, replication, addresses, ...localBroker }
-    const member = await ClusterMember.open(memberOptions)
+    const context = { ...settings, network, replication, addresses, registry, clusterId, directoryId, host }
+    const member = await ClusterMember.open(context)
     if (!isPeerPortAuthenticated(options) && !isLoopback(options.peerListener!.host))
       logger.warn(
         'the inter-broker listener has no authentication, so any host that reaches it can act as a broker; set the same peer.secret on all brokers, or firewall the port',
@@ -233,23 +230,15 @@ async function readRegisteredBrokers(
   dataDirectory: string,
 ): Promise<ReadonlyMap<number, BrokerImage>> {
   const brokers = new Map<number, BrokerImage>()
-  const visitor = {
-    apply: (event: ReturnType<typeof metadataEventCodec.decode>) => {
-      if (event?.kind === 'broker-registered') brokers.set(event.broker.id, event.broker)
-      if (event?.kind === 'broker-unregistered') brokers.delete(event.brokerId)
-    },
-  }
   const path = `${dataDirectory}/${METADATA_TOPIC}-0`
   for (const name of (await fileSystem.list(path)).filter((fileName) => fileName.endsWith('.log')).sort()) {
     const bytes = (await readFileIfExists(fileSystem, `${path}/${name}`))!
     const range = { from: Number.parseInt(name, 10), to: Number.MAX_SAFE_INTEGER, epoch: null }
     const end = findValidBatchPrefix(bytes, 0, bytes.length, range).position
-    for (let position = 0; position < end; position += batchBytes(bytes, position))
-      visitEventBatch(
-        bytes.subarray(position, position + batchBytes(bytes, position)),
-        metadataEventCodec,
-        visitor,
-      )
+    for (const event of decodeMetadataBatches(bytes.subarray(0, end))) {
+      if (event.kind === 'broker-registered') brokers.set(event.broker.id, event.broker)
+      if (event.kind === 'broker-unregistered') brokers.delete(event.brokerId)
+    }
   }
   return brokers
 }

@@ -31,14 +31,12 @@ export async function openCoordinators(
   const { metadata, registry, calls } = components
   const offsetsTopic = new StateMachineTopic(OFFSETS_TOPIC, { ...components, calls: null })
   const topics = knownTopicsOf(metadata)
+  const common = { topics, environment, logger, batchBytesMax: defaults.messageBytesMax }
   const coordinator = new GroupCoordinator({
+    ...common,
     topic: offsetsTopic,
-    topics,
     catalog: topicCatalogOf(metadata),
     config: groupConfigOf(options, metadata),
-    environment,
-    logger,
-    batchBytesMax: defaults.messageBytesMax,
     commitTimeoutMs: options.get('offsets.commit.timeout.ms'),
   })
   metadata.subscribe((change) => {
@@ -49,14 +47,11 @@ export async function openCoordinators(
   const markerWriter = new TransactionMarkerWriter(registry, coordinator, calls, metadata.barrier)
   const transactionTopic = new StateMachineTopic(TRANSACTION_TOPIC, components)
   const transactions = new TransactionCoordinator({
+    ...common,
     topic: transactionTopic,
     targets: markerWriter,
-    topics,
     config: transactionConfigOf(options, metadata),
     isVerificationEnabled: dynamicOption('transaction.partition.verification.enable', options, metadata),
-    environment,
-    logger,
-    batchBytesMax: defaults.messageBytesMax,
     nextProducerId: async () => {
       const allocated = await producerIds.next()
       return 'producerId' in allocated ? allocated.producerId : null

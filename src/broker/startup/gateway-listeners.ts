@@ -24,8 +24,10 @@ const CLOSE_TIMEOUT_MS = 1_000
  */
 export class GatewayListeners {
   readonly #listeners: GatewayListener[] = []
-  #rls: BoundAddress | null = null
-  #resp: BoundAddress | null = null
+  /** The bound address of Envoy's rate limit service (RLS), or null if it is not configured. */
+  rls: BoundAddress | null = null
+  /** The bound address of the Redis protocol listener, or null if it is not configured. */
+  resp: BoundAddress | null = null
 
   /** Opens the configured listeners. The code for a protocol is imported only if it has a listener. */
   async open(settings: ResolvedSettings, security: BrokerSecurity): Promise<void> {
@@ -40,50 +42,36 @@ export class GatewayListeners {
     if (rlsListener !== null) {
       const { RlsListener } = await import('../../gateway/rls/rls-listener.ts')
       const methods = await loadEndpoints(services, 'methods')
-      this.#rls = this.#add(
-        rlsListener,
-        await RlsListener.open({
-          ...rlsListener,
-          methods,
-          connectionsMax: options.get('rls.max.connections'),
-          security: createAuth('RLS'),
-          encryption: await openListenerTls(settings, { name: 'RLS', protocol: 'h2' }),
-          ...dependencies,
-        }),
-      )
-      logger.info('serving rate limits over gRPC', { ...this.#rls })
+      const listener = await RlsListener.open({
+        ...rlsListener,
+        methods,
+        connectionsMax: options.get('rls.max.connections'),
+        security: createAuth('RLS'),
+        encryption: await openListenerTls(settings, { name: 'RLS', protocol: 'h2' }),
+        ...dependencies,
+      })
+      this.rls = this.#add(rlsListener, listener)
+      logger.info('serving rate limits over gRPC', { ...this.rls })
     }
     if (respListener !== null) {
       const { RespListener } = await import('../../gateway/resp/resp-listener.ts')
       const commands = await loadEndpoints(services, 'commands')
-      this.#resp = this.#add(
-        respListener,
-        await RespListener.open({
-          ...respListener,
-          commands,
-          connectionsMax: options.get('resp.max.connections'),
-          security: createAuth('RESP'),
-          encryption: await openListenerTls(settings, { name: 'RESP' }),
-          ...dependencies,
-        }),
-      )
-      logger.info('serving the Redis protocol', { ...this.#resp })
+      const listener = await RespListener.open({
+        ...respListener,
+        commands,
+        connectionsMax: options.get('resp.max.connections'),
+        security: createAuth('RESP'),
+        encryption: await openListenerTls(settings, { name: 'RESP' }),
+        ...dependencies,
+      })
+      this.resp = this.#add(respListener, listener)
+      logger.info('serving the Redis protocol', { ...this.resp })
     }
   }
 
   #add({ host }: { readonly host: string }, listener: GatewayListener): BoundAddress {
     this.#listeners.push(listener)
     return { host, port: listener.port }
-  }
-
-  /** The bound address of Envoy's rate limit service (RLS), or null if it is not configured. */
-  get rls(): BoundAddress | null {
-    return this.#rls
-  }
-
-  /** The bound address of the Redis protocol listener, or null if it is not configured. */
-  get resp(): BoundAddress | null {
-    return this.#resp
   }
 
   async close(): Promise<void> {

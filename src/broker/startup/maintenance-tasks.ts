@@ -15,25 +15,20 @@ export function startMaintenanceTasks(
   { options, environment, logger }: BrokerSettings,
   { directory, registry, metadata, services, member }: BrokerComponents,
 ): Pick<ServingComponents, 'logMaintenance' | 'compactor' | 'scrubber' | 'clusterSnapshots'> {
+  const context = { registry, environment, logger, passBarrier: () => metadata.barrier.pass() }
   const logMaintenance = new LogMaintenance({
-    registry,
-    environment,
-    logger,
+    ...context,
     intervalMs: options.get('log.retention.check.interval.ms'),
     producerExpirationMs: dynamicOption('producer.id.expiration.ms', options, metadata),
     firstNeededOffset: (partition) => services.firstNeededOffset(partition),
-    passBarrier: () => metadata.barrier.pass(),
     isDiskSpaceLow: () => directory.health.spaceLevel !== 'normal',
   })
   logMaintenance.start()
 
   const compactor = new Compactor({
-    registry,
-    environment,
-    logger,
+    ...context,
     settings: () => compactorSettingsOf(options, metadata.image.dynamicConfigs),
     persistCleanedEnds: () => directory.persistCleanedEnds(),
-    passBarrier: () => metadata.barrier.pass(),
     // Only state machines write to internal topics.
     firstNeededOffset: (partition) =>
       registry.isInternal(partition.topic) ? null : services.compactionLimit(partition),
@@ -45,18 +40,11 @@ export function startMaintenanceTasks(
     transferLeadership: async (partition, node) => member?.transferLeadership(partition, node),
   }
   const scrubber = new Scrubber({
-    registry,
-    environment,
-    logger,
+    ...context,
     intervalMs: options.get('log.scrub.interval.ms'),
-    repairer: new SegmentRepairer({ environment, logger, registry, remoteReplicas }),
+    repairer: new SegmentRepairer({ ...context, remoteReplicas }),
   })
   scrubber.start()
-  const clusterSnapshots = new ClusterSnapshotCoordinator({
-    metadata,
-    registry,
-    environment,
-    cluster: member,
-  })
+  const clusterSnapshots = new ClusterSnapshotCoordinator({ ...context, metadata, cluster: member })
   return { logMaintenance, compactor, scrubber, clusterSnapshots }
 }

@@ -6,6 +6,7 @@ import { isCorruptOrUnreadable, StorageError } from '../../storage/files/storage
 import { readUnsafeRecoveries } from '../../storage/inspection/unsafe-recovery-history.ts'
 import type { Log } from '../../storage/log/log.ts'
 import { readStoredPeerAddresses } from '../cluster/address-book.ts'
+import { PeerControllerClient } from '../cluster/peer-controller-client.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { FeatureLevelReconciler } from '../metadata/feature-level-reconciler.ts'
 import { KAFKA_METADATA_TOPIC, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
@@ -27,10 +28,11 @@ const SEGMENT_BYTES = 64 * 1024
  * cluster.
  */
 export async function openMetadata(
-  { options, environment, logger, clock }: ResolvedSettings,
+  settings: ResolvedSettings,
   components: Pick<BrokerComponents, 'directory' | 'registry' | 'member' | 'identity'>,
   defaults: TopicConfig,
 ): Promise<MetadataNode> {
+  const { options, environment, logger, clock } = settings
   const { directory, registry, member } = components
   const { clusterId, directoryId } = directory
   const { hasJoined } = components.identity
@@ -54,15 +56,9 @@ export async function openMetadata(
       minInsyncReplicas: 1,
     },
   })
-  const controllerClient = member?.createControllerClient(partition) ?? null
-  const metadata = new MetadataNode({
-    clusterId,
-    directoryId,
-    options,
-    environment,
-    logger,
-    controllerClient,
-  })
+  const controllerClient =
+    member && new PeerControllerClient(member.peers, environment, partition.replica.consensus)
+  const metadata = new MetadataNode({ ...settings, clusterId, directoryId, controllerClient })
   // If the disk fails while startup is waiting for other brokers, stop waiting and fail.
   directory.health.onFailure(() => metadata.close())
   try {
@@ -72,7 +68,7 @@ export async function openMetadata(
       await metadata.becomeController(new StateMachinePartition(partition, registry.trimmer))
     if (controllerClient !== null) {
       member!.discoverPeers(await readStoredPeerAddresses(partition))
-      member!.attachMetadata(partition, metadata, controllerClient, registry)
+      member!.attachMetadata(partition, metadata, controllerClient)
     }
     const registered = metadata.register({ endpoints: [], peerAddress: member?.address ?? null })
     await (member === null ? registered : Promise.race([registered, member.membershipEnded]))

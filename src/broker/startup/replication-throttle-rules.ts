@@ -24,7 +24,7 @@ export function createReplicationThrottleRules(
 ): ReplicationThrottleRules {
   const defaultRate = dynamicOption('replica.copy.bytes.per.second', options, metadata)
   const leaderRate = dynamicOption('leader.replication.throttled.rate', options, metadata)
-  const leaderCounter = new ReplicatingLeaderCounter(metadata, environment)
+  const leaderCountFor = replicatingLeaderCounter(metadata, environment)
   return {
     concurrencyMax: dynamicOption('replica.copy.partitions.max', options, metadata),
     limitsOf: (replication) => {
@@ -47,7 +47,7 @@ export function createReplicationThrottleRules(
       )
         quotas.push({
           name: `follower ${node}`,
-          bytesPerSecond: followerBytesPerSecond / leaderCounter.countFor(node),
+          bytesPerSecond: followerBytesPerSecond / leaderCountFor(node),
         })
       return quotas.length > 0
         ? { quotas, isStrict: true }
@@ -77,26 +77,18 @@ function followerRateOf(node: number, { image }: MetadataNode): number {
  * Counts the leaders that replicate to out-of-sync replicas on a broker. These leaders share that broker's
  * follower throttle equally.
  */
-class ReplicatingLeaderCounter {
-  readonly #metadata: MetadataNode
-  readonly #environment: Environment
-  readonly #counts = new Map<number, { readonly count: number; readonly atMs: number }>()
-
-  constructor(metadata: MetadataNode, environment: Environment) {
-    this.#metadata = metadata
-    this.#environment = environment
-  }
-
-  countFor(node: number): number {
-    const nowMs = this.#environment.monotonicMs()
-    const cached = this.#counts.get(node)
+function replicatingLeaderCounter(metadata: MetadataNode, environment: Environment) {
+  const counts = new Map<number, { readonly count: number; readonly atMs: number }>()
+  return (node: number): number => {
+    const nowMs = environment.monotonicMs()
+    const cached = counts.get(node)
     if (cached !== undefined && nowMs - cached.atMs < LEADER_COUNT_TTL_MS) return cached.count
     const leaders = new Set<number>()
-    for (const { partitions } of this.#metadata.image.topics.values())
+    for (const { partitions } of metadata.image.topics.values())
       for (const { leader, replicas, isr } of partitions)
         if (replicas.includes(node) && !isr.includes(node)) leaders.add(leader)
     const count = Math.max(1, leaders.size)
-    this.#counts.set(node, { count, atMs: nowMs })
+    counts.set(node, { count, atMs: nowMs })
     return count
   }
 }

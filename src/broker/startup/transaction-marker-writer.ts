@@ -1,4 +1,4 @@
-import { booleanValue, integerInRange, objectOf } from '../../base/peer-schemas.ts'
+import { booleanValue, integerInRange, objectOf, optional } from '../../base/peer-schemas.ts'
 import { type ErrorName, errorName } from '../../protocol/error-codes.ts'
 import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
@@ -34,7 +34,7 @@ interface MarkerRequest extends TransactionMarker {
 }
 
 const isMarkerRequest = objectOf<MarkerRequest>({
-  leaderEpoch: (value): value is number | undefined => value === undefined || integerInRange(-1)(value),
+  leaderEpoch: optional(integerInRange(-1)),
   producerId: integerInRange(0),
   producerEpoch: integerInRange(0, INT16_MAX),
   coordinatorEpoch: integerInRange(-1, 2 ** 31 - 1),

@@ -157,7 +157,7 @@ export class SnapshotChecker {
     const before = new Map([...this.#partitions].map(([key, { committedEnd }]) => [key, committedEnd]))
     const isPartial = this.#burstCount % 2 === 0
     const snapshot = await this.#simulation.callRandomBroker((host) =>
-      host.broker!.takeClusterSnapshot({ isPartial }),
+      host.broker!.clusterSnapshots.take({ isPartial }),
     )
     stopBurst()
     if (snapshot === null) return
