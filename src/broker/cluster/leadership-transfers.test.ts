@@ -15,9 +15,7 @@ import { LeadershipTransfers } from './leadership-transfers.ts'
  * brokers.
  */
 async function createFixture(...disconnected: number[]) {
-  const group = await ReplicaGroup.open([replicaOn(1), replicaOn(2), replicaOn(3)])
-  const [first, second] = group.replicas
-  await group.elect(first!)
+  const [group, first, second] = await ReplicaGroup.withLeader([replicaOn(1), replicaOn(2), replicaOn(3)])
   const environment = new ManualEnvironment()
   const handlers = new Map<string, PeerRoute>()
   const peers = {
@@ -26,11 +24,11 @@ async function createFixture(...disconnected: number[]) {
     request: async () => [],
     isConnected: (node: number) => !disconnected.includes(node),
   }
-  const getById = () => first!.partition!
+  const getById = () => first.partition!
   const transfers = new LeadershipTransfers(peers, { nodeId: 1, getById }, environment)
   const pass = (successor: string) =>
     transfers.transferLocal([{ topicId: TOPIC_ID, index: 0, successor }], 5000)
-  return { group, leader: first!, successor: second!, environment, transfers, pass, handlers }
+  return { group, leader: first, successor: second, environment, transfers, pass, handlers }
 }
 
 /** Delivers messages and advances the clock so that `outcome` settles. */

@@ -8,10 +8,8 @@ import { PartitionReporter } from './partition-reporter.ts'
 const REPORT_DELAY_MS = 1000
 
 it('reports a replica as a voter until its removal is committed', async () => {
-  const group = await ReplicaGroup.open(['1', '2', '3'])
-  const [first] = group.replicas
-  await group.elect(first!)
-  const partition = first!.partition!
+  const [group, first] = await ReplicaGroup.withLeader(['1', '2', '3'])
+  const partition = first.partition!
   const environment = new ManualEnvironment()
   let reported: readonly string[] = []
   const metadata = {

@@ -3,10 +3,8 @@ import { ReplicaGroup } from '../../../test/support/fixtures/replica-group.ts'
 import { VoterReconciler } from './voter-reconciler.ts'
 
 it('stops replicating to a replica that is no longer a desired voter', async () => {
-  const group = await ReplicaGroup.open(['1'], ['2', '3'])
-  const [first] = group.replicas
-  await group.elect(first!)
-  const { consensus } = first!.partition!.replica
+  const [group, first] = await ReplicaGroup.withLeader(['1'], ['2', '3'])
+  const { consensus } = first.partition!.replica
   const reconciler = new VoterReconciler()
   const reconcile = async (desired: readonly string[]): Promise<void> => {
     while (!reconciler.reconcile(consensus, desired)) await group.settle()

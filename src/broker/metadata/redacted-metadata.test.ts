@@ -35,6 +35,7 @@ it('removes the cluster key from changes and checkpoints, and leaves the origina
 
 it('returns null for a corrupt batch', () => {
   const batch = batchOf(eventsWith('secret').slice(1, 2))
+  expect(redactMetadata(batch.subarray(0, 5))).toBeNull()
   batch[batch.indexOf(CLUSTER_KEY_ENTRY)]! ^= 1
   expect(redactMetadata(batch)).toBeNull()
 })

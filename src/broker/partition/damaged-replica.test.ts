@@ -35,23 +35,21 @@ it('a replica that loses power before journaling its term drops the records of t
 })
 
 it('a log whose start offset is inside a torn batch recovers as empty and catches up', async () => {
-  const group = await ReplicaGroup.open(['1'], ['2'])
-  const [first, second] = group.replicas
-  await group.elect(first!)
-  group.produce(first!, 'value', 10)
+  const [group, first, second] = await ReplicaGroup.withLeader(['1'], ['2'])
+  group.produce(first, 'value', 10)
   await group.settle()
-  await first!.partition!.replica.deleteBefore(3)
-  const { consensus } = first!.partition!.replica
+  await first.partition!.replica.deleteBefore(3)
+  const { consensus } = first.partition!.replica
   // The segment file is created, but no write to it completes.
-  second!.fileSystem.delay = ({ kind, path }) =>
+  second.fileSystem.delay = ({ kind, path }) =>
     kind === 'write' && path.endsWith('.log') ? new Promise(() => {}) : Promise.resolve()
   consensus.setLearners(['2'])
   await group.settle()
-  expect(second!.partition!.log.endOffset).toBe(10)
-  group.stop(second!, false)
-  second!.fileSystem.delay = () => Promise.resolve()
-  await group.start(second!)
-  const { log } = second!.partition!
+  expect(second.partition!.log.endOffset).toBe(10)
+  group.stop(second, false)
+  second.fileSystem.delay = () => Promise.resolve()
+  await group.start(second)
+  const { log } = second.partition!
   expect([log.damage, log.startOffset, log.endOffset]).toEqual([null, 3, 3])
   consensus.reportUnreachable('2')
   await group.settle()
@@ -59,31 +57,29 @@ it('a log whose start offset is inside a torn batch recovers as empty and catche
 })
 
 it('a follower whose committed records diverge from the leader is logged, and catches up after a restart', async () => {
-  const group = await ReplicaGroup.open(['1', '2', '3'])
-  const [first, second] = group.replicas
-  await group.elect(first!)
-  group.produce(first!, 'known to all')
+  const [group, first, second] = await ReplicaGroup.withLeader(['1', '2', '3'])
+  group.produce(first, 'known to all')
   await group.settle()
-  const { log } = first!.partition!
+  const { log } = first.partition!
   const copy = { group: log.group, endOffset: log.endOffset }
-  await first!.directory.close()
-  group.stop(first!, false)
-  await group.electWithout(second!, first!)
-  group.produce(second!, 'committed')
+  await first.directory.close()
+  group.stop(first, false)
+  await group.electWithout(second, first)
+  group.produce(second, 'committed')
   await group.settle()
   // Unsafe recovery: the operator assumed that the other replicas were lost.
-  await forceSingleVoter(first!.fileSystem, '/data', [copy])
-  await group.start(first!)
-  await group.elect(first!)
-  const { consensus } = first!.partition!.replica
+  await forceSingleVoter(first.fileSystem, '/data', [copy])
+  await group.start(first)
+  await group.elect(first)
+  const { consensus } = first.partition!.replica
   consensus.setLearners(['2'])
   await group.settle()
-  expect(first!.lines[0]).toMatch(/^ERROR a follower's committed records differ .* replica=2/)
-  group.stop(second!, false)
-  await group.start(second!)
+  expect(first.lines[0]).toMatch(/^ERROR a follower's committed records differ .* replica=2/)
+  group.stop(second, false)
+  await group.start(second)
   consensus.reportUnreachable('2')
   await group.settle()
-  expect((await readAll(second!.partition!.log)).equals(await readAll(first!.partition!.log))).toBe(true)
+  expect((await readAll(second.partition!.log)).equals(await readAll(first.partition!.log))).toBe(true)
 })
 
 it('a damaged replica that was once the only voter is rebuilt from the leader, even after several restarts', async () => {

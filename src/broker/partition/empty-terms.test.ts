@@ -37,9 +37,7 @@ async function expectSameLog(replica: TestReplica, leader: TestReplica): Promise
 
 describe('a partition that has many elections and no writes', () => {
   it('keeps a bounded number of marks, and catches up a replica whose last term was dropped', async () => {
-    const group = await ReplicaGroup.open(VOTERS)
-    const [first, second, absent] = group.replicas as [TestReplica, TestReplica, TestReplica]
-    await group.elect(first)
+    const [group, first, second, absent] = await ReplicaGroup.withLeader(VOTERS)
     group.produce(first, 'before')
     await group.settle()
     await group.elect(second)
@@ -69,9 +67,7 @@ describe('a partition that has many elections and no writes', () => {
   })
 
   it('drops the surplus marks of an existing journal at start, and fills a new replica', async () => {
-    const group = await ReplicaGroup.open(VOTERS, ['4'])
-    const [first, , , added] = group.replicas as [TestReplica, TestReplica, TestReplica, TestReplica]
-    await group.elect(first)
+    const [group, first, , , added] = await ReplicaGroup.withLeader(VOTERS, ['4'])
     group.produce(first, 'kept')
     await group.settle()
     await restartWithMarks(group, 2_000, () => VOTERS)

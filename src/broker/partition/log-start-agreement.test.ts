@@ -9,9 +9,7 @@ const VOTERS = ['1.a.0', '2.b.0', '3.c.0']
 
 /** Creates a Raft test group whose first replica leads, and whose voters all have ten records. */
 async function filledGroup(learners: readonly string[] = []) {
-  const group = await ReplicaGroup.open(VOTERS, learners)
-  const [a, b, c] = group.replicas as [TestReplica, TestReplica, TestReplica]
-  await group.elect(a)
+  const [group, a, b, c] = await ReplicaGroup.withLeader(VOTERS, learners)
   for (let count = 0; count < 10; count++) group.produce(a, 'secret')
   await group.settle()
   return { group, a, b, c }
@@ -45,6 +43,16 @@ test('a new log start offset is neither acknowledged nor reported until a majori
   expect([results, replica.reportedStartOffset]).toEqual([[0], 8])
   replica.resign()
   expect(await everywhere).toBe(ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
+})
+
+test('a deletion times out if no majority persists the log start offset', async () => {
+  const { a } = await filledGroup()
+  const { replica } = a.partition!
+  await replica.deleteBefore(8)
+  const result = replica.whenStartReplicated('quorum', 1000)
+  const nowMs = a.environment.monotonicMs()
+  expect([999, 1000].map((ms) => replica.expireWaiters(nowMs + ms))).toEqual([true, false])
+  expect(await result).toBe(ERROR_CODES.REQUEST_TIMED_OUT)
 })
 
 test('a replica that missed a deletion serves no deleted record as leader after a power failure', async () => {

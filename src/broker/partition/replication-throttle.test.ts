@@ -113,33 +113,31 @@ describe('ReplicationThrottle', () => {
 
 describe('a leader', () => {
   it('throttles a new replica, but not one that is in sync or needed for a quorum', async () => {
-    const group = await ReplicaGroup.open(['1', '2'], ['3'])
-    const [first, second, third] = group.replicas
-    await group.elect(first!)
-    const throttle = new ReplicationThrottle(first!.environment)
+    const [group, first, second, third] = await ReplicaGroup.withLeader(['1', '2'], ['3'])
+    const throttle = new ReplicationThrottle(first.environment)
     throttle.rules = rules(MIB, true)
     group.throttle = throttle
-    for (let index = 0; index < 60; index++) group.produce(first!, 'x'.repeat(100_000))
+    for (let index = 0; index < 60; index++) group.produce(first, 'x'.repeat(100_000))
     await group.settle()
-    expect(second!.partition!.log.endOffset).toBe(60)
-    first!.partition!.replica.consensus.setLearners(['3'])
+    expect(second.partition!.log.endOffset).toBe(60)
+    first.partition!.replica.consensus.setLearners(['3'])
     await group.settle()
-    const { log } = third!.partition!
+    const { log } = third.partition!
     expect(log.endOffset).toBeLessThan(25)
     for (let second = 0; second < 10; second++) {
-      first!.environment.advance(1000)
+      first.environment.advance(1000)
       await group.settle()
     }
     expect(log.endOffset).toBe(60)
     // The second replica falls far behind, and nothing can be committed without it.
-    group.stop(second!, false)
-    first!.partition!.replica.updateInSync(0, (replica) => replica === '2')
-    for (let index = 0; index < 60; index++) group.produce(first!, 'x'.repeat(100_000))
+    group.stop(second, false)
+    first.partition!.replica.updateInSync(0, (replica) => replica === '2')
+    for (let index = 0; index < 60; index++) group.produce(first, 'x'.repeat(100_000))
     await group.settle()
-    await group.start(second!)
-    first!.partition!.replica.consensus.reportUnreachable('2')
+    await group.start(second)
+    first.partition!.replica.consensus.reportUnreachable('2')
     await group.settle()
-    expect(first!.partition!.replica.highWatermark).toBe(120)
+    expect(first.partition!.replica.highWatermark).toBe(120)
   })
 })
 
@@ -149,15 +147,13 @@ describe('the only catch-up slot of a leader', () => {
    * probed twice a second, as by heartbeats.
    */
   async function catchUpWithUnresponsiveReplica(isReachable: boolean) {
-    const group = await ReplicaGroup.open(['1', '2'], ['3', '4'])
-    const [leader, , unresponsive, healthy] = group.replicas
-    await group.elect(leader!)
-    group.throttle = new ReplicationThrottle(leader!.environment)
+    const [group, leader, , unresponsive, healthy] = await ReplicaGroup.withLeader(['1', '2'], ['3', '4'])
+    group.throttle = new ReplicationThrottle(leader.environment)
     group.throttle.rules = rules(100 * MIB, false, 1)
-    const { consensus } = leader!.partition!.replica
-    group.stop(unresponsive!, false)
+    const { consensus } = leader.partition!.replica
+    group.stop(unresponsive, false)
     consensus.setLearners(['3'])
-    for (let index = 0; index < 5; index++) group.produce(leader!, 'record')
+    for (let index = 0; index < 5; index++) group.produce(leader, 'record')
     await group.settle()
     if (!isReachable) group.unreachable.add('3')
     let wastedCount = 0
@@ -168,10 +164,10 @@ describe('the only catch-up slot of a leader', () => {
     consensus.setLearners(['3', '4'])
     for (let heartbeat = 0; heartbeat < 20; heartbeat++) {
       await group.settle()
-      leader!.environment.advance(500)
+      leader.environment.advance(500)
       consensus.reportUnreachable('3')
     }
-    return { endOffset: healthy!.partition!.log.endOffset, wastedCount }
+    return { endOffset: healthy.partition!.log.endOffset, wastedCount }
   }
 
   it('is not kept by a follower that makes no progress', async () => {

@@ -1,10 +1,8 @@
 import { expect, it } from 'vitest'
-import { ReplicaGroup, type TestReplica } from '../../../test/support/fixtures/replica-group.ts'
+import { ReplicaGroup } from '../../../test/support/fixtures/replica-group.ts'
 
 it('followers that use their reserved disk space let a new leader commit its term, but accept no records', async () => {
-  const group = await ReplicaGroup.open(['1', '2', '3'])
-  const [first, second] = group.replicas as [TestReplica, TestReplica]
-  await group.elect(first)
+  const [group, first, second] = await ReplicaGroup.withLeader(['1', '2', '3'])
   group.produce(first, 'committed')
   await group.settle()
   for (const { directory } of group.replicas) directory.health.isReserveReleased = true

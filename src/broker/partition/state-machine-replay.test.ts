@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import { ReplicaGroup } from '../../../test/support/fixtures/replica-group.ts'
 import { machineLogOf } from '../../../test/support/fixtures/state-machine-log.ts'
 import { TransientLogError } from '../../state-machine/machine-log.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
@@ -22,4 +23,12 @@ function replayCorruptLog(hasOtherVoters: boolean): Promise<void> {
 it('the replay of a corrupt log is retriable only if another replica can repair it', async () => {
   await expect(replayCorruptLog(true)).rejects.toBeInstanceOf(TransientLogError)
   await expect(replayCorruptLog(false)).rejects.toBeInstanceOf(StorageError)
+})
+
+it('a replay must be retried if compaction purges tombstones meanwhile', async () => {
+  const [group, leader] = await ReplicaGroup.withLeader(['1'])
+  group.produce(leader, 'value')
+  const partition = leader.partition!
+  const replay = machineLogOf(partition).replay(() => partition.log.batches.purgeCount++)
+  await expect(replay).rejects.toBeInstanceOf(TransientLogError)
 })
