@@ -14,6 +14,7 @@ const FAST = [
 ]
 const ISOLATED = `${ALL}/*.isolated.test.ts`
 const BROWSER = 'test/console/*.test.ts'
+const PROCESSES = 'test/process/**/*.test.ts'
 const NIGHTLY = `${ALL}/*.nightly.test.ts`
 
 // Precompiling all sources takes a few seconds, which is only worthwhile for a whole tier.
@@ -32,7 +33,8 @@ const LARGE_HEAP = ['--min-semi-space-size=32', '--max-semi-space-size=32', '--i
 const SHARED_PROCESS = { isolate: false, execArgv: [...LARGE_HEAP, '--no-turbo-inlining'] }
 
 /** The folders whose tests take longest. They start first, so that no core is idle at the end of a run. */
-const LONGEST = /\/test\/(process|simulation|fuzz|scale|sdk|console)\//
+const LONGEST =
+  /\/test\/(process\/(chaos|crash\/(jobs|rolling))|simulation|fuzz|scale|sdk|console|interop|integration\/authorization)\//
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
@@ -70,7 +72,7 @@ export default defineConfig({
       }),
       project('slow', {
         include: [`${ALL}/*.test.ts`],
-        exclude: [...FAST, ISOLATED, NIGHTLY, BROWSER],
+        exclude: [...FAST, ISOLATED, NIGHTLY, BROWSER, PROCESSES],
         ...SHARED_PROCESS,
       }),
       // Playwright enables async hooks, which would slow down every later test in a shared process.
@@ -80,6 +82,13 @@ export default defineConfig({
         ...SHARED_PROCESS,
       }),
       project('slow-isolated', { include: [ISOLATED] }),
+      // These tests keep brokers under load until they finish, so more of them at once only add work.
+      project('slow-process', {
+        include: [PROCESSES],
+        exclude: [ISOLATED, NIGHTLY],
+        maxWorkers: 2,
+        sequence: { groupOrder: 1 },
+      }),
       project('nightly', { include: [NIGHTLY] }),
     ],
   },
