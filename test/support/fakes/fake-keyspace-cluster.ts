@@ -24,18 +24,17 @@ export class FakeKeyspaceCluster {
   denialOf: DenialOf = () => null
   /** Each entry replaces the delivery of one attempt. */
   readonly faults: ((command: KeyspaceCommand) => KeyspaceReply | Promise<KeyspaceReply>)[] = []
-  readonly #router: KeyspaceRouter
+  readonly port: KeyspacePort = new ServicePort()
+  readonly #router = new KeyspaceRouter(this.port)
 
   constructor() {
-    const port: KeyspacePort = new ServicePort()
-    port.attach({
+    this.port.attach({
       environment: this.environment,
       isUnused: async () => this.isUnused,
       isLeaderFor: () => false,
       query: async () => ({ rejected: 'unavailable' }),
       submit: async (_key, command) => this.faults.shift()?.(command) ?? this.deliver(command),
     })
-    this.#router = new KeyspaceRouter(port)
     this.failOver()
   }
 

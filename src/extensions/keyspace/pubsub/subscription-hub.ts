@@ -120,6 +120,7 @@ export class SubscriptionHub {
     this.#isRunning = true
     for (let isFirst = true; this.#entries.size + this.#changed.size + this.#waiters.size > 0; ) {
       isFirst = !(await this.#poll(isFirst))
+      for (const user of this.users) if (!this.#memory.users.has(user)) this.users.delete(user)
       if (!isFirst) continue
       await sleep(environment, RETRY_MS)
       this.#changed = new Set(this.#entries.keys())
