@@ -396,18 +396,14 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:crypto'],
   },
   {
-    files: [
-      'src/gateway/admin/groups/group-reader.ts',
-      'src/gateway/http/idempotency.ts',
-      'src/security/api-keys/api-keys.ts',
-    ],
+    files: ['src/gateway/admin/groups/group-reader.ts', 'src/gateway/http/idempotency.ts'],
     modules: ['node:crypto'],
   },
   {
     files: [
       'src/broker/auth/cluster-key.ts',
-      'src/security/api-keys/api-keys.ts',
       'src/security/sasl/cluster-mechanism.ts',
+      'src/security/security-store.ts',
       'src/security/sessions/sessions.ts',
       'src/security/tokens/delegation-tokens.ts',
       'src/security/users/*.ts',

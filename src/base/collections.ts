@@ -79,3 +79,10 @@ export function addTo<Key>(counts: Map<Key, number>, key: Key, change: number): 
   if (count === 0) counts.delete(key)
   else counts.set(key, count)
 }
+
+/** Makes `key` the newest entry of a map, and evicts the oldest entry if there are more than `sizeMax`. */
+export function setNewest<Key, Value>(map: Map<Key, Value>, key: Key, value: Value, sizeMax: number): void {
+  map.delete(key)
+  map.set(key, value)
+  if (map.size > sizeMax) map.delete(map.keys().next().value!)
+}

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import type { StoredCredential } from '../model/security/access-control.ts'
 
 /**
@@ -70,4 +71,9 @@ export function entryRemovals(
   return [...store.entries(table)]
     .filter(([name, entry]) => matches(entry, name))
     .map(([name, entry]) => ({ table, name, fields: Array.from(entry.keys(), (field) => [field, null]) }))
+}
+
+/** Returns the name under which a random secret, such as an API key, is stored and looked up. */
+export function hashOfSecret(secret: string | Buffer): string {
+  return createHash('sha256').update(secret).digest('base64url')
 }

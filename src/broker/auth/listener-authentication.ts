@@ -3,11 +3,11 @@ import { sleep } from '../../base/timing.ts'
 import type { Authenticator } from '../../model/security/access-control.ts'
 import { SCRAM_MECHANISMS } from '../../protocol/scram/keys.ts'
 import type { ApiKeys } from '../../security/api-keys/api-keys.ts'
-import { CLUSTER_MECHANISM, ClusterMechanism } from '../../security/sasl/cluster-mechanism.ts'
+import { CLUSTER_MECHANISM, createClusterMechanism } from '../../security/sasl/cluster-mechanism.ts'
 import type { SaslMechanism } from '../../security/sasl/mechanism.ts'
-import { OauthBearerMechanism } from '../../security/sasl/oauthbearer.ts'
-import { type PasswordAuthenticator, PlainMechanism } from '../../security/sasl/plain.ts'
-import { ScramServer } from '../../security/sasl/scram.ts'
+import { oauthBearerMechanism } from '../../security/sasl/oauthbearer.ts'
+import { type PasswordAuthenticator, plainMechanism } from '../../security/sasl/plain.ts'
+import { scramMechanism } from '../../security/sasl/scram.ts'
 import type { DelegationTokens } from '../../security/tokens/delegation-tokens.ts'
 import { CredentialAuthenticator } from '../../security/users/credential-authenticator.ts'
 import { JaasUsers } from '../../security/users/jaas-users.ts'
@@ -57,7 +57,7 @@ export class ListenerAuthentication {
     const { options, environment } = this.#settings
     const { clusterKey } = this.#credentials
     const users = this.#usersOf(listener)
-    const clusterMechanism = new ClusterMechanism(() => clusterKey.bytes, this.#randomBytes)
+    const clusterMechanism = createClusterMechanism(() => clusterKey.bytes, this.#randomBytes)
     return {
       environment,
       isRequired: options.protocolOf(listener).startsWith('SASL'),
@@ -104,14 +104,14 @@ export class ListenerAuthentication {
     const { accounts: users, delegationTokens } = this.#credentials
     const scram = SCRAM_MECHANISMS.find((candidate) => candidate === name)
     if (scram !== undefined)
-      return new ScramServer(scram, {
+      return scramMechanism(scram, {
         users,
         tokens: (id, mechanism) => delegationTokens?.credentialOf(id, mechanism) ?? null,
         randomBytes: this.#randomBytes,
       })
-    if (name === 'PLAIN') return new PlainMechanism(this.#usersOf(listener))
+    if (name === 'PLAIN') return plainMechanism(this.#usersOf(listener))
     if (name === 'OAUTHBEARER')
-      return new OauthBearerMechanism(
+      return oauthBearerMechanism(
         createListenerJwtValidator(this.#settings.options, listener, this.#settings),
       )
     throw new OptionsError([`sasl.enabled.mechanisms: mechanism ${name} is not supported`])

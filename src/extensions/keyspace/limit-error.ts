@@ -14,3 +14,8 @@ export class LimitError extends Error {
     this.limit = limit
   }
 }
+
+/** Receives the work of a request in units of about 1 µs, and throws `LimitError` to stop the request. */
+export interface WorkMeter {
+  spend(work: number): void
+}

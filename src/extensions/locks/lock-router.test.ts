@@ -1,26 +1,11 @@
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
+import { describe, expect, it } from 'vitest'
+import { jsonRequester, startServiceBroker } from '../../../test/support/brokers/service-broker.ts'
 import { Scrape } from '../../../test/support/clients/metrics-scrape.ts'
-import { openApiFetch } from '../../../test/support/clients/openapi-fetch.ts'
 import { lockService } from './service.ts'
 
-let broker: MemoryBroker
-beforeAll(async () => {
-  broker = await MemoryBroker.withServices(lockService.clone())
-})
-afterAll(() => broker.stop())
+const broker = await startServiceBroker(lockService.clone())
 
-const checkedFetch = openApiFetch()
-
-async function request(method: string, path: string, body?: unknown, init: RequestInit = {}) {
-  const response = await checkedFetch(`${broker.httpUrl}/v1/locks${path}`, {
-    method,
-    ...init,
-    headers: { ...init.headers, ...(body === undefined ? {} : { 'content-type': 'application/json' }) },
-    ...(body === undefined ? {} : { body: JSON.stringify(body) }),
-  })
-  return { status: response.status, body: (await response.json()) as Record<string, unknown> }
-}
+const request = jsonRequester(broker, '/v1/locks')
 
 async function acquire(name: string, body: object = {}): Promise<number> {
   const { status, body: lock } = await request('PUT', `/${name}`, body)

@@ -154,14 +154,12 @@ export class LockRouter {
     request: HttpRequest,
   ): Promise<LockResult> {
     const deadlineMs = this.#environment.monotonicMs() + waitMs
-    for (
-      let remainingMs = waitMs;
-      ;
-      remainingMs = Math.max(0, deadlineMs - this.#environment.monotonicMs())
-    ) {
+    let remainingMs = waitMs
+    for (;;) {
       const reply = await this.#send(lockRequest, remainingMs, request)
       if (isRejected(reply) || reply.kind !== 'waiting') return reply
       this.#withdrawIfRevoked(lockRequest, request)
+      remainingMs = Math.max(0, deadlineMs - this.#environment.monotonicMs())
     }
   }
 

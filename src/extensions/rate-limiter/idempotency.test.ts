@@ -1,31 +1,12 @@
-import { afterAll, beforeAll, expect, it } from 'vitest'
-import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
-import { openApiFetch } from '../../../test/support/clients/openapi-fetch.ts'
+import { expect, it } from 'vitest'
+import { jsonRequester, startServiceBroker } from '../../../test/support/brokers/service-broker.ts'
 import { rateLimiterService } from './service.ts'
 
-let broker: MemoryBroker
-beforeAll(async () => {
-  broker = await MemoryBroker.withServices(rateLimiterService.clone())
-})
-afterAll(() => broker.stop())
+const broker = await startServiceBroker(rateLimiterService.clone())
 
-const checkedFetch = openApiFetch()
-
-async function request(method: string, path: string, key: string | null, body?: object) {
-  const response = await checkedFetch(`${broker.httpUrl}/v1/${path}`, {
-    method,
-    headers: {
-      ...(key === null ? {} : { 'idempotency-key': key }),
-      ...(body === undefined ? {} : { 'content-type': 'application/json' }),
-    },
-    ...(body === undefined ? {} : { body: JSON.stringify(body) }),
-  })
-  return {
-    status: response.status,
-    headers: Object.fromEntries(response.headers),
-    body: (await response.json()) as object,
-  }
-}
+const send = jsonRequester(broker, '/v1/')
+const request = (method: string, path: string, key: string | null, body?: object) =>
+  send(method, path, body, key === null ? {} : { headers: { 'idempotency-key': key } })
 
 const LIMIT = { limit: 5, window: '1d', algorithm: 'fixed_window' }
 

@@ -1,16 +1,13 @@
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
+import { startServiceBroker } from '../../../test/support/brokers/service-broker.ts'
 import { Scrape } from '../../../test/support/clients/metrics-scrape.ts'
 import { openApiFetch } from '../../../test/support/clients/openapi-fetch.ts'
 import { advanceUntilSettled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { rateLimiterService } from './service.ts'
 
-let broker: MemoryBroker
-beforeAll(async () => {
-  broker = await MemoryBroker.withServices(rateLimiterService)
-})
-afterAll(() => broker.stop())
+const broker = await startServiceBroker(rateLimiterService)
 
 const checkedFetch = openApiFetch()
 

@@ -6,8 +6,8 @@ import { ManualEnvironment } from '../../base/environment.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { defaultMetadataRequest, defaultMetadataResponse } from '../../protocol/generated/metadata.ts'
 import type { SaslExchange, SaslMechanism } from '../../security/sasl/mechanism.ts'
-import { PlainMechanism } from '../../security/sasl/plain.ts'
-import { ScramServer } from '../../security/sasl/scram.ts'
+import { plainMechanism } from '../../security/sasl/plain.ts'
+import { scramMechanism } from '../../security/sasl/scram.ts'
 import type { SaslOptions, TlsOptions } from './client-security.ts'
 import type { Connection } from './connection.ts'
 import { SaslClient } from './sasl-client.ts'
@@ -28,14 +28,14 @@ const sessionOf = (name: string) => ({
   isTokenAuthenticated: false,
 })
 
-const plain = new PlainMechanism({
+const plain = plainMechanism({
   verifyPassword: (user, password) => user === 'alice' && password === PASSWORD,
   passwordSession: sessionOf,
 })
 
 async function scram(): Promise<SaslMechanism> {
   const keys = await scramKeys(PASSWORD, 'SCRAM-SHA-512')
-  return new ScramServer('SCRAM-SHA-512', {
+  return scramMechanism('SCRAM-SHA-512', {
     users: { keysOrDecoy: () => keys, isCurrent: (user) => user === 'alice', scramSession: sessionOf },
     tokens: () => null,
     randomBytes: (count) => Buffer.alloc(count, 7),
@@ -156,7 +156,7 @@ describe('SASL re-authentication', () => {
   it('R7: fails the queued requests if the broker rejects the credentials', async () => {
     const environment = new ManualEnvironment()
     let isKnown = true
-    const mechanism = new PlainMechanism({ verifyPassword: () => isKnown, passwordSession: sessionOf })
+    const mechanism = plainMechanism({ verifyPassword: () => isKnown, passwordSession: sessionOf })
     const broker = await brokerWith(saslHandlers(mechanism, 10_000))
     const connection = await connectTo(broker, PLAIN, false, environment)
     isKnown = false

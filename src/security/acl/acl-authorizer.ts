@@ -20,7 +20,7 @@ import {
 import { AclIndex } from './acl-index.ts'
 import { principalOfUser, WILDCARD_PRINCIPAL } from './pattern-acls.ts'
 import { ACL_ALLOWED, ACL_DENIED, ACL_NONE, aclGrantOf, operationBitOf } from './principal-acls.ts'
-import { memberEntryName, parseMemberEntryName, rolePrincipalsOf } from './role-entries.ts'
+import { memberEntryName, parseMemberEntryName, principalOfRole } from './role-entries.ts'
 
 export interface AclAuthorizerOptions {
   /** The names of the users who bypass ACL checks (`super.users`). */
@@ -73,13 +73,8 @@ export class AclAuthorizer implements Authorizer {
   #canAccessProtectedTopic(caller: Caller, operation: Operation, topic: string): boolean {
     const user = caller.principal.name
     const roles = this.#rolesByUser.get(user) ?? null
-    const result = this.#byType.topic.evaluateExact(
-      topic,
-      user,
-      roles,
-      caller.clientHost,
-      operationBitOf(operation),
-    )
+    const operationBit = operationBitOf(operation)
+    const result = this.#byType.topic.evaluateExact(topic, user, roles, caller.clientHost, operationBit)
     if ((result & ACL_ALLOWED) !== 0) return true
     return operation === 'read' && this.allows(caller, 'cluster-action', 'cluster', CLUSTER_RESOURCE_NAME)
   }
@@ -90,13 +85,8 @@ export class AclAuthorizer implements Authorizer {
     if (scope !== null && !scope.includesAny(operation, type)) return false
     if (this.#options.superUsers.has(user)) return true
     const roles = this.#rolesByUser.get(user) ?? null
-    return this.#byType[type].allowsAny(
-      user,
-      roles,
-      clientHost,
-      operationBitOf(operation),
-      this.#options.isAllowedIfNoAcl,
-    )
+    const { isAllowedIfNoAcl } = this.#options
+    return this.#byType[type].allowsAny(user, roles, clientHost, operationBitOf(operation), isAllowedIfNoAcl)
   }
 
   isSuperUser(user: string): boolean {
@@ -155,7 +145,7 @@ export class AclAuthorizer implements Authorizer {
       const user = parseMemberEntryName(name)
       if (user === null) return
       if (entry === undefined) this.#rolesByUser.delete(user)
-      else this.#rolesByUser.set(user, rolePrincipalsOf(entry))
+      else this.#rolesByUser.set(user, Array.from(entry.keys(), principalOfRole))
     }
   }
 }

@@ -1,5 +1,3 @@
-import type { SecurityEntry } from '../security-store.ts'
-
 /**
  * The name prefix of metadata entries such as `role|writer`, which record that a role exists. The other
  * entries of the `role` table, such as `user|alice`, have one field for each of that user's roles.
@@ -24,11 +22,6 @@ export function parseRoleEntryName(entryName: string): string | null {
 /** Returns the user in a membership entry name such as `user|alice`, or null for any other kind of entry. */
 export function parseMemberEntryName(entryName: string): string | null {
   return entryName.startsWith(MEMBER_ENTRY_PREFIX) ? entryName.slice(MEMBER_ENTRY_PREFIX.length) : null
-}
-
-/** Returns the roles in a user's membership entry, as `Role:NAME` principals. */
-export function rolePrincipalsOf(entry: SecurityEntry): readonly string[] {
-  return Array.from(entry.keys(), principalOfRole)
 }
 
 /** Returns the ACL principal of a role: `Role:NAME`. */

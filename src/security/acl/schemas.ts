@@ -8,8 +8,7 @@ import {
   string,
 } from '../../endpoint/json-schemas.ts'
 import { RESOURCE_TYPES } from '../../extensions/service-topics-and-configs.ts'
-import { OPERATIONS } from '../../model/security/access-control.ts'
-import { ACL_PERMISSION_TYPES, PATTERN_TYPES } from './acl-binding.ts'
+import { ACL_OPERATION_NAMES, ACL_PERMISSION_TYPES, PATTERN_TYPES } from './acl-binding.ts'
 
 /** The maximum number of ACLs that one HTTP request can add or delete. */
 export const ACLS_PER_REQUEST_MAX = 10_000
@@ -18,29 +17,19 @@ const NAME_LENGTH_MAX = 1_000
 
 const nameSchema = (description: string) => string(description, { maxLength: NAME_LENGTH_MAX })
 
-const TYPE = enumOf(RESOURCE_TYPES, 'The resource type of the ACL.')
-const NAME = nameSchema(
-  'The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type.',
-)
-const PRINCIPAL = nameSchema('The principal: `User:NAME`, `Role:NAME`, or `User:*` for all users.')
-const HOST = nameSchema('The client IP address that the ACL applies to, or `*` for any address.')
-const OPERATION = enumOf(
-  ['all', ...OPERATIONS],
-  'The operation that the ACL covers, or `all` for every operation.',
-)
-const PERMISSION = enumOf(
-  ACL_PERMISSION_TYPES,
-  'Whether the ACL allows or denies the operation. Deny overrides allow.',
-)
-
 export const ACL_PROPERTIES = {
-  type: TYPE,
+  type: enumOf(RESOURCE_TYPES, 'The resource type of the ACL.'),
   pattern: enumOf(PATTERN_TYPES, 'Whether `name` is an exact name (`literal`) or a prefix (`prefixed`).'),
-  name: NAME,
-  principal: PRINCIPAL,
-  host: HOST,
-  operation: OPERATION,
-  permission: PERMISSION,
+  name: nameSchema(
+    'The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type.',
+  ),
+  principal: nameSchema('The principal: `User:NAME`, `Role:NAME`, or `User:*` for all users.'),
+  host: nameSchema('The client IP address that the ACL applies to, or `*` for any address.'),
+  operation: enumOf(ACL_OPERATION_NAMES, 'The operation that the ACL covers, or `all` for every operation.'),
+  permission: enumOf(
+    ACL_PERMISSION_TYPES,
+    'Whether the ACL allows or denies the operation. Deny overrides allow.',
+  ),
 } as const
 
 export const ACL = object('AccessRule', {
@@ -52,25 +41,20 @@ const NEW_ACL = exactObject('NewAccessRule', {
   properties: {
     ...ACL_PROPERTIES,
     pattern: { ...ACL_PROPERTIES.pattern, default: 'literal' },
-    host: { ...HOST, default: '*' },
-    permission: { ...PERMISSION, default: 'allow' },
+    host: { ...ACL_PROPERTIES.host, default: '*' },
+    permission: { ...ACL_PROPERTIES.permission, default: 'allow' },
   },
   required: ['type', 'name', 'principal', 'operation'],
 })
 
 /** The schemas of the query parameters that filter ACLs. */
 export const ACL_FILTER_QUERY = {
-  type: TYPE,
+  ...ACL_PROPERTIES,
   pattern: enumOf(
     [...PATTERN_TYPES, 'any', 'match'],
     'How the `name` filter is compared with ACL resource names. `match` selects every ACL that applies to the named resource, including prefix and wildcard ACLs. The other values select ACLs with exactly this name.',
     { default: 'any' },
   ),
-  name: NAME,
-  principal: PRINCIPAL,
-  host: HOST,
-  operation: OPERATION,
-  permission: PERMISSION,
 } as const
 export const ACL_PAGE_QUERY = {
   ...ACL_FILTER_QUERY,

@@ -1,9 +1,8 @@
-import { createHash } from 'node:crypto'
 import type { Environment } from '../../base/environment.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Principal, ScopeRule } from '../../model/security/access-control.ts'
 import { inheritedLimits, isWithinOwnerLimits } from '../per-user-credential-limits.ts'
-import { entryRemovals, type SecurityEntry, type SecurityStore } from '../security-store.ts'
+import { entryRemovals, hashOfSecret, type SecurityEntry, type SecurityStore } from '../security-store.ts'
 import { createApiKeyScope } from './key-scope.ts'
 
 /** The prefix of every API key, which lets secret scanners recognize leaked keys. */
@@ -61,7 +60,7 @@ export class ApiKeys {
    * expired.
    */
   principalOf(key: string): Principal | null {
-    return this.principalOfHash(KEY_PATTERN.test(key) ? hashOf(key) : '')
+    return this.principalOfHash(KEY_PATTERN.test(key) ? hashOfSecret(key) : '')
   }
 
   /** Like `principalOf`, for the `apiKeyHash` of a principal that authenticated earlier. */
@@ -109,7 +108,7 @@ export class ApiKeys {
     creator?: Principal,
   ): Promise<{ readonly key: string; readonly metadata: ApiKey } | string | null> {
     const key = PREFIX + this.#environment.randomBytes(KEY_BYTES).toString('base64url')
-    const hash = hashOf(key)
+    const hash = hashOfSecret(key)
     const createdMs = this.#environment.wallMs()
     const { owner, description, scope } = attributes
     const { expiresMsMax, preconditions } = inheritedLimits(this.#store, owner, creator)
@@ -168,10 +167,6 @@ function isExpired(entry: SecurityEntry, nowMs: number): boolean {
 function expiryOf(entry: SecurityEntry): number | null {
   const expires = entry.get('expires')
   return expires === undefined ? null : Number(expires)
-}
-
-function hashOf(key: string): string {
-  return createHash('sha256').update(key).digest('base64url')
 }
 
 /**

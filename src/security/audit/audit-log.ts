@@ -76,7 +76,7 @@ export const ADMIN_OPERATIONS: ReadonlySet<Operation> = new Set([
  */
 export class AuditLog {
   readonly #options: AuditOptions
-  #buffered: AuditRecord[] = []
+  readonly #buffered: AuditRecord[] = []
   /** The batch whose write to the audit topic has not been confirmed yet. */
   #inFlight: readonly AuditRecord[] = []
   #bufferedBytes = 0
@@ -238,8 +238,7 @@ export class AuditLog {
   async #writeBatch(): Promise<boolean> {
     if (this.#inFlight.length === 0) {
       this.#reportDropped()
-      this.#inFlight = this.#buffered.slice(0, BATCH_RECORDS_MAX)
-      this.#buffered = this.#buffered.slice(BATCH_RECORDS_MAX)
+      this.#inFlight = this.#buffered.splice(0, BATCH_RECORDS_MAX)
     }
     if (!(await this.#options.write(this.#inFlight))) return false
     for (const { value } of this.#inFlight) this.#bufferedBytes -= value.length

@@ -37,26 +37,17 @@ interface ProofInputs {
  * The SASL mechanism for mutual authentication of brokers, based on the cluster key in their metadata. The
  * client sends a nonce, the server responds with its own nonce and an HMAC of both, and the client responds
  * with a second HMAC. Channel binding also authenticates the TLS connection, regardless of its certificates.
+ * @param currentKey Returns the shared cluster key, or null if there is none yet. It must return the same
+ * object until the key is rotated.
  */
-export class ClusterMechanism implements SaslMechanism {
-  readonly name = CLUSTER_MECHANISM
-  readonly #key: () => Buffer | null
-  readonly #randomBytes: (count: number) => Buffer
-
-  /**
-   * Creates the SASL mechanism with which brokers authenticate each other.
-   * @param key Returns the shared cluster key, or null if there is none yet. It must return the same object
-   * until the key is rotated.
-   */
-  constructor(key: () => Buffer | null, randomBytes: (count: number) => Buffer) {
-    this.#key = key
-    this.#randomBytes = randomBytes
-  }
-
-  createExchange({ channelBinding: binding }: SaslClientInfo): SaslExchange {
-    const key = this.#key()
-    const isRevoked = (): boolean => this.#key() !== key
-    const serverNonce = this.#randomBytes(NONCE_BYTES)
+export function createClusterMechanism(
+  currentKey: () => Buffer | null,
+  randomBytes: (count: number) => Buffer,
+): SaslMechanism {
+  function createExchange({ channelBinding: binding }: SaslClientInfo): SaslExchange {
+    const key = currentKey()
+    const isRevoked = (): boolean => currentKey() !== key
+    const serverNonce = randomBytes(NONCE_BYTES)
     let clientNonce: Buffer | null = null
     return {
       respond(message): SaslStep {
@@ -64,13 +55,8 @@ export class ClusterMechanism implements SaslMechanism {
         if (clientNonce === null) {
           if (message.length !== NONCE_BYTES) return REJECTED
           clientNonce = Buffer.from(message)
-          return {
-            kind: 'challenge',
-            bytes: Buffer.concat([
-              serverNonce,
-              computeProof({ key, binding }, 'server', clientNonce, serverNonce),
-            ]),
-          }
+          const proof = computeProof({ key, binding }, 'server', clientNonce, serverNonce)
+          return { kind: 'challenge', bytes: Buffer.concat([serverNonce, proof]) }
         }
         const expected = computeProof({ key, binding }, 'client', clientNonce, serverNonce)
         if (message.length !== PROOF_BYTES || !timingSafeEqual(message, expected)) return REJECTED
@@ -85,6 +71,7 @@ export class ClusterMechanism implements SaslMechanism {
       },
     }
   }
+  return { name: CLUSTER_MECHANISM, createExchange }
 }
 
 /**

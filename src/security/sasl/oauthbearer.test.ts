@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import type { JwtValidationResult } from '../jwt/jwt-validator.ts'
 import type { SaslStep } from './mechanism.ts'
-import { OauthBearerMechanism } from './oauthbearer.ts'
+import { oauthBearerMechanism } from './oauthbearer.ts'
 
 const EXPIRES_MS = 1_800_000_000_000
 
 /** Accepts only the token GOOD, which authenticates alice. */
-const mechanism = new OauthBearerMechanism({
+const mechanism = oauthBearerMechanism({
   validate: (token): Promise<JwtValidationResult> =>
     Promise.resolve(
       token === 'GOOD'
@@ -19,7 +19,7 @@ const mechanism = new OauthBearerMechanism({
  * Runs a SASL exchange and returns the server's responses. In `messages`, ^ stands for the 0x01 separator.
  */
 async function responsesTo(...messages: readonly string[]): Promise<SaslStep[]> {
-  const exchange = mechanism.createExchange()
+  const exchange = mechanism.createExchange({ clientHost: '127.0.0.1', channelBinding: Buffer.alloc(0) })
   const steps: SaslStep[] = []
   for (const message of messages)
     steps.push(await exchange.respond(Buffer.from(message.replaceAll('^', '\x01'))))

@@ -32,35 +32,18 @@ const NAME = 'OAUTHBEARER'
  * If the token is invalid, the server sends the error as a challenge. The exchange fails after the client
  * acknowledges it.
  */
-export class OauthBearerMechanism implements SaslMechanism {
-  readonly name = NAME
-  readonly #validator: Pick<JwtValidator, 'validate'>
+export function oauthBearerMechanism(validator: Pick<JwtValidator, 'validate'>): SaslMechanism {
+  return { name: NAME, createExchange: () => createExchange(validator) }
+}
 
-  constructor(validator: Pick<JwtValidator, 'validate'>) {
-    this.#validator = validator
-  }
-
-  createExchange(): SaslExchange {
-    let errorJson: string | null = null
-    return {
-      respond: (message) => {
-        if (errorJson !== null) return saslRejection(errorJson)
-        const parsed = readTokenMessage(message)
-        if (parsed === null) return invalidCredentials(NAME)
-        return this.#authenticate(parsed, (status) => {
-          errorJson = JSON.stringify({ status })
-          return { kind: 'challenge', bytes: Buffer.from(errorJson) }
-        })
-      },
+function createExchange(validator: Pick<JwtValidator, 'validate'>): SaslExchange {
+  let errorJson: string | null = null
+  async function authenticate({ authorizationId, token }: TokenMessage): Promise<SaslStep> {
+    const result = await validator.validate(token)
+    if (!result.isValid) {
+      errorJson = JSON.stringify({ status: result.status })
+      return { kind: 'challenge', bytes: Buffer.from(errorJson) }
     }
-  }
-
-  async #authenticate(
-    { authorizationId, token }: TokenMessage,
-    reject: (status: string) => SaslStep,
-  ): Promise<SaslStep> {
-    const result = await this.#validator.validate(token)
-    if (!result.isValid) return reject(result.status)
     const { user, expiresMs } = result
     if (authorizationId !== null && authorizationId !== user)
       return saslRejection(
@@ -72,6 +55,13 @@ export class OauthBearerMechanism implements SaslMechanism {
       isTokenAuthenticated: false,
     }
     return { kind: 'authenticated', bytes: NO_BYTES, session }
+  }
+  return {
+    respond(message) {
+      if (errorJson !== null) return saslRejection(errorJson)
+      const parsed = readTokenMessage(message)
+      return parsed === null ? invalidCredentials(NAME) : authenticate(parsed)
+    },
   }
 }
 

@@ -1,6 +1,5 @@
 import {
   AUTHORIZATION_ID_MISMATCH,
-  type SaslClientInfo,
   type SaslExchange,
   type SaslMechanism,
   type SaslSession,
@@ -19,11 +18,6 @@ export interface PasswordAuthenticator {
   passwordSession(user: string, password: string): SaslSession
 }
 
-/** Holds the user name that the client sent, before it is verified. */
-interface ClaimedUser {
-  user: string | null
-}
-
 /** Splitting a PLAIN message stops at this many parts. A valid message has three. */
 const PARTS_MAX = 4
 const NO_BYTES = Buffer.alloc(0)
@@ -32,23 +26,13 @@ const NO_BYTES = Buffer.alloc(0)
  * SASL/PLAIN (RFC 4616): a single message of the form `AUTHZID NUL USER NUL PASSWORD`. Error messages match
  * Kafka's, because clients display them.
  */
-export class PlainMechanism implements SaslMechanism {
-  readonly name = 'PLAIN'
-  readonly #passwords: PasswordAuthenticator
+export function plainMechanism(passwords: PasswordAuthenticator): SaslMechanism {
+  return { name: 'PLAIN', createExchange: ({ clientHost }) => createExchange(passwords, clientHost) }
+}
 
-  constructor(passwords: PasswordAuthenticator) {
-    this.#passwords = passwords
-  }
-
-  createExchange({ clientHost }: SaslClientInfo): SaslExchange {
-    const exchange: SaslExchange & ClaimedUser = {
-      user: null,
-      respond: (message) => this.#respond(message, clientHost, exchange),
-    }
-    return exchange
-  }
-
-  #respond(message: Buffer, clientHost: string, exchange: ClaimedUser): SaslStep | Promise<SaslStep> {
+function createExchange(passwords: PasswordAuthenticator, clientHost: string): SaslExchange {
+  const exchange = { user: null as string | null, respond }
+  function respond(message: Buffer): SaslStep | Promise<SaslStep> {
     const parts = message.toString().split('\0', PARTS_MAX)
     if (parts.length !== 3)
       return saslRejection(`Invalid SASL/PLAIN response: expected 3 tokens, got ${parts.length}`)
@@ -59,10 +43,11 @@ export class PlainMechanism implements SaslMechanism {
     const toStep = (isValid: boolean): SaslStep => {
       if (!isValid) return saslRejection('Authentication failed: Invalid username or password')
       if (authorizationId !== '' && authorizationId !== user) return AUTHORIZATION_ID_MISMATCH
-      const session = this.#passwords.passwordSession(user, password)
+      const session = passwords.passwordSession(user, password)
       return { kind: 'authenticated', bytes: NO_BYTES, session }
     }
-    const isValid = this.#passwords.verifyPassword(user, password, clientHost)
+    const isValid = passwords.verifyPassword(user, password, clientHost)
     return typeof isValid === 'boolean' ? toStep(isValid) : isValid.then(toStep)
   }
+  return exchange
 }

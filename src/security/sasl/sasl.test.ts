@@ -7,17 +7,18 @@ import { clientProof, type ScramMechanism, saltPassword } from '../../protocol/s
 import { clientFinalWithoutProof, parseServerFirst } from '../../protocol/scram/messages.ts'
 import { PasswordVerifier } from '../users/password-verifier.ts'
 import { UserAccounts } from '../users/user-accounts.ts'
-import type { SaslStep } from './mechanism.ts'
-import { PlainMechanism } from './plain.ts'
-import { ScramServer, type TokenCredential } from './scram.ts'
+import type { SaslMechanism, SaslStep } from './mechanism.ts'
+import { plainMechanism } from './plain.ts'
+import { scramMechanism, type TokenCredential } from './scram.ts'
 
+const CLIENT = { clientHost: '127.0.0.1', channelBinding: Buffer.alloc(0) }
 const SHA_256 = 'SCRAM-SHA-256'
 const INVALID =
   'Authentication failed during authentication due to invalid credentials with SASL mechanism SCRAM-SHA-256'
 const OTHER_ID = 'Authentication failed: Client requested an authorization id that is different from username'
 
 let accounts: UserAccounts
-let server: ScramServer
+let server: SaslMechanism
 const tokens = new Map<string, TokenCredential>()
 
 beforeEach(async () => {
@@ -32,13 +33,13 @@ beforeEach(async () => {
   )
   await accounts.change([{ user: 'alice', keys: [[SHA_256, await scramKeys('secret')]] }])
   tokens.clear()
-  server = new ScramServer(SHA_256, { users: accounts, tokens: (id) => tokens.get(id) ?? null, randomBytes })
+  server = scramMechanism(SHA_256, { users: accounts, tokens: (id) => tokens.get(id) ?? null, randomBytes })
 })
 
 describe('PLAIN', () => {
   const authenticate = async (text: string): Promise<SaslStep> =>
-    new PlainMechanism(accounts)
-      .createExchange({ clientHost: 'host', channelBinding: Buffer.alloc(0) })
+    plainMechanism(accounts)
+      .createExchange(CLIENT)
       .respond(Buffer.from(text.replaceAll('|', '\0')))
 
   it('authenticates a user by password', async () => {
@@ -82,7 +83,7 @@ async function login(
     nonce: 'abc',
     isToken,
   })
-  const exchange = server.createExchange()
+  const exchange = server.createExchange(CLIENT)
   const challenge = await exchange.respond(client.firstMessage)
   if (challenge.kind !== 'challenge') return challenge
   const clientFinal = await client.respond(challenge.bytes)
@@ -108,10 +109,7 @@ describe('SCRAM', () => {
   })
 
   it('invalidates the principal when the user is deleted, as PLAIN does', async () => {
-    const plain = new PlainMechanism(accounts).createExchange({
-      clientHost: 'host',
-      channelBinding: Buffer.alloc(0),
-    })
+    const plain = plainMechanism(accounts).createExchange(CLIENT)
     const steps = [await login('alice', 'secret'), await plain.respond(Buffer.from('\0alice\0secret'))]
     const areRevoked = () => steps.map((step) => 'session' in step && step.session.principal.isRevoked?.())
     expect(areRevoked()).toEqual([false, false])
@@ -139,7 +137,7 @@ describe('SCRAM', () => {
   })
 
   it('rejects a malformed client-first message or a mismatched authorization ID', () => {
-    const sendFirst = (text: string): unknown => server.createExchange().respond(Buffer.from(text))
+    const sendFirst = (text: string): unknown => server.createExchange(CLIENT).respond(Buffer.from(text))
     for (const text of ['', 'y,,n=alice,r=abc', 'n,,n=alice'])
       expect(sendFirst(text), text).toEqual({ kind: 'rejected', message: INVALID })
     for (const user of ['alice', 'unknown'])
@@ -151,7 +149,7 @@ describe('SCRAM', () => {
 describe('SCRAM client-final message', () => {
   /** Sends a client-final message with a valid proof, but a modified nonce or GS2 header. */
   async function finish(nonceOf: (fullNonce: string) => string, header = 'n,,'): Promise<SaslStep> {
-    const exchange = server.createExchange()
+    const exchange = server.createExchange(CLIENT)
     const challenge = await exchange.respond(Buffer.from('n,,n=alice,r=abc'))
     if (challenge.kind !== 'challenge') return challenge
     const { nonce, salt, iterations } = parseServerFirst(challenge.bytes)!

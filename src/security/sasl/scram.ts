@@ -50,18 +50,8 @@ const NONCE_BYTES = 18
  * SASL/SCRAM-SHA-256 and -512 (RFC 5802, RFC 7677), without channel binding. To prevent user enumeration, an
  * unknown user is rejected only in the last step, with the same Kafka error message as for a wrong password.
  */
-export class ScramServer implements SaslMechanism {
-  readonly name: ScramMechanism
-  readonly #dependencies: ScramDependencies
-
-  constructor(name: ScramMechanism, dependencies: ScramDependencies) {
-    this.name = name
-    this.#dependencies = dependencies
-  }
-
-  createExchange(): SaslExchange {
-    return new ScramExchange(this.name, this.#dependencies)
-  }
+export function scramMechanism(name: ScramMechanism, dependencies: ScramDependencies): SaslMechanism {
+  return { name, createExchange: () => new ScramExchange(name, dependencies) }
 }
 
 /** The server's state between the SCRAM client-first and client-final messages. */
@@ -77,16 +67,12 @@ class ScramExchange implements SaslExchange {
   readonly #mechanism: ScramMechanism
   readonly #dependencies: ScramDependencies
   #challenge: Challenge | null = null
-  #user: string | null = null
+  /** The user name that the client sent or, for a valid delegation token ID, the token's owner. */
+  user: string | null = null
 
   constructor(mechanism: ScramMechanism, dependencies: ScramDependencies) {
     this.#mechanism = mechanism
     this.#dependencies = dependencies
-  }
-
-  /** The user name that the client sent or, for a valid delegation token ID, the token's owner. */
-  get user(): string | null {
-    return this.#user
   }
 
   respond(message: Buffer): SaslStep {
@@ -98,12 +84,12 @@ class ScramExchange implements SaslExchange {
   #handleClientFirst(message: Buffer): SaslStep {
     const first = parseClientFirst(message)
     if (first === null) return invalidCredentials(this.#mechanism)
-    this.#user = first.user
+    this.user = first.user
     if (first.authorizationId !== null && first.authorizationId !== first.user)
       return AUTHORIZATION_ID_MISMATCH
     const { users, tokens, randomBytes } = this.#dependencies
     const token = first.isToken ? tokens(first.user, this.#mechanism) : null
-    if (token !== null) this.#user = token.owner
+    if (token !== null) this.user = token.owner
     const keys = token?.keys ?? users.keysOrDecoy(first.user, this.#mechanism)
     const nonce = first.nonce + randomBytes(NONCE_BYTES).toString('base64')
     const text = formatServerFirst({ nonce, salt: keys.salt, iterations: keys.iterations })

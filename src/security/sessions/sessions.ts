@@ -1,9 +1,9 @@
-import { createHash, createHmac } from 'node:crypto'
+import { createHmac } from 'node:crypto'
 import type { Environment } from '../../base/environment.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Principal } from '../../model/security/access-control.ts'
 import type { ApiKeys } from '../api-keys/api-keys.ts'
-import { entryRemovals, type SecurityEntry, type SecurityStore } from '../security-store.ts'
+import { entryRemovals, hashOfSecret, type SecurityEntry, type SecurityStore } from '../security-store.ts'
 import type { UserAccounts } from '../users/user-accounts.ts'
 
 const TABLE = 'session'
@@ -62,7 +62,7 @@ export class Sessions {
   principalOf(cookies: string): Principal | null {
     const cookie = cookies.split('; ').find((each) => each.startsWith(this.#cookiePrefix))
     const secret = cookie?.slice(this.#cookiePrefix.length) ?? ''
-    const entry = this.#entries.get(hashOf(secret))
+    const entry = this.#entries.get(hashOfSecret(secret))
     const principal = entry && (this.#principals.get(entry) ?? this.#resume(entry, secret))
     return principal?.isRevoked?.() === false ? principal : null
   }
@@ -86,7 +86,7 @@ export class Sessions {
       })
       const errors = await store.change([
         ...entryRemovals(store, TABLE, (_entry, id) => obsolete.has(id)),
-        { table: TABLE, name: hashOf(secret), fields },
+        { table: TABLE, name: hashOfSecret(secret), fields },
       ])
       return errors.at(-1) ?? { setCookie: this.#setCookie(secret, expiresMs - nowMs), expiresMs }
     })
@@ -117,7 +117,7 @@ export class Sessions {
   }
 
   #resume(entry: SecurityEntry, secret: string): Principal | null {
-    const id = hashOf(secret)
+    const id = hashOfSecret(secret)
     const expiresMs = Number(entry.get('expires'))
     const login = this.#loginOf(entry, secret, expiresMs)
     if (login === null) return null
@@ -153,8 +153,4 @@ export class Sessions {
     const password = credential ?? this.#options.configuredPassword(name) ?? null
     return createHmac('sha256', secret).update(JSON.stringify(password)).digest('base64url')
   }
-}
-
-function hashOf(secret: string): string {
-  return createHash('sha256').update(secret).digest('base64url')
 }

@@ -124,8 +124,6 @@ function parsePemKeystore(
   source: string,
 ): Keystore {
   const chain = parseCertificates(chainText, source)
-  const [certificate] = chain
-  if (certificate === undefined) throw new TlsError(`${source}: no certificate found`)
   let key: ReturnType<typeof createPrivateKey>
   try {
     key = createPrivateKey({ key: keyText, passphrase: password })
@@ -134,7 +132,7 @@ function parsePemKeystore(
       throw new TlsError(`${source}: the private key is encrypted, but ssl.key.password is not set`)
     throw new TlsError(`${source}: no valid private key found, or ssl.key.password is wrong`)
   }
-  if (!certificate.checkPrivateKey(key))
+  if (!chain[0]!.checkPrivateKey(key))
     throw new TlsError(`${source}: the private key does not match the first certificate`)
   const cert = chain.map(String).join('')
   return { cert, key: key.export({ format: 'pem', type: 'pkcs8' }), chain }
@@ -142,24 +140,20 @@ function parsePemKeystore(
 
 async function loadTruststore(options: TlsOptions): Promise<readonly X509Certificate[]> {
   const inline = options.get('ssl.truststore.certificates')
-  if (inline !== null) return requireCertificates(inline, 'ssl.truststore.certificates')
+  if (inline !== null) return parseCertificates(inline, 'ssl.truststore.certificates')
   const location = options.get('ssl.truststore.location')
   if (location === null) return []
   const bytes = await readStoreFile('ssl.truststore.location', location)
   const text = pemOf(bytes)
   if (text === null) throw unsupportedFormatError('ssl.truststore.location', location, bytes, 'TRUSTSTORE')
-  return requireCertificates(text, `ssl.truststore.location: ${location}`)
-}
-
-function requireCertificates(text: string, source: string): readonly X509Certificate[] {
-  const certificates = parseCertificates(text, source)
-  if (certificates.length === 0) throw new TlsError(`${source}: no certificate found`)
-  return certificates
+  return parseCertificates(text, `ssl.truststore.location: ${location}`)
 }
 
 function parseCertificates(text: string, source: string): X509Certificate[] {
+  const pems = text.match(CERTIFICATE)
+  if (pems === null) throw new TlsError(`${source}: no certificate found`)
   try {
-    return (text.match(CERTIFICATE) ?? []).map((pem) => new X509Certificate(pem))
+    return pems.map((pem) => new X509Certificate(pem))
   } catch {
     throw new TlsError(`${source}: contains an invalid certificate`)
   }

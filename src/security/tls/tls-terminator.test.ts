@@ -112,6 +112,14 @@ it('authenticates a client by its certificate', async () => {
   expect(await readText(await dial())).toBe('null;')
 })
 
+it('rejects a trusted certificate that matches no mapping rule', async () => {
+  const rules = { 'ssl.principal.mapping.rules': 'RULE:CN=(bob)/$1/' }
+  const { dial, clients } = await startServer({ ...withClientAuth('requested'), ...rules })
+  await dial(clientCertificate(material.alice))
+  await until(() => clients.length === 1)
+  expect(clients).toEqual([null])
+})
+
 it.each(['requested', 'required'])(
   'rejects a certificate from an untrusted CA with ssl.client.auth=%s',
   async (auth) => {

@@ -195,7 +195,7 @@ export class TlsTerminator implements MutualEncryption {
     const { name, options, logger } = this.#options
     try {
       const stores = await loadTlsStores(options)
-      if (isSameContext(stores, this.#stores)) return true
+      if (JSON.stringify(stores.context) === JSON.stringify(this.#stores.context)) return true
       this.#server.setSecureContext(stores.context)
       this.#stores = stores
       this.#outboundContext = null
@@ -341,10 +341,6 @@ async function loadInitialStores({
  */
 function reasonOf(error: NodeJS.ErrnoException & { readonly reason?: string }): string {
   return ALERT_MESSAGES[error.code ?? ''] ?? error.reason ?? error.message
-}
-
-function isSameContext({ context: a }: TlsStores, { context: b }: TlsStores): boolean {
-  return JSON.stringify(a) === JSON.stringify(b)
 }
 
 function connectionKey(socket: Socket): string {

@@ -1,4 +1,4 @@
-import { createHash, createHmac } from 'node:crypto'
+import { createHmac } from 'node:crypto'
 import { type Environment, expiryMs } from '../../base/environment.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { PeriodicTask } from '../../base/timing.ts'
@@ -15,6 +15,7 @@ import { inheritedLimits, isWithinOwnerLimits } from '../per-user-credential-lim
 import type { TokenCredential } from '../sasl/scram.ts'
 import {
   entryRemovals,
+  hashOfSecret,
   type SecurityEntry,
   type SecurityEntryChange,
   type SecurityStore,
@@ -196,7 +197,7 @@ export class DelegationTokens {
   }
 
   #findByHmac(hmac: Buffer): DelegationToken | null {
-    const id = this.#idsByHmacHash.get(hashOf(hmac))
+    const id = this.#idsByHmacHash.get(hashOfSecret(hmac))
     const entry = id === undefined ? undefined : this.#store.entries('delegation-token').get(id)
     return entry === undefined ? null : readTokenEntry(id!, entry)
   }
@@ -218,7 +219,7 @@ export class DelegationTokens {
   }
 
   #updateIndex(id: string): void {
-    const hash = hashOf(this.hmacOf(id))
+    const hash = hashOfSecret(this.hmacOf(id))
     if (this.#store.entries('delegation-token').has(id)) this.#idsByHmacHash.set(hash, id)
     else this.#idsByHmacHash.delete(hash)
   }
@@ -234,8 +235,4 @@ export class DelegationTokens {
 
 function isOwnerOrRenewer({ owner, renewers }: DelegationToken, user: string): boolean {
   return owner === user || renewers.includes(user)
-}
-
-function hashOf(hmac: Buffer): string {
-  return createHash('sha256').update(hmac).digest('base64')
 }

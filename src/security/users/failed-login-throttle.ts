@@ -1,4 +1,5 @@
 import { backoffMs } from '../../base/backoff.ts'
+import { setNewest } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { parseIpAddress } from '../../base/ip-network.ts'
 
@@ -43,10 +44,7 @@ export class FailedLoginThrottle {
     const address = clientNetworkOf(host)
     const nowMs = this.#environment.monotonicMs()
     const resetMs = Math.max(nowMs, this.#resetMsByAddress.get(address) ?? 0) + DECAY_INTERVAL_MS
-    this.#resetMsByAddress.delete(address)
-    this.#resetMsByAddress.set(address, resetMs)
-    if (this.#resetMsByAddress.size > ADDRESSES_MAX)
-      this.#resetMsByAddress.delete(this.#resetMsByAddress.keys().next().value!)
+    setNewest(this.#resetMsByAddress, address, resetMs, ADDRESSES_MAX)
     const excessFailures = Math.ceil((resetMs - nowMs) / DECAY_INTERVAL_MS) - FREE_FAILURES_MAX
     return excessFailures <= 0
       ? delayMs

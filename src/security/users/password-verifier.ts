@@ -1,4 +1,5 @@
 import { createHmac } from 'node:crypto'
+import { setNewest } from '../../base/collections.ts'
 import {
   constantTimeEquals,
   deriveScramKeys,
@@ -26,7 +27,7 @@ export class PasswordVerifier {
   readonly #secret: Buffer
   readonly #hash: typeof saltPassword
   /** The cache keys of verified passwords, least recently used first. */
-  readonly #cache = new Set<string>()
+  readonly #cache = new Map<string, true>()
   /** The verifications in progress, by cache key. Identical requests share one. */
   readonly #inFlight = new Map<string, Promise<boolean>>()
   readonly #semaphore = new FairSemaphore(CONCURRENT_HASHES_MAX)
@@ -56,13 +57,13 @@ export class PasswordVerifier {
       .update(password)
       .digest('base64')
     if (this.#cache.delete(cacheKey)) {
-      this.#cache.add(cacheKey)
+      this.#cache.set(cacheKey, true)
       return true
     }
     const pending = this.#inFlight.get(cacheKey)
     if (pending !== undefined) return pending
     const check = this.#check(mechanism, keys, password, host).then((isValid) => {
-      if (isValid) this.#addToCache(cacheKey)
+      if (isValid) setNewest(this.#cache, cacheKey, true, CACHE_ENTRIES_MAX)
       return isValid
     })
     this.#inFlight.set(cacheKey, check)
@@ -78,10 +79,5 @@ export class PasswordVerifier {
     } finally {
       this.#semaphore.release()
     }
-  }
-
-  #addToCache(cacheKey: string): void {
-    this.#cache.add(cacheKey)
-    if (this.#cache.size > CACHE_ENTRIES_MAX) this.#cache.delete(this.#cache.keys().next().value!)
   }
 }

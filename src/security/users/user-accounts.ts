@@ -9,7 +9,7 @@ import {
 import { ownedCredentialRemovals } from '../per-user-credential-limits.ts'
 import type { SaslSession } from '../sasl/mechanism.ts'
 import type { PasswordAuthenticator } from '../sasl/plain.ts'
-import type { SecurityStore } from '../security-store.ts'
+import type { SecurityEntry, SecurityStore } from '../security-store.ts'
 import type { UserNames } from './loggable-user-name.ts'
 import type { PasswordVerifier } from './password-verifier.ts'
 import { accountIdOf, decodeScramKeys, encodeScramKeys, withAccountId } from './scram-keys-codec.ts'
@@ -201,9 +201,7 @@ export class UserAccounts implements PasswordAuthenticator, UserNames {
     }
   }
 
-  #findTemplateUser(
-    matches: (entry: ReadonlyMap<string, string>) => boolean,
-  ): ReadonlyMap<string, string> | null {
+  #findTemplateUser(matches: (entry: SecurityEntry) => boolean): SecurityEntry | null {
     let remaining = TEMPLATE_SCAN_MAX
     for (const entry of this.#store.entries('user').values()) {
       if (matches(entry)) return entry

@@ -1,28 +1,11 @@
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
+import { describe, expect, it } from 'vitest'
+import { jsonRequester, startServiceBroker } from '../../../../test/support/brokers/service-broker.ts'
 import { Scrape } from '../../../../test/support/clients/metrics-scrape.ts'
-import { openApiFetch } from '../../../../test/support/clients/openapi-fetch.ts'
 import { counterService } from '../service.ts'
 
-let broker: MemoryBroker
-beforeAll(async () => {
-  broker = await MemoryBroker.withServices(counterService.clone())
-})
-afterAll(() => broker.stop())
+const broker = await startServiceBroker(counterService.clone())
 
-const checkedFetch = openApiFetch()
-
-async function request(method: string, path: string, body?: unknown, key?: string) {
-  const response = await checkedFetch(`${broker.httpUrl}/v1/counters/${path}`, {
-    method,
-    headers: {
-      ...(key === undefined ? {} : { 'idempotency-key': key }),
-      ...(body === undefined ? {} : { 'content-type': 'application/json' }),
-    },
-    ...(body === undefined ? {} : { body: JSON.stringify(body) }),
-  })
-  return { status: response.status, body: (await response.json()) as Record<string, unknown> }
-}
+const request = jsonRequester(broker, '/v1/counters/')
 
 describe('counter HTTP API', () => {
   it('creates a counter on the first increment', async () => {
@@ -94,7 +77,7 @@ describe('counter HTTP API', () => {
 
   it('deduplicates requests by Idempotency-Key, including after a restart', async () => {
     const additions = ['a', 'b', 'c', 'd', 'e'].map((name) => ({ name, get: true }))
-    const once = () => request('POST', 'once', additions, 'job 7')
+    const once = () => request('POST', 'once', additions, { headers: { 'idempotency-key': 'job 7' } })
     const first = await once()
     expect(await once()).toEqual(first)
     await broker.restart()

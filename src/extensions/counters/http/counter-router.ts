@@ -4,21 +4,18 @@ import { compareStrings, type PageRequest } from '../../../base/page-collector.t
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import type { RoutePort } from '../../../state-machine/service/define-service.ts'
-import type {
-  SourceEnd,
-  SourceTopic,
-  SourceTopics,
-} from '../../../state-machine/service/input/source-topics.ts'
+import type { SourceEnd, SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
 import { COUNTER_MACHINE_KEYS, counterMachineKey } from '../counter-name.ts'
 import type { CounterChange, CounterChangeResult } from '../state/counter-change-batch.ts'
-import type { CounterCommand, CounterQuery, CounterReply, CounterValue } from '../state/counter-command.ts'
+import type {
+  CounterCommand,
+  CounterPort,
+  CounterQuery,
+  CounterValue,
+  ReplyWith,
+} from '../state/counter-command.ts'
 import type { CounterEntry } from '../state/counter-event.ts'
 import { mergeNamespacePages, type NamespaceSummary } from '../state/namespace-pagination.ts'
-import { submitCounterChanges } from '../submit-counter-changes.ts'
-
-export type CounterPort = RoutePort<CounterCommand, CounterReply, CounterQuery>
-type ReplyWith<Member extends string> = Extract<CounterReply, Readonly<Record<Member, unknown>>>
 
 /**
  * Routes counter operations from the HTTP handlers to the state machines that own the counters, and combines
@@ -48,13 +45,18 @@ export class CounterRouter {
     const rejections = await Promise.all(
       [...indexesByMachine].map(async ([key, indexes]) => {
         const machineChanges = indexes.map((index) => changes[index]!)
-        const machineResults = await submitCounterChanges(this.#port, key, namespace, machineChanges, request)
-        for (const [position, index] of indexes.entries())
-          results[index] = machineResults[position] as CounterChangeResult
-        return machineResults.find(isRejected)
+        const reply = await this.#port.submit(
+          key,
+          { kind: 'change', namespace, changes: machineChanges },
+          request,
+        )
+        if (isRejected(reply)) return reply
+        const { changed } = reply as ReplyWith<'changed'>
+        for (const [position, index] of indexes.entries()) results[index] = changed[position]!
+        return null
       }),
     )
-    return rejections.find((rejection) => rejection !== undefined) ?? results
+    return rejections.find((rejection) => rejection !== null) ?? results
   }
 
   /**
@@ -83,10 +85,9 @@ export class CounterRouter {
    * Waits until the counter reflects all records currently in its source topic. Resolves to false on timeout.
    */
   async catchUp(namespace: string, name: string): Promise<boolean | Rejected> {
-    const topics = this.#port.sourceTopics
-    const source = topics?.find(namespace) ?? null
-    if (topics === null || source === null) return true
-    const sourceEnds = await this.#fetchSourceEnds(topics, source, [])
+    const source = this.#port.sourceTopics?.find(namespace)
+    if (!source) return true
+    const sourceEnds = await this.#fetchSourceEnds(source, [])
     if (sourceEnds === null) return { rejected: 'not-leader' }
     const endOffsets = sourceEnds.map(({ endOffset }) => endOffset)
     const command: CounterCommand = { kind: 'catch-up', topicId: source.topicId, endOffsets }
@@ -101,27 +102,18 @@ export class CounterRouter {
   async progressFields(namespace: string, offsets: readonly number[] | null) {
     if (offsets === null) return {}
     const source = this.#port.sourceTopics?.find(namespace)
-    const ownership = ownershipFields(source?.owner, source?.denial)
-    return { as_of_offset: offsets, lag_ms: await this.#lagMs(namespace, offsets), ...ownership }
-  }
-
-  /**
-   * Returns the age in milliseconds of the oldest uncounted record in the source topic, or null if unknown.
-   */
-  async #lagMs(namespace: string, offsets: readonly number[]): Promise<number | null> {
-    const topics = this.#port.sourceTopics
-    const source = topics?.find(namespace) ?? null
-    const sourceEnds = topics && source && (await this.#fetchSourceEnds(topics, source, offsets))
-    return sourceEnds === null ? null : Math.max(0, ...sourceEnds.map(({ lagMs }) => lagMs))
+    const sourceEnds = source && (await this.#fetchSourceEnds(source, offsets))
+    // The age of the oldest uncounted record.
+    const lagMs = sourceEnds ? Math.max(0, ...sourceEnds.map((end) => end.lagMs)) : null
+    return { as_of_offset: offsets, lag_ms: lagMs, ...ownershipFields(source?.owner, source?.denial) }
   }
 
   async #fetchSourceEnds(
-    topics: SourceTopics,
     { topicId, partitionCount }: SourceTopic,
     offsets: readonly number[],
   ): Promise<readonly SourceEnd[] | null> {
     const requests = Array.from({ length: partitionCount }, (_, partition) =>
-      topics.endOf({ topicId, partition }, offsets[partition] ?? Number.MAX_SAFE_INTEGER),
+      this.#port.sourceTopics!.endOf({ topicId, partition }, offsets[partition] ?? Number.MAX_SAFE_INTEGER),
     )
     const sourceEnds = (await Promise.all(requests)).filter((sourceEnd) => sourceEnd !== null)
     return sourceEnds.length === partitionCount ? sourceEnds : null
@@ -148,12 +140,7 @@ export class CounterRouter {
     const replies = await Promise.all(
       COUNTER_MACHINE_KEYS.map((key) => this.#port.submit(key, { kind: 'namespaces', page }, { principal })),
     )
-    const pages: (readonly NamespaceSummary[])[] = []
-    for (const reply of replies) {
-      if (isRejected(reply)) return reply
-      pages.push((reply as ReplyWith<'namespaces'>).namespaces)
-    }
-    return mergeNamespacePages(pages, page)
+    return replies.find(isRejected) ?? mergeNamespacePages(replies as ReplyWith<'namespaces'>[], page)
   }
 
   /** Lists up to `limit` counters whose names start with `prefix` and sort after `after`, in name order. */

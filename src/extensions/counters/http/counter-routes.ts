@@ -1,5 +1,4 @@
-import type { Int64 } from '../../../base/int64.ts'
-import { parseInt64 } from '../../../base/int64.ts'
+import { type Int64, parseInt64 } from '../../../base/int64.ts'
 import { parseLimitDurationMs } from '../../../base/rate/limit-definition.ts'
 import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
@@ -11,8 +10,8 @@ import { isRejected, type Rejected } from '../../../state-machine/pending-reques
 import { trimPage } from '../../../state-machine/service/requests/acl-filtered-pagination.ts'
 import { defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
 import type { CounterChangeError, CounterChangeResult } from '../state/counter-change-batch.ts'
-import type { CounterQuery, CounterValue } from '../state/counter-command.ts'
-import { type CounterPort, CounterRouter } from './counter-router.ts'
+import type { CounterPort, CounterQuery, CounterValue } from '../state/counter-command.ts'
+import { CounterRouter } from './counter-router.ts'
 import {
   AMOUNT_REQUIREMENT,
   COUNTER_DETAILS_SCHEMA,

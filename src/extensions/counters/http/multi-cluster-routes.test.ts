@@ -1,24 +1,11 @@
-import { afterAll, beforeAll, expect, it } from 'vitest'
-import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
-import { openApiFetch } from '../../../../test/support/clients/openapi-fetch.ts'
+import { expect, it } from 'vitest'
+import { jsonRequester, startServiceBroker } from '../../../../test/support/brokers/service-broker.ts'
 import { counterService } from '../service.ts'
 
-let broker: MemoryBroker
-beforeAll(async () => {
-  broker = await MemoryBroker.withServices(counterService.clone())
-})
-afterAll(() => broker.stop())
+const broker = await startServiceBroker(counterService.clone())
 
-const checkedFetch = openApiFetch()
-
-async function request(path: string, body?: object) {
-  const response = await checkedFetch(`${broker.httpUrl}/v1/counters/${path}`, {
-    method: body === undefined ? 'GET' : 'POST',
-    headers: body === undefined ? {} : { 'content-type': 'application/json' },
-    ...(body === undefined ? {} : { body: JSON.stringify(body) }),
-  })
-  return { status: response.status, body: (await response.json()) as Record<string, unknown> }
-}
+const send = jsonRequester(broker, '/v1/counters/')
+const request = (path: string, body?: object) => send(body === undefined ? 'GET' : 'POST', path, body)
 
 const PART = { origin: 'berlin', epoch: 7, up: '12', down: '2' }
 

@@ -9,9 +9,9 @@ import {
 } from '../../../endpoint/json-schemas.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import { COUNTER_NAMESPACE_PATTERN, counterMachineKey } from '../counter-name.ts'
-import type { CounterReply } from '../state/counter-command.ts'
+import type { CounterPort, ReplyWith } from '../state/counter-command.ts'
 import { addAmounts, type Contribution } from '../state/multi-cluster/contributions.ts'
-import { type CounterPort, CounterRouter } from './counter-router.ts'
+import { CounterRouter } from './counter-router.ts'
 import { changeErrorMessage, counterAccess } from './counter-routes.ts'
 import { COUNTER_NAME_SCHEMA, COUNTER_SCHEMA } from './counter-schemas.ts'
 import { counterNotFound, counterProblem, countersUnavailableProblem, unwrap } from './problems.ts'
@@ -40,7 +40,6 @@ const CONTRIBUTION_PROPERTIES = {
 const CONTRIBUTION_SCHEMA = object('CounterPart', {
   description: "One cluster's contribution to a counter that several clusters increment.",
   properties: CONTRIBUTION_PROPERTIES,
-  required: ['epoch', 'up', 'down'],
 })
 
 /** The response body that lists each cluster's contribution to a counter. */
@@ -72,7 +71,6 @@ const MERGE_REQUEST_SCHEMA = exactObject('ImportedPart', {
     ),
     ...CONTRIBUTION_PROPERTIES,
   },
-  required: ['origin', 'epoch', 'up', 'down'],
 })
 
 /** The response body with a counter's value after another cluster's contribution was merged. */
@@ -97,7 +95,7 @@ const getCounterParts = defineRoute('GET', '/v1/counters/:namespace/:name/parts'
     if (await port.isUnused()) return counterNotFound(namespace, name)
     const key = counterMachineKey(namespace, name)
     const reply = unwrap(await port.submit(key, { kind: 'parts', namespace, name }, null))
-    const { parts, limit } = reply as Extract<CounterReply, { parts: unknown }>
+    const { parts, limit } = reply as ReplyWith<'parts'>
     if (limit !== undefined) return counterProblem('not-counted', `${limit}: delete unused counters`)
     if (parts === null) return counterNotFound(namespace, name)
     const imported = parts.imported.map(([origin, part]) => [origin, contributionBody(part)] as const)

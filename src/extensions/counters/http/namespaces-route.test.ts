@@ -1,24 +1,11 @@
-import { afterAll, beforeAll, expect, it } from 'vitest'
-import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
-import { openApiFetch } from '../../../../test/support/clients/openapi-fetch.ts'
+import { expect, it } from 'vitest'
+import { jsonRequester, startServiceBroker } from '../../../../test/support/brokers/service-broker.ts'
 import { counterService } from '../service.ts'
 
-let broker: MemoryBroker
-beforeAll(async () => {
-  broker = await MemoryBroker.withServices(counterService.clone())
-})
-afterAll(() => broker.stop())
+const broker = await startServiceBroker(counterService.clone())
 
-const checkedFetch = openApiFetch()
-
-async function request(method: string, path: string, body?: unknown): Promise<unknown> {
-  const sent = { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
-  const response = await checkedFetch(`${broker.httpUrl}/v1/${path}`, {
-    method,
-    ...(body === undefined ? {} : sent),
-  })
-  return response.json()
-}
+const send = jsonRequester(broker, '/v1/')
+const request = async (method: string, path: string, body?: unknown) => (await send(method, path, body)).body
 
 it('lists namespaces by name, with their settings and number of counters across partitions', async () => {
   expect(await request('GET', 'counters')).toEqual({ namespaces: [], next: null })

@@ -1,3 +1,4 @@
+import { chunksOf } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { bindRoutes, defineRoute, type RequestOf } from '../../../endpoint/define-route.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
@@ -5,12 +6,11 @@ import type { HttpRequest, HttpRoute } from '../../../endpoint/http-route.ts'
 import { eventStream, string } from '../../../endpoint/json-schemas.ts'
 import { eventStreamResponse, type ServerSentEvent } from '../../../endpoint/server-sent-events.ts'
 import { COUNTER_MACHINE_KEYS, counterMachineKey } from '../counter-name.ts'
-import type { CounterReply } from '../state/counter-command.ts'
+import type { CounterPort, ReplyWith } from '../state/counter-command.ts'
 import { type RecountInput, type RecountResult, recount } from '../worker/recount.ts'
-import { type CounterPort, CounterRouter } from './counter-router.ts'
+import { CounterRouter } from './counter-router.ts'
 import { namespaceAccess } from './counter-routes.ts'
-import type { NAMESPACE_PARAMETER } from './counter-schemas.ts'
-import { COUNTER_NAME_SCHEMA } from './counter-schemas.ts'
+import { COUNTER_NAME_SCHEMA, type NAMESPACE_PARAMETER } from './counter-schemas.ts'
 import { counterNotFound, counterProblem, unwrap } from './problems.ts'
 import { COUNTER_ROUTE_DOCS } from './route-docs.ts'
 
@@ -99,13 +99,12 @@ async function listNames(counters: CounterRouter, request: RecountRequest): Prom
 
 async function fetchSnapshots(port: CounterPort, namespace: string, names: readonly string[]) {
   const snapshots: RecountInput[] = []
-  for (let index = 0; index < names.length; index += PAGE_SIZE_MAX) {
-    const page = names.slice(index, index + PAGE_SIZE_MAX)
+  for (const page of chunksOf(names, PAGE_SIZE_MAX)) {
     for (const key of COUNTER_MACHINE_KEYS) {
       const ownedNames = page.filter((name) => counterMachineKey(namespace, name) === key)
       if (ownedNames.length === 0) continue
       const reply = await port.submit(key, { kind: 'snapshot-counters', namespace, names: ownedNames }, null)
-      const { snapshots: fetched, until } = unwrap(reply) as Extract<CounterReply, { snapshots: unknown }>
+      const { snapshots: fetched, until } = unwrap(reply) as ReplyWith<'snapshots'>
       for (const snapshot of fetched) snapshots.push({ ...snapshot, until })
     }
   }
@@ -134,10 +133,9 @@ async function* recountEvents(
         yield null
         continue
       }
-      const outcome = outcomeOf(result)
-      counts[outcome]++
-      if (outcome !== 'equal' || query.name !== undefined)
-        yield { id: `${id++}`, data: resultBody(result, outcome) }
+      const data = resultBody(result)
+      counts[data.outcome]++
+      if (data.outcome !== 'equal' || query.name !== undefined) yield { id: `${id++}`, data }
     }
   } finally {
     releaseSlot()
@@ -145,15 +143,9 @@ async function* recountEvents(
   yield { id: `${id}`, data: counts }
 }
 
-function outcomeOf({ unverifiedReason, value, recounted }: RecountResult): RecountOutcome {
-  if (unverifiedReason !== null) return 'unverified'
-  return value === recounted ? 'equal' : 'different'
-}
-
-function resultBody(
-  { name, value, recounted, sinceS, unverifiedReason }: RecountResult,
-  outcome: RecountOutcome,
-) {
+function resultBody({ name, value, recounted, sinceS, unverifiedReason }: RecountResult) {
+  const comparison = value === recounted ? 'equal' : 'different'
+  const outcome: RecountOutcome = unverifiedReason === null ? comparison : 'unverified'
   return {
     name,
     outcome,

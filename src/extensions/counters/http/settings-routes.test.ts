@@ -1,5 +1,6 @@
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
+import { startServiceBroker } from '../../../../test/support/brokers/service-broker.ts'
 import { openApiFetch } from '../../../../test/support/clients/openapi-fetch.ts'
 import { httpRequest } from '../../../../test/support/fakes/http-request.ts'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
@@ -12,11 +13,7 @@ import type { CounterCommand, CounterQuery, CounterReply } from '../state/counte
 import { CounterMachine } from '../state/counter-machine.ts'
 import { counterSettingsRoutes } from './settings-routes.ts'
 
-let broker: MemoryBroker
-beforeAll(async () => {
-  broker = await MemoryBroker.withServices(counterService.clone())
-})
-afterAll(() => broker.stop())
+const broker = await startServiceBroker(counterService.clone())
 
 const checkedFetch = openApiFetch()
 

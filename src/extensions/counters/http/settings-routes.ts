@@ -7,7 +7,7 @@ import { ownershipFields } from '../../../model/security/owner.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import { defineCrudRoutes } from '../../../state-machine/service/requests/crud-routes.ts'
 import { COUNTER_MACHINE_KEYS } from '../counter-name.ts'
-import type { CounterReply } from '../state/counter-command.ts'
+import type { CounterPort, CounterReply } from '../state/counter-command.ts'
 import {
   NAMESPACE_SETTINGS_SCHEMA,
   type NamespaceSettings,
@@ -15,7 +15,6 @@ import {
   settingsPermissions,
 } from '../state/settings/namespace-settings.ts'
 import type { SettingsReply } from '../state/settings/settings-command.ts'
-import type { CounterPort } from './counter-router.ts'
 import { namespaceAccess } from './counter-routes.ts'
 import type { NAMESPACE_PARAMETER } from './counter-schemas.ts'
 import { counterProblem, unwrap } from './problems.ts'

@@ -1,23 +1,11 @@
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
+import { describe, expect, it } from 'vitest'
+import { jsonRequester, startServiceBroker } from '../../../../test/support/brokers/service-broker.ts'
 import { Scrape } from '../../../../test/support/clients/metrics-scrape.ts'
-import { openApiFetch } from '../../../../test/support/clients/openapi-fetch.ts'
 import { counterService } from '../service.ts'
 
-let broker: MemoryBroker
-beforeAll(async () => {
-  broker = await MemoryBroker.withServices(counterService.clone())
-})
-afterAll(() => broker.stop())
+const broker = await startServiceBroker(counterService.clone())
 
-const checkedFetch = openApiFetch()
-
-async function request(method: string, path: string, body?: unknown) {
-  const sent = { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
-  const url = `${broker.httpUrl}/v1/counters/${path}`
-  const response = await checkedFetch(url, { method, ...(body === undefined ? {} : sent) })
-  return { status: response.status, body: (await response.json()) as Record<string, unknown> }
-}
+const request = jsonRequester(broker, '/v1/counters/')
 
 it('returns top-k items and quantiles, including after a restart', async () => {
   for (const kind of ['top', 'quantiles'])

@@ -7,11 +7,11 @@ import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import { validateCounterName } from '../counter-name.ts'
 import type { CounterChangeResult } from '../state/counter-change-batch.ts'
-import type { CounterValue } from '../state/counter-command.ts'
+import type { CounterPort, CounterValue } from '../state/counter-command.ts'
 import type { SketchKind } from '../state/sketches/sketch-kind.ts'
 import type { SketchUpdate } from '../state/sketches/sketch-store.ts'
 import { SketchMerger } from '../worker/sketch-merger.ts'
-import { type CounterPort, CounterRouter } from './counter-router.ts'
+import { CounterRouter } from './counter-router.ts'
 import {
   changeErrorMessage,
   counterAccess,
@@ -118,7 +118,7 @@ const getTopItems = defineRoute('GET', '/v1/counters/:namespace/:name/top', {
   responseSchemas: { 200: TOP_ITEMS_SCHEMA },
   async handle({ parameters, query }, counters: CounterRouter) {
     const { namespace, name } = parameters
-    const found = await readCounter(counters, parameters, { mode: query.mode, sketch: 'top', sinceS: 0 })
+    const found = await readCounter(counters, parameters, { mode: query.mode, sketch: 'top' })
     if (found.value === null) return counterNotFound(namespace, name)
     const top = TopKSketch.decode(found.encoded!).top(query.k)
     return jsonResponse(200, { name, top, ...(await counters.progressFields(namespace, found.offsets)) })
@@ -132,16 +132,7 @@ const getQuantiles = defineRoute('GET', '/v1/counters/:namespace/:name/quantiles
   async handle({ parameters, query }, counters: CounterRouter) {
     const { namespace, name } = parameters
     const fractions = parseQuantiles(query.q)
-    if (fractions === null)
-      return counterProblem(
-        'bad-request',
-        `q must be a comma-separated list of 1 to ${QUANTILES_MAX} quantiles from 0 to 1`,
-      )
-    const found = await readCounter(counters, parameters, {
-      mode: query.mode,
-      sketch: 'quantiles',
-      sinceS: 0,
-    })
+    const found = await readCounter(counters, parameters, { mode: query.mode, sketch: 'quantiles' })
     if (found.value === null) return counterNotFound(namespace, name)
     const sketch = QuantileSketch.decode(found.encoded!)
     const quantiles = fractions.map((q) => ({ q, value: roundEstimate(sketch.quantile(q)) }))
@@ -155,14 +146,13 @@ function roundEstimate(value: number | null): number | null {
   return value === null ? null : Number(value.toPrecision(6))
 }
 
-/**
- * Parses a comma-separated list of quantiles from 0 to 1. Returns null if the list is invalid or too long.
- */
-function parseQuantiles(list: string): readonly number[] | null {
+/** Parses a comma-separated list of quantiles. Ends the request with 400 if it is invalid or too long. */
+function parseQuantiles(list: string): readonly number[] {
   const fractions = list.split(',')
-  return fractions.length <= QUANTILES_MAX && fractions.every((fraction) => QUANTILE_PATTERN.test(fraction))
-    ? fractions.map(Number)
-    : null
+  if (fractions.length <= QUANTILES_MAX && fractions.every((fraction) => QUANTILE_PATTERN.test(fraction)))
+    return fractions.map(Number)
+  const detail = `q must be a comma-separated list of 1 to ${QUANTILES_MAX} quantiles from 0 to 1`
+  return failWith(counterProblem('bad-request', detail))
 }
 
 function countUniques(merger: SketchMerger) {

@@ -1,23 +1,12 @@
-import { Redis } from 'ioredis'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
+import { describe, expect, it } from 'vitest'
+import { connectRedis, startServiceBroker } from '../../../../test/support/brokers/service-broker.ts'
 import { counterService } from '../service.ts'
 
-const LISTENERS = { 'http.listener': '127.0.0.1:0', 'resp.listener': '127.0.0.1:0' }
 const MAX = '9223372036854775807'
 
 const service = counterService.clone()
-let broker: MemoryBroker
-let redis: Redis
-beforeAll(async () => {
-  broker = await MemoryBroker.start(LISTENERS, { services: [service] })
-  const { port } = broker.broker.resp!
-  redis = new Redis({ host: '127.0.0.1', port, retryStrategy: () => null, stringNumbers: true })
-})
-afterAll(async () => {
-  redis.disconnect()
-  await broker.stop()
-})
+const broker = await startServiceBroker(service)
+const redis = await connectRedis(broker, { stringNumbers: true })
 
 it('does not create a counter or the internal topic on reads', async () => {
   expect(await redis.call('COUNTER.GET', 'web:home')).toBeNull()

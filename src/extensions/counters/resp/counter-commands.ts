@@ -1,10 +1,10 @@
 import { type Int64, parseInt64 } from '../../../base/int64.ts'
 import type { RespCall, RespCommand } from '../../../endpoint/resp-command.ts'
 import { type ErrorReply, respError } from '../../../endpoint/resp-reply.ts'
+import type { CounterPort } from '../state/counter-command.ts'
 import { SketchMerger } from '../worker/sketch-merger.ts'
 import { keyPermissions } from './counter-key-parser.ts'
 import { expirationCommands } from './expiration-commands.ts'
-import type { CounterPort } from './group-committer.ts'
 import { hyperLogLogCommands } from './hyperloglog-commands.ts'
 import { NOT_AN_INTEGER_ERROR, RespCounters } from './resp-counters.ts'
 

@@ -41,13 +41,13 @@ export function expirationCommands(counters: RespCounters): readonly RespCommand
       summary: `Returns the seconds until a counter expires, ${TTL_NO_EXPIRATION} if it has no expiration, or ${TTL_NOT_FOUND} if it does not exist`,
       requires: keyPermissions('read'),
       async handle(call) {
-        const replies = await counters.submitForEachKey(
+        const reply = await counters.submit(
           call,
           (name) => ({ kind: 'get', name, returnsTtl: true }),
           (remainingMs) =>
             remainingMs === TTL_NO_EXPIRATION ? TTL_NO_EXPIRATION : Math.round(Number(remainingMs) / 1_000),
         )
-        return 'error' in replies ? replies : (replies[0] ?? TTL_NOT_FOUND)
+        return reply ?? TTL_NOT_FOUND
       },
     },
   ]

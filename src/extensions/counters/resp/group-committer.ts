@@ -2,13 +2,9 @@ import { groupBy } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { GroupCommitTrigger } from '../../../base/group-commit-trigger.ts'
 import type { Principal } from '../../../model/security/access-control.ts'
-import type { Rejected } from '../../../state-machine/pending-requests.ts'
-import type { ServicePort } from '../../../state-machine/service/define-service.ts'
+import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import { type CounterChange, type CounterChangeResult, changeWeight } from '../state/counter-change-batch.ts'
-import type { CounterCommand, CounterQuery, CounterReply } from '../state/counter-command.ts'
-import { submitCounterChanges } from '../submit-counter-changes.ts'
-
-export type CounterPort = ServicePort<CounterCommand, CounterReply, CounterQuery>
+import type { CounterPort, ReplyWith } from '../state/counter-command.ts'
 
 /** A queued counter operation, with the callbacks that complete the client's request. */
 interface PendingCounterChange {
@@ -58,18 +54,14 @@ export class GroupCommitter {
       weight += changeWeight(this.#queue[count]!.change)
     const group = this.#queue.splice(0, count)
     try {
-      await this.#submitGroup(group)
+      const byNamespace = [...groupBy(group, ({ namespace }) => namespace)]
+      await Promise.all(
+        byNamespace.map(([namespace, pending]) => this.#submitToNamespace(namespace, pending)),
+      )
     } catch (error) {
       for (const { fail } of group) fail(error)
     }
     return count
-  }
-
-  async #submitGroup(group: readonly PendingCounterChange[]): Promise<void> {
-    const byNamespace = groupBy(group, ({ namespace }) => namespace)
-    await Promise.all(
-      [...byNamespace].map(([namespace, pending]) => this.#submitToNamespace(namespace, pending)),
-    )
   }
 
   async #submitToNamespace(namespace: string, pending: readonly PendingCounterChange[]): Promise<void> {
@@ -80,9 +72,9 @@ export class GroupCommitter {
     }
     // The principal only decides who is charged for a new namespace, so a reader must not be chosen.
     const { principal } = pending.find(({ change }) => CREATING_KINDS.has(change.kind)) ?? pending[0]!
-    const results = await submitCounterChanges(this.#port, this.#machineKey, namespace, changes, {
-      principal,
-    })
+    const command = { kind: 'change', namespace, changes } as const
+    const reply = await this.#port.submit(this.#machineKey, command, { principal })
+    const results = isRejected(reply) ? changes.map(() => reply) : (reply as ReplyWith<'changed'>).changed
     for (const [index, { respond }] of pending.entries()) respond(results[index]!)
   }
 }

@@ -1,20 +1,10 @@
 import { Redis } from 'ioredis'
-import { afterAll, beforeAll, expect, it } from 'vitest'
-import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
+import { expect, it } from 'vitest'
+import { connectRedis, startServiceBroker } from '../../../../test/support/brokers/service-broker.ts'
 import { counterService } from '../service.ts'
 
-const LISTENERS = { 'http.listener': '127.0.0.1:0', 'resp.listener': '127.0.0.1:0' }
-
-let broker: MemoryBroker
-let redis: Redis
-beforeAll(async () => {
-  broker = await MemoryBroker.start(LISTENERS, { services: [counterService.clone()] })
-  redis = new Redis({ host: '127.0.0.1', port: broker.broker.resp!.port, retryStrategy: () => null })
-})
-afterAll(async () => {
-  redis.disconnect()
-  await broker.stop()
-})
+const broker = await startServiceBroker(counterService.clone())
+const redis = await connectRedis(broker)
 
 it('responds to PFADD and PFCOUNT as Redis does', async () => {
   expect(await redis.call('COUNTER.PFCOUNT', 'seen:mon', 'tue')).toBe(0)

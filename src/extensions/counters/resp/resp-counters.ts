@@ -5,8 +5,9 @@ import type { Principal } from '../../../model/security/access-control.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import { respRejections } from '../../../state-machine/service/requests/rejection-messages.ts'
 import type { CounterChange, CounterChangeError, CounterChangeResult } from '../state/counter-change-batch.ts'
+import type { CounterPort } from '../state/counter-command.ts'
 import { CounterKeyParser, type ParsedCounterKey } from './counter-key-parser.ts'
-import { type CounterPort, GroupCommitter } from './group-committer.ts'
+import { GroupCommitter } from './group-committer.ts'
 
 /** The Redis error for an argument that is not an integer. */
 export const NOT_AN_INTEGER_ERROR = respError('ERR value is not an integer or out of range')

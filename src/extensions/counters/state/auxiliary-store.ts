@@ -88,8 +88,7 @@ export class AuxiliaryStore {
         }
         return
       case 'parts':
-        this.#releasePartsMemory(stored, event.name)
-        stored.memory.add(contributionsBytes(event.parts))
+        stored.memory.add(contributionsBytes(event.parts) - contributionsBytes(stored.parts.get(event.name)))
         stored.parts.set(event.name, event.parts)
         return
       case 'own-part': {
@@ -105,7 +104,7 @@ export class AuxiliaryStore {
   /** Removes the windows, history, contributions and last-changed time of a deleted counter. */
   remove(stored: NamespaceState, name: string): void {
     this.#removeWindows(stored, name)
-    this.#releasePartsMemory(stored, name)
+    stored.memory.add(-contributionsBytes(stored.parts.get(name)))
     this.#lastDeletedEpoch = Math.max(this.#lastDeletedEpoch, stored.parts.get(name)?.own?.epoch ?? 0)
     stored.parts.delete(name)
     stored.memory.add(-historyBytes(stored.histories.get(name) ?? []))
@@ -129,12 +128,6 @@ export class AuxiliaryStore {
     stored.memory.add(-(stored.windowSums.get(name)?.byteLength ?? 0))
     stored.windowSums.delete(name)
     removeDistinctWindow(stored, name)
-  }
-
-  /** Releases the memory charged for a counter's per-cluster contributions, without removing them. */
-  #releasePartsMemory({ parts, memory }: NamespaceState, name: string): void {
-    const stored = parts.get(name)
-    if (stored !== undefined) memory.add(-contributionsBytes(stored))
   }
 
   /**

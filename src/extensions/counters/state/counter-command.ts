@@ -1,11 +1,12 @@
 import type { Int64 } from '../../../base/int64.ts'
 import type { PageRequest } from '../../../base/page-collector.ts'
+import type { Steps } from '../../../base/time-slice.ts'
 import type { Uuid } from '../../../base/uuid.ts'
+import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import type { SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
 import type { TopicPositions } from '../../../state-machine/service/service-machine.ts'
 import type { CounterChange, CounterChangeResult } from './counter-change-batch.ts'
 import type { CounterEntry } from './counter-event.ts'
-import type { CounterPageScan } from './counter-page-scan.ts'
 import type { CounterSnapshot } from './history/counter-history.ts'
 import type { Contributions } from './multi-cluster/contributions.ts'
 import type { NamespaceSummary } from './namespace-pagination.ts'
@@ -36,7 +37,7 @@ export type CounterCommand =
       readonly kind: 'page'
       readonly namespace: string
       readonly page: PageRequest
-      readonly inProgress?: { readonly scan: CounterPageScan; readonly replyTo: number }
+      readonly inProgress?: { readonly scan: Steps<CounterEntry[]>; readonly replyTo: number }
     }
   /** Lists a page of counter namespaces. */
   | { readonly kind: 'namespaces'; readonly page: PageRequest }
@@ -133,3 +134,8 @@ export type CounterReply =
   | { readonly parts: Contributions | null; readonly limit?: string }
   /** Reply to the commands for namespace settings. */
   | { readonly settings: SettingsReply | SettingsSnapshotReply }
+
+/** The variant of `CounterReply` that has the field `Member`. */
+export type ReplyWith<Member extends string> = Extract<CounterReply, Record<Member, unknown>>
+
+export type CounterPort = RoutePort<CounterCommand, CounterReply, CounterQuery>

@@ -1,12 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import { expectCheckpointEquivalence } from '../../../../test/support/checkers/checkpoint-equivalence.ts'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
+import { throughCodec } from '../../../../test/support/fixtures/counter-fixture.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import { END_OF_ITERATION } from '../../../state-machine/state-machine.ts'
 import type { CounterChange } from './counter-change-batch.ts'
 import type { CounterCommand, CounterReply } from './counter-command.ts'
-import { type CounterEvent, counterCodec } from './counter-event.ts'
+import type { CounterEvent } from './counter-event.ts'
 import { CounterMachine } from './counter-machine.ts'
 
 const change = (...changes: readonly CounterChange[]): CounterCommand => ({
@@ -201,10 +202,7 @@ describe('CounterMachine', () => {
     }
     expectCheckpointEquivalence<CounterEvent, CounterMachine>(
       () => new CounterMachine(),
-      events.map((event) => {
-        const { key, value } = counterCodec.encode(event)
-        return counterCodec.decode(key, value)!
-      }),
+      events.map(throughCodec),
       (machine) => [
         listPage(machine),
         readCounter(machine, 'a'),

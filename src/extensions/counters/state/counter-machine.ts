@@ -1,4 +1,4 @@
-import { chunksOf } from '../../../base/collections.ts'
+import { addTo, chunksOf } from '../../../base/collections.ts'
 import { type MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
@@ -29,7 +29,7 @@ import {
 } from './counter-change-batch.ts'
 import type { CounterCommand, CounterQuery, CounterReply, CounterValue } from './counter-command.ts'
 import { CHECKPOINT_ENTRIES_MAX, type CounterEvent } from './counter-event.ts'
-import { CounterPageScan } from './counter-page-scan.ts'
+import { scanCounterPage } from './counter-page-scan.ts'
 import { ExpirationScheduler } from './expiration/expiration-scheduler.ts'
 import { expireIdleCounters, firstExpiryTimer } from './expiration/idle-expiry.ts'
 import { MemoryReservations } from './memory-reservations.ts'
@@ -176,17 +176,17 @@ export class CounterMachine
       }
     }
     this.#skippedRecords += skipped
-    this.#countIncrements(namespace, added)
+    addTo(this.#incrementCounts, namespace, added)
     return { events: [...batch.events(context.wallMs), ...this.#reservations.release()] }
   }
 
   timerName(id: number): string | undefined {
-    return this.#expirations.timerName(id, this.#namespaces)
+    return this.#expirations.timerName(id)
   }
 
   /** Handles a counter's expiration timer, and deletes the counter if it has expired. */
   due(id: number, context: ServiceContext): Decision {
-    return { events: this.#expirations.onTimer(id, this.#namespaces, context) }
+    return { events: this.#expirations.onTimer(id, context) }
   }
 
   /** Restarts the scans for idle counters in all namespaces that have a TTL. */
@@ -198,10 +198,6 @@ export class CounterMachine
         firstExpiryTimer(namespace, settings!.ttlS!, index),
       ),
     }
-  }
-
-  #countIncrements(namespace: string, count: number): void {
-    if (count > 0) this.#incrementCounts.set(namespace, (this.#incrementCounts.get(namespace) ?? 0) + count)
   }
 
   /**
@@ -254,7 +250,7 @@ export class CounterMachine
       this.#reservations.user = user
       const changed = changes.map((change) => {
         const result = batch.stage(namespace, change, context.wallMs)
-        if (change.kind === 'add' && 'value' in result) this.#countIncrements(namespace, 1)
+        if (change.kind === 'add' && 'value' in result) addTo(this.#incrementCounts, namespace, 1)
         return result
       })
       return { requestId, reply: { changed } }
@@ -266,11 +262,10 @@ export class CounterMachine
 
   #page(command: PageCommand, requestId: number): Decision {
     const { inProgress, namespace, page } = command
-    const stored = this.#namespaces.get(namespace)
-    const scan = inProgress?.scan ?? (stored === undefined ? null : new CounterPageScan(stored, page))
+    const scan = inProgress?.scan ?? scanCounterPage(this.#namespaces.get(namespace), page)
     const replyTo = inProgress?.replyTo ?? requestId
-    const counts = scan === null ? [] : scan.step()
-    if (scan === null || counts !== null) return replyWith(replyTo, { counts: counts ?? [] })
+    const step = scan.next()
+    if (step.done) return replyWith(replyTo, { counts: step.value })
     const nextCommand: CounterCommand = { ...command, inProgress: { scan, replyTo } }
     return timerOnly({
       key: `page ${replyTo}`,

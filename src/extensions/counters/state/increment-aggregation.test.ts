@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
 import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
+import { CounterFixture } from '../../../../test/support/fixtures/counter-fixture.ts'
 import { encodeBatch, RecordCursor } from '../../../protocol/records.ts'
 import { CounterMachine } from './counter-machine.ts'
 import { IncrementDigest } from './increment-aggregation.ts'
@@ -88,4 +89,17 @@ it('skips no records when memory runs out, and defers new counters until memory 
   expect(machine.isFull(digestOf(names).part, null)).toBe(false)
   for (const name of names.slice(1)) machine.apply({ kind: 'deleted', namespace: 'views', name })
   expect(machine.isFull(digestOf(['n0', 'new']).part, null)).toBe(false)
+})
+
+it('adds each record to the time window of its own timestamp', () => {
+  const fixture = new CounterFixture()
+  const { machine } = fixture
+  fixture.nowS = 100
+  fixture.configure({ windows: true })
+  const { part } = digestOf(['home 1', 'home 20', 'home 300'], false, (index) => 70_000 + index * 10_000)
+  for (const event of machine.consumeDigest({ ...part, namespace: 'web' }, fixture.context)!.events)
+    machine.apply(event)
+  const sumOver = (windowS: number) =>
+    machine.query({ namespace: 'web', name: 'home', source: null, windowS }, fixture.context).window!.sum
+  expect([10, 20, 30].map(sumOver)).toEqual([300, 320, 321])
 })

@@ -33,18 +33,13 @@ export function namespacePage(
  * come from the first partition, which is authoritative.
  */
 export function mergeNamespacePages(
-  pages: readonly (readonly NamespaceSummary[])[],
+  pages: readonly { readonly namespaces: readonly NamespaceSummary[] }[],
   page: PageRequest,
 ): readonly NamespaceSummary[] {
-  const merged = new Map<string, NamespaceSummary>()
-  const names = new PageCollector(page)
-  for (const [machine, summaries] of pages.entries())
-    for (const summary of summaries) {
-      const existing = merged.get(summary.name)
-      if (existing === undefined) {
-        names.add(summary.name)
-        merged.set(summary.name, machine === 0 ? summary : { ...summary, settings: null })
-      } else merged.set(summary.name, { ...existing, count: existing.count + summary.count })
-    }
-  return names.sortedNames().map((name) => merged.get(name)!)
+  const settings = new Map(pages[0]!.namespaces.map((summary) => [summary.name, summary.settings]))
+  const counts = new Map<string, number>()
+  for (const { namespaces } of pages)
+    for (const { name, count } of namespaces) counts.set(name, (counts.get(name) ?? 0) + count)
+  const names = [...counts.keys()].sort().slice(0, page.limit)
+  return names.map((name) => ({ name, count: counts.get(name)!, settings: settings.get(name) ?? null }))
 }

@@ -1,3 +1,4 @@
+import { sumBy } from '../../../base/collections.ts'
 import type { Int64 } from '../../../base/int64.ts'
 import type { TimeSlice } from '../../../base/time-slice.ts'
 import type { SourceTopic, SourceTopics } from '../../../state-machine/service/input/source-topics.ts'
@@ -86,8 +87,7 @@ function planRecount(
 
 /** Returns whether no topic records were counted between two sets of offsets. */
 function isSamePosition(a: TopicPositions | null, b: TopicPositions | null): boolean {
-  const total = (positions: TopicPositions | null) =>
-    (positions?.offsets ?? []).reduce((subtotal, offset) => subtotal + offset, 0)
+  const total = (positions: TopicPositions | null) => sumBy(positions?.offsets ?? [], (offset) => offset)
   return total(a) === total(b) && (a?.topicId === b?.topicId || total(a) === 0)
 }
 
@@ -105,27 +105,21 @@ export async function* recount(
   const plans = new Map<string, RecountPlan>()
   for (const snapshot of snapshots) {
     if (timeSlice.isExpired) await timeSlice.next()
+    const { name, value } = snapshot
     const plan = logStartOffsets === null ? UNREADABLE : planRecount(snapshot, source, logStartOffsets)
-    if (typeof plan === 'string') yield resultOf(snapshot, null, null, plan)
-    else plans.set(snapshot.name, plan)
+    if (typeof plan === 'string') yield { name, value, recounted: null, sinceS: null, unverifiedReason: plan }
+    else plans.set(name, plan)
   }
   if (source !== null && topics !== null && plans.size > 0)
     for (let partition = 0; partition < source.partitionCount; partition++)
       yield* addRecords(plans, topics, source, partition)
   for (const { snapshot, sum, sinceS, unverifiedReason } of plans.values()) {
     if (timeSlice.isExpired) await timeSlice.next()
-    const isInconclusive = sinceS === null && sum !== snapshot.value
-    yield resultOf(snapshot, sum, sinceS, unverifiedReason ?? (isInconclusive ? NO_HISTORY : null))
+    const { name, value } = snapshot
+    const isInconclusive = sinceS === null && sum !== value
+    const reason = unverifiedReason ?? (isInconclusive ? NO_HISTORY : null)
+    yield { name, value, recounted: reason === null ? sum : null, sinceS, unverifiedReason: reason }
   }
-}
-
-function resultOf(
-  { name, value }: CounterSnapshot,
-  recounted: Int64 | null,
-  sinceS: number | null,
-  unverifiedReason: string | null,
-): RecountResult {
-  return { name, value, recounted: unverifiedReason === null ? recounted : null, sinceS, unverifiedReason }
 }
 
 /** Returns the log start offset of each partition, or null if any partition is unavailable. */

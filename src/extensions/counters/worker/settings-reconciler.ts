@@ -1,15 +1,12 @@
 import type { Environment, Timer } from '../../../base/environment.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
-import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import type { ServiceWorker } from '../../../state-machine/service/service-worker.ts'
 import { COUNTER_MACHINE_KEYS } from '../counter-name.ts'
-import type { CounterCommand, CounterQuery, CounterReply } from '../state/counter-command.ts'
+import type { CounterPort } from '../state/counter-command.ts'
 import type { SettingsSnapshotCommand, SettingsSnapshotReply } from '../state/settings/settings-command.ts'
 import type { CounterSettingsStore } from '../state/settings/settings-store.ts'
 
 const RECONCILE_DELAY_MS = 1_000
-
-type Port = Pick<RoutePort<CounterCommand, CounterReply, CounterQuery>, 'submit'>
 
 /**
  * Copies the counter namespace settings from the first partition, which is authoritative, to the other
@@ -17,12 +14,12 @@ type Port = Pick<RoutePort<CounterCommand, CounterReply, CounterQuery>, 'submit'
  * change and each failover, until it succeeds.
  */
 export class SettingsReconciler implements ServiceWorker {
-  readonly #port: Port
+  readonly #port: CounterPort
   readonly #environment: Environment
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(settings: CounterSettingsStore, port: Port, environment: Environment) {
+  constructor(settings: CounterSettingsStore, port: CounterPort, environment: Environment) {
     this.#port = port
     this.#environment = environment
     settings.onConfigured = () => this.#schedule()

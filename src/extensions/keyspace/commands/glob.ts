@@ -1,4 +1,5 @@
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
+import type { WorkMeter } from '../limit-error.ts'
 
 const STEPS_PER_WORK_UNIT = 32
 
@@ -7,11 +8,7 @@ const STEPS_PER_WORK_UNIT = 32
  * the cost is at most the product of both lengths. `meter.spend` may throw to end the match. As in Redis, an
  * empty text matches only the empty pattern.
  */
-export function matchesGlob(
-  pattern: ByteString,
-  text: ByteString,
-  meter: { spend(work: number): void },
-): boolean {
+export function matchesGlob(pattern: ByteString, text: ByteString, meter: WorkMeter): boolean {
   if (text === '') return pattern === ''
   meter.spend(1 / 4)
   let patternIndex = 0

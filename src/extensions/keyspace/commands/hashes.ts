@@ -32,8 +32,8 @@ export const HASH_COMMANDS: readonly Command[] = [
   command('HSTRLEN key field', READ, (args, context) => getField(args, context)?.length ?? 0),
   command('HLEN key', READ, (args, context) => hashOf(args, context)?.size ?? 0),
   command('HGETALL key', READ, getAll),
-  command('HKEYS key', READ, (args, context) => Array.from(entriesOf(args, context), (entry) => entry[0])),
-  command('HVALS key', READ, (args, context) => Array.from(entriesOf(args, context), (entry) => entry[1])),
+  command('HKEYS key', READ, (args, context) => entriesOf(args, context).map(([field]) => field)),
+  command('HVALS key', READ, (args, context) => entriesOf(args, context).map(([, value]) => value)),
   command('HINCRBY key field amount', READ_WRITE, increment),
   command('HINCRBYFLOAT key field amount', READ_WRITE, incrementFloat),
   command('HSCAN key cursor [MATCH pattern] [COUNT count]', READ, (args, context) =>
@@ -45,7 +45,7 @@ function hashOf(args: Arguments, context: CommandContext): Hash | undefined {
   return lookUp(context, args[1]!, 'hash')
 }
 
-function entriesOf(args: Arguments, context: CommandContext): Iterable<readonly [ByteString, ByteString]> {
+function entriesOf(args: Arguments, context: CommandContext): [ByteString, ByteString][] {
   return hashOf(args, context)?.entries() ?? []
 }
 

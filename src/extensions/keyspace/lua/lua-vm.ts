@@ -1,13 +1,13 @@
 import type { Environment } from '../../../base/environment.ts'
 import type { ByteString, Reply } from '../../../endpoint/resp-reply.ts'
 import { type CommandContext, CommandError } from '../commands/command.ts'
-import { LimitError } from '../limit-error.ts'
+import { LimitError, type WorkMeter } from '../limit-error.ts'
 import type { ScriptRun } from './libraries/redis.ts'
 import { cString, LuaStack } from './lua-stack.ts'
 import { toReply } from './replies.ts'
 import { openSandbox } from './sandbox.ts'
 import type { Script } from './script.ts'
-import { isTrap, type MemoryImage, type Meter, WasmInstance } from './wasm-instance.ts'
+import { isTrap, type MemoryImage, WasmInstance } from './wasm-instance.ts'
 
 /** The stack in a script's image. The result or the error replaces the function. */
 const SLOT = { keys: 1, argv: 2, errorHandler: 3, function: 4 } as const
@@ -53,7 +53,7 @@ export class LuaVm {
   }
 
   /** Throws `CommandError` for a syntax error, and `LimitError`. */
-  compile(script: Script, meter: Meter): void {
+  compile(script: Script, meter: WorkMeter): void {
     this.#metered(meter, () => this.#imageOf(script))
   }
 
@@ -79,7 +79,7 @@ export class LuaVm {
     })
   }
 
-  #metered<Result>(meter: Meter, action: () => Result): Result {
+  #metered<Result>(meter: WorkMeter, action: () => Result): Result {
     const idleMeter = this.#wasm.meter
     this.#wasm.meter = meter
     try {

@@ -2,9 +2,9 @@ import type { Environment } from '../../../base/environment.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { CommandError } from '../commands/command.ts'
 import { FairCache } from '../fair-cache.ts'
+import type { WorkMeter } from '../limit-error.ts'
 import type { LuaVm } from './lua-vm.ts'
 import { parseShebang, type Script, sha1Hex } from './script.ts'
-import type { Meter } from './wasm-instance.ts'
 
 const SOURCE_BYTES_MAX = 64 * 1024
 const CACHE_BYTES_MAX = 4 * 1024 * 1024
@@ -56,7 +56,7 @@ export class Scripting {
   }
 
   /** Compiles and caches a script unless it is cached. Throws `CommandError` or `LimitError`. */
-  add(user: string, source: ByteString, meter: Meter): Script {
+  add(user: string, source: ByteString, meter: WorkMeter): Script {
     if (source.length > SOURCE_BYTES_MAX)
       throw new CommandError(
         `ERR the script has ${source.length} bytes, and the limit is ${SOURCE_BYTES_MAX}: pass data as arguments`,

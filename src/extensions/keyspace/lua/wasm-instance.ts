@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { assert } from '../../../base/assert.ts'
-import { LimitError } from '../limit-error.ts'
+import { LimitError, type WorkMeter } from '../limit-error.ts'
 import { addMetering, FRAME_BYTES, LOWEST_STACK_POINTER } from './metering.ts'
 
 type WasmFunction = (...args: number[]) => number
@@ -69,11 +69,6 @@ const LONGJMP = Symbol('longjmp')
 /** `(module (func (export "f") (import "m" "f") (param i32) (result i32)))`. Tables reject plain functions. */
 const ADAPTER = '0061736d01000000' + '01060160017f017f' + '020701016d01660000' + '07050101660000'
 
-/** Receives the work of a script in units of about 1 µs, and throws `LimitError` to stop the script. */
-export interface Meter {
-  spend(work: number): void
-}
-
 /** The complete state of the VM between two calls. */
 export interface MemoryImage {
   readonly variables: Uint8Array
@@ -93,7 +88,7 @@ export class WasmInstance {
   readonly api: LuaApi
   readonly memory: Buffer
   readonly view: DataView
-  meter: Meter = { spend() {} }
+  meter: WorkMeter = { spend() {} }
   readonly #adapter = new WebAssembly.Module(Buffer.from(ADAPTER, 'hex'))
   readonly #functions: WasmFunction[] = []
   readonly #constants: Uint8Array

@@ -3,6 +3,7 @@ import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { NO_CHANGE, replyWith, type ServiceDecision } from '../../../state-machine/service/service-machine.ts'
 import type { RequestReply } from '../../../state-machine/state-machine.ts'
 import { matchesGlob } from '../commands/glob.ts'
+import type { WorkMeter } from '../limit-error.ts'
 import {
   type Delivery,
   POLL_WAIT_MS,
@@ -44,7 +45,7 @@ export class Mailboxes {
   }
 
   /** Finds the receivers of a message. `meter` is charged for the pattern matching, and may throw. */
-  address(channel: ByteString, message: ByteString, meter: { spend(work: number): void }): Publication {
+  address(channel: ByteString, message: ByteString, meter: WorkMeter): Publication {
     const targets: Publication['targets'][number][] = []
     for (const mailbox of this.#mailboxes.values()) {
       const count = mailbox.channels.get(channel)

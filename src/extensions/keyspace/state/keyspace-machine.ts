@@ -1,4 +1,4 @@
-import { sumBy } from '../../../base/collections.ts'
+import { setNewest, sumBy } from '../../../base/collections.ts'
 import { type ByteString, encodeReply, type Reply } from '../../../endpoint/resp-reply.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import {
@@ -141,11 +141,7 @@ export class KeyspaceMachine
 
   apply(event: KeyspaceEvent): void {
     if (Buffer.isBuffer(event)) this.store.apply(event)
-    else {
-      this.#receipts.delete(event.sender)
-      this.#receipts.set(event.sender, event)
-      if (this.#receipts.size > RECEIPTS_MAX) this.#receipts.delete(this.#receipts.keys().next().value!)
-    }
+    else setNewest(this.#receipts, event.sender, event, RECEIPTS_MAX)
   }
 
   *checkpoint(): Generator<KeyspaceEvent | null, void, undefined> {

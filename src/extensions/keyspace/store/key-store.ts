@@ -2,7 +2,7 @@ import { assert } from '../../../base/assert.ts'
 import { MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { HashSecret } from '../../../base/rate/key-hash.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
-import { LimitError } from '../limit-error.ts'
+import { LimitError, type WorkMeter } from '../limit-error.ts'
 import { unsharedCopy } from './byte-strings.ts'
 import { EntryTable } from './entry-table.ts'
 import {
@@ -31,11 +31,6 @@ export { NO_DEADLINE }
 interface ChangeListener {
   onChange(key: ByteString): void
   onFlush(): void
-}
-
-/** Counts the work of a transaction, in units of about 1 µs. May throw a LimitError. */
-interface WorkMeter {
-  spend(work: number): void
 }
 
 /** An entry of the undo log. `target` is the changed key, or null for a flush. */

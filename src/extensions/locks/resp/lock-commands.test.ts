@@ -1,22 +1,11 @@
-import { Redis } from 'ioredis'
-import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest'
-import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
+import { beforeEach, expect, it } from 'vitest'
+import { connectRedis, startServiceBroker } from '../../../../test/support/brokers/service-broker.ts'
 import { uniqueName } from '../../../../test/support/data/unique-names.ts'
 import { lockService } from '../service.ts'
 
-const LISTENERS = { 'http.listener': '127.0.0.1:0', 'resp.listener': '127.0.0.1:0' }
-
-let broker: MemoryBroker
-let redis: Redis
+const broker = await startServiceBroker(lockService.clone())
+const redis = await connectRedis(broker)
 let name: string
-beforeAll(async () => {
-  broker = await MemoryBroker.start(LISTENERS, { services: [lockService.clone()] })
-  redis = new Redis({ host: '127.0.0.1', port: broker.broker.resp!.port, retryStrategy: () => null })
-})
-afterAll(async () => {
-  redis.disconnect()
-  await broker.stop()
-})
 beforeEach(() => {
   name = uniqueName('lock')
 })

@@ -69,8 +69,7 @@ export class LockGrantStore {
     }
     const { token } = event.kind === 'last-token' ? event : event.grant
     this.#lastToken = Math.max(this.#lastToken, token)
-    if (event.kind === 'last-token') return
-    this.#put(event.grant)
+    if (event.kind === 'granted') this.#put(event.grant)
   }
 
   #put(grant: LockGrant): void {

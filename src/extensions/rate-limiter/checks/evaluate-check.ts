@@ -50,6 +50,9 @@ export interface LimitLevel<Limit> {
   readonly key: string
 }
 
+/** A key's quota status, and the limit that it belongs to. */
+type LimitStatus = LimitResult & { readonly limit: CheckableLimit }
+
 const NO_NAMES: readonly string[] = []
 const NO_LEASES: readonly ConcurrencyLease[] = []
 
@@ -113,8 +116,8 @@ export function evaluateCheck(
   const rejecting = evaluated.filter(({ limit, waitMs }) => waitMs > 0 && limit.rule.shadow !== true)
   const isAllowed = rejecting.length === 0
   const leases: ConcurrencyLease[] = []
-  let tightest: (LimitResult & { readonly limit: CheckableLimit }) | null = null
-  let shadowed: (LimitResult & { readonly limit: CheckableLimit }) | null = null
+  let tightest: LimitStatus | null = null
+  let shadowed: LimitStatus | null = null
   for (const { limit, key, waitMs } of evaluated) {
     const isCharged =
       isCheck && cost > 0 && ((isAllowed && waitMs === 0) || chargesRejected(limit.rule, check))
@@ -222,11 +225,7 @@ export function matchDescriptor<Limit extends MatchableLimit>(
   return applicable.length === 0 ? levels : applicable
 }
 
-function isMoreRestrictive(
-  status: LimitResult,
-  limit: CheckableLimit,
-  current: LimitResult & { readonly limit: CheckableLimit },
-): boolean {
+function isMoreRestrictive(status: LimitResult, limit: CheckableLimit, current: LimitStatus): boolean {
   if (status.retryAfterMs !== current.retryAfterMs) return status.retryAfterMs > current.retryAfterMs
   return status.remaining / limit.size < current.remaining / current.limit.size
 }

@@ -22,7 +22,7 @@ export interface ReplacedLimits {
  * a limit of the domain changes.
  */
 export class ImportedLimits {
-  readonly #tree: DescriptorTree<LeaderLimit>
+  readonly #tree: DescriptorTree
   readonly #counters: LeaderLimit
 
   /** Builds the index, or returns null if nothing was imported into the domain. */
@@ -122,16 +122,16 @@ class ImportedLimit implements CheckableLimit {
   }
 }
 
-interface TreeNode<Limit> {
+interface TreeNode {
   /** Child nodes by `compositeKey`. */
-  readonly children: Map<string, TreeNode<Limit>>
-  readonly wildcards: Wildcard<Limit>[]
-  limit: Limit | null
+  readonly children: Map<string, TreeNode>
+  readonly wildcards: Wildcard[]
+  limit: LeaderLimit | null
 }
 
-interface Wildcard<Limit> {
+interface Wildcard {
   readonly order: number
-  readonly node: TreeNode<Limit>
+  readonly node: TreeNode
   /**
    * The text that replaces every Envoy descriptor entry matching this wildcard in a rate limit counter's key.
    * Null if each entry has its own counter.
@@ -145,12 +145,12 @@ interface Wildcard<Limit> {
  * selects its exact value, else the first matching wildcard, else its key alone. There is no backtracking,
  * and a limit applies only at the descriptor's last entry.
  */
-class DescriptorTree<Limit extends { readonly rule: LimitRule }> {
-  readonly #root = emptyNode<Limit>()
+class DescriptorTree {
+  readonly #root = emptyNode()
   readonly hasReplaces: boolean = false
 
-  constructor(limits: Iterable<readonly [string, Limit]>) {
-    const unsorted = new Set<TreeNode<Limit>>()
+  constructor(limits: Iterable<readonly [string, LeaderLimit]>) {
+    const unsorted = new Set<TreeNode>()
     for (const [, limit] of limits) {
       const { path = [], replaces } = limit.rule.envoy ?? {}
       if (path.length === 0) continue
@@ -166,7 +166,7 @@ class DescriptorTree<Limit extends { readonly rule: LimitRule }> {
   }
 
   /** Returns the limit of a descriptor and the key of its counter, or null if no limit applies. */
-  match(entries: readonly RlsEntry[]): { readonly limit: Limit; readonly key: string } | null {
+  match(entries: readonly RlsEntry[]): LimitLevel<LeaderLimit> | null {
     let node = this.#root
     const parts: string[] = []
     for (const entry of entries) {
@@ -189,16 +189,16 @@ function descriptorEntryKey({ key, value }: RlsEntry): string {
   return `${key}_${value}`
 }
 
-function emptyNode<Limit>(): TreeNode<Limit> {
+function emptyNode(): TreeNode {
   return { children: new Map(), wildcards: [], limit: null }
 }
 
 /** Returns the child node for one level of an Envoy rate limit descriptor, and adds it if it is missing. */
-function getOrCreateChild<Limit>(parent: TreeNode<Limit>, step: DescriptorStep): TreeNode<Limit> {
+function getOrCreateChild(parent: TreeNode, step: DescriptorStep): TreeNode {
   const text = compositeKey(step)
   const existing = parent.children.get(text)
   if (existing !== undefined) return existing
-  const node = emptyNode<Limit>()
+  const node = emptyNode()
   parent.children.set(text, node)
   if (step.wildcard === undefined) return node
   const { order, anywhere, shared } = step.wildcard

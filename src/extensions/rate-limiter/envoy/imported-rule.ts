@@ -1,32 +1,12 @@
 import { enumField, type FieldValidators, integerField } from '../../../base/rate/limit-definition.ts'
+import {
+  arrayOf,
+  boolean,
+  exactObject,
+  type JsonOf,
+  nonNegativeInteger,
+} from '../../../endpoint/json-schemas.ts'
 import type { RlsUnit } from './rls-messages.ts'
-
-/** One level of a descriptor in a configuration of envoyproxy/ratelimit. */
-export interface DescriptorStep {
-  readonly key: string
-  readonly value?: string
-  /** Enables wildcard matching for this Envoy descriptor value. If absent, a `*` is an ordinary character. */
-  readonly wildcard?: {
-    /** Precedence among the wildcards of one level: the match with the lowest order wins. */
-    readonly order: number
-    /** Whether every `*` is a wildcard, instead of only the last character. */
-    readonly anywhere?: boolean
-    /** Envoy's `share_threshold`: all matching values share one counter. */
-    readonly shared?: boolean
-  }
-}
-
-/** The `envoy` field of an imported limit: its position in the descriptor tree, and its Envoy settings. */
-export interface ImportedDescriptor {
-  /** The descriptor levels from the top down. Empty for the limit that holds the shared counters. */
-  readonly path: readonly DescriptorStep[]
-  /** The name by which `replaces` refers to this limit. Need not be unique. */
-  readonly name?: string
-  /** Names of limits that are skipped for all descriptors of a request that matches this one. */
-  readonly replaces?: readonly string[]
-  /** Matching descriptors are always allowed, and no less specific limit applies to them. */
-  readonly unlimited?: boolean
-}
 
 /**
  * The limit that holds the usage of all imported limits of a domain. As in envoyproxy/ratelimit, a counter
@@ -40,6 +20,52 @@ export const DESCRIPTOR_DEPTH_MAX = 16
 export const REPLACES_MAX = 16
 /** Maximum length of a key, value or name in an imported Envoy configuration. */
 export const IMPORTED_TEXT_MAX = 256
+
+const TEXT = { type: 'string', minLength: 1, maxLength: IMPORTED_TEXT_MAX } as const
+
+const WILDCARD = exactObject('EnvoyWildcard', {
+  properties: {
+    order: nonNegativeInteger('Among the wildcards of one level, the lowest that matches wins.', {
+      maximum: 1_000_000,
+    }),
+    anywhere: boolean('If true, every `*` is a wildcard, instead of only the last character.'),
+    shared: boolean('If true, all matching values share one counter.'),
+  },
+  required: ['order'],
+})
+
+/** The schema of the `envoy` field of a rate limit. */
+export const IMPORTED_DESCRIPTOR_SCHEMA = exactObject('EnvoyDescriptor', {
+  description: 'Set by `millrace limit import`: the Envoy descriptor that the rate limit applies to.',
+  properties: {
+    path: arrayOf(
+      exactObject('EnvoyDescriptorLevel', {
+        properties: { key: TEXT, value: TEXT, wildcard: WILDCARD },
+        required: ['key'],
+      }),
+      'The nested Envoy descriptors that lead to the rate limit, from the top level down.',
+      { maxItems: DESCRIPTOR_DEPTH_MAX },
+    ),
+    name: { ...TEXT, description: 'The name of the rate limit in the Envoy configuration.' },
+    replaces: arrayOf(TEXT, 'The Envoy names of rate limits to skip in a request that matches this one.', {
+      maxItems: REPLACES_MAX,
+    }),
+    unlimited: boolean('If true, matching Envoy descriptors are always allowed.'),
+  },
+  required: ['path'],
+})
+
+/**
+ * The `envoy` field of an imported limit: its position in the descriptor tree, and its Envoy settings. `path` is
+ * empty for the limit that holds the shared counters. `name` need not be unique.
+ */
+export type ImportedDescriptor = JsonOf<typeof IMPORTED_DESCRIPTOR_SCHEMA>
+
+/**
+ * One level of a descriptor in a configuration of envoyproxy/ratelimit. Without `wildcard`, a `*` is an ordinary
+ * character. `wildcard.shared` is Envoy's `share_threshold`.
+ */
+export type DescriptorStep = ImportedDescriptor['path'][number]
 
 /** The window of each unit. envoyproxy/ratelimit aligns all windows to 1970-01-01 and not to the calendar. */
 export const UNIT_WINDOWS: Readonly<Record<RlsUnit, string>> = {

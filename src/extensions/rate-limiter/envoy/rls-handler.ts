@@ -10,6 +10,7 @@ import { IMPORTED_TEXT_MAX, REQUESTS_PER_UNIT_MAX, UNIT_WINDOWS } from './import
 import {
   decodeRlsRequest,
   encodeRlsResponse,
+  parseRlsUnit,
   type RlsDescriptor,
   type RlsLimit,
   type RlsRequest,
@@ -113,13 +114,6 @@ const UNITS = [
   ['SECOND', 1_000],
 ] as const satisfies readonly (readonly [RlsUnit, number])[]
 
-const CALENDAR_UNITS: Readonly<Record<string, RlsUnit>> = {
-  day: 'DAY',
-  week: 'WEEK',
-  month: 'MONTH',
-  year: 'YEAR',
-}
-
 const IMPORTED_UNITS = new Map(
   Object.entries(UNIT_WINDOWS).map(([unit, window]) => [window, unit as RlsUnit]),
 )
@@ -128,8 +122,8 @@ const IMPORTED_UNITS = new Map(
  * Converts a limit's window to Envoy's units, such as 10 × MINUTE for `10m`. Returns null if no unit fits.
  */
 function toRlsWindow({ window = '', envoy }: LimitRule): RlsLimit['window'] {
-  const named = envoy === undefined ? CALENDAR_UNITS[window] : IMPORTED_UNITS.get(window)
-  if (named !== undefined) return { unit: named, multiplier: 1 }
+  const named = envoy === undefined ? parseRlsUnit(window.toUpperCase()) : IMPORTED_UNITS.get(window)
+  if (named) return { unit: named, multiplier: 1 }
   const ms = parseLimitDurationMs(window)
   const found = ms === null ? undefined : UNITS.find(([, unitMs]) => ms % unitMs === 0)
   return found === undefined ? null : { unit: found[0], multiplier: ms! / found[1] }

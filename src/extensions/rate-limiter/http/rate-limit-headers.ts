@@ -66,6 +66,7 @@ function windowSecondsOf(rule: LimitRule): number | null {
   return windowMs === null || windowMs % 1000 !== 0 ? null : windowMs / 1000
 }
 
-function ceilSeconds(ms: number): number {
+/** Converts to seconds, rounding up so that clients do not retry too early. */
+export function ceilSeconds(ms: number): number {
   return Math.ceil(ms / 1000)
 }

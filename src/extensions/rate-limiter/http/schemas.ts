@@ -12,6 +12,7 @@ import {
   eventStream,
   exactObject,
   integer,
+  type JsonOf,
   NEXT_PAGE_SCHEMA,
   nonNegativeInteger,
   nullableString,
@@ -22,8 +23,7 @@ import {
   withRequirement,
 } from '../../../endpoint/json-schemas.ts'
 import { LEVELS_MAX, LIMIT_ACTIONS } from '../checks/limit-check.ts'
-import { IMPORTED_DESCRIPTOR_SCHEMA } from '../envoy/imported-descriptor-schema.ts'
-import { REQUESTS_PER_UNIT_MAX } from '../envoy/imported-rule.ts'
+import { IMPORTED_DESCRIPTOR_SCHEMA, REQUESTS_PER_UNIT_MAX } from '../envoy/imported-rule.ts'
 import {
   LIMIT_KEY_LENGTH_MAX,
   LIMIT_MODES,
@@ -199,6 +199,9 @@ const COUNTS = object('LimitCounts', {
     ),
   },
 })
+
+/** Statistics of a rate limit since its state machine started: checks by outcome, and key counts. */
+export type LimitCounts = JsonOf<typeof COUNTS>
 
 /** Response schema for a rate limit's definition and statistics. */
 export const LIMIT_WITH_COUNTS_SCHEMA = object('LimitWithCounts', {

@@ -12,7 +12,7 @@ import {
 } from '../checks/evaluate-check.ts'
 import type { LimitCheck, LimitCheckTarget } from '../checks/limit-check.ts'
 import { ENVOY_COUNTERS_NAME } from '../envoy/imported-rule.ts'
-import { DescriptorMatcher } from '../rules/descriptor-matcher.ts'
+import { compileMatcher } from '../rules/descriptor-matcher.ts'
 import { type LimitRule, usageSyncIntervalMs } from '../rules/limit-rule.ts'
 import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
 import type { KeyUsageReport, UsageSyncResponse } from '../state/usage-sync.ts'
@@ -295,8 +295,7 @@ export class CachedDomain {
     const retained = previous?.rule.mode === rule.mode ? previous?.evaluator : null
     retained?.updateRule(rule, this.nowMs)
     const evaluator = retained ?? this.#createEvaluator(rule)
-    const matcher = new DescriptorMatcher(rule.match)
-    return { rule, evaluator, width: evaluator?.width ?? 0, keyOf: (descriptor) => matcher.keyOf(descriptor) }
+    return { rule, evaluator, width: evaluator?.width ?? 0, keyOf: compileMatcher(rule.match) }
   }
 
   #createEvaluator(rule: LimitRule): LocalEvaluator | null {

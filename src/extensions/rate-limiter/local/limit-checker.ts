@@ -1,4 +1,4 @@
-import { MemoryPool } from '../../../base/memory-pool.ts'
+import { fixedLimits, MemoryPool } from '../../../base/memory-pool.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
@@ -35,12 +35,7 @@ export class LimitChecker {
   constructor(port: ServicePort<LimiterCommand, LimiterReply>) {
     this.#port = port
     // A full cache rejects nothing: the check goes to the leader. Each domain counts as a user.
-    const limits = {
-      userPercent: () => DOMAIN_PERCENT,
-      resourcePercent: () => 100,
-      reject: () => 'out of memory',
-      capacityBytes: () => port.cacheBytes / 2,
-    }
+    const limits = { ...fixedLimits(0, () => DOMAIN_PERCENT), capacityBytes: () => port.cacheBytes / 2 }
     this.#usageMemory = new MemoryPool(limits)
     this.#reportMemory = new MemoryPool(limits)
   }

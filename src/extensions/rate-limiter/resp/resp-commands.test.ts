@@ -1,21 +1,17 @@
 import { Redis } from 'ioredis'
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
+import { beforeAll, describe, expect, it, vi } from 'vitest'
+import { connectRedis, startServiceBroker } from '../../../../test/support/brokers/service-broker.ts'
+import { callCommand } from '../../../../test/support/clients/rate-limit-endpoints.ts'
+import { LimiterFixture } from '../../../../test/support/fixtures/limiter-fixture.ts'
+import { LimitChecker } from '../local/limit-checker.ts'
 import { rateLimiterService } from '../service.ts'
+import { limitCheckCommand } from './resp-commands.ts'
 
-const LISTENERS = { 'http.listener': '127.0.0.1:0', 'resp.listener': '127.0.0.1:0' }
-
-let broker: MemoryBroker
-let redis: Redis
+const broker = await startServiceBroker(rateLimiterService.clone())
+const redis = await connectRedis(broker)
 beforeAll(async () => {
-  broker = await MemoryBroker.start(LISTENERS, { services: [rateLimiterService.clone()] })
-  redis = new Redis({ host: '127.0.0.1', port: broker.broker.resp!.port, retryStrategy: () => null })
   await createLimit('login', { limit: 3, window: '1h' })
   await createLimit('per-address?domain=edge', { limit: 1, window: '1h' })
-})
-afterAll(async () => {
-  redis.disconnect()
-  await broker.stop()
 })
 
 async function createLimit(path: string, rule: object): Promise<void> {
@@ -116,3 +112,15 @@ describe('LIMIT.CHECK', () => {
     await expect(check('login', 'ann', -1)).rejects.toThrow('cost must be an integer')
   })
 })
+
+it.each(['allow', 'deny'])(
+  'LIMIT.CHECK applies on_error=%s when the leader is unavailable',
+  async (policy) => {
+    const fixture = new LimiterFixture()
+    fixture.set({ login: { limit: 5, window: '1m', on_error: policy } })
+    const command = limitCheckCommand(new LimitChecker(fixture.port()))
+    expect((await callCommand(command, 'login', 'ann')).allowed).toBe(true)
+    fixture.isAvailable = false
+    expect(await callCommand(command, 'login', 'ann')).toEqual({ allowed: policy === 'allow', remaining: 0 })
+  },
+)

@@ -8,6 +8,7 @@ import type { ServicePort } from '../../../state-machine/service/define-service.
 import type { CheckResult } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
 import { limiterUnavailableMessage } from '../http/problems.ts'
+import { ceilSeconds } from '../http/rate-limit-headers.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'
 import { isLimitKey, isLimitName, LIMIT_NAME_REQUIREMENT } from '../rules/limit-rule.ts'
 import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
@@ -87,10 +88,7 @@ export function throttleCommand(port: ServicePort<LimiterCommand, LimiterReply>)
     if (isRejected(reply)) return () => limiterUnavailableError(reply)
     if ('capacityError' in reply) return () => respError(`ERR ${reply.capacityError}`)
     if (!('throttleResults' in reply)) return () => limiterUnavailableError({ rejected: 'unavailable' })
-    return (index) => {
-      const result = reply.throttleResults[index]!
-      return limitReply(checks[index]!.burst, { ...result, resetMs: result.refillMs })
-    }
+    return (index) => limitReply(checks[index]!.burst, reply.throttleResults[index]!)
   })
   return {
     name: 'CL.THROTTLE',
@@ -143,11 +141,6 @@ function parseKeyArgument(call: RespCall, index: number): string | null {
 function limitReply(limit: number, { allowed, remaining, retryAfterMs, resetMs }: LimitResult): Reply {
   const retryAfter = allowed || retryAfterMs === Number.POSITIVE_INFINITY ? -1 : ceilSeconds(retryAfterMs)
   return [allowed ? 0 : 1, limit, remaining, retryAfter, ceilSeconds(resetMs)]
-}
-
-/** Converts to seconds, rounding up so that clients do not retry too early. */
-function ceilSeconds(ms: number): number {
-  return Math.ceil(ms / 1000)
 }
 
 /** Builds the TRYAGAIN error that Redis clients receive when the rate limiter is unavailable. */

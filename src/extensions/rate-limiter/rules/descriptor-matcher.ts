@@ -30,21 +30,16 @@ export function compileWildcardPattern(pattern: string): Pattern {
   }
 }
 
-/** Matches descriptors (request attributes) against the wildcard patterns in a rate limit's `match` field. */
-export class DescriptorMatcher {
-  readonly #patterns: readonly (readonly [key: string, pattern: Pattern])[]
+/** Returns the rate limit key built from the wildcard captures, or null if the descriptor does not match. */
+export type DescriptorMatcher = (descriptor: Readonly<Record<string, string>>) => string | null
 
-  constructor(match: Readonly<Record<string, string>> = {}) {
-    this.#patterns = Object.entries(match).map(([key, pattern]) => [key, compileWildcardPattern(pattern)])
-  }
-
-  /**
-   * Returns the rate limit key built from the wildcard captures, or null if the descriptor does not match.
-   */
-  keyOf(descriptor: Readonly<Record<string, string>>): string | null {
-    if (this.#patterns.length === 0) return null
+/** Compiles the wildcard patterns in a rate limit's `match` field, for descriptors (request attributes). */
+export function compileMatcher(match: Readonly<Record<string, string>> = {}): DescriptorMatcher {
+  const patterns = Object.entries(match).map(([key, text]) => [key, compileWildcardPattern(text)] as const)
+  return (descriptor) => {
+    if (patterns.length === 0) return null
     const captures: string[] = []
-    for (const [key, pattern] of this.#patterns) {
+    for (const [key, pattern] of patterns) {
       const capture = Object.hasOwn(descriptor, key) ? pattern(descriptor[key]!) : null
       if (capture === null) return null
       captures.push(capture)

@@ -5,6 +5,7 @@ import {
   type CheckResult,
   estimateCheckWork,
   evaluateCheck,
+  type ReadonlyLimits,
   resolveLevels,
 } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
@@ -80,11 +81,7 @@ export class UsedKeys {
    * Yields the current usage of the collected keys, for the limits that still exist. Usage beyond `BYTES_MAX`
    * is left to the regular flush, within a second.
    */
-  *rows(
-    limits: { get(name: string): LeaderLimit | undefined },
-    nowMs: number,
-    rowBytes: (row: StoredRow) => number,
-  ): Generator<{ readonly name: string; readonly rows: StoredRow[] }> {
+  *rows(limits: ReadonlyLimits<LeaderLimit>, nowMs: number): Generator<{ name: string; rows: StoredRow[] }> {
     let remainingBytes = BYTES_MAX
     for (const [limit, keys] of this.#keys) {
       const { rule, usage } = limit
@@ -95,10 +92,15 @@ export class UsedKeys {
         if (remainingBytes <= 0) break
         for (const row of usage.rowsOf(key, nowMs)) {
           rows.push(row)
-          remainingBytes -= rowBytes(row)
+          remainingBytes -= estimateRowBytes(row)
         }
       }
       if (rows.length > 0) yield { name: rule.name, rows }
     }
   }
+}
+
+/** Returns an upper bound on the encoded size of a usage row in the log. */
+export function estimateRowBytes({ key, cells }: StoredRow): number {
+  return 32 + 3 * key.length + 9 * cells.length
 }

@@ -7,7 +7,8 @@ import type { Owner } from '../../../model/security/owner.ts'
 import { type CheckStats, classifyCheck } from '../checks/check-stats.ts'
 import type { CheckableLimit } from '../checks/evaluate-check.ts'
 import type { LimitAction } from '../checks/limit-check.ts'
-import { DescriptorMatcher } from '../rules/descriptor-matcher.ts'
+import type { LimitCounts } from '../http/schemas.ts'
+import { compileMatcher, type DescriptorMatcher } from '../rules/descriptor-matcher.ts'
 import {
   applyRuleChange,
   createRuleMeter,
@@ -19,19 +20,6 @@ import {
 import type { NotableOutcome } from './limit-event-buffer.ts'
 import { grantUnitsMax, OutstandingGrants } from './outstanding-grants.ts'
 import { TopKeys } from './top-keys.ts'
-
-/** Statistics of a rate limit since its state machine started: checks by outcome, and key counts. */
-export interface LimitCounts {
-  readonly allowed: number
-  /** Allowed checks that left less than 20% of the limit. */
-  readonly near: number
-  readonly rejected: number
-  /** Checks that a limit in shadow (dry-run) mode would have rejected. */
-  readonly shadow: number
-  /** The number of keys whose usage is currently tracked. */
-  readonly keys: number
-  readonly evicted: number
-}
 
 /** Queues an event for a rate limit's events topic: `count` checks of `key` had the given outcome. */
 export type LimitEventEmitter = (topic: string, key: string, outcome: NotableOutcome, count: number) => void
@@ -66,7 +54,7 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
   readonly topKeys: TopKeys
   readonly memory: Memory
   readonly #emit: LimitEventEmitter
-  #matcher: DescriptorMatcher
+  keyOf: DescriptorMatcher
   /**
    * The parts of this rate limit's quota that are leased to other brokers. Null until a broker first requests
    * some.
@@ -91,7 +79,7 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
     const tableOptions = { keysMax: rule.keys ?? KEYS_DEFAULT, secret: hashSecret(secret), account: memory }
     this.usage = new KeyedLimit(createRuleMeter(rule, this.slotCount), tableOptions)
     this.topKeys = new TopKeys(memory)
-    this.#matcher = new DescriptorMatcher(rule.match)
+    this.keyOf = compileMatcher(rule.match)
   }
 
   /** Whether changing to `rule` requires converting the recorded usage. */
@@ -105,12 +93,7 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
     this.slotCount = slotCountOf(rule, Math.max(slotCount, this.slotCount))
     applyRuleChange(this.usage, this.rule, rule, createRuleMeter(rule, this.slotCount), nowMs)
     this.rule = rule
-    this.#matcher = new DescriptorMatcher(rule.match)
-  }
-
-  /** Releases the limit's memory charge. */
-  close(): void {
-    this.memory.clear()
+    this.keyOf = compileMatcher(rule.match)
   }
 
   get size(): number {
@@ -119,10 +102,6 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
 
   get width(): number {
     return this.usage.width
-  }
-
-  keyOf(descriptor: Readonly<Record<string, string>>): string | null {
-    return this.#matcher.keyOf(descriptor)
   }
 
   waitMs(key: string, cost: number, priority: string | null, nowMs: number): number {

@@ -2,6 +2,7 @@ import { getOrCreate } from '../../../base/collections.ts'
 import { MemoryPool } from '../../../base/memory-pool.ts'
 import { PageCollector, type PageRequest } from '../../../base/page-collector.ts'
 import type { StoredRow } from '../../../base/rate/keyed-limit.ts'
+import type { LimitResult } from '../../../base/rate/meter.ts'
 import { SteadyClock } from '../../../base/rate/steady-clock.ts'
 import { type VersionCondition, validateVersionCondition } from '../../../endpoint/version-condition.ts'
 import type { Owner } from '../../../model/security/owner.ts'
@@ -20,10 +21,11 @@ import { StateMap } from '../../../state-machine/state-map.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
 import { ImportedLimits } from '../envoy/imported-limits.ts'
+import type { LimitCounts } from '../http/schemas.ts'
 import { LIMIT_METRICS } from '../metrics.ts'
 import { type LimitRule, limitOwnerPermissions, ruleVersion } from '../rules/limit-rule.ts'
-import { type CheckBatchProgress, continueCheckBatch, UsedKeys } from './check-batch.ts'
-import { LeaderLimit, type LimitCounts, type LimitEventEmitter } from './leader-limit-state.ts'
+import { type CheckBatchProgress, continueCheckBatch, estimateRowBytes, UsedKeys } from './check-batch.ts'
+import { LeaderLimit, type LimitEventEmitter } from './leader-limit-state.ts'
 import { LimitEventBuffer } from './limit-event-buffer.ts'
 import { LimitMemory } from './limit-memory.ts'
 import {
@@ -31,7 +33,6 @@ import {
   evaluateThrottleChecks,
   THROTTLE_RULE,
   type ThrottleCheck,
-  type ThrottleCheckResult,
 } from './throttle-check.ts'
 import type { KeyTotals, TopKeyList } from './top-keys.ts'
 import { UsageSyncHandler, type UsageSyncRequest, type UsageSyncResponse } from './usage-sync.ts'
@@ -125,7 +126,7 @@ export type LimiterReply =
   /** Reply to `set` if the limit cannot be changed for a few seconds. */
   | { readonly busy: string }
   /** Reply to `throttle`: the results of a batch of Redis CL.THROTTLE rate limit checks. */
-  | { readonly throttleResults: readonly ThrottleCheckResult[] }
+  | { readonly throttleResults: readonly LimitResult[] }
   | UsageSyncResponse
   /** Reply to `set` and `delete` if the version precondition failed. */
   | { readonly versionConflict: string }
@@ -226,10 +227,11 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
       case 'delete': {
         const { name } = command
         const limits = this.#describeLimits(domain, name, context)
-        return {
-          events: limits.length === 0 ? [] : [{ kind: 'deleted', domain, name }],
-          replies: [{ requestId, reply: { limits } }],
-        }
+        return replyWith(
+          requestId,
+          { limits },
+          limits.length === 0 ? [] : [{ kind: 'deleted', domain, name }],
+        )
       }
       case 'set': {
         const { rule, owner } = command
@@ -297,7 +299,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         return
       case 'deleted':
         if (limit === undefined) return
-        limit.close()
+        limit.memory.clear()
         limits!.delete(name)
         if (limits!.size === 0) this.#domains.delete(domain)
         return
@@ -309,7 +311,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
           limit.memory.chargeDefinition(rule, event.owner)
           return
         }
-        limit?.close()
+        limit?.memory.clear()
         const emit: LimitEventEmitter = (topic, key, outcome, count) =>
           this.#eventBuffer.add({ topic, owner: created.owner, domain, limit: name, key }, outcome, count)
         const memory = new LimitMemory(this.#memory, domain, name)
@@ -409,7 +411,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     continueCheckBatch(limits, imported, checks, progress, this.#nowMs)
     const timers = this.#scheduleUsageTimers(domain)
     if (results.length === checks.length) {
-      const usages = [...(usedKeys?.rows(limits, this.#nowMs, estimateRowBytes) ?? [])]
+      const usages = [...(usedKeys?.rows(limits, this.#nowMs) ?? [])]
       const reply = { results, nowMs: this.#nowMs }
       const events = usages.map((usage): LimiterEvent => ({ kind: 'usage', domain, ...usage }))
       return { events, replies: [{ requestId: batchRequestId, reply, isVolatile: true }], timers }
@@ -520,9 +522,4 @@ const NO_LIMITS = new StateMap<string, Limit>()
 
 function flushTimer(delayMs: number) {
   return { key: 'flush', delayMs, command: { kind: 'flush', domain: '' } } as const
-}
-
-/** Returns an upper bound on the encoded size of a usage row in the log. */
-function estimateRowBytes({ key, cells }: StoredRow): number {
-  return 32 + 3 * key.length + 9 * cells.length
 }

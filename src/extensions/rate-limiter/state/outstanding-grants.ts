@@ -1,4 +1,5 @@
 import type { ByteAccount } from '../../../base/byte-account.ts'
+import { addTo } from '../../../base/collections.ts'
 
 /** The leader's record of quota that it leased to a broker for one key. */
 interface OutstandingGrant {
@@ -56,7 +57,7 @@ export class OutstandingGrants {
     this.remove(id)
     this.#grants.set(id, grant)
     this.#memory.add(GRANT_BYTES + grant.key.length)
-    this.#reservedByKey.set(grant.key, this.reserved(grant.key) + grant.amount)
+    addTo(this.#reservedByKey, grant.key, grant.amount)
   }
 
   /** Removes and returns a grant, or returns null if the ID is unknown. */
@@ -65,9 +66,7 @@ export class OutstandingGrants {
     if (grant === undefined) return null
     this.#grants.delete(id)
     this.#memory.add(-GRANT_BYTES - grant.key.length)
-    const remaining = this.reserved(grant.key) - grant.amount
-    if (remaining === 0) this.#reservedByKey.delete(grant.key)
-    else this.#reservedByKey.set(grant.key, remaining)
+    addTo(this.#reservedByKey, grant.key, -grant.amount)
     return grant
   }
 

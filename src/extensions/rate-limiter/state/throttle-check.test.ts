@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
 import fc from '../../../../test/support/data/seeded-fast-check.ts'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
-import { createEmptyRow } from '../../../base/rate/meter.ts'
+import { createEmptyRow, type LimitResult } from '../../../base/rate/meter.ts'
 import { TokenBucketMeter } from '../../../base/rate/token-bucket-meter.ts'
 import { type LimiterCommand, type LimiterEvent, LimiterMachine } from './limiter-machine.ts'
-import type { ThrottleCheck, ThrottleCheckResult } from './throttle-check.ts'
+import type { ThrottleCheck } from './throttle-check.ts'
 
 const START_MS = 1_766_000_000_000
 const DOMAIN = 'resp'
@@ -21,7 +21,7 @@ function createFixture(log: readonly LimiterEvent[] = []) {
     events.push(...decision.events)
     return decision
   }
-  const throttle = (overrides: Partial<ThrottleCheck>, afterMs = 0): ThrottleCheckResult => {
+  const throttle = (overrides: Partial<ThrottleCheck>, afterMs = 0): LimitResult => {
     const request = { key: 'ann', limit: 1, windowMs: 1_000, burst: 1, cost: 1, ...overrides }
     let decision = decide({ kind: 'throttle', domain: DOMAIN, checks: [request] }, afterMs)
     const retry = decision.timers?.find(({ key }) => key === 'throttle 7')
@@ -73,7 +73,7 @@ it('a check with an inline limit behaves like a token bucket of that size, indep
 it('persists usage to the log after one second, and to checkpoints', () => {
   const { decide, events, machine, throttle } = createFixture()
   const day = { limit: 1, windowMs: 86_400_000, burst: 2 }
-  expect(throttle({ ...day, cost: 2 })).toMatchObject({ allowed: true, remaining: 0, refillMs: 172_800_000 })
+  expect(throttle({ ...day, cost: 2 })).toMatchObject({ allowed: true, remaining: 0, resetMs: 172_800_000 })
   decide({ kind: 'flush', domain: '' }, 1_000)
   for (const log of [events, [...machine.checkpoint()].filter((event) => event !== null)])
     expect(createFixture(log).throttle(day, 2_000)).toMatchObject({

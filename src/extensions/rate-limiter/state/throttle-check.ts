@@ -1,3 +1,4 @@
+import type { LimitResult } from '../../../base/rate/meter.ts'
 import { TokenBucketMeter } from '../../../base/rate/token-bucket-meter.ts'
 import type { LimitRule } from '../rules/limit-rule.ts'
 import type { LeaderLimit } from './leader-limit-state.ts'
@@ -14,15 +15,6 @@ export interface ThrottleCheck {
   /** Maximum units that can be used at once. */
   readonly burst: number
   readonly cost: number
-}
-
-export interface ThrottleCheckResult {
-  readonly allowed: boolean
-  readonly remaining: number
-  /** Time until the same check can be allowed: 0 if it was allowed, Infinity if it never can be. */
-  readonly retryAfterMs: number
-  /** Time until the bucket is full again. */
-  readonly refillMs: number
 }
 
 /**
@@ -48,18 +40,21 @@ export function canStoreThrottleUsage({ usage }: LeaderLimit): boolean {
   return usage.width === 1 && usage.limit === THROTTLE_RULE.burst
 }
 
-/** Evaluates CL.THROTTLE checks in order, and records their usage in `limit`. */
+/**
+ * Evaluates CL.THROTTLE checks in order, and records their usage in `limit`. A result's `resetMs` is the time
+ * until the bucket is full again.
+ */
 export function evaluateThrottleChecks(
   limit: LeaderLimit,
   checks: readonly ThrottleCheck[],
   nowMs: number,
-): readonly ThrottleCheckResult[] {
+): readonly LimitResult[] {
   return checks.map(({ key, limit: perWindow, windowMs, burst, cost }) =>
-    limit.usage.withMeter(new TokenBucketMeter(perWindow, windowMs, burst), (usage): ThrottleCheckResult => {
+    limit.usage.withMeter(new TokenBucketMeter(perWindow, windowMs, burst), (usage): LimitResult => {
       const status = usage.check(key, cost, nowMs)
       if (cost > 0) limit.recordCheck(key, cost, status, nowMs)
       const { allowed, remaining, retryAfterMs } = status
-      return { allowed, remaining, retryAfterMs, refillMs: usage.waitMs(key, burst, 0, nowMs) }
+      return { allowed, remaining, retryAfterMs, resetMs: usage.waitMs(key, burst, 0, nowMs) }
     }),
   )
 }

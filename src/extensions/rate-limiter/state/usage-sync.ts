@@ -1,3 +1,4 @@
+import { setNewest } from '../../../base/collections.ts'
 import type { StoredRow } from '../../../base/rate/keyed-limit.ts'
 import type { LimitResult } from '../../../base/rate/meter.ts'
 import type { StateMap } from '../../../state-machine/state-map.ts'
@@ -89,10 +90,7 @@ export class UsageSyncHandler {
     const lastSequence = this.#lastSequences.get(sessionId) ?? 0
     // A retried request may arrive after later requests.
     const isNew = sequence > lastSequence
-    this.#lastSequences.delete(sessionId)
-    this.#lastSequences.set(sessionId, Math.max(lastSequence, sequence))
-    if (this.#lastSequences.size > SESSIONS_MAX)
-      this.#lastSequences.delete(this.#lastSequences.keys().next().value!)
+    setNewest(this.#lastSequences, sessionId, Math.max(lastSequence, sequence), SESSIONS_MAX)
     // Start at a random ID to avoid collisions with another leader's grants.
     this.#nextGrantId ??= Math.floor(random() * 2 ** 52)
     return keys.map((report) => {

@@ -4,22 +4,15 @@
  */
 export type ExpirationEntry = readonly [name: string, expiresAtMs: number]
 
-/**
- * The timer that checks whether a counter has expired. It fires early if the expiration was extended after
- * the timer was set.
- */
-export interface ExpirationTimer {
-  readonly id: number
-  readonly namespace: string
-  readonly name: string
-  dueMs: number
-}
-
 /** A counter's expiration time and the timer that enforces it. */
 export interface CounterExpiration {
+  readonly timerId: number
+  readonly namespace: string
+  readonly name: string
   /** The expiration time in Unix milliseconds. */
-  readonly expiresAtMs: number
-  readonly timer: ExpirationTimer
+  expiresAtMs: number
+  /** When the timer fires. This is before `expiresAtMs` if the expiration was extended after the timer was set. */
+  dueMs: number
 }
 
 /** The estimated memory of a counter's expiration time and its timer. */

@@ -2,13 +2,14 @@ import { expect, it } from 'vitest'
 import { expectCheckpointEquivalence } from '../../../../../test/support/checkers/checkpoint-equivalence.ts'
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
 import { reservationsWith } from '../../../../../test/support/fakes/service-memory-budget.ts'
+import { throughCodec } from '../../../../../test/support/fixtures/counter-fixture.ts'
 import { ManualEnvironment } from '../../../../base/environment.ts'
 import { silentLogger } from '../../../../base/logger.ts'
 import type { TimerQueue } from '../../../../state-machine/timers/timer-queue.ts'
 import { TimerService } from '../../../../state-machine/timers/timer-service.ts'
 import type { CounterChange } from '../counter-change-batch.ts'
 import type { CounterCommand } from '../counter-command.ts'
-import { type CounterEvent, counterCodec } from '../counter-event.ts'
+import type { CounterEvent } from '../counter-event.ts'
 import { CounterMachine } from '../counter-machine.ts'
 import { NamespaceState } from '../namespace-state.ts'
 import { EXPIRATION_BYTES } from './counter-expiration.ts'
@@ -199,10 +200,7 @@ it('restores the same TTLs from a checkpoint taken at any point', () => {
   fixture.change(remove('c'), add('d'), expire('d', 10))
   fixture.change(add('c'), expire('a', 40))
   fixture.advance(10)
-  const events = fixture.events.map((event) => {
-    const { key, value } = counterCodec.encode(event)
-    return counterCodec.decode(key, value)!
-  })
+  const events = fixture.events.map(throughCodec)
   const timers = new WeakMap<CounterMachine, number[]>()
   const createMachine = (): CounterMachine => {
     const ids: number[] = []

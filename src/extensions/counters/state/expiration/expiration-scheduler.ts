@@ -2,8 +2,8 @@ import { chunksOf } from '../../../../base/collections.ts'
 import type { ServiceContext } from '../../../../state-machine/service/service-machine.ts'
 import type { TimerQueue } from '../../../../state-machine/timers/timer-queue.ts'
 import { CHECKPOINT_ENTRIES_MAX, type CounterEvent } from '../counter-event.ts'
-import type { NamespaceState, Namespaces } from '../namespace-state.ts'
-import { EXPIRATION_BYTES, type ExpirationEntry, type ExpirationTimer } from './counter-expiration.ts'
+import type { NamespaceState } from '../namespace-state.ts'
+import { type CounterExpiration, EXPIRATION_BYTES, type ExpirationEntry } from './counter-expiration.ts'
 
 /**
  * Deletes counters at their expiration times. Clients often extend an expiration, so a counter keeps its
@@ -15,7 +15,7 @@ export class ExpirationScheduler {
    * The active timers by ID. Obsolete timers are removed here, but still fire from the timer queue and are
    * then ignored.
    */
-  readonly #timers = new Map<number, ExpirationTimer>()
+  readonly #timers = new Map<number, CounterExpiration>()
   #nextId = 0
 
   constructor(timerQueue: TimerQueue) {
@@ -28,20 +28,16 @@ export class ExpirationScheduler {
   ): void {
     for (const [name, expiresAtMs] of expirations) {
       const before = stored.expirations.get(name)
-      if (
-        before !== undefined &&
-        before.timer.dueMs <= expiresAtMs &&
-        expiresAtMs < Number.POSITIVE_INFINITY
-      ) {
-        stored.expirations.set(name, { expiresAtMs, timer: before.timer })
+      if (before !== undefined && before.dueMs <= expiresAtMs && expiresAtMs < Number.POSITIVE_INFINITY) {
+        before.expiresAtMs = expiresAtMs
         continue
       }
       this.remove(stored, name)
       if (expiresAtMs === Number.POSITIVE_INFINITY) continue
-      const timer = { id: this.#nextId++, namespace, name, dueMs: expiresAtMs }
-      this.#timers.set(timer.id, timer)
-      this.#timerQueue.add(expiresAtMs, timer.id)
-      stored.expirations.set(name, { expiresAtMs, timer })
+      const expiration = { timerId: this.#nextId++, namespace, name, expiresAtMs, dueMs: expiresAtMs }
+      this.#timers.set(expiration.timerId, expiration)
+      this.#timerQueue.add(expiresAtMs, expiration.timerId)
+      stored.expirations.set(name, expiration)
       stored.memory.add(EXPIRATION_BYTES)
     }
   }
@@ -50,7 +46,7 @@ export class ExpirationScheduler {
   remove({ expirations, memory }: NamespaceState, name: string): void {
     const expiration = expirations.get(name)
     if (expiration === undefined) return
-    this.#timers.delete(expiration.timer.id)
+    this.#timers.delete(expiration.timerId)
     expirations.delete(name)
     memory.add(-EXPIRATION_BYTES)
   }
@@ -59,22 +55,19 @@ export class ExpirationScheduler {
    * Returns a timer's name, built from its counter and expiration time, or undefined if the timer is
    * obsolete.
    */
-  timerName(id: number, namespaces: Namespaces): string | undefined {
+  timerName(id: number): string | undefined {
     const timer = this.#timers.get(id)
-    if (timer === undefined) return undefined
-    const { namespace, name } = timer
-    return `${namespace}/${name} ${namespaces.get(namespace)!.expirationMsOf(name)}`
+    return timer && `${timer.namespace}/${timer.name} ${timer.expiresAtMs}`
   }
 
   /**
    * Handles a fired timer. Returns the deletion event if the counter has expired, and otherwise reschedules
    * the timer.
    */
-  onTimer(id: number, namespaces: Namespaces, { wallMs }: ServiceContext): readonly CounterEvent[] {
+  onTimer(id: number, { wallMs }: ServiceContext): readonly CounterEvent[] {
     const timer = this.#timers.get(id)
     if (timer === undefined) return []
-    const { namespace, name } = timer
-    const expiresAtMs = namespaces.get(namespace)!.expirationMsOf(name)!
+    const { namespace, name, expiresAtMs } = timer
     if (expiresAtMs <= wallMs) return [{ kind: 'deleted', namespace, name }]
     timer.dueMs = expiresAtMs
     this.#timerQueue.add(expiresAtMs, id)

@@ -1,4 +1,5 @@
-import type { Int64 } from '../../../../base/int64.ts'
+import { sumBy } from '../../../../base/collections.ts'
+import { addInt64, type Int64, parseInt64 } from '../../../../base/int64.ts'
 import type { TopicPositions } from '../../../../state-machine/service/service-machine.ts'
 
 /**
@@ -40,10 +41,7 @@ const OFFSET_BYTES = 8
 
 /** Returns the estimated memory of a counter's history in bytes. */
 export function historyBytes(history: CounterHistory): number {
-  return history.reduce(
-    (bytes, { from }) => bytes + PERIOD_BYTES + (from?.offsets.length ?? 0) * OFFSET_BYTES,
-    0,
-  )
+  return sumBy(history, ({ from }) => PERIOD_BYTES + (from?.offsets.length ?? 0) * OFFSET_BYTES)
 }
 
 /**
@@ -52,13 +50,7 @@ export function historyBytes(history: CounterHistory): number {
  * bits.
  */
 export function wrappedSum(a: Int64, b: Int64): Int64 {
-  if (typeof a === 'number' && typeof b === 'number') {
-    const sum = a + b
-    if (Number.isSafeInteger(sum)) return sum
-  }
-  const sum = BigInt.asIntN(64, BigInt(a) + BigInt(b))
-  const approximate = Number(sum)
-  return Number.isSafeInteger(approximate) ? approximate : String(sum)
+  return addInt64(a, b) ?? parseInt64(String(BigInt.asIntN(64, BigInt(a) + BigInt(b))))!
 }
 
 /**

@@ -60,9 +60,7 @@ export class ContributionChanges {
     const { name, origin, part } = change
     const before = this.#find(namespace, stored, name)?.parts
     const merged = importContribution(before ?? NO_CONTRIBUTIONS, origin, part)
-    const growthBytes =
-      contributionsBytes(merged.parts) - (before === undefined ? 0 : contributionsBytes(before))
-    return { ...merged, growthBytes }
+    return { ...merged, growthBytes: contributionsBytes(merged.parts) - contributionsBytes(before) }
   }
 
   set(namespace: string, name: string, parts: Contributions): void {

@@ -3,9 +3,10 @@ import { expectCheckpointEquivalence } from '../../../../../test/support/checker
 import { seededRandom } from '../../../../../test/support/data/seeded-random.ts'
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
 import { limitedMemory } from '../../../../../test/support/fakes/service-memory-budget.ts'
+import { CounterFixture } from '../../../../../test/support/fixtures/counter-fixture.ts'
 import { AuxiliaryStore } from '../auxiliary-store.ts'
-import { type CounterChange, CounterChangeBatch } from '../counter-change-batch.ts'
-import type { CounterCommand, CounterReply } from '../counter-command.ts'
+import { CounterChangeBatch } from '../counter-change-batch.ts'
+import type { CounterReply } from '../counter-command.ts'
 import { type CounterEvent, counterCodec } from '../counter-event.ts'
 import { CounterMachine } from '../counter-machine.ts'
 import { MemoryReservations } from '../memory-reservations.ts'
@@ -34,10 +35,7 @@ it('merging counter parts is commutative, associative and idempotent', () => {
 })
 
 /** A cluster with one counter. */
-class Cluster {
-  readonly machine = new CounterMachine()
-  readonly events: CounterEvent[] = []
-
+class Cluster extends CounterFixture {
   /** The counter's namespace, rebuilt from the event log. */
   get namespace(): NamespaceState {
     const known = new NamespaceState('web', limitedMemory(0).state.of(null))
@@ -46,18 +44,6 @@ class Cluster {
       if (event.kind === 'counted') for (const [name, value] of event.counts) known.counts.set(name, value)
       else keeper.apply(event, known)
     return known
-  }
-
-  #execute(command: CounterCommand): readonly CounterReply[] {
-    const { events, replies = [] } = this.machine.decide(command, 0, fakeServiceContext(1_000))
-    for (const event of events) this.machine.apply(event)
-    this.events.push(...events)
-    return replies.map(({ reply }) => reply)
-  }
-
-  change(...changes: readonly CounterChange[]): void {
-    this.#execute({ kind: 'change', namespace: 'web', changes })
-    this.#execute({ kind: 'flush' })
   }
 
   add(by: number): void {
@@ -73,7 +59,7 @@ class Cluster {
   }
 
   get own(): Contribution {
-    const [reply] = this.#execute({ kind: 'parts', namespace: 'web', name: 'home' })
+    const reply = this.execute({ kind: 'parts', namespace: 'web', name: 'home' })
     return (reply as Extract<CounterReply, { parts: unknown }>).parts!.own!
   }
 
@@ -221,10 +207,7 @@ it('restores the same counter parts from a checkpoint taken at any point', () =>
   local.merge('there', { epoch: 3, up: 6, down: 1 })
   local.clear('delete')
   local.add(1)
-  const events = local.events.map((event) => {
-    const { key, value } = counterCodec.encode(event)
-    return counterCodec.decode(key, value)!
-  })
+  const { events } = local
   const observe = (machine: CounterMachine) => {
     const command = { kind: 'parts', namespace: 'web', name: 'home' } as const
     return machine.decide(command, 0, fakeServiceContext()).replies

@@ -117,6 +117,6 @@ export function withLocalContribution(parts: Contributions, value: Amount, epoch
 }
 
 /** Returns the estimated memory of a counter's per-cluster contributions in bytes. */
-export function contributionsBytes({ imported }: Contributions): number {
-  return 200 + imported.length * 250
+export function contributionsBytes(parts: Contributions | undefined): number {
+  return parts === undefined ? 0 : 200 + parts.imported.length * 250
 }

@@ -1,36 +1,15 @@
 import { describe, expect, it } from 'vitest'
 import { expectCheckpointEquivalence } from '../../../../../test/support/checkers/checkpoint-equivalence.ts'
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
-import type { CounterChange } from '../counter-change-batch.ts'
-import type { CounterCommand, CounterReply } from '../counter-command.ts'
-import { type CounterEvent, counterCodec } from '../counter-event.ts'
+import { CounterFixture } from '../../../../../test/support/fixtures/counter-fixture.ts'
+import type { CounterEvent } from '../counter-event.ts'
 import { CounterMachine } from '../counter-machine.ts'
-import type { NamespaceSettings } from './namespace-settings.ts'
 
 const DAY_S = 86_400
 const START_S = 20_000 * DAY_S
 
-/** A counter state machine with a manual clock and an event log. */
-class MachineFixture {
-  readonly machine = new CounterMachine()
-  readonly events: CounterEvent[] = []
-  nowS = START_S
-
-  #execute(command: CounterCommand): CounterReply[] {
-    const { events, replies = [] } = this.machine.decide(command, 0, fakeServiceContext(this.nowS * 1_000))
-    for (const event of events) this.machine.apply(event)
-    this.events.push(...events)
-    return replies.map(({ reply }) => reply)
-  }
-
-  configure(settings: NamespaceSettings | null): void {
-    this.#execute({ kind: 'configure', namespace: 'web', config: settings })
-  }
-
-  change(...changes: readonly CounterChange[]): void {
-    this.#execute({ kind: 'change', namespace: 'web', changes })
-    this.#execute({ kind: 'flush' })
-  }
+class MachineFixture extends CounterFixture {
+  override nowS = START_S
 
   add(name: string, by = 1): void {
     this.change({ kind: 'add', name, by })
@@ -39,7 +18,7 @@ class MachineFixture {
   /** Advances the clock and runs the scan for expired counters. */
   advance(seconds: number): void {
     this.nowS += seconds
-    this.#execute({ kind: 'expire', namespace: 'web' })
+    this.execute({ kind: 'expire', namespace: 'web' })
   }
 
   read(name: string, machine = this.machine) {
@@ -191,13 +170,9 @@ it('restores the same settings from a checkpoint taken at any point', () => {
   fixture.add('b')
   fixture.change({ kind: 'reset', name: 'b' })
   fixture.add('a')
-  const events = fixture.events.map((event) => {
-    const { key, value } = counterCodec.encode(event)
-    return counterCodec.decode(key, value)!
-  })
   expectCheckpointEquivalence<CounterEvent, CounterMachine>(
     () => new CounterMachine(),
-    events,
+    fixture.events,
     (machine) => [
       fixture.read('a', machine),
       fixture.read('b', machine),

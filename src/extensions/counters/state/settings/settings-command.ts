@@ -3,39 +3,28 @@ import type { Owner } from '../../../../model/security/owner.ts'
 import type { CounterEntry } from '../counter-event.ts'
 import type { ActiveSettings, NamespaceSettings } from './namespace-settings.ts'
 
-/**
- * A command that reads or changes the settings of a counter namespace. A null `config` deletes the settings.
- */
+/** New settings for a counter namespace. A null `config` deletes the settings. */
+interface SettingsChange {
+  readonly namespace: string
+  readonly config: NamespaceSettings | null
+  readonly owner?: Owner | undefined
+}
+
+/** A command that reads or changes the settings of a counter namespace. */
 export type SettingsCommand =
   /** Changes the settings on the first partition, which assigns the new revision. */
-  | {
-      readonly kind: 'configure'
-      readonly namespace: string
-      readonly config: NamespaceSettings | null
-      readonly owner?: Owner | undefined
-      readonly condition?: VersionCondition
-    }
-  /** Copies a settings change to another partition, unless that partition has a newer revision. */
-  | {
-      readonly kind: 'adopt'
-      readonly namespace: string
-      readonly config: NamespaceSettings | null
-      readonly owner?: Owner | undefined
-      readonly revision: number
-      /** Set if the settings change comes from a current snapshot, and so cannot be stale. */
-      readonly isCurrent?: true
-    }
+  | (SettingsChange & { readonly kind: 'configure'; readonly condition?: VersionCondition })
+  /**
+   * Copies a settings change to another partition, unless that partition has a newer revision. `isCurrent` is
+   * set if the change comes from a current snapshot, and so cannot be stale.
+   */
+  | (SettingsChange & { readonly kind: 'adopt'; readonly revision: number; readonly isCurrent?: true })
   | { readonly kind: 'settings'; readonly namespace: string }
 
 /** The settings of all counter namespaces on the authoritative first partition, as of `revision`. */
 export interface SettingsSnapshot {
   readonly revision: number
-  readonly namespaces: readonly {
-    readonly namespace: string
-    readonly config: NamespaceSettings
-    readonly revision: number
-    readonly owner?: Owner | undefined
-  }[]
+  readonly namespaces: readonly (SettingsChange & { readonly revision: number })[]
 }
 
 /**

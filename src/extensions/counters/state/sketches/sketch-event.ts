@@ -1,3 +1,4 @@
+import { chunksOf } from '../../../../base/collections.ts'
 import { SKETCH_KINDS, type SketchKey, type SketchKind } from './sketch-kind.ts'
 
 /** A key to add to a sketch, and its number of occurrences. */
@@ -50,8 +51,6 @@ export function decodeSketchEvent(fields: readonly unknown[]): SketchEvent | nul
   if (sketch === undefined) return null
   if (kind === SKETCH_SET_ID) return { kind: 'sketch-set', namespace, name, sketch, encoded }
   if (kind !== SKETCH_UPDATED_ID) return null
-  const updates: UpdateEntry[] = []
-  for (let index = 4; index < fields.length; index += 2)
-    updates.push([fields[index] as SketchKey, fields[index + 1] as number])
-  return { kind: 'sketch-updated', namespace, name, sketch, increments: updates }
+  const increments = [...chunksOf(fields.slice(4), 2)] as unknown as UpdateEntry[]
+  return { kind: 'sketch-updated', namespace, name, sketch, increments }
 }

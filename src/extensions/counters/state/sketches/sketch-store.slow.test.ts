@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { expectCheckpointEquivalence } from '../../../../../test/support/checkers/checkpoint-equivalence.ts'
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
 import { limitedMemory } from '../../../../../test/support/fakes/service-memory-budget.ts'
+import { throughCodec } from '../../../../../test/support/fixtures/counter-fixture.ts'
 import { elementHash } from '../../../../base/sketch/element-hash.ts'
 import { HyperLogLog } from '../../../../base/sketch/hyperloglog.ts'
 import type { CounterChange } from '../counter-change-batch.ts'
@@ -118,10 +119,7 @@ describe('counter sketches', () => {
       events.push(...applyChanges(source, ...changes).events)
     expectCheckpointEquivalence<CounterEvent, CounterMachine>(
       () => new CounterMachine(),
-      events.map((event) => {
-        const { key, value } = counterCodec.encode(event)
-        return counterCodec.decode(key, value)!
-      }),
+      events.map(throughCodec),
       (machine) => [
         uniquesOf(machine, 'a'),
         uniquesOf(machine, 'b'),

@@ -3,12 +3,12 @@ import { expectCheckpointEquivalence } from '../../../../../test/support/checker
 import { seededRandom } from '../../../../../test/support/data/seeded-random.ts'
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
 import { reservationsWith } from '../../../../../test/support/fakes/service-memory-budget.ts'
+import { CounterFixture } from '../../../../../test/support/fixtures/counter-fixture.ts'
 import { elementHash } from '../../../../base/sketch/element-hash.ts'
 import { HyperLogLog } from '../../../../base/sketch/hyperloglog.ts'
 import { SlidingHyperLogLog } from '../../../../base/sketch/sliding-hyperloglog.ts'
 import type { DistinctWindowEvent } from '../auxiliary-event.ts'
-import type { CounterChange } from '../counter-change-batch.ts'
-import { type CounterEvent, counterCodec } from '../counter-event.ts'
+import type { CounterEvent } from '../counter-event.ts'
 import { CounterMachine } from '../counter-machine.ts'
 import { NamespaceState } from '../namespace-state.ts'
 import type { SketchUpdate } from '../sketches/sketch-store.ts'
@@ -34,44 +34,18 @@ const visit = (name: string, visitor: string | number, atS?: number): SketchUpda
 }
 
 /** A counter state machine and its event log, with windows enabled for the namespace `web`. */
-class MachineFixture {
-  readonly machine = new CounterMachine()
-  readonly events: CounterEvent[] = []
-  nowS = START_S
+class MachineFixture extends CounterFixture {
+  override nowS = START_S
 
   constructor() {
-    this.#apply(
-      this.machine.decide(
-        { kind: 'configure', namespace: 'web', config: { windows: true } },
-        0,
-        this.#context,
-      ),
-    )
-  }
-
-  get #context() {
-    return fakeServiceContext(this.nowS * 1_000)
-  }
-
-  #apply({ events }: { readonly events: readonly CounterEvent[] }): void {
-    for (const event of events) {
-      const { key, value } = counterCodec.encode(event)
-      const read = counterCodec.decode(key, value)!
-      this.machine.apply(read)
-      this.events.push(read)
-    }
-  }
-
-  /** Executes counter operations as one batch. */
-  change(...changes: readonly CounterChange[]): void {
-    this.machine.decide({ kind: 'change', namespace: 'web', changes }, 0, this.#context)
-    this.#apply(this.machine.decide({ kind: 'flush' }, -1, this.#context))
+    super()
+    this.configure({ windows: true })
   }
 
   /** Returns the number of distinct elements in a window, or null if the counter has no windowed sketch. */
   uniques(name: string, durationS: number, machine = this.machine): number | null {
     const query = { namespace: 'web', name, source: null, windowS: durationS, sketch: 'uniques' } as const
-    const { distinctWindow } = machine.query(query, this.#context)
+    const { distinctWindow } = machine.query(query, this.context)
     return distinctWindow === undefined
       ? null
       : Math.round(HyperLogLog.decode(distinctWindow.encoded).estimate())

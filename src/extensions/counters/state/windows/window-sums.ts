@@ -1,3 +1,4 @@
+import { sumBy } from '../../../../base/collections.ts'
 import { addInt64, type Int64 } from '../../../../base/int64.ts'
 import type { CalendarDays } from '../../../../base/rate/calendar-days.ts'
 
@@ -53,10 +54,7 @@ export class WindowSums {
   }
 
   get byteLength(): number {
-    return this.#tiers.reduce(
-      (bytes, sums) => bytes + (sums.length / 2) * BUCKET_BYTES,
-      WINDOW_SUMS_BASE_BYTES,
-    )
+    return WINDOW_SUMS_BASE_BYTES + sumBy(this.#tiers, (sums) => (sums.length / 2) * BUCKET_BYTES)
   }
 
   /**
