@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import type { FakeHandlers } from '../../test/support/fakes/fake-broker.ts'
 import { HANG_UP, NO_RESPONSE } from '../../test/support/fakes/fake-broker.ts'
 import { FakeCluster, type Leaders } from '../../test/support/fakes/fake-cluster.ts'
@@ -26,17 +26,12 @@ import { Cluster } from './cluster.ts'
 import { resolveOffsets } from './consume/offset-lookup.ts'
 import { partitionKey } from './topic-partition.ts'
 
-const cleanups: (() => unknown)[] = []
-afterEach(async () => {
-  for (const step of cleanups.splice(0).reverse()) await step()
-})
-
 async function open(count: number, leaders: Leaders, handlers: FakeHandlers = {}) {
   const environment = new ManualEnvironment()
   const fake = await FakeCluster.listen(count, leaders, handlers)
-  cleanups.push(() => fake.close())
+  onTestFinished(() => fake.close())
   const cluster = await Cluster.open({ bootstrap: fake.bootstrap, environment, requestTimeoutMs: 5_000 })
-  cleanups.push(() => cluster.close())
+  onTestFinished(() => cluster.close())
   const settle = <T>(promise: Promise<T>): Promise<T> => advanceUntilSettled(environment, promise)
   return { environment, fake, cluster, settle }
 }
@@ -49,25 +44,22 @@ const deleted = () => ({
 describe('cluster client', () => {
   it('connects through the first reachable bootstrap address', async () => {
     const fake = await FakeCluster.listen(1, {})
-    cleanups.push(() => fake.close())
+    onTestFinished(() => fake.close())
     const bootstrap = [{ host: '127.0.0.1', port: 1 }, ...fake.bootstrap]
     const cluster = await Cluster.open({ bootstrap, environment: new ManualEnvironment() })
-    cleanups.push(() => cluster.close())
-    expect(cluster.clusterId).toBe('fake')
+    onTestFinished(() => cluster.close())
   })
 
   it('tries the next bootstrap address if the handshake hangs', async () => {
     const hung = await FakeCluster.listen(1, {}, { ApiVersions: () => NO_RESPONSE })
     const fake = await FakeCluster.listen(1, {})
-    cleanups.push(
-      () => hung.close(),
-      () => fake.close(),
-    )
+    onTestFinished(() => hung.close())
+    onTestFinished(() => fake.close())
     const environment = new ManualEnvironment()
     const startedMs = environment.monotonicMs()
     const opening = Cluster.open({ bootstrap: [...hung.bootstrap, ...fake.bootstrap], environment })
     const cluster = await advanceUntilSettled(environment, opening)
-    cleanups.push(() => cluster.close())
+    onTestFinished(() => cluster.close())
     expect(environment.monotonicMs() - startedMs).toBeLessThan(5000)
   })
 
@@ -90,11 +82,11 @@ describe('cluster client', () => {
   it('coalesces concurrent metadata lookups and caches the result until invalidated', async () => {
     const { fake, cluster } = await open(2, { t: [2, 1] })
     const leaders = await Promise.all([0, 1, 0, 1].map((partition) => cluster.leader('t', partition)))
-    expect(leaders.map(({ nodeId }) => nodeId)).toEqual([2, 1, 2, 1])
+    expect(leaders).toEqual([2, 1, 2, 1])
     fake.leaders = { t: [1, 1] }
-    expect((await cluster.leader('t', 0)).nodeId).toBe(2)
+    expect(await cluster.leader('t', 0)).toBe(2)
     cluster.invalidateTopic('t')
-    expect((await cluster.leader('t', 0)).nodeId).toBe(1)
+    expect(await cluster.leader('t', 0)).toBe(1)
     const requests = fake.brokers
       .flatMap((broker) => broker.requestsOf('Metadata'))
       .filter(({ topics }) => topics?.length === 1)
@@ -113,7 +105,7 @@ describe('cluster client', () => {
     const requests: number[] = []
     const result = await settle(
       cluster.withRetries({ topics: ['t'] }, async () => {
-        const { nodeId } = await cluster.leader('t', 0)
+        const nodeId = await cluster.leader('t', 0)
         requests.push(nodeId)
         fake.leaders = { t: [2] }
         if (nodeId === 1) throw new KafkaError(ERROR_CODES.NOT_LEADER_OR_FOLLOWER, 'write')
@@ -130,7 +122,7 @@ describe('cluster client', () => {
     fake.broker(1).handlers = { Metadata: () => stale }
     fake.leaders = { t: [3] }
     const leader = await settle(cluster.withRetries({ topics: ['t'] }, () => cluster.leader('t', 0)))
-    expect(leader.nodeId).toBe(3)
+    expect(leader).toBe(3)
   })
 
   it('sends the next change to another broker after the controller has timed out', async () => {

@@ -20,7 +20,7 @@ import { type ClientAuthenticator, SaslClient } from './connection/sasl-client.t
 import { StallTracker } from './connection/stall-tracker.ts'
 import { openNegotiated } from './connection/version-negotiation.ts'
 import { DEFAULT_RETRY_POLICY, type RetryPolicy, withRetries } from './retry.ts'
-import { type Leader, type TopicMetadata, toTopicMetadata } from './topic-metadata.ts'
+import { type TopicMetadata, toTopicMetadata } from './topic-metadata.ts'
 import type { TopicPartition } from './topic-partition.ts'
 
 /** Connection options for `Cluster.open`. */
@@ -93,7 +93,6 @@ export class Cluster {
   readonly #coordinators = new Map<string, Promise<number>>()
   readonly #isInProcess: boolean
   #controllerId = -1
-  #clusterId: string | null = null
   #isClosed = false
 
   private constructor(options: ClusterOptions) {
@@ -126,11 +125,6 @@ export class Cluster {
       cluster.close()
       throw error
     }
-  }
-
-  /** The cluster ID, or null if the brokers do not report one. */
-  get clusterId(): string | null {
-    return this.#clusterId
   }
 
   get nodeIds(): readonly number[] {
@@ -208,14 +202,14 @@ export class Cluster {
   }
 
   /**
-   * Returns a partition's leader, from cached metadata if possible.
+   * Returns the node ID of a partition's leader, from cached metadata if possible.
    * @throws KafkaError if the partition does not exist or has no leader
    */
-  async leader(topic: string, partition: number): Promise<Leader> {
+  async leader(topic: string, partition: number): Promise<number> {
     const found = (await this.topic(topic)).partitions[partition]
     const operation = `find the leader of ${topic} [${partition}]`
     if (found === undefined) throw new KafkaError(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, operation)
-    if (found.leaderId >= 0) return { nodeId: found.leaderId, epoch: found.leaderEpoch }
+    if (found.leaderId >= 0) return found.leaderId
     this.invalidateTopic(topic)
     throw new KafkaError(ERROR_CODES.LEADER_NOT_AVAILABLE, operation)
   }
@@ -226,7 +220,7 @@ export class Cluster {
   ): Promise<Map<number, Entry[]>> {
     const byNode = new Map<number, Entry[]>()
     for (const entry of entries)
-      getOrCreate(byNode, (await this.leader(entry.topic, entry.partition)).nodeId, () => []).push(entry)
+      getOrCreate(byNode, await this.leader(entry.topic, entry.partition), () => []).push(entry)
     return byNode
   }
 
@@ -347,7 +341,6 @@ export class Cluster {
         ),
       )
       this.#controllerId = response.controllerId
-      this.#clusterId = response.clusterId
     }
     return response
   }

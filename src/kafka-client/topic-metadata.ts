@@ -21,12 +21,6 @@ export interface TopicMetadata {
   readonly partitions: readonly PartitionMetadata[]
 }
 
-/** The leader of a partition. */
-export interface Leader {
-  readonly nodeId: number
-  readonly epoch: number
-}
-
 /**
  * Converts a topic entry of a Metadata response to `TopicMetadata`.
  * @throws KafkaError if the entry has an error code

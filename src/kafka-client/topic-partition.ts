@@ -76,3 +76,12 @@ export function isPartitionSelected(
       (selection.partitions === null || selection.partitions.includes(partition)),
   )
 }
+
+export function isSamePartition(a: TopicPartition, b: TopicPartition): boolean {
+  return a.topic === b.topic && a.partition === b.partition
+}
+
+/** Returns the distinct topics of the partitions. */
+export function topicsOf(partitions: readonly TopicPartition[]): string[] {
+  return [...new Set(partitions.map(({ topic }) => topic))]
+}

@@ -146,7 +146,8 @@ async function aclCheck(
   })
 }
 
-function formatPattern({ name, pattern }: AccessRule): string {
+/** Formats a resource name as it is written on the command line, with a trailing * for a prefix. */
+export function formatPattern({ name, pattern }: { name: string; pattern?: string }): string {
   return pattern === 'prefixed' ? name + WILDCARD : name
 }
 

@@ -5,7 +5,7 @@ import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import { parseDurationOption } from '../common/time-arguments.ts'
-import { parseOperations, parseResourcePatterns, withResourceOptions } from './acl-commands.ts'
+import { formatPattern, parseOperations, parseResourcePatterns, withResourceOptions } from './acl-commands.ts'
 
 interface CreateOptions {
   readonly owner?: string
@@ -51,12 +51,7 @@ async function apiKeyList({ output, http }: HttpContext): Promise<void> {
 
 function formatScope({ scope }: ApiKey): string {
   if (scope === undefined) return 'all'
-  return scope
-    .map(
-      ({ operation, type, pattern, name }) =>
-        `${operation} ${type} ${name}${pattern === 'prefixed' ? '*' : ''}`,
-    )
-    .join(', ')
+  return scope.map((entry) => `${entry.operation} ${entry.type} ${formatPattern(entry)}`).join(', ')
 }
 
 /** Implements `apikey revoke`: invalidates API keys immediately on all brokers. */

@@ -1,4 +1,5 @@
 import { Consumer } from '../../kafka-client/consume/consumer.ts'
+import { READ_COMMITTED } from '../../kafka-client/consume/offset-lookup.ts'
 import {
   type AuditRecord,
   hasAuditLog,
@@ -21,7 +22,6 @@ interface AuditOptions {
   readonly denied?: boolean
 }
 
-const READ_COMMITTED = 1
 const POLL_TIMEOUT_MS = 500
 
 /** Implements `audit`: prints the audit log, and with `--follow` keeps printing new events. */

@@ -50,9 +50,13 @@ async function tokenList({ output, cluster }: CliSession): Promise<void> {
 }
 
 /** Implements `token renew`: extends the expiry of delegation tokens. Continues if a token does not exist. */
-async function tokenRenew(session: CliSession, ids: readonly string[], period?: string): Promise<number> {
+async function tokenRenew(
+  session: CliSession,
+  ids: readonly string[],
+  options: { for?: string },
+): Promise<number> {
   const { output } = session
-  const periodMs = parseDurationOption('--for', period, '12h or 7d', 1)
+  const periodMs = parseDurationOption('--for', options.for, '12h or 7d', 1)
   return forEachName(session, ids, async (id) => {
     const expiresMs = await renewToken(session.cluster, id, periodMs)
     await output.status(
@@ -112,9 +116,7 @@ export function addTokenCommands(program: CliCommand): void {
       '--for <duration>',
       "new lifetime of the token from now (default and maximum: the broker's delegation.token.expiry.time.ms)",
     )
-    .kafkaAction((session, ids: string[], options: { readonly for?: string }) =>
-      tokenRenew(session, ids, options.for),
-    )
+    .kafkaAction(tokenRenew)
     .examples('millrace token renew Gg1xP3nZQ8mFh2yV5wKc7A --for 12h')
   token
     .command('expire <token...>')

@@ -11,19 +11,14 @@ import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
-import {
-  backupToJson,
-  formatBackupSummary,
-  formatPartialWarning,
-  formatStalePartitions,
-} from './backup-format.ts'
+import { backupToJson, formatPartialWarning, formatStalePartitions, reportBackup } from './backup-format.ts'
 import {
   type BackupOptions,
   createBackupSource,
   lockStore,
   openRepository,
-  parseBackupRate,
   type RepositoryAccessOptions,
+  rateOption,
   withPartialOption,
   withRepository,
   withRepositoryArgument,
@@ -65,9 +60,7 @@ async function backupCreate(
       await lock.release()
     }
   })
-  await output.status(backupToJson(backup), formatBackupSummary(backup))
-  const warning = formatPartialWarning(backup)
-  if (warning !== null) io.log(warning)
+  await reportBackup(io, output, backup)
 }
 
 /** Implements `backup list`: lists the backups in a repository, oldest first. */
@@ -157,11 +150,7 @@ export function addBackupCommands(program: CliCommand): void {
   const backup = program.command('backup').description('back up and restore a cluster')
   withPartialOption(withHttpOption(withRepositoryArgument(backup.command('create'))))
     .description('create an incremental backup of the whole cluster in a directory or in S3')
-    .option(
-      '--rate <bytes>',
-      'maximum bytes per second to read from the brokers, such as 50M',
-      parseBackupRate,
-    )
+    .addOption(rateOption())
     .option(
       '--wait <duration>',
       'how long to wait if another process has locked the backup repository',

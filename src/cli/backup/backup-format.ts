@@ -1,5 +1,7 @@
 import type { ManifestHeader } from '../../backup/repository/manifest.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
+import type { Io } from '../common/io/io.ts'
+import type { Output } from '../common/io/output.ts'
 import { formatDuration } from '../common/time-arguments.ts'
 
 const LISTED_NAMES_MAX = 10
@@ -18,16 +20,14 @@ export function backupToJson({ sequence, takenAtMs, clusterId, ...rest }: Manife
   }
 }
 
-/** Formats the one-line message that reports a newly created backup. */
-export function formatBackupSummary({
-  sequence,
-  takenAtMs,
-  newBytes,
-  byteLength,
-  partitionCount,
-}: ManifestHeader): string {
+/** Prints the summary of a new backup, and a warning if the backup is partial. */
+export async function reportBackup(io: Io, output: Output, head: ManifestHeader): Promise<void> {
+  const { sequence, takenAtMs, newBytes, byteLength, partitionCount } = head
+  const contents = `${formatBytes(newBytes)} new, ${formatBytes(byteLength)} total, ${formatCount(partitionCount, 'partition')}`
   const createdAt = new Date(takenAtMs).toISOString()
-  return `created backup ${sequence} at ${createdAt}: ${formatBytes(newBytes)} new, ${formatBytes(byteLength)} total, ${formatCount(partitionCount, 'partition')}`
+  await output.status(backupToJson(head), `created backup ${sequence} at ${createdAt}: ${contents}`)
+  const warning = formatPartialWarning(head)
+  if (warning !== null) io.log(warning)
 }
 
 /**

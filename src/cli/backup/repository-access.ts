@@ -1,6 +1,6 @@
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
-import { InvalidArgumentError } from 'commander'
+import { InvalidArgumentError, Option } from 'commander'
 import type { Compactions, Snapshot } from '../../../sdk/javascript/src/generated/paths.ts'
 import { PartitionReadError } from '../../backup/cluster-source.ts'
 import { KafkaClusterSource } from '../../backup/kafka-cluster-source.ts'
@@ -15,7 +15,7 @@ import type { CliCommand } from '../common/command-runner.ts'
 import { BrokerHttpClient, type HttpOptions } from '../common/http/broker-http-client.ts'
 import { BrokerHttpError, hasHttpStatus } from '../common/http/broker-http-error.ts'
 import type { Io } from '../common/io/io.ts'
-import { parseDirectory } from '../common/option-parsers.ts'
+import { parseByteRate, parseDirectory } from '../common/option-parsers.ts'
 import { type EncryptionKeyOptions, resolveRepositoryKey, withKeyOptions } from './encryption-key.ts'
 
 /** Options of every `backup` command that specify how to access the backup repository. */
@@ -27,7 +27,6 @@ export interface RepositoryAccessOptions extends EncryptionKeyOptions {
 /** How long a command waits for the repository lock before it logs that it is waiting. */
 const LOCK_WAIT_NOTICE_MS = 1_000
 const NO_NODE_WARNING = 'AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'
-const UNITS: Readonly<Record<string, number>> = { '': 1, k: 1e3, M: 1e6, G: 1e9 }
 
 /** The options that `backup create` and `backup schedule` share. */
 export interface BackupOptions extends RepositoryAccessOptions, HttpOptions {
@@ -59,14 +58,6 @@ function parseRepositoryLocation(text: string): string {
   if (/^\w[\w+.-]+:\//.test(text) && !/^s3:\/\/[^/]/.test(text))
     throw new InvalidArgumentError('expected a directory or s3://BUCKET/PREFIX.')
   return parseDirectory(text)
-}
-
-/** Parses a rate such as `500k` or `50M` into bytes per second. */
-export function parseBackupRate(text: string): number {
-  const [, count, unit] = /^(\d{1,12})([kMG]?)B?$/.exec(text) ?? []
-  const rate = Number(count) * (UNITS[unit ?? ''] ?? 0)
-  if (!(rate > 0)) throw new InvalidArgumentError('expected bytes per second, such as 500k or 50M.')
-  return rate
 }
 
 /**
@@ -218,4 +209,10 @@ function compactionsFromResponse({ partitions }: Compactions): readonly LeaderCo
     leaderEpoch: entry.leader_epoch,
     compactedTo: entry.compacted_to,
   }))
+}
+
+/** Creates the `--rate` option, which throttles a backup. */
+export function rateOption(): Option {
+  const description = 'maximum bytes per second to read from the brokers, such as 50M'
+  return new Option('--rate <bytes>', description).argParser(parseByteRate)
 }

@@ -60,16 +60,8 @@ async function backupRestore(
   const seconds = (environment.monotonicMs() - startMs) / 1_000
   if (json) {
     const counts = { topics: topicCount, partitions: partitionCount, bytes: byteLength, seconds }
-    const { behindCount, behind } = head
-    const summary = {
-      createdAt,
-      clusterId,
-      data: path,
-      ...counts,
-      behindPartitions: behindCount,
-      behind,
-    }
-    return output.json(summary)
+    const { behindCount: behindPartitions, behind } = head
+    return output.json({ createdAt, clusterId, data: path, ...counts, behindPartitions, behind })
   }
   io.log(
     `restored the backup from ${createdAt} as new cluster ${clusterId}: ${formatCount(topicCount, 'topic')}, ${formatBytes(byteLength)} in ${seconds.toFixed(1)} s`,

@@ -15,13 +15,13 @@ import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
 import type { Output } from '../common/io/output.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
-import { backupToJson, formatBackupAge, formatBackupSummary, formatPartialWarning } from './backup-format.ts'
+import { formatBackupAge, reportBackup } from './backup-format.ts'
 import {
   type BackupOptions,
   createBackupSource,
   lockStore,
   openRepository,
-  parseBackupRate,
+  rateOption,
   translateBackupError,
   withPartialOption,
   withRepositoryArgument,
@@ -116,9 +116,7 @@ class BackupScheduler {
       this.#behindCount = backup.behindCount
       this.#hasSucceeded = true
       this.#failureCount = 0
-      await this.#output.status(backupToJson(backup), formatBackupSummary(backup))
-      const warning = formatPartialWarning(backup)
-      if (warning !== null) this.#io.log(warning)
+      await reportBackup(this.#io, this.#output, backup)
       if (environment.monotonicMs() - this.#lastPruneMs >= PRUNE_INTERVAL_MS) await this.#prune(repository)
       return this.#options.every
     } catch (caught) {
@@ -244,11 +242,7 @@ export function addBackupScheduleCommand(backup: CliCommand): void {
   withRetentionOptions(withPartialOption(withHttpOption(withRepositoryArgument(backup.command('schedule')))))
     .description('create backups at an interval and prune old ones, until stopped')
     .option('--every <duration>', 'interval between the starts of two backups', parseDurationMs, 10_000)
-    .option(
-      '--rate <bytes>',
-      'maximum bytes per second to read from the brokers, such as 50M',
-      parseBackupRate,
-    )
+    .addOption(rateOption())
     .option('--metrics <file>', 'write backup metrics to this file for the Prometheus textfile collector')
     .localAction(backupSchedule)
     .details(

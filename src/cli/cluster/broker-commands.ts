@@ -14,7 +14,7 @@ import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
 import { checkBrokerExists } from '../common/names/name-arguments.ts'
-import { parseNonNegative } from '../common/option-parsers.ts'
+import { collectIntegers, parseNonNegative } from '../common/option-parsers.ts'
 import { addBrokerLifecycleCommands } from './broker-lifecycle-commands.ts'
 
 /** A broker with its state and its leader and replica counts. */
@@ -50,11 +50,11 @@ async function brokerList(session: CliSession): Promise<void> {
  * Implements `broker describe`: prints the details and log directories of the given brokers, or of all
  * brokers.
  */
-async function brokerDescribe(session: CliSession, ids: readonly string[]): Promise<void> {
+async function brokerDescribe(session: CliSession, ids: readonly number[]): Promise<void> {
   const { output, cluster } = session
   const brokers = await fetchBrokerSummaries(session)
   const brokerIds = brokers.map(({ brokerId }) => brokerId)
-  const selectedIds = ids.length === 0 ? brokerIds : ids.map(parseNonNegative)
+  const selectedIds = ids.length === 0 ? brokerIds : ids
   for (const id of selectedIds) checkBrokerExists(brokerIds, id)
   for (const broker of brokers.filter(({ brokerId }) => selectedIds.includes(brokerId))) {
     const directories = broker.fenced
@@ -132,7 +132,7 @@ export function addBrokerCommands(program: CliCommand): void {
     .examples('millrace broker list')
   broker
     .command('describe')
-    .argument('[id...]', 'broker IDs')
+    .argument('[id...]', 'broker IDs', collectIntegers)
     .description('show broker details and free disk space (default: all brokers)')
     .kafkaAction(brokerDescribe)
     .examples('millrace broker describe 2')

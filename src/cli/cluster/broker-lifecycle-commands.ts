@@ -55,10 +55,7 @@ interface AddOptions {
  * Returns the broker with this ID, and the list of all brokers.
  * @throws CliError if the broker does not exist
  */
-async function findBroker(
-  { cluster }: CliSession,
-  id: number,
-): Promise<{ readonly broker: BrokerDescription; readonly brokers: readonly BrokerDescription[] }> {
+async function findBroker({ cluster }: CliSession, id: number) {
   const { brokers } = await cluster.withRetries({}, () => describeBrokers(cluster))
   const ids = brokers.map(({ brokerId }) => brokerId)
   checkBrokerExists(ids, id)
@@ -66,10 +63,7 @@ async function findBroker(
 }
 
 /** Returns a broker and the active brokers that can take over from it. Throws CliError if there are none. */
-async function findSuccessors(
-  session: CliSession,
-  id: number,
-): Promise<{ readonly broker: BrokerDescription; readonly successors: readonly number[] }> {
+async function findSuccessors(session: CliSession, id: number) {
   const [{ broker, brokers }, states] = await Promise.all([
     findBroker(session, id),
     describeBrokerStates(session.cluster),
@@ -77,7 +71,7 @@ async function findSuccessors(
   const successors = successorsOf(id, brokers, states)
   if (successors.length === 0)
     throw new CliError(`no other active broker can take over from broker ${id}: start another broker first`)
-  return { broker, successors }
+  return { broker, brokers, successors }
 }
 
 /** Throws CliError if a replica on the broker cannot move, so that an impossible drain changes nothing. */
@@ -180,10 +174,10 @@ async function brokerDrain(
       { broker: id, state: 'removed' },
       `broker ${id} is not in the cluster; it may have been removed already`,
     )
-  const { broker, successors } = await findSuccessors(session, id)
+  const { broker, brokers, successors } = await findSuccessors(session, id)
   const { fenced } = broker
   await checkDrainable(session, broker, successors)
-  const warning = json ? null : rackWarning(id, (await findBroker(session, id)).brokers)
+  const warning = json ? null : rackWarning(id, brokers)
   if (warning !== null) session.io.log(`warning: ${warning}`)
   if (options.dryRun === true) return printDrainEstimate(session, id, fenced)
   await alterBrokerState(cluster, id, brokerState)
@@ -300,16 +294,13 @@ async function waitUntilEmpty(
  * cluster.
  */
 async function brokerAdd(session: CliSession, id: number, options: AddOptions): Promise<number> {
-  const { output } = session
+  const { output, cluster } = session
   const waitMs = parseWaitMs(options.wait)
   const shouldApply = options.dryRun !== true
   if (!(await isMember(session, id)))
     throw new CliError(`broker ${id} has not joined the cluster: start it with --join first`, EXIT_NOT_FOUND)
-  if (shouldApply) await alterBrokerState(session.cluster, id, null)
-  const { brokers, partitions } = await fetchBalanceInput(
-    session.cluster,
-    await listPlacements(session.cluster),
-  )
+  if (shouldApply) await alterBrokerState(cluster, id, null)
+  const { brokers, partitions } = await fetchBalanceInput(cluster, await listPlacements(cluster))
   const candidates = brokers.map((broker) => (broker.id === id ? { ...broker, isEligible: true } : broker))
   const plan = planRebalance(candidates, partitions, id)
   if (plan.length === 0)

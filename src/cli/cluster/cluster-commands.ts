@@ -1,10 +1,12 @@
-import { describeCluster } from '../../kafka-client/admin/cluster-admin.ts'
+import { describeBrokers } from '../../kafka-client/admin/cluster-admin.ts'
 import {
   describeFeatureState,
   describeFeatures,
   FEATURE_FINALIZED,
   type FeatureDescription,
 } from '../../kafka-client/admin/feature-admin.ts'
+import { listTopics } from '../../kafka-client/admin/topic-admin.ts'
+import type { TopicMetadata } from '../../kafka-client/topic-metadata.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { addClusterFeaturesCommand } from './features-command.ts'
@@ -14,22 +16,15 @@ import { addClusterRebalanceCommand } from './rebalance-command.ts'
 
 /** Implements `cluster describe`: prints the cluster ID, brokers, feature levels and partition counts. */
 async function clusterDescribe(session: CliSession): Promise<void> {
-  const { io, json, output } = session
-  const cluster = await describeCluster(session.cluster)
-  const { clusterId, brokers, topics, partitions, leaderless, underReplicated } = cluster
-  const features = await describeFeatures(session.cluster, brokers)
+  const { io, json, output, cluster } = session
+  const { clusterId, brokers } = await cluster.withRetries({}, () => describeBrokers(cluster))
+  const counts = countPartitions(await listTopics(cluster))
+  const { topics, partitions, leaderless, underReplicated } = counts
+  const features = await describeFeatures(cluster, brokers)
   const levels = Object.fromEntries(features.map(({ feature, level }) => [feature, level]))
   if (json) {
     const list = brokers.map(({ brokerId, ...rest }) => ({ broker: brokerId, ...rest }))
-    return output.json({
-      cluster: clusterId,
-      topics,
-      partitions,
-      leaderless,
-      underReplicated,
-      features: levels,
-      brokers: list,
-    })
+    return output.json({ cluster: clusterId, ...counts, features: levels, brokers: list })
   }
   const name = output.bold(clusterId ?? '-')
   const table = output.formatTable(brokers, [
@@ -45,6 +40,16 @@ async function clusterDescribe(session: CliSession): Promise<void> {
   await io.out(
     `cluster ${name}\ntopics ${topics}, partitions ${partitions}, without a leader ${leaderless}, under-replicated ${underReplicated}\n${formatFeatures(features)}\n\n${table}`,
   )
+}
+
+function countPartitions(topics: readonly TopicMetadata[]) {
+  const partitions = topics.flatMap((topic) => topic.partitions)
+  return {
+    topics: topics.length,
+    partitions: partitions.length,
+    leaderless: partitions.filter(({ leaderId }) => leaderId < 0).length,
+    underReplicated: partitions.filter(({ inSync, replicas }) => inSync.length < replicas.length).length,
+  }
 }
 
 /** Formats all feature levels on one line, followed by one line for each feature that is not finalized. */

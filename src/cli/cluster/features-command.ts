@@ -3,7 +3,6 @@ import { alterConfigs, describeConfigs } from '../../kafka-client/admin/config-a
 import {
   describeFeatureState,
   describeFeatures,
-  type FeatureDescription,
   finalizeFeatures,
 } from '../../kafka-client/admin/feature-admin.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -43,7 +42,7 @@ async function clusterFeatures(
   const { brokers } = await describeBrokers(cluster)
   const features = await (upgrade ? finalizeFeatures : describeFeatures)(cluster, brokers)
   if (json) {
-    for (const feature of features) await output.json(featureToJson(feature))
+    for (const feature of features) await output.json(feature)
     return
   }
   await io.out(
@@ -58,11 +57,6 @@ async function clusterFeatures(
     io.log(
       "automatic finalization is off: finalize new feature levels with 'millrace cluster features --upgrade', or turn it back on with --no-hold",
     )
-}
-
-/** Converts a feature's levels to `--json` output. */
-export function featureToJson({ feature, level, supportedLevel, brokers }: FeatureDescription): object {
-  return { feature, level, supportedLevel, brokers }
 }
 
 /** Registers the `cluster features` command. */

@@ -18,7 +18,6 @@ import { openCluster } from '../common/connection/cli-session.ts'
 import type { Io } from '../common/io/io.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { parseDurationOption } from '../common/time-arguments.ts'
-import { featureToJson } from './features-command.ts'
 
 const POLL_INTERVAL_MS = 250
 
@@ -80,7 +79,8 @@ async function printHealth(
   brokersMin: number,
 ): Promise<number> {
   const healthy = isHealthy(health, brokersMin)
-  if (json) await output.json({ healthy, ...healthToJson(health) })
+  const { unfinalizedFeatures: pendingFeatures, ...findings } = health
+  if (json) await output.json({ healthy, ...findings, pendingFeatures })
   else {
     const { brokers, topics, partitions } = health
     const colour = healthy ? 32 : 31
@@ -90,20 +90,6 @@ async function printHealth(
     for (const line of formatFindings(health, brokersMin)) await io.out(`${line}\n`)
   }
   return healthy ? EXIT_OK : EXIT_FAILED
-}
-
-function healthToJson(health: ClusterHealth): object {
-  const { isolated, duplicateAddresses, disks, brokerStates, reassigning, unfinalizedFeatures, ...rest } =
-    health
-  return {
-    ...rest,
-    isolated,
-    duplicateAddresses,
-    disks: disks.map(({ brokerId, path, state }) => ({ brokerId, path, state })),
-    brokerStates: brokerStates.map(({ brokerId, state }) => ({ brokerId, state })),
-    reassigning,
-    pendingFeatures: unfinalizedFeatures.map(featureToJson),
-  }
 }
 
 function formatFindings(health: ClusterHealth, brokersMin: number): string[] {

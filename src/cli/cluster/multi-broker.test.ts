@@ -44,6 +44,8 @@ it('broker list and broker describe show the load and role of each broker', asyn
     /^broker 2 \(voter\)\n {2}address .*\n(?:.*\n)* {2}data .* free\n$/,
   )
   expect(await cli('broker describe 9')).toMatchObject({ exitCode: 3 })
+  expect((await cli('broker describe two')).notes[0]).toContain('expected an integer')
+  expect(jsonOf(await cli('broker describe --json'))).toHaveLength(3)
 })
 
 it('topic create warns that two replicas cannot tolerate a broker failure', async () => {

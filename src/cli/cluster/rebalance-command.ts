@@ -8,6 +8,7 @@ import {
   clearReplicationThrottle,
   setReplicationThrottle,
 } from '../../kafka-client/reassignment/replication-throttle.ts'
+import { topicsOf } from '../../kafka-client/topic-partition.ts'
 import { EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
@@ -28,20 +29,17 @@ interface RebalanceOptions {
  * `--yes` applies the plan.
  */
 async function clusterRebalance(session: CliSession, options: RebalanceOptions): Promise<number> {
-  const { output } = session
+  const { output, cluster } = session
   const shouldApply = options.yes === true
   const waitMs = parseWaitMs(options.wait)
   if (options.cancel === true) {
     if (shouldApply || waitMs !== null) throw usageError('--cancel cannot be used with --yes or --wait')
-    const topics = (await listTopics(session.cluster)).map(({ name }) => name)
+    const topics = (await listTopics(cluster)).map(({ name }) => name)
     const exitCode = await cancelReassignments(session, null)
-    await clearReplicationThrottle(session.cluster, topics)
+    await clearReplicationThrottle(cluster, topics)
     return exitCode
   }
-  const { brokers, partitions } = await fetchBalanceInput(
-    session.cluster,
-    await listPlacements(session.cluster),
-  )
+  const { brokers, partitions } = await fetchBalanceInput(cluster, await listPlacements(cluster))
   const plan = planRebalance(brokers, partitions)
   if (plan.length === 0) output.info('the cluster is already balanced')
   const exitCode = await applyBalancePlan(session, plan, shouldApply, options.throttle)
@@ -75,10 +73,7 @@ export async function applyBalancePlan(
   const plans = plan.map((move) => ({ ...move, hasLeader: true }))
   const exitCode = await startReassignments(session, plans, !shouldApply)
   if (exitCode !== EXIT_OK && bytesPerSecond !== undefined)
-    await clearReplicationThrottle(
-      session.cluster,
-      copying.map(({ topic }) => topic),
-    )
+    await clearReplicationThrottle(session.cluster, topicsOf(copying))
   return exitCode
 }
 

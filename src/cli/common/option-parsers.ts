@@ -1,6 +1,7 @@
 import { InvalidArgumentError } from 'commander'
 import { parseInt64 } from '../../base/int64.ts'
 import { type Address, parseAddress } from '../../kafka-client/connection/address.ts'
+import { usageError } from './cli-error.ts'
 import { parseDuration } from './time-arguments.ts'
 
 const COUNT_MAX = 2 ** 31 - 1
@@ -145,11 +146,6 @@ export function collectStrings(text: string, previous: readonly string[] = []): 
   return [...previous, text]
 }
 
-/** Parses `name=value` arguments, in order. */
-export function parsePairs(texts: readonly string[]): readonly (readonly [string, string])[] {
-  return texts.map(splitPair)
-}
-
 /** Collects a repeatable `name=value` option into an object. The last value for a name wins. */
 export function collectKeyValues(
   text: string,
@@ -167,9 +163,10 @@ export function collectPairs(
   return [...previous, splitPair(text)]
 }
 
-function splitPair(text: string): [string, string] {
+/** Splits NAME=VALUE at the first equals sign. An action passes `usage`, the message of its usage error. */
+export function splitPair(text: string, usage?: string): [string, string] {
   const equals = text.indexOf('=')
-  if (equals <= 0) throw new InvalidArgumentError('expected NAME=VALUE.')
+  if (equals <= 0) throw usage ? usageError(usage) : new InvalidArgumentError('expected NAME=VALUE.')
   return [text.slice(0, equals), text.slice(equals + 1)]
 }
 

@@ -7,7 +7,13 @@ import {
   reassign,
 } from '../../kafka-client/reassignment/reassignments.ts'
 import { clearReplicationThrottle } from '../../kafka-client/reassignment/replication-throttle.ts'
-import { formatPartitions, partitionKey, type TopicPartition } from '../../kafka-client/topic-partition.ts'
+import {
+  formatPartitions,
+  isSamePartition,
+  partitionKey,
+  type TopicPartition,
+  topicsOf,
+} from '../../kafka-client/topic-partition.ts'
 import { CliError, EXIT_OK } from './cli-error.ts'
 import { type CliSession, printError } from './connection/cli-session.ts'
 import type { Column } from './io/output.ts'
@@ -46,8 +52,8 @@ export async function startReassignments(
 ): Promise<number> {
   const results = dryRun || plans.length === 0 ? [] : await reassign(cluster, plans)
   const errors = results.flatMap(({ error }) => (error === null ? [] : [error]))
-  const isRejected = ({ topic, partition }: PlannedReassignment): boolean =>
-    results.some((entry) => entry.error !== null && entry.topic === topic && entry.partition === partition)
+  const isRejected = (plan: TopicPartition): boolean =>
+    results.some((entry) => entry.error !== null && isSamePartition(entry, plan))
   const accepted = errors.length === 0 ? plans : plans.filter((plan) => !isRejected(plan))
   await output.list(accepted, {
     toJson: ({ topic, partition, before, replicas }) => ({
@@ -174,10 +180,7 @@ export async function waitForPlan(
     return plan.length === 0 ? EXIT_OK : await waitForReassignments(session, plan, waitMs, plan)
   } finally {
     if (isThrottled) {
-      await clearReplicationThrottle(
-        cluster,
-        plan.map(({ topic }) => topic),
-      )
+      await clearReplicationThrottle(cluster, topicsOf(plan))
       if ((await listOngoingReassignments(cluster)).length > 0)
         output.info(
           "the replication throttle stays in place: when all reassignments have finished, remove it with 'millrace cluster rebalance --cancel'",
@@ -196,7 +199,7 @@ async function findMismatches(
   if (planned.length === 0) return planned
   const allPartitions = await listAllPartitions(session, true)
   const currentReplicas = new Map(
-    allPartitions.map(({ topic, index, replicas }) => [partitionKey(topic, index), replicas]),
+    allPartitions.map(({ topic, partition, replicas }) => [partitionKey(topic, partition), replicas]),
   )
   return planned.filter(
     ({ topic, partition, replicas }) =>
@@ -210,9 +213,7 @@ export function filterReassignments(
   partitions: readonly TopicPartition[] | null,
 ): readonly OngoingReassignment[] {
   if (partitions === null) return moves
-  return moves.filter(({ topic, partition }) =>
-    partitions.some((entry) => entry.topic === topic && entry.partition === partition),
-  )
+  return moves.filter((move) => partitions.some((entry) => isSamePartition(entry, move)))
 }
 
 /** The table columns that identify a partition. */

@@ -60,10 +60,7 @@ function optionCandidates(command: Command): Candidate[] {
 
 const joinWords = (words: readonly Candidate[]): string => words.map(({ word }) => word).join(' ')
 const joinOptionsWithValues = (words: readonly Candidate[]): string =>
-  words
-    .filter(({ values }) => values !== null)
-    .map(({ word }) => word)
-    .join(' ')
+  joinWords(words.filter(({ values }) => values !== null))
 
 function bashScript(name: string, nodes: readonly CommandNode[]): string {
   const cases = nodes.map(

@@ -6,12 +6,13 @@ import {
   type ConfigKind,
   type ConfigResource,
   describeConfigs,
+  formatResource,
 } from '../../kafka-client/admin/config-admin.ts'
 import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { checkBrokerExists } from '../common/names/name-arguments.ts'
-import { parsePairs } from '../common/option-parsers.ts'
+import { splitPair } from '../common/option-parsers.ts'
 
 /** The broker argument that selects the cluster-wide default configs. */
 const ALL_BROKERS = 'all'
@@ -78,10 +79,9 @@ export async function applyConfigChanges(
     const configs = Object.fromEntries(changes)
     return output.json({ ...resourceToJson(resource), configs, executed: !dryRun })
   }
-  const { kind, name } = resource
-  const subject = kind === 'broker' && name === '' ? 'all brokers' : `${kind} ${name}`
-  if (changes.size > 0)
-    io.log(`${dryRun ? 'would change' : 'changed'} ${subject}: ${formatConfigChanges(changes)}`)
+  const subject = formatResource(resource)
+  const summary = Array.from(changes, ([name, change]) => formatChange(name, change)).join(', ')
+  if (changes.size > 0) io.log(`${dryRun ? 'would change' : 'changed'} ${subject}: ${summary}`)
   if (notSet.length > 0) io.log(`not set on ${subject}: ${notSet.join(', ')}`)
 }
 
@@ -131,11 +131,6 @@ function parseKind(text: string): ConfigKind {
 const KIND_HELP = 'resource type: topic, broker or group'
 const NAME_HELP = `topic or group name, broker ID, or '${ALL_BROKERS}' for the cluster-wide broker defaults`
 
-/** Formats config changes as one human-readable line. */
-function formatConfigChanges(changes: ConfigChanges): string {
-  return [...changes].map(([name, change]) => formatChange(name, change)).join(', ')
-}
-
 function formatChange(name: string, change: ConfigChange): string {
   if (change === null) return `${name} unset`
   if (typeof change === 'string') return `${name}=${change}`
@@ -163,7 +158,9 @@ export function addConfigCommands(program: CliCommand): void {
     .option('--dry-run', 'validate the change without applying it')
     .kafkaAction(
       (session, kind: ConfigKind, name: string, pairs: string[], options: { dryRun?: boolean }) => {
-        const changes = new Map(parseConfigPairs(pairs))
+        const changes = new Map(
+          pairs.map((pair) => splitPair(pair, 'invalid config argument: expected NAME=VALUE')),
+        )
         return applyConfigChanges(session, parseResource(kind, name), changes, options)
       },
     )
@@ -179,13 +176,4 @@ export function addConfigCommands(program: CliCommand): void {
       },
     )
     .examples('millrace config unset topic orders retention.ms')
-}
-
-function parseConfigPairs(pairs: readonly string[]): readonly (readonly [string, string])[] {
-  try {
-    return parsePairs(pairs)
-  } catch (error) {
-    if (!(error instanceof InvalidArgumentError)) throw error
-    throw usageError('invalid config argument: expected NAME=VALUE')
-  }
 }

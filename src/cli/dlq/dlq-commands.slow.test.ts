@@ -127,6 +127,14 @@ describe('dlq redrive', () => {
     expect(jsonOf(await cli('dlq list --json'))).toMatchObject([{ records: 3, pending: 0 }, {}])
   })
 
+  it('leaves the records for other destinations pending with --only-to', async () => {
+    await cli('produce billing.dlq --from-json', SPRING_DEAD_LETTER, deadLetter('1', 'no', 1))
+    expect((await cli('dlq redrive billing.dlq --only-to billing.retry')).exitCode).toBe(0)
+    expect(await valuesIn('orders')).toEqual([])
+    await cli('dlq redrive billing.dlq --only-to orders')
+    expect([await valuesIn('orders'), await valuesIn('billing.retry')]).toEqual([['tea'], ['1']])
+  })
+
   it('redrives the records that match --reason, and the rest in a later run', async () => {
     const reasons = ['timeout', 'no', 'timeout', 'no', 'timeout']
     await cli(

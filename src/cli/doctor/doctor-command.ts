@@ -24,6 +24,7 @@ import {
   checkPort,
   type Diagnosis,
   type DiagnosisStatus,
+  warn,
 } from './host-checks.ts'
 import { checkSecurity } from './security-checks.ts'
 
@@ -47,12 +48,8 @@ async function doctor(
   // checks.
   const brokerOptions = buildBrokerOptions(resolveStartupSettings({ ...options, insecure: true }))
   const { dataDirectory, listeners, httpListener } = brokerOptions
-  const ignored = settings.ignored.map(
-    ({ location, message }): Diagnosis => ({
-      check: location,
-      status: 'warn',
-      message: `${message}: the broker ignores this setting`,
-    }),
+  const ignored = settings.ignored.map(({ location, message }) =>
+    warn(location, `${message}: the broker ignores this setting`),
   )
   const results: Diagnosis[] = [
     ...ignored,
@@ -68,14 +65,10 @@ async function doctor(
   results.push(...checkSecurity({ options: brokerOptions, values, file, nowMs: io.environment.wallMs() }))
   results.push(...(await checkDataDirectory(dataDirectory, fileSystem, io.environment)))
   const failedCount = results.filter(({ status }) => status === 'fail').length
-  if (json) for (const diagnosis of results) await output.json(toJson(diagnosis))
+  if (json) for (const diagnosis of results) await output.json(diagnosis)
   else await io.out(results.map((diagnosis) => formatDiagnosis(io, diagnosis)).join(''))
   output.info(failedCount === 0 ? 'no checks failed' : `${formatCount(failedCount, 'check')} failed`)
   return failedCount === 0 ? EXIT_OK : EXIT_FAILED
-}
-
-function toJson({ check, status, message }: Diagnosis): object {
-  return { check, status: STATUS_LABELS[status].toLowerCase(), message }
 }
 
 const CHECK_COLUMNS = 20

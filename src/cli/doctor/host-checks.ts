@@ -30,6 +30,10 @@ export interface Diagnosis {
   readonly message: string
 }
 
+export const ok = (check: string, message: string): Diagnosis => ({ check, status: 'ok', message })
+export const warn = (check: string, message: string): Diagnosis => ({ check, status: 'warn', message })
+const fail = (check: string, message: string): Diagnosis => ({ check, status: 'fail', message })
+
 const NODE_MIN = [20, 19] as const
 const OPEN_FILES_MIN = 1_024
 const OPEN_FILES_RECOMMENDED = 16_384
@@ -52,20 +56,15 @@ export function checkNodeVersion(
   hasJsonBug = misparsesEscapedKeys(),
 ): Diagnosis {
   if (hasJsonBug)
-    return {
-      check: 'node',
-      status: 'warn',
-      message: `Node ${version} has a JSON.parse bug that can corrupt object keys with escape sequences: install the latest release of Node 22, 24 or 26`,
-    }
+    return warn(
+      'node',
+      `Node ${version} has a JSON.parse bug that can corrupt object keys with escape sequences: install the latest release of Node 22, 24 or 26`,
+    )
   const [major = 0, minor = 0] = version.split('.').map(Number)
   const isOld = major < NODE_MIN[0] || (major === NODE_MIN[0] && minor < NODE_MIN[1])
   return isOld
-    ? {
-        check: 'node',
-        status: 'fail',
-        message: `Node ${version} is too old: install ${NODE_MIN.join('.')} or later`,
-      }
-    : { check: 'node', status: 'ok', message: `Node ${version}` }
+    ? fail('node', `Node ${version} is too old: install ${NODE_MIN.join('.')} or later`)
+    : ok('node', `Node ${version}`)
 }
 
 type PackageLoader = (name: string) => unknown
@@ -102,36 +101,32 @@ export function checkAddons(load: PackageLoader = require): Diagnosis[] {
     }
   }
   if (!isCrc32cNative)
-    missing.push({
-      check: 'addons',
-      status: 'warn',
-      message: "failed to load @node-rs/crc32, so checksums are slower: run 'npm install --include=optional'",
-    })
-  return missing.length > 0
-    ? missing
-    : [{ check: 'addons', status: 'ok', message: 'all required native addons loaded' }]
+    missing.push(
+      warn(
+        'addons',
+        "failed to load @node-rs/crc32, so checksums are slower: run 'npm install --include=optional'",
+      ),
+    )
+  return missing.length > 0 ? missing : [ok('addons', 'all required native addons loaded')]
 }
 
 /** Checks the process's file descriptor limit. */
 export function checkOpenFiles(limits: string | null = readText('/proc/self/limits')): Diagnosis {
   const check = 'open files'
   const match = limits === null ? null : /^Max open files\s+(\d+|unlimited)/m.exec(limits)
-  if (match === null || match === undefined)
-    return { check, status: 'ok', message: 'cannot read the open file limit on this system' }
+  if (match === null) return ok(check, 'cannot read the open file limit on this system')
   const limit = match[1] === 'unlimited' ? Number.POSITIVE_INFINITY : Number(match[1])
   if (limit < OPEN_FILES_MIN)
-    return {
+    return fail(
       check,
-      status: 'fail',
-      message: `the open file limit of ${limit} is too low for partitions and connections: raise it with 'ulimit -n ${OPEN_FILES_RECOMMENDED}'`,
-    }
+      `the open file limit of ${limit} is too low for partitions and connections: raise it with 'ulimit -n ${OPEN_FILES_RECOMMENDED}'`,
+    )
   if (limit < OPEN_FILES_RECOMMENDED)
-    return {
+    return warn(
       check,
-      status: 'warn',
-      message: `the open file limit of ${limit} is enough for about ${Math.floor(limit / 4)} partitions: for more, run 'ulimit -n ${OPEN_FILES_RECOMMENDED}'`,
-    }
-  return { check, status: 'ok', message: `limit ${match[1]}` }
+      `the open file limit of ${limit} is enough for about ${Math.floor(limit / 4)} partitions: for more, run 'ulimit -n ${OPEN_FILES_RECOMMENDED}'`,
+    )
+  return ok(check, `limit ${match[1]}`)
 }
 
 /** Checks how much memory is free for a broker, within the limit of its container. */
@@ -142,12 +137,8 @@ export function checkMemory(): Diagnosis {
   const free = Math.min(limit, available === null ? freemem() : Number(available[1]) * 1024)
   const message = `${formatBytes(free)} of ${formatBytes(Math.min(limit, totalmem()))} available`
   return free < MEMORY_BYTES_MIN
-    ? {
-        check: 'memory',
-        status: 'fail',
-        message: `${message}: a broker needs at least ${formatBytes(MEMORY_BYTES_MIN)} of memory`,
-      }
-    : { check: 'memory', status: 'ok', message }
+    ? fail('memory', `${message}: a broker needs at least ${formatBytes(MEMORY_BYTES_MIN)} of memory`)
+    : ok('memory', message)
 }
 
 /**
@@ -159,10 +150,10 @@ export function checkPort(address: Address, option: '--listen' | '--http'): Prom
   return new Promise((resolve) => {
     const server = createServer()
     server.once('error', (error: NodeJS.ErrnoException) =>
-      resolve({ check, status: 'fail', message: describePortError(error, option) }),
+      resolve(fail(check, describePortError(error, option))),
     )
     server.listen({ host: address.host, port: address.port, exclusive: true }, () =>
-      server.close(() => resolve({ check, status: 'ok', message: 'free' })),
+      server.close(() => resolve(ok(check, 'free'))),
     )
   })
 }
@@ -187,18 +178,16 @@ function describePortError(error: NodeJS.ErrnoException, option: string): string
 export function checkClock(nowMs: number, fileMs: number | null): Diagnosis {
   const now = new Date(nowMs).toISOString()
   if (nowMs < CLOCK_MS_MIN)
-    return {
-      check: 'clock',
-      status: 'fail',
-      message: `the system time ${now} is wrong: set the clock, because record timestamps and retention depend on it`,
-    }
+    return fail(
+      'clock',
+      `the system time ${now} is wrong: set the clock, because record timestamps and retention depend on it`,
+    )
   if (fileMs !== null && Math.abs(fileMs - nowMs) > CLOCK_SKEW_MS_MAX)
-    return {
-      check: 'clock',
-      status: 'fail',
-      message: `the system time is ${now}, but a new file has the timestamp ${new Date(fileMs).toISOString()}: synchronize this machine and its file server with NTP`,
-    }
-  return { check: 'clock', status: 'ok', message: now }
+    return fail(
+      'clock',
+      `the system time is ${now}, but a new file has the timestamp ${new Date(fileMs).toISOString()}: synchronize this machine and its file server with NTP`,
+    )
+  return ok('clock', now)
 }
 
 /** File systems with durability or locking risks, keyed by their statfs(2) type. */
@@ -249,7 +238,7 @@ export async function checkDataDirectory(
     () => false,
   )
   const unusable = (message: string): Diagnosis[] => [
-    { check: 'data directory', status: 'fail', message },
+    fail('data directory', message),
     checkClock(environment.wallMs(), null),
   ]
   if (exists && !statSync(path).isDirectory())
@@ -258,7 +247,7 @@ export async function checkDataDirectory(
     return unusable(
       `no permission to write to ${directory}: change its owner, or choose another data directory with --data`,
     )
-  results.push({ check: 'data directory', status: 'ok', message: exists ? path : `${path} will be created` })
+  results.push(ok('data directory', exists ? path : `${path} will be created`))
   results.push(...(await checkDiskSpace(directory)))
   const probe = await probeDisk(directory, environment)
   results.push(probe.diagnosis, checkClock(environment.wallMs(), probe.fileMs))
@@ -279,24 +268,17 @@ async function checkDiskSpace(directory: string): Promise<Diagnosis[]> {
   const results: Diagnosis[] = []
   const message = `${formatBytes(free)} free`
   if (free < FREE_BYTES_MIN)
-    results.push({
-      check,
-      status: 'fail',
-      message: `${message}: free up disk space, or choose another data directory with --data`,
-    })
+    results.push(fail(check, `${message}: free up disk space, or choose another data directory with --data`))
   else if (free < FREE_BYTES_RECOMMENDED)
-    results.push({
-      check,
-      status: 'warn',
-      message: `${message}: the broker rejects writes when the disk is full, so consider setting log.retention.bytes`,
-    })
-  else results.push({ check, status: 'ok', message })
+    results.push(
+      warn(
+        check,
+        `${message}: the broker rejects writes when the disk is full, so consider setting log.retention.bytes`,
+      ),
+    )
+  else results.push(ok(check, message))
   if (files > 0 && ffree < 1_000)
-    results.push({
-      check,
-      status: 'fail',
-      message: `only ${ffree} inodes are free: the broker will fail to create files`,
-    })
+    results.push(fail(check, `only ${ffree} inodes are free: the broker will fail to create files`))
   const risk = RISKY_FILE_SYSTEMS[type]
   if (risk !== undefined)
     results.push({ check, status: risk.status, message: `${risk.name}: ${risk.reason}` })
@@ -334,10 +316,7 @@ async function probeDisk(
       fileMs: (await stat(path)).mtimeMs,
     }
   } catch (error) {
-    return {
-      diagnosis: { check, status: 'fail', message: messageOf(error) },
-      fileMs: null,
-    }
+    return { diagnosis: fail(check, messageOf(error)), fileMs: null }
   } finally {
     if (folder !== null) await rm(folder, { recursive: true, force: true })
   }
@@ -352,18 +331,16 @@ export function diagnoseFsyncLatency(durationsMs: readonly number[]): Diagnosis 
   const median = durationsMs[Math.floor(durationsMs.length / 2)]!
   const message = `${median.toFixed(2)} ms (slowest of ${durationsMs.length}: ${durationsMs.at(-1)!.toFixed(2)} ms)`
   if (median > SLOW_FSYNC_MS)
-    return {
+    return warn(
       check,
-      status: 'warn',
-      message: `${message}: the disk is slow, and every acks=all write waits for fsync; increase linger.ms in producers to batch more`,
-    }
+      `${message}: the disk is slow, and every acks=all write waits for fsync; increase linger.ms in producers to batch more`,
+    )
   if (median < IMPLAUSIBLE_FSYNC_MS)
-    return {
+    return warn(
       check,
-      status: 'warn',
-      message: `${message}: fsync is too fast for a physical disk; check that the storage keeps data after a power failure`,
-    }
-  return { check, status: 'ok', message }
+      `${message}: fsync is too fast for a physical disk; check that the storage keeps data after a power failure`,
+    )
+  return ok(check, message)
 }
 
 /** Checks that no other process has locked the data directory and that its Raft journal loads. */
@@ -375,14 +352,12 @@ async function checkLockAndJournal(path: string, fileSystem: FileSystem): Promis
       const holder = readText(join(path, '.lock')) ?? ''
       const lock = await fileSystem.lock(join(path, '.lock'), holder)
       lock.release()
-      results.push({ check: 'lock', status: 'ok', message: 'not held by any process' })
+      results.push(ok('lock', 'not held by any process'))
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      results.push({
-        check: 'lock',
-        status: 'fail',
-        message: `${error.message}: stop that process, or choose another data directory with --data`,
-      })
+      results.push(
+        fail('lock', `${error.message}: stop that process, or choose another data directory with --data`),
+      )
       return results
     }
   }
@@ -392,21 +367,17 @@ async function checkLockAndJournal(path: string, fileSystem: FileSystem): Promis
     const shutdownState = journal.wasCleanShutdown
       ? 'shut down cleanly'
       : 'not shut down cleanly: the next start will run log recovery'
-    results.push({
-      check: 'journal',
-      status: 'ok',
-      message: `${journal.groups.size} partitions, ${shutdownState}`,
-    })
+    results.push(ok('journal', `${journal.groups.size} partitions, ${shutdownState}`))
   } catch (error) {
     if (!(error instanceof StorageError)) throw error
-    results.push({
-      check: 'journal',
-      status: 'fail',
-      message:
+    results.push(
+      fail(
+        'journal',
         error.kind === 'unsupported-format'
           ? error.message
           : `${error.message}: run 'millrace log check ${path}'`,
-    })
+      ),
+    )
   }
   return results
 }

@@ -6,7 +6,7 @@ import { insecureListeners } from '../../broker/options/insecure-listeners.ts'
 import { brokerOptionDefinitionOf } from '../../broker/options/listener-options.ts'
 import { NON_KAFKA_LISTENERS } from '../../broker/options/listeners.ts'
 import { CERTIFICATE_RENEWAL_DAYS } from '../security/broker-certificates.ts'
-import type { Diagnosis } from './host-checks.ts'
+import { type Diagnosis, ok, warn } from './host-checks.ts'
 
 const DAY_MS = 86_400_000
 /** File mode bits that grant access to users other than the owner. */
@@ -34,9 +34,7 @@ export function checkSecurity(input: SecurityCheckInput): Diagnosis[] {
     ...checkFilePermissions(input),
     ...checkCertificateExpiry(input),
   ]
-  return findings.length > 0
-    ? findings
-    : [{ check: CHECK, status: 'ok', message: 'no insecure settings found' }]
+  return findings.length > 0 ? findings : [ok(CHECK, 'no insecure settings found')]
 }
 
 function checkListeners({ options, values }: SecurityCheckInput): Diagnosis[] {
@@ -50,11 +48,12 @@ function checkListeners({ options, values }: SecurityCheckInput): Diagnosis[] {
   )
   for (const { name, host } of options.listeners)
     if (options.protocolOf(name) === 'SASL_PLAINTEXT' && !isLoopback(host))
-      findings.push({
-        check: CHECK,
-        status: 'warn',
-        message: `listener ${name} is not encrypted, so records and PLAIN passwords can be read on the network; use SASL_SSL`,
-      })
+      findings.push(
+        warn(
+          CHECK,
+          `listener ${name} is not encrypted, so records and PLAIN passwords can be read on the network; use SASL_SSL`,
+        ),
+      )
   return findings
 }
 
@@ -62,21 +61,17 @@ function checkAuthorization({ options }: SecurityCheckInput): Diagnosis[] {
   if (!options.listeners.some(({ name }) => options.requiresAuthentication(name))) return []
   if (options.get('authorizer.class.name') === '')
     return [
-      {
-        check: CHECK,
-        status: 'warn',
-        message:
-          'authorization is disabled, so every user has full access; set authorizer.class.name to enforce ACLs',
-      },
+      warn(
+        CHECK,
+        'authorization is disabled, so every user has full access; set authorizer.class.name to enforce ACLs',
+      ),
     ]
   if (!options.get('allow.everyone.if.no.acl.found')) return []
   return [
-    {
-      check: CHECK,
-      status: 'warn',
-      message:
-        'every user has full access to resources that have no ACL, because allow.everyone.if.no.acl.found=true',
-    },
+    warn(
+      CHECK,
+      'every user has full access to resources that have no ACL, because allow.everyone.if.no.acl.found=true',
+    ),
   ]
 }
 
@@ -87,13 +82,7 @@ function checkFilePermissions({ options, values, file }: SecurityCheckInput): Di
   return secretPaths.flatMap((path): Diagnosis[] => {
     const mode = statSync(path, { throwIfNoEntry: false })?.mode ?? 0
     if ((mode & NON_OWNER_BITS) === 0) return []
-    return [
-      {
-        check: CHECK,
-        status: 'warn',
-        message: `${path} contains secrets and is accessible to other users; run: chmod 600 ${path}`,
-      },
-    ]
+    return [warn(CHECK, `${path} contains secrets and is accessible to other users; run: chmod 600 ${path}`)]
   })
 }
 

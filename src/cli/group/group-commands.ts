@@ -1,4 +1,3 @@
-import { Option } from 'commander'
 import {
   describeGroup,
   type GroupDescription,
@@ -161,7 +160,7 @@ export function addGroupCommands(program: CliCommand): void {
       'only groups in this state, such as Stable or Empty; repeatable',
       collectStrings,
     )
-    .addOption(new Option('--type <type>', 'only groups of this type').choices(GROUP_TYPES))
+    .choiceOption('--type <type>', 'only groups of this type', GROUP_TYPES)
     .kafkaAction(groupList)
     .examples('millrace group list', 'millrace group list --state Empty')
   group

@@ -1,13 +1,8 @@
-import type { TopicPartition } from '../../kafka-client/topic-partition.ts'
+import type { PartitionOffset } from '../../kafka-client/topic-partition.ts'
 import { CliError } from '../common/cli-error.ts'
 
-/** One line in a file of exported consumer group offsets. */
-export interface OffsetFileEntry extends TopicPartition {
-  readonly offset: number
-}
-
 /** Formats offsets as `TOPIC PARTITION OFFSET` lines, which `parseOffsetFile` reads. */
-export function formatOffsetFile(offsets: readonly OffsetFileEntry[]): string {
+export function formatOffsetFile(offsets: readonly PartitionOffset[]): string {
   return offsets.map(({ topic, partition, offset }) => `${topic} ${partition} ${offset}\n`).join('')
 }
 
@@ -16,7 +11,7 @@ export function formatOffsetFile(offsets: readonly OffsetFileEntry[]): string {
  * Kafka's tools). Skips empty lines and `#` comments.
  * @throws CliError with the line number if a line is invalid
  */
-export function parseOffsetFile(text: string, path: string): OffsetFileEntry[] {
+export function parseOffsetFile(text: string, path: string): PartitionOffset[] {
   return text.split('\n').flatMap((line, index) => {
     const trimmed = line.trim()
     if (trimmed === '' || trimmed.startsWith('#')) return []

@@ -9,7 +9,7 @@ import { fileReadError } from '../common/io/read-file.ts'
 import { parseTopicSelections } from '../common/names/name-selection.ts'
 import { collectStrings, parseInteger, parseNonNegative } from '../common/option-parsers.ts'
 import { parsePosition } from '../common/time-arguments.ts'
-import { type OffsetFileEntry, parseOffsetFile } from './offset-file.ts'
+import { parseOffsetFile } from './offset-file.ts'
 
 /** The options of `group reset-offsets`. */
 interface ResetOptions {
@@ -76,7 +76,7 @@ function parseTarget({ to, shiftBy, toGroup, toFile }: ResetOptions, nowMs: numb
   return parsePosition(to!, nowMs, '--to')
 }
 
-function readOffsets(path: string): OffsetFileEntry[] {
+function readOffsets(path: string) {
   try {
     return parseOffsetFile(readFileSync(path, 'utf8'), path)
   } catch (error) {

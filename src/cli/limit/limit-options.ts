@@ -7,7 +7,7 @@ import {
 } from '../../extensions/rate-limiter/rules/limit-rule.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { collectKeyValues, parseNonNegative } from '../common/option-parsers.ts'
+import { collectKeyValues, parseNonNegative, splitPair } from '../common/option-parsers.ts'
 
 /** Command-line options that set a rate limit's algorithm, capacity and window. */
 export type LimitRateOptions = Partial<LimitDefinition>
@@ -106,7 +106,7 @@ export function limitRuleFromOptions(name: string, options: LimitRuleOptions): L
 }
 
 function collectShare(text: string, previous: Record<string, number> = {}): Record<string, number> {
-  const [[priority, share]] = Object.entries(collectKeyValues(text)) as [[string, string]]
+  const [priority, share] = splitPair(text)
   if (!/^(0|1|0?\.\d+)$/.test(share))
     throw new InvalidArgumentError('expected PRIORITY=FRACTION with a fraction from 0 to 1, such as low=0.5.')
   return { ...previous, [priority]: Number(share) }

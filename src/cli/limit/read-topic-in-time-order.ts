@@ -1,10 +1,10 @@
 import type { Cluster } from '../../kafka-client/cluster.ts'
 import { Consumer } from '../../kafka-client/consume/consumer.ts'
+import { offsetsAt, READ_COMMITTED } from '../../kafka-client/consume/offset-lookup.ts'
 import type { ConsumedRecord } from '../../kafka-client/record.ts'
-import { partitionKey, type StartPosition, type TopicPartition } from '../../kafka-client/topic-partition.ts'
-import { listTopicPartitions, offsetsAt } from '../common/names/resolve-partitions.ts'
+import { type PartitionOffset, partitionKey, type StartPosition } from '../../kafka-client/topic-partition.ts'
+import { listTopicPartitions } from '../common/names/resolve-partitions.ts'
 
-const READ_COMMITTED = 1
 const POLL_TIMEOUT_MS = 500
 
 /**
@@ -51,10 +51,7 @@ class PartitionCursor {
   #records: readonly ConsumedRecord[] = []
   #nextIndex = 0
 
-  constructor(
-    cluster: Cluster,
-    { end, ...start }: TopicPartition & { readonly offset: number; readonly end: number },
-  ) {
+  constructor(cluster: Cluster, { end, ...start }: PartitionOffset & { readonly end: number }) {
     // A long poll at the end of one partition would block the fetches for other partitions.
     this.#consumer = new Consumer(cluster, { isolationLevel: READ_COMMITTED, maxWaitMs: 0 })
     this.#consumer.assign([start])

@@ -86,7 +86,7 @@ export function addLockCommands(program: CliCommand): void {
     .description('acquire a lock and print its fencing token')
     .option(
       '--wait <duration>',
-      'maximum time to wait if the lock is held; 0 fails at once',
+      'maximum time to wait if the lock is held; 0s fails at once',
       parseDurationMs,
       0,
     )

@@ -36,9 +36,9 @@ async function capture(action: (io: FakeIo) => Promise<number>): Promise<Command
 }
 
 const check = (fileSystem: MemoryFileSystem, path = '/data'): Promise<CommandResult> =>
-  capture((io) => logCheck(io, false, fileSystem, path, {}))
+  capture((io) => logCheck({ io, json: false, fileSystem }, path, {}))
 const repair = (fileSystem: MemoryFileSystem, yes = false, path = '/data'): Promise<CommandResult> =>
-  capture((io) => logRepair(io, false, fileSystem, path, { yes }))
+  capture((io) => logRepair({ io, json: false, fileSystem }, path, { yes }))
 
 /** Creates a data directory with one partition: ten batches of two records, across several segments. */
 async function createDataDirectory(mode: 'closed' | 'killed'): Promise<MemoryFileSystem> {
@@ -126,7 +126,7 @@ describe('log check', () => {
     expect(exitCode).toBe(1)
     expect(out).toMatch(/^damaged: \/data\/raft.journal at byte \d+: /m)
     const io = new FakeIo()
-    await logRepair(io, false, fileSystem, '/data', {})
+    await logRepair({ io, json: false, fileSystem }, '/data', {})
     expect(io.notes.join()).toContain('never with an older copy')
     expect(io.notes.join()).not.toContain('restore')
   })
@@ -149,7 +149,7 @@ describe('log check', () => {
 
   it('supports JSON output', async () => {
     const fileSystem = await createDataDirectory('closed')
-    const { lines } = await capture((io) => logCheck(io, true, fileSystem, '/data', {}))
+    const { lines } = await capture((io) => logCheck({ io, json: true, fileSystem }, '/data', {}))
     expect(lines.map((line) => JSON.parse(line))).toMatchObject([{ batches: 10, records: 20, ok: true }])
   })
 })
@@ -233,7 +233,7 @@ describe('log dump', () => {
     path: string,
     options = {},
     json = false,
-  ): Promise<CommandResult> => capture((io) => logDump(io, json, fileSystem, [path], options))
+  ): Promise<CommandResult> => capture((io) => logDump({ io, json, fileSystem }, [path], options))
 
   it('prints batches and records starting at an offset', async () => {
     const fileSystem = await createDataDirectory('closed')
@@ -312,7 +312,7 @@ describe('log dump', () => {
 
 describe('log repair --accept-loss', () => {
   const accept = (fileSystem: MemoryFileSystem, yes: boolean): Promise<CommandResult> =>
-    capture((io) => logRepair(io, false, fileSystem, '/data/t-0', { acceptLoss: true, yes }))
+    capture((io) => logRepair({ io, json: false, fileSystem }, '/data/t-0', { acceptLoss: true, yes }))
 
   /** Returns the byte position of each batch in a segment. */
   function positionsIn(bytes: Buffer): number[] {
@@ -405,7 +405,7 @@ it.each(['/data', '/data/t-0', LOG])(
     await expect(check(fileSystem, path)).rejects.toThrow('has format version 1')
     for (const options of [{}, { acceptLoss: true }, { removeOtherReplicas: true }])
       await expect(
-        logRepair(new FakeIo(), false, fileSystem, path, { ...options, yes: true }),
+        logRepair({ io: new FakeIo(), json: false, fileSystem }, path, { ...options, yes: true }),
       ).rejects.toThrow('has format version 1')
   },
 )

@@ -19,12 +19,13 @@ import { applyRepair, collectRepairs, savedDataPath } from '../../storage/inspec
 import { planLossyRepairs } from '../../storage/inspection/lossy-repair.ts'
 import { recordUnsafeRecovery } from '../../storage/inspection/unsafe-recovery-history.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
+import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import type { Io } from '../common/io/io.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseCount, parseOffset } from '../common/option-parsers.ts'
-import { type DumpOptions, logDump } from './log-dump.ts'
+import { type DumpOptions, type LogContext, logDump } from './log-dump.ts'
 import { readLeaderEpochs } from './read-leader-epochs.ts'
 import { reportTransaction } from './transaction-report.ts'
 
@@ -39,14 +40,13 @@ interface CheckCommandOptions {
  * torn or stale.
  */
 export async function logCheck(
-  io: Io,
-  json: boolean,
-  fileSystem: FileSystem,
+  context: LogContext,
   path: string,
   options: CheckCommandOptions,
 ): Promise<number> {
+  const { io, json, fileSystem } = context
   return withDirectoryLock(fileSystem, path, 'if-exists', async () => {
-    const report = await checkWithProgress(io, fileSystem, path, options.quick !== true)
+    const report = await checkWithProgress(context, path, options.quick !== true)
     await printReport(io, json, report)
     return exitCodeForReport(report)
   })
@@ -73,23 +73,18 @@ interface RepairOptions {
  * Implements `log repair`: fixes the findings of `log check` that can be fixed without data loss. Lossy
  * repairs need their own options. Changes nothing without `yes`.
  */
-export async function logRepair(
-  io: Io,
-  json: boolean,
-  fileSystem: FileSystem,
-  path: string,
-  options: RepairOptions,
-): Promise<number> {
+export async function logRepair(context: LogContext, path: string, options: RepairOptions): Promise<number> {
+  const { io, json, fileSystem } = context
   return withDirectoryLock(fileSystem, path, 'always', async () => {
     if (options.acceptLoss === true) {
-      const count = await acceptLosses(io, json, fileSystem, path, options.yes === true)
+      const count = await acceptLosses(context, path, options.yes === true)
       if (count > 0 && options.yes !== true) return EXIT_FAILED
     }
     if (options.removeOtherReplicas === true) {
-      const count = await removeOtherReplicas(io, json, fileSystem, path, options)
+      const count = await removeOtherReplicas(context, path, options)
       if (count > 0 && options.yes !== true) return EXIT_FAILED
     }
-    const before = await checkWithProgress(io, fileSystem, path, false)
+    const before = await checkWithProgress(context, path, false)
     const repairs = collectRepairs(before.findings)
     if (!json) await printReport(io, json, before)
     for (const repair of repairs) {
@@ -114,7 +109,7 @@ export async function logRepair(
       io.log('dry run: pass --yes to apply these repairs to the log files')
       return EXIT_FAILED
     }
-    return exitCodeForReport(await checkWithProgress(io, fileSystem, path, false))
+    return exitCodeForReport(await checkWithProgress(context, path, false))
   })
 }
 
@@ -125,13 +120,8 @@ const RESTORE_FROM_REPLICA_HINT =
  * Prints the offsets of damaged or missing records, and discards them if `shouldApply` is true. Returns the
  * number of lost offsets plus missing partition directories.
  */
-async function acceptLosses(
-  io: Io,
-  json: boolean,
-  fileSystem: FileSystem,
-  path: string,
-  shouldApply: boolean,
-): Promise<number> {
+async function acceptLosses(context: LogContext, path: string, shouldApply: boolean): Promise<number> {
+  const { io, json, fileSystem } = context
   let count = 0
   let hasOtherReplicas = false
   let missingCount = 0
@@ -155,7 +145,7 @@ async function acceptLosses(
       }
     }
     for (const part of loss.resolvedTransactions)
-      await reportTransaction(io, json, loss, part, part.outcome, shouldApply)
+      await reportTransaction(context, loss, part, part.outcome, shouldApply)
   }
   if (count + missingCount === 0) io.log('no records are missing, so --accept-loss has no effect')
   else if (!shouldApply)
@@ -171,12 +161,11 @@ async function acceptLosses(
  * `options.yes` is set. Returns the number of partitions.
  */
 async function removeOtherReplicas(
-  io: Io,
-  json: boolean,
-  fileSystem: FileSystem,
+  context: LogContext,
   path: string,
   options: RepairOptions,
 ): Promise<number> {
+  const { io, json, fileSystem } = context
   const shouldApply = options.yes === true
   const logs = await planLossyRepairs(fileSystem, path)
   if (logs.some(({ lostRanges }) => lostRanges.length > 0))
@@ -191,7 +180,7 @@ async function removeOtherReplicas(
     (log) => otherVotersOf(log.group).length > 0 || (isExplicitPartition && isUninitialized(log)),
   )
   const replicas = isExplicitPartition ? replicated : selectReplicasToRecover(io, replicated, options.lost)
-  if (shouldApply && replicas.length > 0) await applyUnsafeRecovery(io, fileSystem, replicas)
+  if (shouldApply && replicas.length > 0) await applyUnsafeRecovery(context, replicas)
   const allRemovedBrokers = new Set<number>()
   for (const replica of replicas) {
     const { topic, partition, group, endOffset } = replica
@@ -215,7 +204,7 @@ async function removeOtherReplicas(
       await io.out(`${shouldApply ? 'recovered' : 'would recover'} from this replica: ${summary}\n`)
     }
     for (const part of replica.openTransactions)
-      await reportTransaction(io, json, replica, part, 'unknown', shouldApply)
+      await reportTransaction(context, replica, part, 'unknown', shouldApply)
   }
   if (replicas.length === 0)
     io.log(
@@ -232,8 +221,7 @@ async function removeOtherReplicas(
 
 /** Records the unsafe recovery, and makes `replicas` the only replicas of their partitions. */
 async function applyUnsafeRecovery(
-  io: Io,
-  fileSystem: FileSystem,
+  { io, fileSystem }: LogContext,
   replicas: readonly LocalReplica[],
 ): Promise<void> {
   const { directory } = replicas[0]!
@@ -316,8 +304,7 @@ function otherReplicaBrokers(group: Parameters<typeof otherVotersOf>[0]): number
 }
 
 async function checkWithProgress(
-  io: Io,
-  fileSystem: FileSystem,
+  { io, fileSystem }: LogContext,
   path: string,
   readsRecords: boolean,
 ): Promise<LogCheckReport> {
@@ -443,8 +430,10 @@ const CHECK_FINDINGS_HELP = `  damaged   stored data is corrupt or missing; rest
   note      information only`
 const PATH_HELP = 'data directory, partition directory or .log file'
 
-async function localFileSystem(): Promise<FileSystem> {
-  return (await import('../../storage/files/node-file-system.ts')).nodeFileSystem
+/** Adds the machine's file system to a command's context. */
+export async function withLocalFiles({ io, json }: CommandContext): Promise<LogContext> {
+  const { nodeFileSystem } = await import('../../storage/files/node-file-system.ts')
+  return { io, json, fileSystem: nodeFileSystem }
 }
 
 /** Registers the `log` command and its subcommands. */
@@ -458,9 +447,9 @@ export function addLogCommands(program: CliCommand): void {
     .option('--decode', 'like --records, but decode internal topics (offsets, transactions, metadata)')
     .option('--from-offset <offset>', 'start at the batch that contains this offset', parseOffset)
     .option('--batches <count>', 'maximum number of batches per file', parseCount)
-    .localAction(async ({ io, json }, paths: string[], options: DumpOptions) => {
+    .localAction(async (context, paths: string[], options: DumpOptions) => {
       try {
-        return await logDump(io, json, await localFileSystem(), paths, options)
+        return await logDump(await withLocalFiles(context), paths, options)
       } catch (error) {
         throw translateStorageError(error)
       }
@@ -479,8 +468,8 @@ export function addLogCommands(program: CliCommand): void {
     .description('check segments, indexes, snapshots and the journal for corruption (read-only)')
     .argument('<path>', PATH_HELP)
     .option('--quick', 'check batch framing, CRCs and offsets without decoding records')
-    .localAction(async ({ io, json }, path: string, options: CheckCommandOptions) =>
-      logCheck(io, json, await localFileSystem(), path, options),
+    .localAction(async (context, path: string, options: CheckCommandOptions) =>
+      logCheck(await withLocalFiles(context), path, options),
     )
     .details(
       "Stop the broker first. The exit code is 1 if the check reports any finding other than 'note':",
@@ -501,8 +490,8 @@ function addLogRepairCommand(log: CliCommand): void {
       "make this broker's replica the only one, when the other replicas are permanently lost (see unsafe-recover)",
     )
     .option('--yes', 'apply the repairs to the log files (default: dry run)')
-    .localAction(async ({ io, json }, path: string, options: RepairOptions) =>
-      logRepair(io, json, await localFileSystem(), path, options),
+    .localAction(async (context, path: string, options: RepairOptions) =>
+      logRepair(await withLocalFiles(context), path, options),
     )
     .details(
       'Stop the broker first. Truncated bytes are saved in a .torn file next to the segment. The ' +

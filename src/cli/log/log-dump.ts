@@ -40,10 +40,14 @@ export interface DumpOptions {
   readonly batches?: number
 }
 
-interface DumpContext {
+/** The context of a command that works on log files instead of a running broker. */
+export interface LogContext {
   readonly io: Io
   readonly json: boolean
   readonly fileSystem: FileSystem
+}
+
+interface DumpContext extends LogContext {
   readonly options: DumpOptions
   exitCode: number
 }
@@ -53,9 +57,7 @@ interface DumpContext {
  * may be running.
  */
 export async function logDump(
-  io: Io,
-  json: boolean,
-  fileSystem: FileSystem,
+  { io, json, fileSystem }: LogContext,
   paths: readonly string[],
   options: DumpOptions,
 ): Promise<number> {
@@ -95,11 +97,7 @@ async function dumpFile(context: DumpContext, path: string): Promise<void> {
   for (const fields of lines) await printEntry(context, path, fields)
 }
 
-async function printEntry(
-  context: DumpContext,
-  path: string,
-  fields: Record<string, unknown>,
-): Promise<void> {
+async function printEntry(context: DumpContext, path: string, fields: object): Promise<void> {
   if (context.json) return context.io.out(`${JSON.stringify({ file: path, ...fields })}\n`)
   const parts = Object.entries(fields).map(([name, value]) => `${name} ${formatValue(value)}`)
   await context.io.out(`${'line' in fields ? String(fields['line']) : parts.join('  ')}\n`)
@@ -113,17 +111,16 @@ function formatValue(value: unknown): string {
  * Decodes an index, snapshot, journal or metadata file into printable entries. Returns null if the file type
  * is unknown.
  */
-function decodeFile(name: string, bytes: Buffer): Record<string, unknown>[] | null {
+function decodeFile(name: string, bytes: Buffer): object[] | null {
   const baseOffset = Number(/^\d{20}/.exec(name)?.[0] ?? 0)
   if (name.endsWith('.index')) return offsetIndexEntries(bytes, baseOffset)
   if (name.endsWith('.timeindex')) return timeIndexEntries(bytes, baseOffset)
-  if (name.endsWith('.txnindex'))
-    return decodeAbortedTransactions(bytes, baseOffset).map((entry) => ({ ...entry }))
+  if (name.endsWith('.txnindex')) return decodeAbortedTransactions(bytes, baseOffset)
   if (name.endsWith('.snapshot') && /^\d{20}/.test(name)) {
     const entries = readProducerSnapshot(bytes)
     if (!Array.isArray(entries))
       throw new CliError(`${name} is not a valid producer snapshot: ${entries.error}`)
-    return entries.map((entry) => ({ ...entry }))
+    return entries
   }
   if (name.startsWith('raft.journal')) return journalEntries(bytes)
   if (name.startsWith('raft.snapshot')) return snapshotEntries(bytes)
@@ -136,7 +133,7 @@ function decodeFile(name: string, bytes: Buffer): Record<string, unknown>[] | nu
   return null
 }
 
-function offsetIndexEntries(bytes: Buffer, baseOffset: number): Record<string, unknown>[] {
+function offsetIndexEntries(bytes: Buffer, baseOffset: number): object[] {
   const index = OffsetIndex.decode(bytes, Number.MAX_SAFE_INTEGER)
   if (index === null)
     throw new CliError("the offset index is corrupt (entries are out of order): run 'millrace log check'")
@@ -146,7 +143,7 @@ function offsetIndexEntries(bytes: Buffer, baseOffset: number): Record<string, u
   }))
 }
 
-function timeIndexEntries(bytes: Buffer, baseOffset: number): Record<string, unknown>[] {
+function timeIndexEntries(bytes: Buffer, baseOffset: number): object[] {
   const index = TimeIndex.decode(bytes)
   if (index === null)
     throw new CliError("the time index is corrupt (entries are out of order): run 'millrace log check'")
@@ -156,8 +153,8 @@ function timeIndexEntries(bytes: Buffer, baseOffset: number): Record<string, unk
   }))
 }
 
-function journalEntries(bytes: Buffer): Record<string, unknown>[] {
-  const lines: Record<string, unknown>[] = []
+function journalEntries(bytes: Buffer): object[] {
+  const lines: object[] = []
   for (
     let position = 0, frame = decodeJournalFrame(bytes, 0);
     frame !== null;
@@ -172,7 +169,7 @@ function journalEntries(bytes: Buffer): Record<string, unknown>[] {
   return lines
 }
 
-function snapshotEntries(bytes: Buffer): Record<string, unknown>[] {
+function snapshotEntries(bytes: Buffer): object[] {
   const snapshot = decodeJournalSnapshot(bytes)
   if (snapshot === null)
     throw new CliError("the Raft journal snapshot is incomplete or corrupt: run 'millrace log check'")
@@ -194,9 +191,8 @@ async function dumpSegment(context: DumpContext, path: string): Promise<void> {
   let remaining = options.batches ?? Number.POSITIVE_INFINITY
   try {
     const batches = dumpBatches(file)
-    for (;;) {
-      const next = remaining > 0 ? await batches.next() : null
-      if (next === null) return
+    while (remaining > 0) {
+      const next = await batches.next()
       if (next.done === true) {
         if (next.value !== null) {
           context.exitCode = EXIT_FAILED

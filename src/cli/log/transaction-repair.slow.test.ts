@@ -57,7 +57,7 @@ async function damage(disk: MemoryFileSystem, offset: number, from = 0): Promise
 
 async function repair(disk: MemoryFileSystem, options: object = { acceptLoss: true }): Promise<string> {
   const io = new FakeIo()
-  expect(await logRepair(io, false, disk, DIRECTORY, { ...options, yes: true })).toBe(0)
+  expect(await logRepair({ io, json: false, fileSystem: disk }, DIRECTORY, { ...options, yes: true })).toBe(0)
   return io.outText
 }
 
@@ -128,7 +128,10 @@ test('--accept-loss exposes no aborted record after a power failure at any step'
     await damage(disk, 3)
     const failing = disk.operationCount + step
     disk.onOperation = ({ index }) => (index >= failing ? 'io' : null)
-    await logRepair(new FakeIo(), false, disk, DIRECTORY, { acceptLoss: true, yes: true }).catch(() => {})
+    await logRepair({ io: new FakeIo(), json: false, fileSystem: disk }, DIRECTORY, {
+      acceptLoss: true,
+      yes: true,
+    }).catch(() => {})
     isComplete = disk.operationCount <= failing
     const after = disk.crash()
     await repair(after)

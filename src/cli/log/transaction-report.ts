@@ -1,7 +1,8 @@
+import type { TopicPartition } from '../../kafka-client/topic-partition.ts'
 import type { RecoveredTransactionOutcome } from '../../storage/inspection/transaction-outcomes.ts'
 import type { TransactionPart } from '../../storage/inspection/transaction-scanner.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
-import type { Io } from '../common/io/io.ts'
+import type { LogContext } from './log-dump.ts'
 
 const REASONS: Readonly<Record<RecoveredTransactionOutcome, string>> = {
   committed: 'a producer snapshot and the index of aborted transactions prove the commit',
@@ -14,18 +15,12 @@ const REASONS: Readonly<Record<RecoveredTransactionOutcome, string>> = {
  * lost.
  */
 export async function reportTransaction(
-  io: Io,
-  json: boolean,
-  log: {
-    readonly topic: string
-    readonly partition: number
-    readonly group: { readonly startOffset: number }
-  },
+  { io, json }: LogContext,
+  { topic, partition, group }: TopicPartition & { readonly group: { readonly startOffset: number } },
   { producerId, firstOffset, lastOffset, recordCount }: TransactionPart,
   outcome: RecoveredTransactionOutcome,
   done: boolean,
 ): Promise<void> {
-  const { topic, partition, group } = log
   if (recordCount === 0 || lastOffset < group.startOffset) return
   const isCommitted = outcome === 'committed'
   if (json) {

@@ -1,13 +1,12 @@
-import type { FileSystem } from '../../storage/files/file-system.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import type { Io } from '../common/io/io.ts'
 import { collectIntegers, parseDirectory } from '../common/option-parsers.ts'
-import { logRepair } from './log-commands.ts'
+import { logRepair, withLocalFiles } from './log-commands.ts'
+import type { LogContext } from './log-dump.ts'
 
 interface RecoverOptions {
   readonly yes?: boolean
-  readonly lostBrokers?: readonly number[]
+  readonly lostBrokers?: readonly number[] | undefined
 }
 
 const WARNING = `WARNING: unsafe recovery continues partitions from this broker's replicas alone, without a quorum.
@@ -20,14 +19,12 @@ Restart the lost brokers instead if you can. After recovery, never start them wi
  * lost their quorum. This can lose acknowledged records. It is a dry run unless `shouldApply` is true.
  */
 export async function unsafeRecover(
-  io: Io,
-  json: boolean,
-  fileSystem: FileSystem,
+  context: LogContext,
   directory: string,
   partitions: readonly string[],
-  shouldApply: boolean,
-  lostBrokers?: readonly number[],
+  { yes: shouldApply = false, lostBrokers }: RecoverOptions,
 ): Promise<number> {
+  const { io, json, fileSystem } = context
   if (!json) io.log(WARNING)
   const root = directory.replace(/\/+$/, '')
   const paths = partitions.map((arg) => {
@@ -44,7 +41,7 @@ export async function unsafeRecover(
       )
   let exitCode = EXIT_OK
   for (const path of paths.length === 0 ? [root] : paths) {
-    const repairExitCode = await logRepair(io, json, fileSystem, path, {
+    const repairExitCode = await logRepair(context, path, {
       removeOtherReplicas: true,
       yes: shouldApply,
       lost: lostBrokers,
@@ -71,11 +68,8 @@ export function addUnsafeRecoverCommand(program: CliCommand): void {
       collectIntegers,
     )
     .option('--yes', 'perform the unsafe recovery (default: dry run)')
-    .localAction(
-      async ({ io, json }, directory: string, partitions: string[], { yes, lostBrokers }: RecoverOptions) => {
-        const { nodeFileSystem } = await import('../../storage/files/node-file-system.ts')
-        return unsafeRecover(io, json, nodeFileSystem, directory, partitions, yes === true, lostBrokers)
-      },
+    .localAction(async (context, directory: string, partitions: string[], options: RecoverOptions) =>
+      unsafeRecover(await withLocalFiles(context), directory, partitions, options),
     )
     .details(
       "Use unsafe-recover only when a majority of a partition's replicas is permanently lost. Run it on every " +

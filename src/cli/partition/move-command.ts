@@ -5,14 +5,14 @@ import {
   listOngoingReassignments,
   type OngoingReassignment,
 } from '../../kafka-client/reassignment/reassignments.ts'
-import type { TopicPartition } from '../../kafka-client/topic-partition.ts'
+import { isSamePartition, type TopicPartition } from '../../kafka-client/topic-partition.ts'
 import { CliError, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import {
   listAllPartitions,
   type ResolvedPartition,
-  resolvePartitions,
+  resolvePartitionArguments,
   targetReplicas,
 } from '../common/names/resolve-partitions.ts'
 import { collectIntegers, parseNonNegative } from '../common/option-parsers.ts'
@@ -47,11 +47,9 @@ async function partitionMove(
   if (cancel === true && isChange) throw usageError('--cancel cannot be used with --to or --from')
   if (args.length === 0 && to !== undefined && from === undefined)
     throw usageError('specify the partitions to move as TOPIC or TOPIC:PARTITION, such as orders:0')
-  const selected =
-    args.length === 0 ? null : (await Promise.all(args.map((arg) => resolvePartitions(session, arg)))).flat()
-  const partitions = selected?.map(({ topic, index }) => ({ topic, partition: index })) ?? null
+  const partitions = await resolvePartitionArguments(session, args)
   if (cancel === true) return cancelReassignments(session, partitions)
-  const planned = isChange ? await planMoves(session, selected, options) : []
+  const planned = isChange ? await planMoves(session, partitions, options) : []
   const exitCode = isChange ? await changeReplicas(session, planned, options) : EXIT_OK
   if (exitCode !== EXIT_OK || options.dryRun === true) return exitCode
   if (waitMs !== null) return waitForReassignments(session, partitions, waitMs, planned)
@@ -79,13 +77,13 @@ async function planMoves(
   const moves = await listOngoingReassignments(session.cluster)
   if (from !== undefined) return planMovesOffBroker(session, selected, moves, from, to)
   return (selected ?? []).map((entry) => {
-    const replicas = selected?.length === 1 ? to! : rotateReplicas(to!, entry.index)
+    const replicas = selected?.length === 1 ? to! : rotateReplicas(to!, entry.partition)
     return toPlan(entry, targetReplicas(entry, moves), replicas)
   })
 }
 
 function toPlan(
-  { topic, index: partition, leaderId }: ResolvedPartition,
+  { topic, partition, leaderId }: ResolvedPartition,
   before: readonly number[],
   replicas: readonly number[],
 ): PlannedReassignment {
@@ -113,8 +111,7 @@ async function planMovesOffBroker(
     return { id: broker.brokerId, rack: broker.rack, isFenced: !isTarget(broker) }
   })
   const placement = new ReplicaPlacement(candidates, 0)
-  const isSelected = ({ topic, index }: ResolvedPartition): boolean =>
-    selected === null || selected.some((entry) => entry.topic === topic && entry.index === index)
+  const isSelected = (entry: TopicPartition) => selected?.some((one) => isSamePartition(one, entry)) ?? true
   const leaving: (readonly [ResolvedPartition, readonly number[]])[] = []
   for (const entry of allPartitions) {
     const before = targetReplicas(entry, moves)
@@ -127,7 +124,7 @@ async function planMovesOffBroker(
     const added = assigned.find((id) => !remaining.includes(id))
     if (added === undefined)
       throw new CliError(
-        `no broker can take the replica of ${entry.topic} [${entry.index}] from broker ${from}: add a broker, or lower the replication factor (--to ${remaining.join(',') || 'ID'} without --from)`,
+        `no broker can take the replica of ${entry.topic} [${entry.partition}] from broker ${from}: add a broker, or lower the replication factor (--to ${remaining.join(',') || 'ID'} without --from)`,
       )
     return toPlan(
       entry,
@@ -151,9 +148,7 @@ async function printReassignments(
 ): Promise<void> {
   const moves = filterReassignments(await listOngoingReassignments(cluster), selected)
   const fractions = await fetchReassignmentProgress(cluster, moves)
-  const rows = moves.map(({ topic, partition, replicas, adding, removing }, index) => {
-    return { topic, partition, replicas, adding, removing, copied: fractions[index]! }
-  })
+  const rows = moves.map((move, index) => ({ ...move, copied: fractions[index]! }))
   const retained = ({ replicas, adding, removing }: OngoingReassignment) =>
     replicas.filter((id) => !adding.includes(id) && !removing.includes(id))
   await output.list(rows, {

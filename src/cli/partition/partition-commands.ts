@@ -1,11 +1,15 @@
 import { type ElectionType, electLeaders } from '../../kafka-client/admin/election-admin.ts'
 import { listOngoingReassignments, reassign } from '../../kafka-client/reassignment/reassignments.ts'
-import type { TopicPartition } from '../../kafka-client/topic-partition.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { type CliSession, printError } from '../common/connection/cli-session.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
-import { listAllPartitions, resolvePartitions, targetReplicas } from '../common/names/resolve-partitions.ts'
+import {
+  listAllPartitions,
+  resolvePartitionArguments,
+  resolvePartitions,
+  targetReplicas,
+} from '../common/names/resolve-partitions.ts'
 import { parseNonNegative } from '../common/option-parsers.ts'
 import { PARTITION_COLUMNS } from '../common/reassignments.ts'
 import { addPartitionMoveCommand } from './move-command.ts'
@@ -17,10 +21,10 @@ import { addPartitionReassignCommand } from './reassign-command.ts'
  */
 async function partitionDescribe(session: CliSession, args: readonly string[]): Promise<void> {
   const { output } = session
-  const resolved = await Promise.all(args.map((arg) => resolvePartitions(session, arg)))
-  const partitions = args.length === 0 ? await listAllPartitions(session, false) : resolved.flat()
-  const rows = partitions.map(({ topic, index, leaderId, leaderEpoch, replicas, inSync }) => {
-    return { topic, partition: index, leader: leaderId < 0 ? null : leaderId, leaderEpoch, replicas, inSync }
+  const partitions =
+    (await resolvePartitionArguments(session, args)) ?? (await listAllPartitions(session, false))
+  const rows = partitions.map(({ topic, partition, leaderId, leaderEpoch, replicas, inSync }) => {
+    return { topic, partition, leader: leaderId < 0 ? null : leaderId, leaderEpoch, replicas, inSync }
   })
   await output.list(rows, {
     empty: 'no partitions',
@@ -35,11 +39,11 @@ async function partitionDescribe(session: CliSession, args: readonly string[]): 
 }
 
 /** Implements `partition transfer`: makes broker `to` the preferred leader and elects it. */
-async function partitionTransfer(session: CliSession, arg: string, to: number): Promise<void> {
+async function partitionTransfer(session: CliSession, arg: string, { to }: { to: number }): Promise<void> {
   const { io, json, output, cluster } = session
   const moves = await listOngoingReassignments(cluster)
   for (const metadata of await resolvePartitions(session, arg)) {
-    const { topic, index: partition, leaderId } = metadata
+    const { topic, partition, leaderId } = metadata
     const replicas = targetReplicas(metadata, moves)
     if (!replicas.includes(to))
       throw new CliError(
@@ -73,9 +77,7 @@ async function partitionElect(
 ): Promise<number> {
   const { io, json, output, cluster } = session
   const type: ElectionType = unclean === true ? 'unclean' : 'preferred'
-  const resolved = await Promise.all(args.map((arg) => resolvePartitions(session, arg)))
-  const selected = resolved.flat().map(({ topic, index }): TopicPartition => ({ topic, partition: index }))
-  const elections = await electLeaders(cluster, args.length === 0 ? null : selected, type)
+  const elections = await electLeaders(cluster, await resolvePartitionArguments(session, args), type)
   let exitCode = EXIT_OK
   for (const { topic, partition, changed, error } of elections) {
     if (error !== null) exitCode = printError(io, json, error)
@@ -109,7 +111,7 @@ export function addPartitionCommands(program: CliCommand): void {
       'ID of the new leader, which must have a replica of the partition',
       parseNonNegative,
     )
-    .kafkaAction((session, arg: string, { to }: { to: number }) => partitionTransfer(session, arg, to))
+    .kafkaAction(partitionTransfer)
     .examples('millrace partition transfer orders:0 --to 2')
   addPartitionMoveCommand(partition)
   addPartitionReassignCommand(partition)

@@ -5,7 +5,12 @@ import {
   clearReplicationThrottle,
   setReplicationThrottle,
 } from '../../kafka-client/reassignment/replication-throttle.ts'
-import { formatPartitions, partitionKey } from '../../kafka-client/topic-partition.ts'
+import {
+  formatPartitions,
+  partitionKey,
+  type TopicPartition,
+  topicsOf,
+} from '../../kafka-client/topic-partition.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { type CliSession, printError } from '../common/connection/cli-session.ts'
@@ -59,24 +64,20 @@ async function partitionReassign(
   return verify === true ? verifyPlan(session, plan) : executePlan(session, plan, options)
 }
 
-function topicsOf(plan: readonly ReassignmentEntry[]): string[] {
-  return plan.map(({ topic }) => topic)
-}
-
 /**
  * Returns the current replicas of a plan's partitions, in plan order.
  * @throws CliError if a partition does not exist
  */
 async function fetchCurrentAssignment(
   session: CliSession,
-  plan: readonly { readonly topic: string; readonly partition: number }[],
+  plan: readonly TopicPartition[],
 ): Promise<ReassignmentEntry[]> {
   const [moves, allPartitions] = await Promise.all([
     listOngoingReassignments(session.cluster),
     listAllPartitions(session, true),
   ])
   const current = new Map(
-    allPartitions.map((entry) => [partitionKey(entry.topic, entry.index), targetReplicas(entry, moves)]),
+    allPartitions.map((entry) => [partitionKey(entry.topic, entry.partition), targetReplicas(entry, moves)]),
   )
   return plan.map(({ topic, partition }) => {
     const replicas = current.get(partitionKey(topic, partition))
@@ -170,10 +171,7 @@ async function generatePlan(
     0,
   )
   const partitions = (await Promise.all(topics.map((topic) => resolvePartitions(session, topic)))).flat()
-  const current = await fetchCurrentAssignment(
-    session,
-    partitions.map(({ topic, index }) => ({ topic, partition: index })),
-  )
+  const current = await fetchCurrentAssignment(session, partitions)
   const plan = current.map((entry): ReassignmentEntry => {
     const retained = entry.replicas.filter((id) => ids.includes(id))
     if (entry.replicas.length > ids.length)

@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises'
+import { findDuplicates } from '../../base/collections.ts'
 import type { TopicPartition } from '../../kafka-client/topic-partition.ts'
 import { CliError, messageOf, usageError } from '../common/cli-error.ts'
 
@@ -36,12 +37,8 @@ export async function readReassignmentFile(path: string): Promise<ReassignmentEn
       `${path}: entry ${index + 1} of "partitions" needs "topic" (a name), "partition" (a number) and "replicas" (a list of broker IDs)`,
     )
   })
-  const seen = new Set<string>()
-  for (const { topic, partition } of plan) {
-    const name = `${topic} [${partition}]`
-    if (seen.has(name)) throw usageError(`${path} lists partition ${name} more than once`)
-    seen.add(name)
-  }
+  const [duplicate] = findDuplicates(plan.map(({ topic, partition }) => `${topic} [${partition}]`))
+  if (duplicate !== undefined) throw usageError(`${path} lists partition ${duplicate} more than once`)
   return plan
 }
 

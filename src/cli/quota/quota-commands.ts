@@ -11,7 +11,7 @@ import { ANONYMOUS } from '../../model/security/access-control.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { parsePairs } from '../common/option-parsers.ts'
+import { splitPair } from '../common/option-parsers.ts'
 
 type EntityNames = ReadonlyMap<QuotaEntityType, string | null>
 /**
@@ -101,17 +101,8 @@ async function quotaDescribe({ output, cluster }: CliSession, names: EntityNames
   })
 }
 
-interface EffectiveQuota {
-  readonly quota: string
-  readonly value: number
-  readonly entity: QuotaEntity
-}
-
 /** Resolves the quotas that apply to a client. A client without a user name is treated as anonymous. */
-function effectiveQuotas(
-  names: EntityNames,
-  entries: Awaited<ReturnType<typeof describeQuotas>>,
-): readonly EffectiveQuota[] {
+function effectiveQuotas(names: EntityNames, entries: Awaited<ReturnType<typeof describeQuotas>>) {
   const stringifyValues = (quotas: ReadonlyMap<string, number>) =>
     new Map(Array.from(quotas, ([quota, value]) => [quota, String(value)]))
   const table = new Map(
@@ -136,21 +127,16 @@ function effectiveQuotas(
 }
 
 function parseQuotas(pairs: readonly string[]): ReadonlyMap<string, number | null> {
-  try {
-    return new Map(
-      parsePairs(pairs).map(([quota, text]) => {
-        const value = text === NONE ? null : Number(text)
-        if (text.trim() === '' || Number.isNaN(value))
-          throw usageError(
-            `invalid value '${text}' for ${quota}: expected a number without a unit, or ${NONE}`,
-          )
-        return [quota, value]
-      }),
-    )
-  } catch (error) {
-    if (!(error instanceof InvalidArgumentError)) throw error
-    throw usageError(`expected QUOTA=NUMBER to set a quota, or QUOTA=${NONE} to remove it`)
-  }
+  const usage = `expected QUOTA=NUMBER to set a quota, or QUOTA=${NONE} to remove it`
+  return new Map(
+    pairs.map((pair) => {
+      const [quota, text] = splitPair(pair, usage)
+      const value = text === NONE ? null : Number(text)
+      if (text.trim() === '' || Number.isNaN(value))
+        throw usageError(`invalid value '${text}' for ${quota}: expected a number without a unit, or ${NONE}`)
+      return [quota, value]
+    }),
+  )
 }
 
 /**
@@ -199,7 +185,7 @@ function formatEntity(names: ReadonlyMap<string, string | null>): string {
 }
 
 function collectName(text: string, previous: EntityArguments = []): EntityArguments {
-  const [[kind, name]] = parsePairs([text]) as [[string, string]]
+  const [kind, name] = splitPair(text)
   return [...previous, [parseEntityType(kind), name]]
 }
 

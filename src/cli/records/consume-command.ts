@@ -3,19 +3,23 @@ import { findTopic } from '../../kafka-client/admin/topic-admin.ts'
 import { unknownPartitionMessage } from '../../kafka-client/client-error.ts'
 import { Consumer } from '../../kafka-client/consume/consumer.ts'
 import { GroupConsumer } from '../../kafka-client/consume/group-consumer.ts'
-import type { IsolationLevel } from '../../kafka-client/consume/offset-lookup.ts'
+import { type IsolationLevel, offsetsAt } from '../../kafka-client/consume/offset-lookup.ts'
 import type { Acknowledgement } from '../../kafka-client/consume/share-session.ts'
 import { recordToJson } from '../../kafka-client/json-record.ts'
 import type { ConsumedRecord } from '../../kafka-client/record.ts'
 import type { RecordConditions } from '../../kafka-client/search/record-filter.ts'
-import { partitionKey, type StartPosition, type TopicPartition } from '../../kafka-client/topic-partition.ts'
+import {
+  type PartitionOffset,
+  partitionKey,
+  type StartPosition,
+  type TopicPartition,
+} from '../../kafka-client/topic-partition.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { CONSUME_HELP } from '../common/help-text.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { REGEX_HELP, resolveTopicNames } from '../common/names/name-arguments.ts'
-import { offsetsAt } from '../common/names/resolve-partitions.ts'
 import { collectIntegers, collectPairs, parseCount } from '../common/option-parsers.ts'
 import { parsePosition, splitRange } from '../common/time-arguments.ts'
 import { createConsumeFilter } from './consume-filter.ts'
@@ -44,15 +48,11 @@ const ACK_TYPES: readonly Acknowledgement[] = ['accept', 'release', 'reject']
 /** The options of `consume` that select offsets. In a share group, the broker selects them. */
 const POSITION_OPTIONS = ['group', 'from', 'until', 'exitAtEnd', 'partition', 'readUncommitted']
 
-type Position = TopicPartition & { offset: number }
-
-/** The common interface of a standalone consumer and a group consumer. */
+/** A consumer, and how far its records have been printed. */
 interface RecordSource {
-  poll(timeoutMs: number): Promise<ConsumedRecord[]>
-  positions(): Position[]
+  readonly consumer: Consumer | GroupConsumer
   /** The first polled but unprinted record of each partition. A group consumer does not commit past it. */
-  readonly unprinted: Map<string, Position>
-  close(): Promise<void>
+  readonly unprinted: Map<string, PartitionOffset>
 }
 
 /**
@@ -128,8 +128,8 @@ async function printAll({ io }: CliSession, source: RecordSource, options: Print
   let remaining = countMax
   try {
     while (!stopped && remaining > 0 && !(ends !== null && hasReachedEnds(source, ends))) {
-      const fetched = await source.poll(POLL_TIMEOUT_MS)
-      const polled = filterBeforeEnds(fetched, ends)
+      const fetched = await source.consumer.poll(POLL_TIMEOUT_MS)
+      const polled = ends === null ? fetched : fetched.filter((record) => isBeforeEnd(record, ends))
       markUnprinted(source, fetched[polled.length])
       const records = (filter === null ? polled : polled.filter(filter)).slice(0, remaining)
       readCount += polled.length
@@ -148,7 +148,7 @@ async function printAll({ io }: CliSession, source: RecordSource, options: Print
   } finally {
     unsubscribe()
     progress.clear()
-    await source.close()
+    await source.consumer.close()
   }
 }
 
@@ -159,25 +159,13 @@ function markUnprinted({ unprinted }: RecordSource, record: ConsumedRecord | und
   unprinted.set(key, { topic, partition, offset: Math.min(offset, unprinted.get(key)?.offset ?? offset) })
 }
 
-/** Drops the records at or after their partition's end offset. Returns all records if `ends` is null. */
-function filterBeforeEnds(
-  records: ConsumedRecord[],
-  ends: ReadonlyMap<string, number> | null,
-): ConsumedRecord[] {
-  if (ends === null) return records
-  return records.filter(
-    ({ topic, partition, offset }) => offset < (ends.get(partitionKey(topic, partition)) ?? 0),
-  )
+function hasReachedEnds(source: RecordSource, ends: ReadonlyMap<string, number>): boolean {
+  const positions = source.consumer.positions()
+  return positions.length > 0 && !positions.some((position) => isBeforeEnd(position, ends))
 }
 
-function hasReachedEnds(source: RecordSource, ends: ReadonlyMap<string, number>): boolean {
-  const positions = source.positions()
-  return (
-    positions.length > 0 &&
-    positions.every(
-      ({ topic, partition, offset }) => offset >= (ends.get(partitionKey(topic, partition)) ?? 0),
-    )
-  )
+function isBeforeEnd({ topic, partition, offset }: PartitionOffset, ends: ReadonlyMap<string, number>) {
+  return offset < (ends.get(partitionKey(topic, partition)) ?? 0)
 }
 
 function jsonPrinter(base64: boolean): (record: ConsumedRecord & { deliveryCount?: number }) => Buffer {
@@ -237,10 +225,11 @@ async function openStandaloneSource(
 ): Promise<RecordSource | null> {
   const { cluster } = session
   const offsets = await offsetsAt(cluster, partitions, start, isolationLevel)
-  const nonEmpty = partitions.filter(({ topic, partition }) => {
-    const key = partitionKey(topic, partition)
-    return ends === null || offsets.get(key)! < ends.get(key)!
-  })
+  const starts = partitions.map((entry) => ({
+    ...entry,
+    offset: offsets.get(partitionKey(entry.topic, entry.partition))!,
+  }))
+  const nonEmpty = starts.filter((position) => ends === null || isBeforeEnd(position, ends))
   if (start.kind === 'offset' && nonEmpty.length < partitions.length)
     await checkStartOffset(session, partitions, start.offset)
   if (nonEmpty.length === 0) return null
@@ -248,23 +237,8 @@ async function openStandaloneSource(
     isolationLevel,
     offsetReset: start.kind === 'offset' && isExact ? 'fail' : 'earliest',
   })
-  consumer.assign(
-    nonEmpty.map(({ topic, partition }) => ({
-      topic,
-      partition,
-      offset: offsets.get(partitionKey(topic, partition))!,
-    })),
-  )
-  return toRecordSource(consumer, new Map())
-}
-
-function toRecordSource(consumer: Consumer | GroupConsumer, unprinted: Map<string, Position>): RecordSource {
-  return {
-    unprinted,
-    poll: (timeoutMs) => consumer.poll(timeoutMs),
-    positions: () => consumer.positions(),
-    close: async () => consumer.close(),
-  }
+  consumer.assign(nonEmpty)
+  return { consumer, unprinted: new Map() }
 }
 
 /**
@@ -297,7 +271,7 @@ function openGroupSource(
   start: StartPosition,
   isolationLevel: IsolationLevel,
 ): RecordSource {
-  const unprinted = new Map<string, Position>()
+  const unprinted = new Map<string, PartitionOffset>()
   const consumer = new GroupConsumer(cluster, {
     groupId,
     topics,
@@ -314,7 +288,7 @@ function openGroupSource(
       )
     },
   })
-  return toRecordSource(consumer, unprinted)
+  return { consumer, unprinted }
 }
 
 /** Registers the `consume` command. */
@@ -335,10 +309,10 @@ export function addConsumeCommand(program: CliCommand): void {
         'join this share group and take records from its work queue',
       ).conflicts(POSITION_OPTIONS),
     )
-    .addOption(
-      new Option('--ack <type>', 'with --share-group, how to acknowledge records (default: accept)').choices(
-        ACK_TYPES,
-      ),
+    .choiceOption(
+      '--ack <type>',
+      'with --share-group, how to acknowledge records (default: accept)',
+      ACK_TYPES,
     )
     .option(
       '-p, --partition <number>',

@@ -3,6 +3,9 @@ import type { OutgoingRecord, RecordHeader } from '../../kafka-client/record.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
 import { type BinaryEncoding, type FormatPart, parseFormatString } from './format-string.ts'
 
+/** Parses one input line. Throws a `CliError` that names `lineNumber` if the line is invalid. */
+export type LineParser = (line: Buffer, lineNumber: number) => OutgoingRecord
+
 const TOKENS = 'kvpTh'
 
 interface Field {
@@ -23,7 +26,7 @@ interface Field {
  * `%v{base64}` decode binary data.
  * @throws CliError if the format is invalid. The returned function throws CliError if a line does not match.
  */
-export function compileInputFormat(format: string): (line: Buffer, lineNumber: number) => OutgoingRecord {
+export function compileInputFormat(format: string): LineParser {
   const parts = parseFormatString(format.replace(/\\n$/, ''), TOKENS)
   const prefix = Buffer.isBuffer(parts[0]) ? parts[0] : Buffer.alloc(0)
   const fields = toFields(parts)

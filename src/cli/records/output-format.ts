@@ -3,10 +3,7 @@ import { formatTimestamp } from '../common/time-arguments.ts'
 import { type BinaryEncoding, parseFormatString } from './format-string.ts'
 
 /** The record fields that a `consume --format` string can print. */
-type PrintedRecord = Pick<
-  ConsumedRecord,
-  'topic' | 'partition' | 'offset' | 'timestampMs' | 'key' | 'value' | 'headers'
->
+type PrintedRecord = Omit<ConsumedRecord, 'leaderEpoch'>
 
 type Part = Buffer | TokenFormatter
 

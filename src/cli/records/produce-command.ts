@@ -1,8 +1,8 @@
 import { createReadStream } from 'node:fs'
 import { findOrAutoCreateTopic, findTopic } from '../../kafka-client/admin/topic-admin.ts'
 import { isKafkaError } from '../../kafka-client/client-error.ts'
-import { Producer, type ProducerOptions } from '../../kafka-client/produce/producer.ts'
-import type { OutgoingRecord, ProduceReceipt, RecordHeader } from '../../kafka-client/record.ts'
+import { Producer } from '../../kafka-client/produce/producer.ts'
+import type { ProduceReceipt } from '../../kafka-client/record.ts'
 import { COMPRESSIONS, type Compression } from '../../protocol/record-batch.ts'
 import { acksOption } from '../common/acks-option.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
@@ -17,7 +17,7 @@ import { suggestNames } from '../common/names/name-suggestions.ts'
 import { collectPairs, collectStrings, parseCount, parseNonNegative } from '../common/option-parsers.ts'
 import { RateThrottle } from '../common/rate-throttle.ts'
 import { formatOptionParser } from './format-string.ts'
-import { compileInputFormat, parseJsonRecordLine } from './input-format.ts'
+import { compileInputFormat, type LineParser, parseJsonRecordLine } from './input-format.ts'
 
 /** The options of `produce`. */
 interface ProduceOptions {
@@ -54,12 +54,10 @@ async function produce(session: CliSession, topic: string, options: ProduceOptio
   checkOptions(options)
   const target = new TargetTopic(session, topic)
   await target.checkExists()
-  const producer = new Producer(cluster, producerOptions(options))
+  const { acks, compression } = options
+  const producer = new Producer(cluster, { acks, compression, idempotent: options.idempotent && acks === -1 })
   const tracker = new SendTracker(session, topic)
-  const headers = (options.header ?? []).map(
-    ([key, value]): RecordHeader => ({ key, value: Buffer.from(value) }),
-  )
-  const parseRecord = createRecordParser(options, headers)
+  const parseRecord = createRecordParser(options)
   if (io.isInteractive && options.file === undefined) {
     target.warnIfMissing()
     io.log('type one record per line; press Ctrl-D to finish')
@@ -137,11 +135,6 @@ async function readAll(chunks: AsyncIterable<Buffer>): Promise<Buffer> {
       throw new CliError(`the input exceeds the limit of ${LINE_BYTES_MAX} bytes for one record`)
   }
   return Buffer.concat(parts)
-}
-
-function producerOptions(options: ProduceOptions): ProducerOptions {
-  const { acks, compression } = options
-  return { acks, compression, idempotent: options.idempotent && acks === -1 }
 }
 
 /**
@@ -223,13 +216,11 @@ class TargetTopic {
  * Returns a function that converts an input line to a record according to the `produce` options. Line numbers
  * start at 1.
  */
-function createRecordParser(
-  options: ProduceOptions,
-  headers: readonly RecordHeader[],
-): (line: Buffer, lineNumber: number) => OutgoingRecord {
-  const { keySeparator, partition, emptyAsNull, fromJson, format } = options
+function createRecordParser(options: ProduceOptions): LineParser {
+  const { partition, emptyAsNull, fromJson, header = [] } = options
+  const headers = header.map(([name, value]) => ({ key: name, value: Buffer.from(value) }))
   const key = options.key === undefined ? null : Buffer.from(options.key)
-  const read = createLineParser(format, fromJson, keySeparator)
+  const read = createLineParser(options)
   return (line, lineNumber) => {
     const record = read(line, lineNumber)
     const isEmpty = fromJson !== true && record.value?.length === 0
@@ -243,11 +234,7 @@ function createRecordParser(
   }
 }
 
-function createLineParser(
-  format: string | undefined,
-  fromJson: boolean | undefined,
-  keySeparator: string | undefined,
-): (line: Buffer, lineNumber: number) => OutgoingRecord {
+function createLineParser({ format, fromJson, keySeparator }: ProduceOptions): LineParser {
   if (format !== undefined) return compileInputFormat(format)
   if (fromJson === true) return parseJsonRecordLine
   if (keySeparator === undefined) return (line) => ({ key: null, value: line })

@@ -1,5 +1,6 @@
 import type { Schedule, ScheduleBatchItem } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { RequestInput } from '../../../sdk/javascript/src/http-client.ts'
+import { parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
 import {
   MISFIRE_POLICIES,
   type MisfireSettings,
@@ -168,12 +169,8 @@ function wasFinished({ state, pattern }: Partial<Schedule>): boolean {
 
 /** Parses an exported schedule. The broker validates its fields. */
 function parseJsonLine(line: string, location: string): Schedule {
-  try {
-    const value: Schedule | null = JSON.parse(line)
-    if (typeof value === 'object' && value !== null) return value
-  } catch {
-    // Invalid JSON is reported below.
-  }
+  const value = parseObject(line)
+  if (value !== null) return value as Schedule
   throw new CliError(`${location} is not a valid schedule: expected one JSON object per line`)
 }
 

@@ -64,23 +64,16 @@ const engine = new CryptoEngine({ name: 'node', crypto })
 
 /** Creates a self-signed CA whose key can sign only certificates and revocation lists. */
 export async function createCertificateAuthority(spec: CertificateSpec): Promise<CertificateWithKey> {
-  return await createCertificate(spec, null)
+  return await issueCertificate(null, spec)
 }
 
 /**
  * Issues a certificate signed by `authority`. It is valid for both server and client authentication, because
- * brokers connect to each other in both roles.
+ * brokers connect to each other in both roles. If `authority` is null, issues a self-signed CA certificate.
  */
 export async function issueCertificate(
-  authority: CertificateWithKey,
-  spec: CertificateSpec,
-): Promise<CertificateWithKey> {
-  return await createCertificate(spec, authority)
-}
-
-async function createCertificate(
-  spec: CertificateSpec,
   authority: CertificateWithKey | null,
+  spec: CertificateSpec,
 ): Promise<CertificateWithKey> {
   const keys = await crypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify'])
   const certificate = new Certificate()

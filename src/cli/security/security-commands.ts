@@ -108,17 +108,6 @@ async function rotateClusterKey({ output, http }: HttpContext): Promise<void> {
   await output.status(data, 'rotated the cluster key')
 }
 
-/** Registers the `security rotate-cluster-key` command. */
-function addRotateClusterKeyCommand(security: CliCommand): void {
-  withHttpOption(security.command('rotate-cluster-key'))
-    .description("replace the key with which brokers log in to each other's Kafka listeners")
-    .httpAction(rotateClusterKey)
-    .details(
-      'Needs alter permission on the cluster. Brokers keep running, and sessions that used the old key end. A broker that is unreachable accepts the old key until it reconnects.',
-    )
-    .examples('millrace security rotate-cluster-key')
-}
-
 /** Registers the `security` command and its subcommands. */
 export function addSecurityCommands(program: CliCommand): void {
   const group = program.command('security').description('set up TLS and authentication')
@@ -146,5 +135,11 @@ export function addSecurityCommands(program: CliCommand): void {
       'millrace security init --host broker.example',
       'millrace security init --broker 2 --host second.example',
     )
-  addRotateClusterKeyCommand(group)
+  withHttpOption(group.command('rotate-cluster-key'))
+    .description("replace the key with which brokers log in to each other's Kafka listeners")
+    .httpAction(rotateClusterKey)
+    .details(
+      'Needs alter permission on the cluster. Brokers keep running, and sessions that used the old key end. A broker that is unreachable accepts the old key until it reconnects.',
+    )
+    .examples('millrace security rotate-cluster-key')
 }

@@ -17,18 +17,20 @@ export function formatStartupBanner(io: Io, broker: RunningBroker, options: Brok
   const address = formatAddress(connectableAddress(broker.listeners[0] ?? { host: '127.0.0.1', port: 9092 }))
   const option = address === BOOTSTRAP_DEFAULT ? '' : ` --bootstrap ${address}`
   const command = commandName(io.variables)
-  const rows: readonly (readonly [name: string, value: string])[] = [
+  const rows: readonly (readonly [name: string, value: string | null])[] = [
     ['Kafka', broker.listeners.map(formatAddress).join(', ')],
     ['console', consoleUrlOf(broker, options) ?? 'off'],
     ['HTTP', describeHttp(broker, options, dim)],
-    ...rateLimitListenerRows(options),
+    ['Redis', options.respListener && formatAddress(options.respListener)],
+    ['Envoy RLS', options.rlsListener && formatAddress(options.rlsListener)],
     ['data', broker.dataDirectory],
     ['durability', describeDurability(options)],
     ['broker', `node ${broker.nodeId} of cluster ${broker.clusterId}`],
   ]
+  const enabled = rows.filter(([, value]) => value !== null)
   return `${bold(`Millrace ${VERSION} is ready`)}
 
-${rows.map(([name, value]) => `  ${name.padEnd(10)}  ${value}`).join('\n')}
+${enabled.map(([name, value]) => `  ${name.padEnd(10)}  ${value}`).join('\n')}
 
 Try it from another terminal:
   echo hello | ${command} produce greetings${option}
@@ -71,16 +73,6 @@ function describeHttp(
   if (http === null) return `off ${dim('(enable it with --http HOST:PORT)')}`
   const url = httpUrlOf(http, options)
   return `${url}/docs, ${url}/health/ready, ${url}/metrics`
-}
-
-/** Returns banner rows for the Redis and Envoy rate limit listeners, if they are enabled. */
-function rateLimitListenerRows({
-  respListener,
-  rlsListener,
-}: BrokerOptions): readonly (readonly [string, string])[] {
-  const row = (name: string, listener: Address | null): readonly (readonly [string, string])[] =>
-    listener === null ? [] : [[name, formatAddress(listener)]]
-  return [...row('Redis', respListener), ...row('Envoy RLS', rlsListener)]
 }
 
 function describeDurability(options: BrokerOptions): string {

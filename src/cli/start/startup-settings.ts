@@ -8,7 +8,7 @@ import { insecureListenersError } from '../../broker/options/insecure-listeners.
 import { brokerOptionDefinitionOf } from '../../broker/options/listener-options.ts'
 import { parsePropertyEntries } from '../../broker/options/properties.ts'
 import { type Address, formatAddress } from '../../kafka-client/connection/address.ts'
-import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import { EXIT_USAGE, usageError } from '../common/cli-error.ts'
 import { BOOTSTRAP_DEFAULT } from '../common/connection/cli-session.ts'
 import { fileReadError } from '../common/io/read-file.ts'
 import { HTTP_DEFAULT } from '../common/option-parsers.ts'
@@ -86,14 +86,11 @@ export function buildBrokerOptions({
     const options = BrokerOptions.from(values)
     const errorMessage =
       validateRemoteReachability(options) ?? insecureListenersError(options, 'pass --insecure')
-    if (errorMessage !== null) throw new CliError(errorMessage, EXIT_USAGE)
+    if (errorMessage !== null) throw usageError(errorMessage)
     return options
   } catch (error) {
     if (!(error instanceof OptionsError)) throw error
-    throw new CliError(
-      error.errors.map((errorMessage) => withFileLocation(errorMessage, locations)).join('; '),
-      EXIT_USAGE,
-    )
+    throw usageError(error.errors.map((message) => withFileLocation(message, locations)).join('; '))
   }
 }
 
@@ -167,7 +164,7 @@ function readProperties(path: string): ReturnType<typeof parsePropertyEntries> {
   try {
     return parsePropertyEntries(readFileSync(path, 'utf8'))
   } catch (error) {
-    if (error instanceof OptionsError) throw new CliError(`${path}: ${error.message}`, EXIT_USAGE)
+    if (error instanceof OptionsError) throw usageError(`${path}: ${error.message}`)
     throw fileReadError(path, error, EXIT_USAGE)
   }
 }

@@ -11,7 +11,7 @@ import { isKafkaError } from '../../kafka-client/client-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
-import { forEachName, REGEX_HELP, resolveTopicNames } from '../common/names/name-arguments.ts'
+import { forEachName, listUserTopics, REGEX_HELP, resolveTopicNames } from '../common/names/name-arguments.ts'
 import { collectKeyValues, parseCount } from '../common/option-parsers.ts'
 import { addTopicChangeCommands } from './alter-commands.ts'
 
@@ -36,9 +36,7 @@ async function topicCreate(
   const { io } = session
   const { partitions, replicationFactor, config } = options
   return forEachName(session, names, async (name) => {
-    const replicas = replicationFactor === undefined ? {} : { replicationFactor }
-    const baseSpec = { name, configs: config ?? {}, ...replicas }
-    const spec = partitions === undefined ? baseSpec : { ...baseSpec, partitions }
+    const spec = { name, partitions, replicationFactor, configs: config ?? {} }
     if (options.delay !== true) {
       await createAndReport(session, spec, options)
       return
@@ -50,15 +48,10 @@ async function topicCreate(
         )
       throw error
     })
-    const delayTopic = { name: `${name}.delay`, configs: { 'delayed.target': name }, ...replicas }
+    const delayTopic = { name: `${name}.delay`, configs: { 'delayed.target': name }, replicationFactor }
     // Use the same partition count, because a delayed record is delivered to the partition with the same
     // index.
-    await createDelayTopic(
-      session,
-      partitionCount < 0 ? delayTopic : { ...delayTopic, partitions: partitionCount },
-      name,
-      options,
-    )
+    await createDelayTopic(session, { ...delayTopic, partitions: partitionCount }, name, options)
   })
 }
 
@@ -179,7 +172,7 @@ async function topicDescribe(
 ): Promise<number> {
   const { io, json, output } = session
   const selected =
-    args.length > 0 ? await resolveTopicNames(session, args, options) : await listUserTopics(session)
+    args.length > 0 ? await resolveTopicNames(session, args, options) : await listUserTopics(session.cluster)
   if (selected.length === 0) io.log('no topics')
   return forEachName(session, selected, async (name, index) => {
     const topic = await describeTopic(session.cluster, name)
@@ -188,27 +181,17 @@ async function topicDescribe(
   })
 }
 
-async function listUserTopics(session: CliSession): Promise<string[]> {
-  return (await listTopics(session.cluster)).filter(({ internal }) => !internal).map(({ name }) => name)
-}
-
 function topicToJson(topic: TopicDescription): object {
   return {
     topic: topic.name,
     id: topic.id,
     internal: topic.internal,
     configs: topic.configs,
-    partitions: topic.partitions.map(
-      ({ partition, leaderId, leaderEpoch, replicas, inSync, start, end }) => ({
-        partition,
-        leader: leaderId,
-        leaderEpoch,
-        replicas,
-        inSync,
-        start,
-        end,
-      }),
-    ),
+    partitions: topic.partitions.map(({ partition, leaderId: leader, ...rest }) => ({
+      partition,
+      leader,
+      ...rest,
+    })),
   }
 }
 

@@ -1,6 +1,8 @@
 import { InvalidArgumentError } from 'commander'
 import type { NewWebhook, WebhookRetry } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { RequestInput } from '../../../sdk/javascript/src/http-client.ts'
+import { parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
+import { groupBy } from '../../base/collections.ts'
 import { ORDERINGS } from '../../extensions/webhooks/definition.ts'
 import { WEBHOOK_MODES } from '../../extensions/webhooks/message/settings.ts'
 import { RETRY_PROFILES } from '../../extensions/webhooks/worker/retry-policy.ts'
@@ -68,17 +70,13 @@ async function webhookAdd(
 
 function buildDefinition(url: string | undefined, options: AddOptions): RequestInput<Partial<NewWebhook>> {
   const { match, rate } = options
-  const headers = [...new Set(match?.map(([header]) => header))]
+  const matchesByHeader = [...groupBy(match ?? [], ([header]) => header)]
   return {
     url,
     topics: options.topic,
     event_types: options.eventType,
     filter:
-      match &&
-      headers.map((header) => ({
-        header,
-        in: match.filter(([name]) => name === header).map(([, value]) => value),
-      })),
+      match && matchesByHeader.map(([header, pairs]) => ({ header, in: pairs.map(([, value]) => value) })),
     mode: options.mode,
     body: options.envelope && 'envelope',
     headers: options.header,
@@ -94,13 +92,8 @@ function buildDefinition(url: string | undefined, options: AddOptions): RequestI
 }
 
 async function readDefinitionFile(file: string): Promise<object> {
-  const text = String(await readInputFile(file))
-  try {
-    const value: unknown = JSON.parse(text)
-    if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value
-  } catch {
-    // Invalid JSON is reported below.
-  }
+  const value = parseObject(String(await readInputFile(file)))
+  if (value !== null && !Array.isArray(value)) return value
   throw new CliError(`invalid webhook definition in ${file}: the file must contain a JSON object`)
 }
 

@@ -4,6 +4,7 @@ import { ATTEMPT_STATES } from '../../extensions/webhooks/worker/attempt-record.
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
+import { formatFields } from '../common/io/output.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
 import { parseTimeOption } from './webhook-api.ts'
@@ -52,16 +53,14 @@ function formatWebhook({ id, state, secrets, tls, ...definition }: Webhook): str
     ].join(' '),
   )
   const fields = { ...definition, tls: tls && Object.keys(tls), secrets: secretSummaries, ...state }
-  const lines = Object.entries(fields)
+  const shown = Object.entries(fields)
     .filter(([, value]) => value !== null && value !== undefined && String(value) !== '')
-    .map(([name, value]) => `  ${name} ${formatValue(value)}`)
-  return [id, ...lines].join('\n')
+    .map(([name, value]) => [name, isStringList(value) ? value.join(', ') : value])
+  return formatFields(id, Object.fromEntries(shown))
 }
 
-function formatValue(value: unknown): string {
-  const isStringList = Array.isArray(value) && value.every((item) => typeof item === 'string')
-  if (isStringList) return value.join(', ')
-  return typeof value === 'string' ? value : JSON.stringify(value)
+function isStringList(value: unknown): value is string[] {
+  return Array.isArray(value) && value.every((item) => typeof item === 'string')
 }
 
 interface AttemptsOptions {

@@ -1,5 +1,6 @@
 import { buffer } from 'node:stream/consumers'
 import { InvalidArgumentError } from 'commander'
+import { parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -36,23 +37,17 @@ async function webhookVerify({ io, output }: CommandContext, options: VerifyOpti
  * show them.
  */
 function parseHeaders(text: string): Record<string, string> {
-  const parsed = text.trimStart().startsWith('{') ? parseJsonHeaders(text) : parseHeaderLines(text)
-  return Object.fromEntries(parsed.map(([name, value]) => [name.toLowerCase(), String(value)]))
+  const parsed = text.trimStart().startsWith('{')
+    ? parseJsonHeaders(text)
+    : text.split('\n').map(parseHeaderLine)
+  const pairs = parsed.filter((pair) => pair !== null)
+  return Object.fromEntries(pairs.map(([name, value]) => [name.toLowerCase(), String(value)]))
 }
 
 function parseJsonHeaders(text: string): readonly (readonly [string, unknown])[] {
-  try {
-    return Object.entries(JSON.parse(text) as object)
-  } catch {
-    throw new CliError('the --headers file starts with { but is not valid JSON')
-  }
-}
-
-function parseHeaderLines(text: string): readonly (readonly [string, string])[] {
-  return text.split('\n').flatMap((line) => {
-    const pair = parseHeaderLine(line)
-    return pair === null ? [] : [pair]
-  })
+  const headers = parseObject(text)
+  if (headers === null) throw new CliError('the --headers file starts with { but is not valid JSON')
+  return Object.entries(headers)
 }
 
 function parseHeaderLine(line: string): readonly [string, string] | null {

@@ -107,9 +107,9 @@ export function verifyDelivery(
     const problem = atSeconds === null ? null : validateAge(nowMs - atSeconds * 1_000, toleranceMs)
     return { signedBy: scheme.header, problem }
   }
+  const isStandardOnly = schemes.every((each) => each === STANDARD)
   const problem =
-    validateSignedHeaders(delivery, schemes) ??
-    validateSecrets(secrets, schemes) ??
+    (isStandardOnly ? (validateSignedHeaders(delivery) ?? validateSecrets(secrets)) : null) ??
     guessOriginalBodies(delivery.body).find(({ body }) => findMatchingScheme(body) !== undefined)?.problem ??
     'the webhook signature does not match: the secret is wrong, or the body, ID or timestamp changed after signing'
   return { signedBy: null, problem }
@@ -127,11 +127,7 @@ function validateAge(ageMs: number, toleranceMs: number): string | null {
  * Returns an error message if a header that the Standard Webhooks signature covers is missing, or null
  * otherwise.
  */
-function validateSignedHeaders(
-  { headers }: ReceivedDelivery,
-  schemes: readonly SignatureScheme[],
-): string | null {
-  if (schemes.length > 1 || schemes[0] !== STANDARD) return null
+function validateSignedHeaders({ headers }: ReceivedDelivery): string | null {
   if (headers['webhook-id'] === undefined)
     return 'cannot verify the signature: the webhook-id header is missing'
   if (parseSeconds(headers['webhook-timestamp']) === null)
@@ -143,8 +139,7 @@ function validateSignedHeaders(
  * Returns an error message if the delivery has only a Standard Webhooks signature and no secret is valid for
  * that scheme, or null otherwise.
  */
-function validateSecrets(secrets: readonly string[], schemes: readonly SignatureScheme[]): string | null {
-  if (schemes.length > 1 || schemes[0] !== STANDARD) return null
+function validateSecrets(secrets: readonly string[]): string | null {
   const errors = secrets.map((secret) =>
     secret.startsWith('whpk_') || validateSigningSecret(`whsec_${secret}`, 'standard') === null
       ? null

@@ -99,7 +99,7 @@ export class RecordReader {
     const { id } = await this.#cluster.topic(topic)
     const byNode = new Map<number, FetchEntry[]>()
     for (const [partition, offset] of positions) {
-      const { nodeId } = await this.#cluster.leader(topic, partition)
+      const nodeId = await this.#cluster.leader(topic, partition)
       getOrCreate(byNode, nodeId, () => []).push({ topic, topicId: id, partition, offset })
     }
     const maxWaitMs = byNode.size > 1 ? Math.min(waitMs, MULTI_LEADER_WAIT_MS_MAX) : waitMs

@@ -15,12 +15,14 @@ const STATE_CONFIG_NAMES = Object.keys(BROKER_STATE_OPTIONS) as (keyof typeof BR
  */
 export async function describeBrokerStates(cluster: Cluster): Promise<ReadonlyMap<number, BrokerState>> {
   const states = new Map<number, BrokerState>()
-  const idsByConfig = await fetchBrokerIdsByConfig(cluster).catch((error: unknown) => {
-    if (isKafkaError(error, 'CLUSTER_AUTHORIZATION_FAILED')) return new Map<string, readonly string[]>()
-    throw error
-  })
+  const entries = await describeConfigs(cluster, CLUSTER_DEFAULT_RESOURCE, STATE_CONFIG_NAMES).catch(
+    (error) => {
+      if (isKafkaError(error, 'CLUSTER_AUTHORIZATION_FAILED')) return []
+      throw error
+    },
+  )
   for (const configName of STATE_CONFIG_NAMES)
-    for (const id of idsByConfig.get(configName) ?? [])
+    for (const id of splitList(entries.find(({ name }) => name === configName)?.value ?? ''))
       states.set(Number(id), BROKER_STATE_OPTIONS[configName])
   return states
 }
@@ -50,9 +52,4 @@ export async function alterBrokerState(
       if (--attemptsLeft === 0 || !isKafkaError(error, 'REQUEST_TIMED_OUT')) throw error
     }
   }
-}
-
-async function fetchBrokerIdsByConfig(cluster: Cluster): Promise<ReadonlyMap<string, readonly string[]>> {
-  const entries = await describeConfigs(cluster, CLUSTER_DEFAULT_RESOURCE, STATE_CONFIG_NAMES)
-  return new Map(entries.map(({ name, value }) => [name, splitList(value ?? '')]))
 }

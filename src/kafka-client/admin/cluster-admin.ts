@@ -22,37 +22,6 @@ export interface BrokerDescription {
   readonly fenced: boolean
 }
 
-/** A cluster's brokers, with counts of its topics and partitions. */
-interface ClusterDescription {
-  readonly clusterId: string | null
-  readonly brokers: readonly BrokerDescription[]
-  readonly topics: number
-  readonly partitions: number
-  /** The number of partitions without a leader. */
-  readonly leaderless: number
-  /** The number of partitions with at least one out-of-sync replica. */
-  readonly underReplicated: number
-}
-
-/** Fetches a summary of the cluster from any broker. */
-export async function describeCluster(cluster: Cluster): Promise<ClusterDescription> {
-  return cluster.withRetries({}, async () => {
-    const brokerList = await describeBrokers(cluster)
-    const topics = (await cluster.describeTopics(null)).filter(({ errorCode }) => errorCode === 0)
-    const partitions = topics.flatMap((topic) => topic.partitions)
-    return {
-      clusterId: brokerList.clusterId,
-      brokers: brokerList.brokers,
-      topics: topics.length,
-      partitions: partitions.length,
-      leaderless: partitions.filter(({ leaderId }) => leaderId < 0).length,
-      underReplicated: partitions.filter(
-        ({ isrNodes, replicaNodes }) => isrNodes.length < replicaNodes.length,
-      ).length,
-    }
-  })
-}
-
 /** Fetches the cluster ID and the brokers, including fenced ones, sorted by ID. */
 export async function describeBrokers(
   cluster: Cluster,
@@ -93,13 +62,6 @@ async function listViaMetadata(connection: Connection): Promise<BrokerList> {
 /** The size and lag of one replica's log, from DescribeLogDirs. */
 interface ReplicaLog extends TopicPartition {
   readonly bytes: number
-  /**
-   * The number of offsets by which the log trails the high watermark or, for a future log, the log that it
-   * will replace.
-   */
-  readonly offsetLag: number
-  /** Whether the log is being moved here from another log directory. */
-  readonly isFuture: boolean
 }
 
 /**
@@ -148,12 +110,10 @@ function toLogDirectory(brokerId: number, result: DescribeLogDirsResponse['resul
     totalBytes: nullIfUnknown(result.totalBytes),
     usableBytes: nullIfUnknown(result.usableBytes),
     logs: result.topics.flatMap(({ name, partitions }) =>
-      partitions.map(({ partitionIndex, partitionSize, offsetLag, isFutureKey }) => ({
+      partitions.map(({ partitionIndex, partitionSize }) => ({
         topic: name,
         partition: partitionIndex,
         bytes: partitionSize,
-        offsetLag,
-        isFuture: isFutureKey,
       })),
     ),
   }

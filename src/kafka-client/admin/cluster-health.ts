@@ -1,5 +1,5 @@
 import { filterInBackground } from '../../base/background-scan.ts'
-import { groupBy } from '../../base/collections.ts'
+import { addTo, groupBy } from '../../base/collections.ts'
 import { withTimeout } from '../../base/timing.ts'
 import type { BrokerState } from '../../model/broker/broker-state.ts'
 import { HEALTH_CONFIG, type HealthProblem, type HealthReport } from '../../model/broker/health-report.ts'
@@ -184,7 +184,7 @@ async function fetchMembershipView(cluster: Cluster, brokerId: number): Promise<
 /** Returns the IDs of brokers whose view of the cluster membership differs from the most common view. */
 function findDivergentBrokers(views: ReadonlyMap<number, string>): number[] {
   const counts = new Map<string, number>()
-  for (const view of views.values()) counts.set(view, (counts.get(view) ?? 0) + 1)
+  for (const view of views.values()) addTo(counts, view, 1)
   const [commonView] = [...counts].sort(([, a], [, b]) => b - a)[0] ?? []
   return [...views].filter(([, view]) => view !== commonView).map(([brokerId]) => brokerId)
 }
@@ -194,20 +194,11 @@ function findDivergentBrokers(views: ReadonlyMap<number, string>): number[] {
  * replication issue. It then has the full fault tolerance of its replication factors.
  */
 export function isHealthy(health: ClusterHealth, brokersMin: number): boolean {
-  const { hasController, unreachable, fenced, duplicateAddresses, isolated, disks } = health
-  const { leaderless, offline, underReplicated } = health
-  const issues = [
-    unreachable,
-    fenced,
-    duplicateAddresses,
-    isolated,
-    disks,
-    leaderless,
-    offline,
-    underReplicated,
-  ]
-  const isComplete = hasController && liveBrokerCount(health) >= brokersMin
-  return isComplete && health.problems.length === 0 && issues.every((result) => result.length === 0)
+  const { unreachable, fenced, duplicateAddresses, isolated, disks, problems } = health
+  const brokerIssues = [unreachable, fenced, duplicateAddresses, isolated, disks, problems]
+  const partitionIssues = [health.leaderless, health.offline, health.underReplicated]
+  const isComplete = health.hasController && liveBrokerCount(health) >= brokersMin
+  return isComplete && [...brokerIssues, ...partitionIssues].every((issues) => issues.length === 0)
 }
 
 export function liveBrokerCount({ brokers, fenced, unreachable }: ClusterHealth): number {

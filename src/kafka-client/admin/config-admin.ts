@@ -16,15 +16,7 @@ export interface ConfigResource {
 }
 
 /** The source of a config value, as reported by DescribeConfigs. */
-type ConfigOrigin =
-  | 'topic'
-  | 'broker'
-  | 'all brokers'
-  | 'broker file'
-  | 'default'
-  | 'group'
-  | 'client metrics'
-  | 'unknown'
+type ConfigOrigin = (typeof ORIGINS)[keyof typeof ORIGINS] | 'unknown'
 
 /** One config of a resource. `value` is null if the config is sensitive or not set. */
 interface ConfigEntry {
@@ -53,7 +45,7 @@ const OPERATION_SUBTRACT = 3
 /** The names of Kafka's config types, by protocol code. */
 const TYPES = ['unknown', 'boolean', 'string', 'int', 'short', 'long', 'double', 'list', 'class', 'password']
 
-const ORIGINS: Readonly<Record<number, ConfigOrigin>> = {
+const ORIGINS = {
   1: 'topic',
   2: 'broker',
   3: 'all brokers',
@@ -61,7 +53,7 @@ const ORIGINS: Readonly<Record<number, ConfigOrigin>> = {
   5: 'default',
   7: 'client metrics',
   8: 'group',
-}
+} as const
 
 /**
  * Returns the named configs of a resource, or all of them if `names` is null, sorted by name.
@@ -129,7 +121,7 @@ function toConfigEntry(
   resource: ConfigResource,
   { name, value, configSource, readOnly, isSensitive }: DescribeConfigsResponseResultConfig,
 ): ConfigEntry {
-  const origin = ORIGINS[configSource] ?? 'unknown'
+  const origin = ORIGINS[configSource as keyof typeof ORIGINS] ?? 'unknown'
   return { name, value, origin, own: isSetOnResource(resource, origin), readOnly, sensitive: isSensitive }
 }
 
@@ -187,7 +179,7 @@ function isSetOnResource({ kind, name }: ConfigResource, origin: ConfigOrigin): 
   return origin === kind
 }
 
-function formatResource({ kind, name }: ConfigResource): string {
+export function formatResource({ kind, name }: ConfigResource): string {
   return kind === 'broker' && name === '' ? 'all brokers' : `${kind} ${name}`
 }
 

@@ -1,8 +1,8 @@
 import { ignoreClientError, missingEntryError, throwOnError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
 import { deleteOffsets, fetchCommittedOffsets } from '../consume/committed-offsets.ts'
-import { resolveOffsets } from '../consume/offset-lookup.ts'
-import { partitionKey, type TopicPartition } from '../topic-partition.ts'
+import { offsetsAt } from '../consume/offset-lookup.ts'
+import { partitionKey, type TopicPartition, topicsOf } from '../topic-partition.ts'
 import { describeMembership, type GroupMembership, type GroupType, toGroupType } from './group-membership.ts'
 import { deleteShareOffsets, fetchShareOffsets, type GroupOffset } from './share-offsets.ts'
 
@@ -111,29 +111,15 @@ export function groupPartitions(
   offsets: readonly GroupOffset[],
 ): PartitionLag[] {
   const partitions = new Map<string, PartitionLag>()
+  const unknown = { committed: null, end: null, lag: null, memberId: null }
   for (const { topic, partition, offset, lag = null } of offsets)
-    partitions.set(partitionKey(topic, partition), {
-      topic,
-      partition,
-      committed: offset,
-      end: null,
-      lag,
-      memberId: null,
-    })
+    partitions.set(partitionKey(topic, partition), { topic, partition, ...unknown, committed: offset, lag })
   for (const { memberId, assignment } of members)
     for (const { topic, partition } of assignment) {
       const key = partitionKey(topic, partition)
       // A subtopology can have more tasks than one of its inputs has partitions, but partition 0 always exists.
       if (type === 'streams' && partition > 0 && !partitions.has(key)) continue
-      partitions.set(key, {
-        topic,
-        partition,
-        committed: null,
-        end: null,
-        lag: null,
-        ...partitions.get(key),
-        memberId,
-      })
+      partitions.set(key, { topic, partition, ...unknown, ...partitions.get(key), memberId })
     }
   return [...partitions.values()].sort((a, b) =>
     a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,
@@ -165,13 +151,11 @@ async function fetchEndOffsets(
   cluster: Cluster,
   partitions: readonly TopicPartition[],
 ): Promise<Map<string, number>> {
-  const names = [...new Set(partitions.map(({ topic }) => topic))]
+  const names = topicsOf(partitions)
   const withLeader = new Set<string>()
   for (const topic of names.length > 0 ? await cluster.describeTopics(names) : [])
     for (const { partitionIndex, leaderId } of topic.partitions)
       if (leaderId >= 0) withLeader.add(partitionKey(topic.name ?? '', partitionIndex))
-  const queries = partitions
-    .filter(({ topic, partition }) => withLeader.has(partitionKey(topic, partition)))
-    .map(({ topic, partition }) => ({ topic, partition, start: { kind: 'latest' as const } }))
-  return (await resolveOffsets(cluster, queries).catch(ignoreClientError)) ?? new Map()
+  const online = partitions.filter(({ topic, partition }) => withLeader.has(partitionKey(topic, partition)))
+  return (await offsetsAt(cluster, online, { kind: 'latest' }).catch(ignoreClientError)) ?? new Map()
 }

@@ -2,7 +2,7 @@ import { groupBy } from '../../base/collections.ts'
 import { InvalidOperationError, isKafkaError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
 import { commitOffsets } from '../consume/committed-offsets.ts'
-import { resolveOffsetRanges, resolveOffsets } from '../consume/offset-lookup.ts'
+import { offsetsAt, resolveOffsetRanges } from '../consume/offset-lookup.ts'
 import {
   indexesByTopic,
   isPartitionSelected,
@@ -116,8 +116,7 @@ async function resolveTarget(
   )
   if (target.kind === 'committed')
     return committed.filter(isSelected).map((entry) => ({ ...entry, offset: entry.offset + target.shift }))
-  const queries = partitions.map((entry) => ({ ...entry, start: target }))
-  const offsets = await resolveOffsets(cluster, queries)
+  const offsets = await offsetsAt(cluster, partitions, target)
   return partitions.map((entry) => ({ ...entry, offset: offsets.get(keyOf(entry))! }))
 }
 

@@ -6,7 +6,13 @@ import {
 } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
 import { resolveOffsetRanges, resolveOffsets } from '../consume/offset-lookup.ts'
-import { groupByTopic, type PartitionOffset, partitionKey, type StartPosition } from '../topic-partition.ts'
+import {
+  groupByTopic,
+  type PartitionOffset,
+  partitionKey,
+  type StartPosition,
+  topicsOf,
+} from '../topic-partition.ts'
 import { sendAtMostOnce } from './send-at-most-once.ts'
 import { findTopic } from './topic-admin.ts'
 
@@ -69,19 +75,14 @@ export async function deleteRecordsBefore(
 }
 
 /**
- * Permanently deletes the records before an offset in each partition. Returns the new log start offsets.
+ * Permanently deletes the records before an offset in each partition.
  * @throws KafkaError, with OFFSET_OUT_OF_RANGE if an offset is past the end, or POLICY_VIOLATION for a
  * compact-only topic
  */
-export async function deleteRecords(
-  cluster: Cluster,
-  targets: readonly PartitionOffset[],
-): Promise<PartitionOffset[]> {
-  const topics = new Set(targets.map(({ topic }) => topic))
-  return cluster.withRetries({ topics }, async () => {
+export function deleteRecords(cluster: Cluster, targets: readonly PartitionOffset[]): Promise<void> {
+  return cluster.withRetries({ topics: topicsOf(targets) }, async () => {
     const byNode = await cluster.groupByLeader(targets)
-    const responses = [...byNode].map(([nodeId, entries]) => deleteRecordsOnBroker(cluster, nodeId, entries))
-    return (await Promise.all(responses)).flat()
+    await Promise.all([...byNode].map(([nodeId, entries]) => deleteRecordsOnBroker(cluster, nodeId, entries)))
   })
 }
 
@@ -89,7 +90,7 @@ async function deleteRecordsOnBroker(
   cluster: Cluster,
   nodeId: number,
   entries: readonly PartitionOffset[],
-): Promise<PartitionOffset[]> {
+): Promise<void> {
   const response = await cluster.sendToNode(nodeId, 'DeleteRecords', {
     timeoutMs: TIMEOUT_MS,
     topics: [...groupByTopic(entries)].map(([name, list]) => ({
@@ -97,10 +98,7 @@ async function deleteRecordsOnBroker(
       partitions: list.map(({ partition, offset }) => ({ partitionIndex: partition, offset })),
     })),
   })
-  return response.topics.flatMap(({ name, partitions }) =>
-    partitions.map(({ partitionIndex, errorCode, lowWatermark }) => {
+  for (const { name, partitions } of response.topics)
+    for (const { partitionIndex, errorCode } of partitions)
       throwOnError(errorCode, `delete records of ${name} [${partitionIndex}]`)
-      return { topic: name, partition: partitionIndex, offset: lowWatermark }
-    }),
-  )
 }

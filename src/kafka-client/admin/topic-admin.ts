@@ -15,7 +15,6 @@ import type { TopicSpecification } from './topic-specification.ts'
 
 /** The result of creating a topic. The counts are -1 if the broker is too old to report them. */
 interface CreatedTopic {
-  readonly name: string
   readonly partitions: number
   readonly replicationFactor: number
   /**
@@ -73,7 +72,6 @@ export async function createTopic(
   throwOnError(created.errorCode, `create topic ${name}`, created.errorMessage)
   cluster.invalidateTopic(name)
   return {
-    name,
     partitions: created.numPartitions,
     replicationFactor: created.replicationFactor,
     needsMajority: created.configs?.some((config) => config.name === MILLRACE_ONLY_CONFIG) === true,

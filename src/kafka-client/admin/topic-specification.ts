@@ -1,7 +1,7 @@
 /** A topic to create. Omitted fields use the broker's defaults. */
 export interface TopicSpecification {
   readonly name: string
-  readonly partitions?: number
-  readonly replicationFactor?: number
+  readonly partitions?: number | undefined
+  readonly replicationFactor?: number | undefined
   readonly configs?: Readonly<Record<string, string>>
 }

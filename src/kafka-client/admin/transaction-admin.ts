@@ -173,7 +173,7 @@ export async function describeProducers(
       hint: unknownPartitionMessage(topic, partitions.length, partition),
     })
   return cluster.withRetries({ topics: [topic] }, async () => {
-    const { nodeId } = await cluster.leader(topic, partition)
+    const nodeId = await cluster.leader(topic, partition)
     const response = await cluster.sendToNode(nodeId, 'DescribeProducers', {
       topics: [{ name: topic, partitionIndexes: [partition] }],
     })
@@ -208,7 +208,7 @@ export async function abortHangingTransaction(
     throw new InvalidOperationError(
       `no open transaction begins at offset ${startOffset} of ${topic} [${partition}]`,
     )
-  const { nodeId } = await cluster.leader(topic, partition)
+  const nodeId = await cluster.leader(topic, partition)
   const { producerId, producerEpoch, coordinatorEpoch } = producer
   const response = await cluster.sendToNode(nodeId, 'WriteTxnMarkers', {
     markers: [

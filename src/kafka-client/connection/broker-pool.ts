@@ -71,9 +71,7 @@ export class BrokerPool {
       throw new ConnectionError(
         { host: `broker ${nodeId}`, port: 0 },
         'this broker id is not in the cluster metadata',
-        {
-          sent: false,
-        },
+        { sent: false },
       )
     return this.#pooled(`${nodeId}/${channel}`, () => this.#openAdvertised(nodeId, address))
   }

@@ -1,5 +1,5 @@
 import { createServer } from 'node:net'
-import { afterEach, describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import {
   FakeBroker,
   type FakeHandlers,
@@ -15,16 +15,11 @@ import { ConnectionError, InvalidResponseError, TimeoutError, UnsupportedError }
 import { type Connection, Connection as PlainConnection } from './connection.ts'
 import { openNegotiated } from './version-negotiation.ts'
 
-const cleanups: (() => unknown)[] = []
-afterEach(async () => {
-  for (const step of cleanups.splice(0).reverse()) await step()
-})
-
 const environment = new ManualEnvironment()
 
 async function brokerWith(handlers: FakeHandlers): Promise<FakeBroker> {
   const broker = await FakeBroker.listen(handlers)
-  cleanups.push(() => broker.close())
+  onTestFinished(() => broker.close())
   return broker
 }
 
@@ -34,7 +29,7 @@ function options(address: { host: string; port: number }) {
 
 async function connectTo(broker: FakeBroker): Promise<Connection> {
   const connection = await openNegotiated(options(broker.address))
-  cleanups.push(() => connection.close())
+  onTestFinished(() => connection.close())
   return connection
 }
 
@@ -128,7 +123,7 @@ describe('version negotiation', () => {
   ])('rejects a server that does not use the Kafka protocol: %j', async (greeting, message) => {
     const server = createServer((socket) => socket.end(greeting))
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-    cleanups.push(() => server.close())
+    onTestFinished(() => void server.close())
     const { port } = server.address() as { port: number }
     await expect(openNegotiated(options({ host: '127.0.0.1', port }))).rejects.toThrow(
       new RegExp(`^127.0.0.1:${port}:? ${message}`),
@@ -247,7 +242,7 @@ describe('connecting', () => {
   it('keeps the connection usable after a request that expects no response', async () => {
     const broker = await brokerWith({ Metadata: () => metadata('c'), Heartbeat: () => NO_RESPONSE })
     const connection = await PlainConnection.open(options(broker.address))
-    cleanups.push(() => connection.close())
+    onTestFinished(() => connection.close())
     connection.setVersions(
       new Map([
         [12, { min: 0, max: 4 }],

@@ -174,11 +174,6 @@ export class Connection {
     return this.#inFlight.length
   }
 
-  /** The versions that the broker advertised, by API key. */
-  get versions(): ReadonlyMap<number, VersionRange> {
-    return this.#versions
-  }
-
   /** Stores the broker's advertised API versions, from which `request` selects a version. */
   setVersions(versions: ReadonlyMap<number, VersionRange>): void {
     this.#versions = versions

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { AUTHORITY, RECEIVER_CERTIFICATE, RECEIVER_KEY } from '../../../test/support/data/certificates.ts'
 import { scramKeys } from '../../../test/support/data/scram-keys.ts'
 import { FakeBroker, type FakeHandlers, HANG_UP } from '../../../test/support/fakes/fake-broker.ts'
@@ -12,11 +12,6 @@ import type { SaslOptions, TlsOptions } from './client-security.ts'
 import type { Connection } from './connection.ts'
 import { SaslClient } from './sasl-client.ts'
 import { openNegotiated } from './version-negotiation.ts'
-
-const cleanups: (() => unknown)[] = []
-afterEach(async () => {
-  for (const step of cleanups.splice(0).reverse()) await step()
-})
 
 const PASSWORD = 'pass,word=é'
 const PLAIN: SaslOptions = { mechanism: 'plain', username: 'alice', password: PASSWORD }
@@ -65,7 +60,7 @@ function saslHandlers(mechanism: SaslMechanism, sessionLifetimeMs = 0): FakeHand
 
 async function brokerWith(handlers: FakeHandlers, tls: TlsOptions | null = null): Promise<FakeBroker> {
   const broker = await FakeBroker.listen(handlers, tls)
-  cleanups.push(() => broker.close())
+  onTestFinished(() => broker.close())
   return broker
 }
 
@@ -78,7 +73,7 @@ async function connectTo(
   const timeouts = { connectTimeoutMs: 1_000, requestTimeoutMs: 500 }
   const options = { address: broker.address, clientId: 'test', environment, ...timeouts, ssl }
   const connection = await openNegotiated(options, sasl === null ? null : new SaslClient(sasl, environment))
-  cleanups.push(() => connection.close())
+  onTestFinished(() => connection.close())
   return connection
 }
 

@@ -2,7 +2,7 @@ import type { Environment } from '../../base/environment.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { ScramClient, ScramError, ScramPassword } from '../../protocol/scram/client.ts'
 import type { ScramMechanism } from '../../protocol/scram/keys.ts'
-import { InvalidResponseError, KafkaError, UnsupportedError } from '../client-error.ts'
+import { InvalidResponseError, KafkaError, throwOnError, UnsupportedError } from '../client-error.ts'
 import type { SaslOptions, TlsOptions, TokenLogin } from './client-security.ts'
 import type { Connection } from './connection.ts'
 
@@ -76,12 +76,9 @@ export class SaslClient implements ClientAuthenticator {
     if (connection.versionOf('SaslHandshake') === 0)
       throw new UnsupportedError("the broker is too old for this client's SASL authentication")
     const handshake = await connection.request('SaslHandshake', { mechanism }, { isLogin: true })
-    if (handshake.errorCode !== 0)
-      throw new KafkaError(
-        handshake.errorCode,
-        `authenticate with ${mechanism}`,
-        supportedMechanismDetails(handshake.mechanisms),
-      )
+    const enabled = handshake.mechanisms.join(', ')
+    const reason = enabled === '' ? null : `the broker supports only ${enabled}`
+    throwOnError(handshake.errorCode, `authenticate with ${mechanism}`, reason)
     const exchange = this.#createExchange()
     let authBytes = await exchange.first()
     for (;;) {
@@ -109,10 +106,6 @@ export class SaslClient implements ClientAuthenticator {
       hint: 'get a new token, and check that it was issued for this broker',
     })
   }
-}
-
-function supportedMechanismDetails(mechanisms: readonly string[]): { readonly brokerMessage?: string } {
-  return mechanisms.length === 0 ? {} : { brokerMessage: `the broker supports only ${mechanisms.join(', ')}` }
 }
 
 async function respondToChallenge(exchange: SaslClientExchange, challenge: Buffer): Promise<Buffer | null> {

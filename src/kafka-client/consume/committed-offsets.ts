@@ -23,10 +23,9 @@ export interface CommittedOffset extends TopicPartition {
 export interface Committer {
   readonly memberId: string
   readonly generation: number
-  readonly instanceId: string | null
 }
 
-const NON_MEMBER_COMMITTER: Committer = { memberId: '', generation: -1, instanceId: null }
+const NON_MEMBER_COMMITTER: Committer = { memberId: '', generation: -1 }
 
 /** The last OffsetCommit version that identifies topics by name. */
 const COMMIT_BY_NAME_VERSION_MAX = 9
@@ -101,7 +100,6 @@ export async function commitOffsets(
     groupId,
     generationIdOrMemberEpoch: committer.generation,
     memberId: committer.memberId,
-    groupInstanceId: committer.instanceId,
     retentionTimeMs: retentionMs ?? -1,
     topics: toCommitTopics(offsets),
   }

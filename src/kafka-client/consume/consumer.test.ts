@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { type FakeHandlers, HANG_UP } from '../../../test/support/fakes/fake-broker.ts'
 import { FakeCluster, type Leaders, topicId } from '../../../test/support/fakes/fake-cluster.ts'
 import { advanceUntilSettled, until } from '../../../test/support/runtime/wait.ts'
@@ -14,11 +14,6 @@ import {
 import { encodeBatch } from '../../protocol/records.ts'
 import { Cluster } from '../cluster.ts'
 import { Consumer, type ConsumerOptions } from './consumer.ts'
-
-const cleanups: (() => unknown)[] = []
-afterEach(async () => {
-  for (const step of cleanups.splice(0).reverse()) await step()
-})
 
 /** In-memory partition logs with one record per batch. A fetch at the log end waits for `wakeFetches`. */
 class FakeLogs {
@@ -90,14 +85,14 @@ class FakeLogs {
 async function setUp(leaders: Leaders, options: ConsumerOptions = {}, brokers = 1) {
   const environment = new ManualEnvironment()
   const fake = await FakeCluster.listen(brokers, leaders)
-  cleanups.push(() => fake.close())
+  onTestFinished(() => fake.close())
   const logs = new FakeLogs()
   for (const [index, broker] of fake.brokers.entries())
     Object.assign(broker.handlers, logs.handlers(index + 1))
   const cluster = await Cluster.open({ bootstrap: fake.bootstrap, environment })
-  cleanups.push(() => cluster.close())
+  onTestFinished(() => cluster.close())
   const consumer = new Consumer(cluster, options)
-  cleanups.push(() => consumer.close())
+  onTestFinished(() => consumer.close())
   const poll = async (): Promise<string[]> =>
     (await advanceUntilSettled(environment, consumer.poll(60_000))).map(
       ({ partition, offset, value }) => `${partition}/${offset} ${value}`,

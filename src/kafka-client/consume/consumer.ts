@@ -21,15 +21,12 @@ import {
   fetchVersionMax,
 } from './fetch-request.ts'
 import { decodeFetched, usesZstd } from './fetched-records.ts'
-import { type IsolationLevel, resolveOffsets } from './offset-lookup.ts'
+import { type IsolationLevel, offsetsAt } from './offset-lookup.ts'
 
 /** Fetch and retry options for `Consumer`. */
 export interface ConsumerOptions {
   /** How long the broker may wait for `minBytes` of data before it responds to a fetch. */
   readonly maxWaitMs?: number
-  readonly minBytes?: number
-  readonly maxBytes?: number
-  readonly partitionBytesMax?: number
   /**
    * 0 for read_uncommitted, or 1 for read_committed, which hides aborted and open transactions. Default: 1.
    */
@@ -45,13 +42,12 @@ export interface ConsumerOptions {
 
 const DEFAULTS = {
   maxWaitMs: 500,
-  minBytes: 1,
-  maxBytes: 16 * 1024 * 1024,
-  partitionBytesMax: 1024 * 1024,
   isolationLevel: 1,
   offsetReset: 'earliest',
   retryTimeoutMs: 60_000,
 } as const satisfies Required<ConsumerOptions>
+
+const FETCH_SIZES = { minBytes: 1, maxBytes: 16 * 1024 * 1024, partitionBytesMax: 1024 * 1024 }
 
 /** The time added to a fetch's `maxWaitMs` to get the client-side request timeout. */
 const RESPONSE_GRACE_MS = 30_000
@@ -76,7 +72,7 @@ interface PartitionFetchState extends TopicPartition {
  */
 export class Consumer {
   readonly #cluster: Cluster
-  readonly #options: Required<ConsumerOptions>
+  readonly #options: Required<ConsumerOptions> & FetchLimits
   readonly #partitions = new Map<string, PartitionFetchState>()
   readonly #busyNodes = new Set<number>()
   readonly #paused = new Set<string>()
@@ -86,7 +82,7 @@ export class Consumer {
 
   constructor(cluster: Cluster, options: ConsumerOptions = {}) {
     this.#cluster = cluster
-    this.#options = { ...DEFAULTS, ...options }
+    this.#options = { ...FETCH_SIZES, ...DEFAULTS, ...options }
   }
 
   /** Replaces the assigned partitions and their offsets. Discards all buffered records. */
@@ -104,14 +100,6 @@ export class Consumer {
         failures: 0,
         failingSinceMs: 0,
       })
-  }
-
-  /** Stops reading a partition. */
-  unassign(topic: string, partition: number): void {
-    const key = partitionKey(topic, partition)
-    const state = this.#partitions.get(key)
-    if (state !== undefined) this.#cluster.stalls.clear(state)
-    this.#partitions.delete(key)
   }
 
   /**
@@ -232,7 +220,7 @@ export class Consumer {
     const byNode = new Map<number, PartitionFetchState[]>()
     for (const state of states) {
       try {
-        const { nodeId } = await this.#cluster.leader(state.topic, state.partition)
+        const nodeId = await this.#cluster.leader(state.topic, state.partition)
         if (this.#busyNodes.has(nodeId) || this.#hasBufferedFrom(nodeId)) state.isBusy = false
         else getOrCreate(byNode, nodeId, () => []).push(state)
       } catch (error) {
@@ -305,11 +293,7 @@ export class Consumer {
   async #resetOffset(state: PartitionFetchState, kind: 'earliest' | 'latest'): Promise<void> {
     const { topic, partition } = state
     try {
-      const offsets = await resolveOffsets(
-        this.#cluster,
-        [{ topic, partition, start: { kind } }],
-        this.#options.isolationLevel,
-      )
+      const offsets = await offsetsAt(this.#cluster, [state], { kind }, this.#options.isolationLevel)
       state.offset = offsets.get(partitionKey(topic, partition))!
       state.isBusy = false
       this.#wake?.()

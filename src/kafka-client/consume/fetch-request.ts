@@ -84,20 +84,14 @@ export function fetchOutcomes(
   for (const response of result.responses) {
     const topic = response.topic !== '' ? response.topic : names.get(response.topicId)
     if (topic === undefined) continue
-    for (const {
-      partitionIndex,
-      errorCode,
-      highWatermark,
-      abortedTransactions,
-      records,
-    } of response.partitions)
-      outcomes.set(partitionKey(topic, partitionIndex), {
+    for (const entry of response.partitions)
+      outcomes.set(partitionKey(topic, entry.partitionIndex), {
         topic,
-        partition: partitionIndex,
-        errorCode,
-        highWatermark,
-        bytes: records ?? NO_BYTES,
-        aborted: isolationLevel === 1 ? (abortedTransactions ?? []) : null,
+        partition: entry.partitionIndex,
+        errorCode: entry.errorCode,
+        highWatermark: entry.highWatermark,
+        bytes: entry.records ?? NO_BYTES,
+        aborted: isolationLevel === 1 ? (entry.abortedTransactions ?? []) : null,
       })
   }
   return outcomes

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import type { FakeHandlers } from '../../../test/support/fakes/fake-broker.ts'
 import { FakeCluster } from '../../../test/support/fakes/fake-cluster.ts'
 import { advanceUntilSettled, nextTurn } from '../../../test/support/runtime/wait.ts'
@@ -21,12 +21,8 @@ import {
 } from '../../protocol/generated/produce-fetch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import { Cluster } from '../cluster.ts'
+import type { PartitionOffset } from '../topic-partition.ts'
 import { GroupConsumer, type GroupConsumerOptions } from './group-consumer.ts'
-
-const cleanups: (() => unknown)[] = []
-afterEach(async () => {
-  for (const step of cleanups.splice(0).reverse()) await step()
-})
 
 /** A fake broker that coordinates a single-member group and serves `records` records per partition. */
 class FakeGroup {
@@ -154,9 +150,9 @@ async function setUp(options: Partial<GroupConsumerOptions> = {}) {
   const environment = new ManualEnvironment()
   const group = new FakeGroup()
   const fake = await FakeCluster.listen(1, { t: [1, 1] }, group.handlers())
-  cleanups.push(() => fake.close())
+  onTestFinished(() => fake.close())
   const cluster = await Cluster.open({ bootstrap: fake.bootstrap, environment })
-  cleanups.push(() => cluster.close())
+  onTestFinished(() => cluster.close())
   const assigned: string[] = []
   const consumer = new GroupConsumer(cluster, {
     groupId: 'g',
@@ -187,16 +183,16 @@ describe('group consumer', () => {
   })
 
   it('auto-commits the records of a poll only at the next poll', async () => {
-    const { group, poll, environment } = await setUp({ commitIntervalMs: 100 })
+    const { group, poll, environment } = await setUp()
     await poll()
-    environment.advance(200)
+    environment.advance(5_000)
     expect(group.commits).toBe(0)
     await poll()
     expect([...group.committed.values()].sort()).toEqual([0, 3])
   })
 
   it('F5: commits and rejoins when a heartbeat returns REBALANCE_IN_PROGRESS', async () => {
-    const { group, poll, assigned, environment } = await setUp({ commitIntervalMs: 1e9 })
+    const { group, poll, assigned, environment } = await setUp()
     await poll()
     await poll()
     group.heartbeatError = ERROR_CODES.REBALANCE_IN_PROGRESS
@@ -207,13 +203,16 @@ describe('group consumer', () => {
     expect(group.memberIds.at(-1)).toBe('m1')
   })
 
-  it('rejoins as a new member when a heartbeat returns UNKNOWN_MEMBER_ID', async () => {
+  it.each([
+    ['UNKNOWN_MEMBER_ID', ['', 'm1', '', 'm1']],
+    ['ILLEGAL_GENERATION', ['', 'm1', 'm1']],
+  ] as const)('rejoins without committing when a heartbeat returns %s', async (error, memberIds) => {
     const { group, poll, environment } = await setUp()
     await poll()
-    group.heartbeatError = ERROR_CODES.UNKNOWN_MEMBER_ID
+    group.heartbeatError = ERROR_CODES[error]
     environment.advance(3_000)
     while (group.generation < 2) await poll()
-    expect(group.memberIds).toEqual(['', 'm1', '', 'm1'])
+    expect([group.memberIds, group.commits]).toEqual([memberIds, 0])
   })
 
   it('rejoins as a new member when JoinGroup returns UNKNOWN_MEMBER_ID', async () => {
@@ -232,31 +231,14 @@ describe('group consumer', () => {
     expect(group.memberIds).toEqual(['', 'm1', 'm1', '', 'm1'])
   })
 
-  it('commits the offsets passed to close and leaves the group', async () => {
-    const { group, poll, consumer, settle, broker } = await setUp()
+  it('commits up to the first unprocessed offset on close, and leaves the group', async () => {
+    const unprocessed: PartitionOffset[] = []
+    const { group, poll, consumer, settle, broker } = await setUp({ unprocessedOffsets: () => unprocessed })
     const first = await poll()
     const partition = Number(first[0]!.slice(0, 1))
-    await settle(consumer.close([{ topic: 't', partition, offset: 1 }]))
+    unprocessed.push({ topic: 't', partition, offset: 1 })
+    await settle(consumer.close())
     expect(group.committed.get(partition)).toBe(1)
     expect(broker.requestsOf('LeaveGroup')).toMatchObject([{ groupId: 'g', members: [{ memberId: 'm1' }] }])
-  })
-
-  it('commits nothing if auto-commit is disabled', async () => {
-    const { group, poll, consumer, settle } = await setUp({ commitIntervalMs: null })
-    await poll()
-    await poll()
-    await settle(consumer.close())
-    expect(group.commits).toBe(0)
-  })
-
-  it('commits all polled records on an explicit commit', async () => {
-    const { group, poll, consumer, settle } = await setUp({ commitIntervalMs: null })
-    await poll()
-    await poll()
-    await settle(consumer.commit())
-    expect([...group.committed]).toEqual([
-      [0, 3],
-      [1, 3],
-    ])
   })
 })

@@ -11,17 +11,12 @@ import {
 import { commitOffsets, fetchCommittedOffsets } from './committed-offsets.ts'
 import { Consumer, type ConsumerOptions } from './consumer.ts'
 import { GroupMember, type GroupMemberOptions, type MembershipStatus } from './group-member.ts'
-import { resolveOffsets } from './offset-lookup.ts'
+import { offsetsAt } from './offset-lookup.ts'
 
 /** Options for `GroupConsumer`. */
 export interface GroupConsumerOptions extends GroupMemberOptions {
   /** The start position for partitions that have no committed offset. */
   readonly start: StartPosition
-  /**
-   * The auto-commit interval. Auto-commit also runs on rebalance and close. Null disables it. Default: 5000.
-   */
-  readonly commitIntervalMs?: number | null
-  readonly heartbeatIntervalMs?: number
   readonly fetchOptions?: ConsumerOptions
   /** Called after each join with the partitions assigned to this member. */
   readonly onAssigned?: (partitions: readonly TopicPartition[]) => void
@@ -35,6 +30,9 @@ export interface GroupConsumerOptions extends GroupMemberOptions {
 }
 
 const POLL_SLICE_MS = 200
+/** Offsets are also committed on rebalance and close. */
+const COMMIT_INTERVAL_MS = 5_000
+const HEARTBEAT_INTERVAL_MS = 3_000
 
 /**
  * A consumer group member that reads its assigned partitions from the committed offsets. Delivery is at least
@@ -46,7 +44,6 @@ export class GroupConsumer {
   readonly #options: GroupConsumerOptions
   readonly #member: GroupMember
   readonly #consumer: Consumer
-  readonly #commitIntervalMs: number | null
   #status: MembershipStatus | 'new' = 'new'
   #heartbeats: PeriodicTask | null = null
   #processedOffsets = new Map<string, PartitionOffset>()
@@ -58,7 +55,6 @@ export class GroupConsumer {
     this.#options = options
     this.#member = new GroupMember(cluster, options)
     this.#consumer = new Consumer(cluster, options.fetchOptions)
-    this.#commitIntervalMs = options.commitIntervalMs === undefined ? 5_000 : options.commitIntervalMs
   }
 
   /**
@@ -103,27 +99,17 @@ export class GroupConsumer {
   }
 
   /**
-   * Commits the offsets of the records that `poll` has returned.
-   * @throws ClientError if the commit fails, such as a `KafkaError` after a rebalance revoked a partition
-   */
-  async commit(): Promise<void> {
-    this.#updateProcessedOffsets()
-    await this.#commit()
-  }
-
-  /**
-   * Stops consuming, commits if auto-commit is enabled, and leaves the group. Pass `processedOffsets` for
-   * partitions whose last polled records were only partly processed. Does not close the `Cluster`.
+   * Stops consuming, commits and leaves the group. Does not close the `Cluster`.
    * @throws ClientError if the commit fails
    */
-  async close(processedOffsets: readonly PartitionOffset[] = []): Promise<void> {
+  async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#heartbeats?.close()
-    this.#updateProcessedOffsets(processedOffsets)
+    this.#updateProcessedOffsets()
     this.#consumer.close()
     try {
-      if (this.#commitIntervalMs !== null && this.#status === 'stable') await this.#commit()
+      if (this.#status === 'stable') await this.#commit()
     } finally {
       await this.#member.leave().catch(ignoreClientError)
     }
@@ -132,7 +118,7 @@ export class GroupConsumer {
   async #join(): Promise<void> {
     this.#heartbeats?.close()
     if (this.#status !== 'new') await this.#options.onRebalance?.()
-    if (this.#status === 'rebalancing' && this.#commitIntervalMs !== null) {
+    if (this.#status === 'rebalancing') {
       this.#updateProcessedOffsets()
       await this.#commit().catch(ignoreClientError)
     }
@@ -156,31 +142,25 @@ export class GroupConsumer {
       ({ topic, partition }) => !committedOffsets.has(partitionKey(topic, partition)),
     )
     const isolation = this.#options.fetchOptions?.isolationLevel ?? 1
-    const start = this.#options.start
-    const resetOffsets = await resolveOffsets(
-      this.#cluster,
-      uncommitted.map((entry) => ({ ...entry, start })),
-      isolation,
-    )
+    const resetOffsets = await offsetsAt(this.#cluster, uncommitted, this.#options.start, isolation)
     return partitions.map(({ topic, partition }) => {
       const key = partitionKey(topic, partition)
       return { topic, partition, offset: committedOffsets.get(key) ?? resetOffsets.get(key)! }
     })
   }
 
-  #updateProcessedOffsets(overrides: readonly PartitionOffset[] = []): void {
+  #updateProcessedOffsets(): void {
     for (const position of this.#consumer.positions())
       this.#processedOffsets.set(partitionKey(position.topic, position.partition), position)
-    for (const position of [...(this.#options.unprocessedOffsets?.() ?? []), ...overrides]) {
+    for (const position of this.#options.unprocessedOffsets?.() ?? []) {
       const key = partitionKey(position.topic, position.partition)
       if (this.#processedOffsets.has(key)) this.#processedOffsets.set(key, position)
     }
   }
 
   async #commitIfDue(): Promise<void> {
-    if (this.#commitIntervalMs === null) return
     const nowMs = this.#cluster.environment.monotonicMs()
-    if (nowMs - this.#lastCommitMs < this.#commitIntervalMs) return
+    if (nowMs - this.#lastCommitMs < COMMIT_INTERVAL_MS) return
     this.#lastCommitMs = nowMs
     try {
       await this.#commit()
@@ -201,10 +181,9 @@ export class GroupConsumer {
 
   /** Sends heartbeats until the member must rejoin. After an error, the coordinator is looked up again. */
   #startHeartbeats(): void {
-    const { heartbeatIntervalMs = 3_000, groupId } = this.#options
-    const task = new PeriodicTask(this.#cluster.environment, heartbeatIntervalMs, async () => {
+    const task = new PeriodicTask(this.#cluster.environment, HEARTBEAT_INTERVAL_MS, async () => {
       const status = await this.#member.heartbeat().catch(ignoreClientError)
-      if (status === null) this.#cluster.invalidateCoordinator(groupId)
+      if (status === null) this.#cluster.invalidateCoordinator(this.#options.groupId)
       else if (!task.isClosed) this.#status = status
       if (this.#isClosed || this.#status !== 'stable') task.close()
     })

@@ -23,13 +23,6 @@ export interface GroupMemberOptions {
   readonly topics: readonly string[]
   /** The time without a heartbeat after which the coordinator removes this member. */
   readonly sessionTimeoutMs?: number
-  /** How long the coordinator waits for members to rejoin during a rebalance. */
-  readonly rebalanceTimeoutMs?: number
-  /**
-   * The static membership ID (KIP-345). A member that rejoins with the same ID gets its partitions back
-   * without a rebalance.
-   */
-  readonly instanceId?: string
 }
 
 /**
@@ -38,6 +31,8 @@ export interface GroupMemberOptions {
  */
 export type MembershipStatus = 'stable' | 'rebalancing' | 'dropped'
 
+/** How long the coordinator waits for members to rejoin during a rebalance. */
+const REBALANCE_TIMEOUT_MS = 60_000
 const RESPONSE_GRACE_MS = 5_000
 const REJOIN_ERRORS = [
   'REBALANCE_IN_PROGRESS',
@@ -53,25 +48,19 @@ const REJOIN_ERRORS = [
 export class GroupMember {
   readonly groupId: string
   readonly #cluster: Cluster
-  readonly #topics: readonly string[]
-  readonly #sessionTimeoutMs: number
-  readonly #rebalanceTimeoutMs: number
-  readonly #instanceId: string | null
+  readonly #options: GroupMemberOptions
   #memberId = ''
   #generation = -1
 
   constructor(cluster: Cluster, options: GroupMemberOptions) {
     this.groupId = options.groupId
     this.#cluster = cluster
-    this.#topics = options.topics
-    this.#sessionTimeoutMs = options.sessionTimeoutMs ?? 30_000
-    this.#rebalanceTimeoutMs = options.rebalanceTimeoutMs ?? 60_000
-    this.#instanceId = options.instanceId ?? null
+    this.#options = options
   }
 
   /** This member's identity for offset commits. The generation is -1 while the member is not in the group. */
   get committer(): Committer {
-    return { memberId: this.#memberId, generation: this.#generation, instanceId: this.#instanceId }
+    return { memberId: this.#memberId, generation: this.#generation }
   }
 
   /**
@@ -116,12 +105,9 @@ export class GroupMember {
     throw new KafkaError(response.errorCode, `send a heartbeat to group ${this.groupId}`)
   }
 
-  /**
-   * Leaves the group, which releases the member's partitions immediately. Does nothing for a static member,
-   * so that it can rejoin.
-   */
+  /** Leaves the group, which releases the member's partitions immediately. */
   async leave(): Promise<void> {
-    if (this.#memberId === '' || this.#instanceId !== null) return
+    if (this.#memberId === '') return
     const member = { memberId: this.#memberId, groupInstanceId: null, reason: 'the consumer was closed' }
     const connection = await this.#cluster.connection(
       await this.#cluster.coordinator(this.groupId),
@@ -144,12 +130,12 @@ export class GroupMember {
 
   async #join(): Promise<JoinGroupResponse> {
     const body = {
-      sessionTimeoutMs: this.#sessionTimeoutMs,
-      rebalanceTimeoutMs: this.#rebalanceTimeoutMs,
+      sessionTimeoutMs: this.#options.sessionTimeoutMs ?? 30_000,
+      rebalanceTimeoutMs: REBALANCE_TIMEOUT_MS,
       protocolType: CONSUMER_PROTOCOL,
-      protocols: [{ name: RANGE_ASSIGNOR, metadata: encodeSubscription(this.#topics) }],
+      protocols: [{ name: RANGE_ASSIGNOR, metadata: encodeSubscription(this.#options.topics) }],
     }
-    const timeoutMs = this.#rebalanceTimeoutMs + RESPONSE_GRACE_MS
+    const timeoutMs = REBALANCE_TIMEOUT_MS + RESPONSE_GRACE_MS
     const response = await this.#sendToCoordinator('JoinGroup', body, timeoutMs)
     if (response.errorCode === ERROR_CODES.MEMBER_ID_REQUIRED) this.#memberId = response.memberId
     throwOnError(response.errorCode, `join group ${this.groupId}`)
@@ -169,7 +155,7 @@ export class GroupMember {
         protocolName: joinResponse.protocolName,
         assignments: isAssignor ? await this.#assign(joinResponse) : [],
       },
-      this.#rebalanceTimeoutMs + RESPONSE_GRACE_MS,
+      REBALANCE_TIMEOUT_MS + RESPONSE_GRACE_MS,
     )
     throwOnError(response.errorCode, `get the partition assignment from group ${this.groupId}`)
     return decodeAssignment(response.assignment)
@@ -198,7 +184,7 @@ export class GroupMember {
     timeoutMs?: number,
   ): Promise<IncomingResponseOf<Name>> {
     const options = { channel: this.#channel, ...(timeoutMs === undefined ? {} : { timeoutMs }) }
-    const member = { groupId: this.groupId, memberId: this.#memberId, groupInstanceId: this.#instanceId }
+    const member = { groupId: this.groupId, memberId: this.#memberId }
     return this.#cluster.sendToCoordinator(member, api, { ...member, ...body }, options)
   }
 }

@@ -18,6 +18,7 @@ const REQUEST_TIMEOUT_MS = 30_000
 
 /** Kafka's isolation level: 0 is read_uncommitted and 1 is read_committed. */
 export type IsolationLevel = 0 | 1
+export const READ_COMMITTED = 1
 
 /** A partition and a start position to resolve to an offset. */
 interface StartOffsetQuery extends TopicPartition {
@@ -54,16 +55,24 @@ export async function resolveOffsets(
   return offsets
 }
 
+/** Resolves the same position in each of the partitions. See `resolveOffsets`. */
+export function offsetsAt(
+  cluster: Cluster,
+  partitions: readonly TopicPartition[],
+  start: StartPosition,
+  isolationLevel?: IsolationLevel,
+): Promise<Map<string, number>> {
+  const queries = partitions.map(({ topic, partition }) => ({ topic, partition, start }))
+  return resolveOffsets(cluster, queries, isolationLevel)
+}
+
 /** Resolves to the earliest and the latest offsets of partitions, each keyed by `partitionKey`. */
 export function resolveOffsetRanges(
   cluster: Cluster,
   partitions: readonly TopicPartition[],
   isolation?: IsolationLevel,
 ) {
-  const resolve = (start: StartPosition) => {
-    const queries = partitions.map((partition) => ({ ...partition, start }))
-    return resolveOffsets(cluster, queries, isolation)
-  }
+  const resolve = (start: StartPosition) => offsetsAt(cluster, partitions, start, isolation)
   return Promise.all([resolve({ kind: 'earliest' }), resolve({ kind: 'latest' })])
 }
 

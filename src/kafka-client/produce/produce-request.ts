@@ -71,19 +71,12 @@ export function produceOutcomes(
   for (const { name, topicId, partitionResponses } of response.responses) {
     const topic = name !== '' ? name : names.get(topicId)
     if (topic === undefined) continue
-    for (const {
-      index,
-      errorCode,
-      errorMessage,
-      recordErrors,
-      baseOffset,
-      logAppendTimeMs,
-    } of partitionResponses)
-      outcomes.set(partitionKey(topic, index), {
-        errorCode,
-        errorMessage: errorMessage ?? recordErrors[0]?.batchIndexErrorMessage ?? null,
-        baseOffset,
-        appendTimeMs: logAppendTimeMs,
+    for (const entry of partitionResponses)
+      outcomes.set(partitionKey(topic, entry.index), {
+        errorCode: entry.errorCode,
+        errorMessage: entry.errorMessage ?? entry.recordErrors[0]?.batchIndexErrorMessage ?? null,
+        baseOffset: entry.baseOffset,
+        appendTimeMs: entry.logAppendTimeMs,
       })
   }
   return outcomes

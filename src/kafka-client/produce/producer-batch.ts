@@ -68,14 +68,13 @@ export class ProducerBatch {
   }
 
   /** Splits an oversized batch into two closed halves. The original must not be used afterwards. */
-  split(): [ProducerBatch, ProducerBatch] {
-    const halves: [ProducerBatch, ProducerBatch] = [
-      new ProducerBatch(this.createdMs),
-      new ProducerBatch(this.createdMs),
-    ]
+  split(): ProducerBatch[] {
     const middle = this.records.length >> 1
-    for (const [index, pending] of this.records.entries()) halves[index < middle ? 0 : 1].add(pending)
-    for (const half of halves) half.isClosed = true
-    return halves
+    return [this.records.slice(0, middle), this.records.slice(middle)].map((records) => {
+      const half = new ProducerBatch(this.createdMs)
+      for (const pending of records) half.add(pending)
+      half.isClosed = true
+      return half
+    })
   }
 }

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { type FakeBroker, HANG_UP, NO_RESPONSE } from '../../../test/support/fakes/fake-broker.ts'
 import { FakeCluster, type Leaders, topicId } from '../../../test/support/fakes/fake-cluster.ts'
 import { advanceUntilSettled, nextTurn, until } from '../../../test/support/runtime/wait.ts'
@@ -17,25 +17,20 @@ import { InvalidOperationError } from '../client-error.ts'
 import { Cluster } from '../cluster.ts'
 import { Producer, type ProducerOptions } from './producer.ts'
 
-const cleanups: (() => unknown)[] = []
-afterEach(async () => {
-  for (const step of cleanups.splice(0).reverse()) await step()
-})
-
 /** Returns the error code of the fake broker for a batch, or 0 to store the batch. */
 type BatchValidator = (batch: Buffer, partition: number) => number
 
 async function setUp(leaders: Leaders, options: ProducerOptions, brokers = 1) {
   const environment = new ManualEnvironment()
   const fake = await FakeCluster.listen(brokers, leaders)
-  cleanups.push(() => fake.close())
+  onTestFinished(() => fake.close())
   const log = new Map<string, string[]>()
   const validator: { current: BatchValidator } = { current: () => 0 }
   for (const broker of fake.brokers)
     broker.handlers.Produce = (request) =>
       request.acks === 0 ? NO_RESPONSE : store(request, log, validator.current)
   const cluster = await Cluster.open({ bootstrap: fake.bootstrap, environment })
-  cleanups.push(() => cluster.close())
+  onTestFinished(() => cluster.close())
   const producer = new Producer(cluster, options)
   const settle = <T>(promise: Promise<T>): Promise<T> => advanceUntilSettled(environment, promise)
   return { environment, fake, cluster, producer, log, validator, settle, broker: fake.broker(1) }

@@ -147,7 +147,7 @@ export class Producer {
   async #send(topic: string, record: OutgoingRecord): Promise<ProduceReceipt> {
     const bytes = estimateRecordBytes(record)
     const metadata = await this.#loadMetadata(topic)
-    await this.#reserveMemory(bytes)
+    await this.#budget.reserve(bytes)
     try {
       return await this.#enqueue(metadata, record, bytes)
     } finally {
@@ -209,14 +209,6 @@ export class Producer {
     return getOrCreate(this.#queues, key, () => new PartitionBatchQueue(topic, partition))
   }
 
-  #reserveMemory(bytes: number): Promise<void> | undefined {
-    let onGranted = (): void => {}
-    const waiting = new Promise<void>((resolve) => {
-      onGranted = resolve
-    })
-    return this.#budget.acquire(bytes, () => onGranted()) ? undefined : waiting
-  }
-
   #scheduleDispatch(delayMs: number): void {
     if (this.#lingerTimer !== null) return
     this.#lingerTimer = this.#cluster.environment.setTimer(delayMs, () => {
@@ -260,7 +252,7 @@ export class Producer {
       const batch = queue.beginSend(identity)
       this.#stickyPartitioner.onBatchClosed(queue.topic, queue.partition)
       try {
-        const { nodeId } = await this.#cluster.leader(queue.topic, queue.partition)
+        const nodeId = await this.#cluster.leader(queue.topic, queue.partition)
         getOrCreate(byNode, nodeId, () => []).push(queue)
       } catch (error) {
         this.#retryOrFail(queue, batch, asError(error))

@@ -1,7 +1,13 @@
 import { sendAtMostOnce } from '../admin/send-at-most-once.ts'
 import { ignoreClientError, KafkaError, throwOnError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
-import { groupByTopic, indexesByTopic, partitionKey, type TopicPartition } from '../topic-partition.ts'
+import {
+  groupByTopic,
+  indexesByTopic,
+  isSamePartition,
+  partitionKey,
+  type TopicPartition,
+} from '../topic-partition.ts'
 
 const TIMEOUT_MS = 30_000
 
@@ -53,10 +59,6 @@ export async function reassign(
     if (retriable.every((entry) => entry.error !== error)) throw error
     return [...finalResults, ...retriable]
   }
-}
-
-function isSamePartition(a: TopicPartition, b: TopicPartition): boolean {
-  return a.topic === b.topic && a.partition === b.partition
 }
 
 async function sendReassignments(

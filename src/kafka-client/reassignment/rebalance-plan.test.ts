@@ -1,11 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import fc from '../../../test/support/data/seeded-fast-check.ts'
-import {
-  imbalanceOf,
-  planRebalance,
-  type RebalanceBroker,
-  type RebalancePartition,
-} from './rebalance-plan.ts'
+import { sumBy } from '../../base/collections.ts'
+import { planRebalance, type RebalanceBroker, type RebalancePartition } from './rebalance-plan.ts'
 
 const GB = 1e9
 
@@ -107,3 +103,13 @@ it('a plan keeps replicas distinct, preserves rack diversity, reduces imbalance 
   })
   fc.assert(property, { numRuns: 300 })
 })
+
+/** Sums the squares of each eligible broker's share of the replicas and of the bytes. */
+function imbalanceOf(brokers: readonly RebalanceBroker[], partitions: readonly RebalancePartition[]): number {
+  const ids = brokers.filter(({ isEligible }) => isEligible).map(({ id }) => id)
+  const squaredShares = (weightOf: (entry: RebalancePartition) => number) => {
+    const loads = ids.map((id) => sumBy(partitions, (one) => (one.replicas.includes(id) ? weightOf(one) : 0)))
+    return sumBy(loads, (load) => ((load * ids.length) / Math.max(1, sumBy(loads, Number))) ** 2)
+  }
+  return squaredShares(() => 1) + squaredShares(({ bytes }) => bytes)
+}

@@ -1,4 +1,6 @@
+import { sumBy } from '../../base/collections.ts'
 import type { TimeSlice } from '../../base/time-slice.ts'
+import type { TopicPartition } from '../topic-partition.ts'
 
 /** A broker as input to the rebalance planner. */
 export interface RebalanceBroker {
@@ -18,9 +20,7 @@ export interface RebalanceBroker {
 }
 
 /** A partition as input to the rebalance planner. `replicas` lists broker ids, the preferred leader first. */
-export interface RebalancePartition {
-  readonly topic: string
-  readonly partition: number
+export interface RebalancePartition extends TopicPartition {
   readonly replicas: readonly number[]
   /** The size of one replica. */
   readonly bytes: number
@@ -29,9 +29,7 @@ export interface RebalancePartition {
 }
 
 /** A planned reassignment of one partition from the brokers in `before` to those in `replicas`. */
-export interface RebalanceMove {
-  readonly topic: string
-  readonly partition: number
+export interface RebalanceMove extends TopicPartition {
   readonly before: readonly number[]
   readonly replicas: readonly number[]
   /** The bytes that are copied to other brokers. */
@@ -68,7 +66,7 @@ interface PlacedPartition {
 
 /**
  * Plans the reassignments that even out bytes, replica counts and preferred leaders across brokers. To keep
- * the plan short, each move greedily reduces the imbalance (see `imbalanceOf`). No move leaves a partition on
+ * the plan short, each move greedily reduces the sum of squared broker loads. No move leaves a partition on
  * fewer racks, and planning again on the result yields no moves.
  *
  * If `targetBrokerId` is given, replicas and leaderships move only to that broker.
@@ -104,17 +102,6 @@ export async function planRebalanceTimeSliced(
   return { moves: plan.moves(), isComplete }
 }
 
-/**
- * Returns the imbalance of the eligible brokers: the sum of the squares of their bytes and replica counts,
- * each normalized to an average of 1.
- */
-export function imbalanceOf(
-  brokers: readonly RebalanceBroker[],
-  partitions: readonly RebalancePartition[],
-): number {
-  return new RebalancePlanner(brokers, partitions, null).imbalance
-}
-
 function fits({ partition }: PlacedPartition, { headroomBytes }: BrokerLoad): boolean {
   return partition.bytes <= headroomBytes
 }
@@ -148,11 +135,8 @@ class RebalancePlanner {
         })
     }
     const countEligible = (replicas: readonly number[]) => replicas.filter((id) => this.#loads.has(id)).length
-    const replicaCount = partitions.reduce((sum, { replicas }) => sum + countEligible(replicas), 0)
-    const totalBytes = partitions.reduce(
-      (sum, { bytes, replicas }) => sum + bytes * countEligible(replicas),
-      0,
-    )
+    const replicaCount = sumBy(partitions, ({ replicas }) => countEligible(replicas))
+    const totalBytes = sumBy(partitions, ({ bytes, replicas }) => bytes * countEligible(replicas))
     this.#replicaWeight = this.#loads.size / Math.max(1, replicaCount)
     const byteWeight = this.#loads.size / Math.max(1, totalBytes)
     this.#placed = partitions.map((partition) => {
@@ -163,12 +147,6 @@ class RebalancePlanner {
       const leader = this.#loads.get(placed.replicas[0]!)
       if (leader !== undefined) leader.leaders++
     }
-  }
-
-  get imbalance(): number {
-    let sum = 0
-    for (const { bytes, replicas } of this.#loads.values()) sum += bytes ** 2 + replicas ** 2
-    return sum
   }
 
   /**

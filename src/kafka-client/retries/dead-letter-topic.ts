@@ -2,7 +2,7 @@ import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { findTopic } from '../admin/topic-admin.ts'
 import type { Cluster } from '../cluster.ts'
 import { fetchCommittedOffsets } from '../consume/committed-offsets.ts'
-import { resolveOffsetRanges } from '../consume/offset-lookup.ts'
+import { READ_COMMITTED, resolveOffsetRanges } from '../consume/offset-lookup.ts'
 import type { ConsumedRecord } from '../record.ts'
 import type { Scanner } from '../search/record-scan.ts'
 import { partitionKey, type TopicPartition } from '../topic-partition.ts'
@@ -24,7 +24,6 @@ export const DEAD_LETTER_TOPIC_NAME = /^dlq\.|[.-](?:dlq|dlt)$/i
 /** The number of newest records whose failure reasons a summary counts. */
 const SAMPLE_SIZE = 100
 const SAMPLE_BYTES_MAX = 2 * 1024 * 1024
-const READ_COMMITTED = 1
 
 /**
  * Returns the ID of the consumer group whose committed offsets track the redrive progress of a dead-letter

@@ -22,6 +22,14 @@ function recordsWith(keys: readonly (string | null)[]): ConsumedRecord[] {
   }))
 }
 
+function failTemporarily(): never {
+  throw new Error('not now')
+}
+
+function failPermanently(): never {
+  throw Object.assign(new Error('no such thing'), { retriable: false })
+}
+
 /** Runs a `DeliveryProcessor` on a manual clock and records the outcomes. */
 class Fixture {
   readonly environment = new ManualEnvironment()
@@ -140,9 +148,7 @@ it('starts no new handlers after an abort, and gives running ones ten seconds', 
 })
 
 it('dead-letters a record immediately on a non-retriable error', async () => {
-  const fixture = new Fixture(() => {
-    throw Object.assign(new Error('no such thing'), { retriable: false })
-  }, 'none')
+  const fixture = new Fixture(failPermanently, 'none')
   await fixture.begin(recordsWith([null]))
   expect(fixture.deadLettered).toEqual([10])
   expect(fixture.doneBefore).toBe(11)
@@ -180,9 +186,7 @@ it('holds back commits, but not other handlers, while dead-letter writes fail', 
 })
 
 it('dead-letters a record that the delay topic rejects', async () => {
-  const fixture = new Fixture(() => {
-    throw new Error('not now')
-  }, 'none')
+  const fixture = new Fixture(failTemporarily, 'none')
   fixture.writeRetry = () =>
     Promise.reject(Object.assign(new Error('too large to wait'), { retriable: false }))
   await fixture.begin(recordsWith([null]))
@@ -191,9 +195,7 @@ it('dead-letters a record that the delay topic rejects', async () => {
 
 it('does not commit a dead letter whose write completes after the delivery has ended', async () => {
   const written = deferred<void>()
-  const fixture = new Fixture(() => {
-    throw Object.assign(new Error('no such thing'), { retriable: false })
-  }, 'none')
+  const fixture = new Fixture(failPermanently, 'none')
   fixture.bury = () => written.promise
   await fixture.begin(recordsWith([null]))
   fixture.ending.abort()
@@ -219,11 +221,18 @@ it('causes no MaxListenersExceededWarning when many records await retries', asyn
   const warnings: Error[] = []
   const warn = (warning: Error): void => void warnings.push(warning)
   process.on('warning', warn)
-  const fixture = new Fixture(() => {
-    throw new Error('not now')
-  }, 'key')
+  const fixture = new Fixture(failTemporarily, 'key')
   await fixture.begin(recordsWith(Array.from({ length: 30 }, () => null)))
   await nextTurn()
   process.off('warning', warn)
   expect(warnings).toEqual([])
+})
+
+it('retries a temporary failure of the delay topic, and commits nothing if stopped first', async () => {
+  const fixture = new Fixture(failTemporarily, 'none')
+  fixture.writeRetry = () => Promise.reject(new Error('no broker'))
+  await fixture.begin(recordsWith([null]))
+  fixture.ending.abort()
+  await fixture.advance(0)
+  expect([fixture.deadLettered, fixture.doneBefore, fixture.isFinished]).toEqual([[], 10, true])
 })

@@ -241,7 +241,7 @@ export class Redrive {
         continue
       }
       if (!this.#isConfirmed(target.topic)) {
-        this.unconfirmedCounts.set(target.topic, (this.unconfirmedCounts.get(target.topic) ?? 0) + 1)
+        addTo(this.unconfirmedCounts, target.topic, 1)
         continue
       }
       const outgoing = await this.#withOriginal(record, target)

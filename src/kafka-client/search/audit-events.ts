@@ -2,7 +2,7 @@ import { AUDIT_TOPIC } from '../../model/security/audit-topic.ts'
 import { findTopic } from '../admin/topic-admin.ts'
 import { isKafkaError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
-import { resolveOffsets } from '../consume/offset-lookup.ts'
+import { READ_COMMITTED, resolveOffsets } from '../consume/offset-lookup.ts'
 import type { ConsumedRecord } from '../record.ts'
 import type { StartPosition } from '../topic-partition.ts'
 import type { Scanner } from './record-scan.ts'
@@ -40,7 +40,6 @@ interface AuditQuery extends AuditFilter {
 }
 
 const FILTER_FIELDS = ['user', 'event', 'allowed'] as const
-const READ_COMMITTED = 1
 const PAGE_BYTES_MAX = 512 * 1024
 
 /** Returns whether the audit topic exists. Brokers create it with the first event. */

@@ -183,7 +183,7 @@ export class PartitionScan {
     } as const
     return cluster.withRetries({ topics: [topic] }, async () => {
       const entries = [{ topic, partition, offset, topicId: (await cluster.topic(topic)).id }]
-      const { nodeId } = await cluster.leader(topic, partition)
+      const nodeId = await cluster.leader(topic, partition)
       const options = { channel: 'fetch', versionMax: fetchVersionMax(entries) } as const
       const response = await cluster.sendToNode(nodeId, 'Fetch', fetchRequest(entries, limits), options)
       throwOnError(response.errorCode, 'fetch')

@@ -2,7 +2,7 @@ import { TimeSlice } from '../../base/time-slice.ts'
 import { type DecompressionLimits, EVENT_LOOP_LIMITS } from '../../protocol/compression.ts'
 import { InvalidOperationError, ignoreClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
-import { resolveOffsetRanges, resolveOffsets } from '../consume/offset-lookup.ts'
+import { READ_COMMITTED, resolveOffsetRanges, resolveOffsets } from '../consume/offset-lookup.ts'
 import type { ConsumedRecord } from '../record.ts'
 import { partitionKey, type StartPosition } from '../topic-partition.ts'
 import { PartitionScan, type ScanContext, type SkippedRange } from './partition-scan.ts'
@@ -72,8 +72,6 @@ export interface ScanPage {
  */
 export type Scanner = (options: ScanOptions) => Promise<ScanPage>
 
-const READ_COMMITTED = 1
-
 /**
  * Reads one page of the committed records that match a predicate, and yields to the event loop meanwhile.
  * Each partition stays in offset order. Partitions are merged by timestamp, provided that the budget allows
@@ -138,10 +136,8 @@ async function merge(
   options: ScanOptions,
 ): Promise<ConsumedRecord[]> {
   const { bytesMax = 32 * 1024 * 1024, durationMsMax = 1000 } = options
-  const {
-    cluster: { environment },
-    timeSlice,
-  } = context
+  const { timeSlice } = context
+  const { environment } = context.cluster
   const deadlineMs = environment.monotonicMs() + durationMsMax
   const initialCount = countRemaining(scans)
   const records: ConsumedRecord[] = []

@@ -210,7 +210,7 @@ test('log repair advises deleting a damaged replica, which is then rebuilt from 
   const io = new FakeIo()
   const repairAndRemove = async (): Promise<void> => {
     flipBit(damaged, 5000)
-    expect(await logRepair(io, false, fileSystem, '/data', {})).toBe(1)
+    expect(await logRepair({ io, json: false, fileSystem }, '/data', {})).toBe(1)
     for (const name of await fileSystem.list('/data/t-0')) await fileSystem.unlink(`/data/t-0/${name}`)
     await fileSystem.removeDirectory('/data/t-0')
   }
@@ -232,7 +232,9 @@ describe('records that are corrupt on every replica', () => {
     const options = { acceptLoss: true, yes: true }
     const { broker } = cluster.members[1]!
     const acceptLoss = async (): Promise<void> => {
-      expect(await logRepair(io, false, broker.fileSystem, '/data/t-0', options)).toBe(0)
+      expect(await logRepair({ io, json: false, fileSystem: broker.fileSystem }, '/data/t-0', options)).toBe(
+        0,
+      )
     }
     await cluster.done(broker.restartInPlace(acceptLoss))
     expect(io.outText).toContain('discarded: record 3 of t [0]\n')

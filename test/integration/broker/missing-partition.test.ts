@@ -57,9 +57,16 @@ test.each(['/data', DIRECTORY])(
     await moveAway()
     await broker.restartInPlace(async () => {
       const io = new FakeIo()
-      expect(await logRepair(io, false, broker.fileSystem, path, { acceptLoss: true })).toBe(1)
+      expect(
+        await logRepair({ io, json: false, fileSystem: broker.fileSystem }, path, { acceptLoss: true }),
+      ).toBe(1)
       expect(io.outText).toContain('would discard: records 0 to 1 of t [0]')
-      expect(await logRepair(io, false, broker.fileSystem, path, { acceptLoss: true, yes: true })).toBe(0)
+      expect(
+        await logRepair({ io, json: false, fileSystem: broker.fileSystem }, path, {
+          acceptLoss: true,
+          yes: true,
+        }),
+      ).toBe(0)
     })
     expect(await write('t')).toEqual([0, 2])
   },

@@ -1,4 +1,5 @@
 import { afterEach, expect, test } from 'vitest'
+import type { LogContext } from '../../../src/cli/log/log-dump.ts'
 import { unsafeRecover } from '../../../src/cli/log/unsafe-recover-command.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
@@ -53,10 +54,15 @@ test('unsafe-recover without partition names skips a learner whose only voter is
   await cluster.done(
     first!.broker.restartInPlace(async () => {
       const recover = (lost?: number[]) =>
-        unsafeRecover(io, false, first!.broker.fileSystem, '/data', [], true, lost)
+        unsafeRecover(offline(first!.broker, io), '/data', [], {
+          yes: true,
+          lostBrokers: lost,
+        })
       const dryRun = new FakeIo()
       // The learner is skipped even if all other brokers are declared lost.
-      await unsafeRecover(dryRun, false, first!.broker.fileSystem, '/data', [], false, [1, 2, 3, 4])
+      await unsafeRecover(offline(first!.broker, dryRun), '/data', [], {
+        lostBrokers: [1, 2, 3, 4],
+      })
       expect(dryRun.notes.join()).toContain('skipped t [0]: this replica was still catching up')
       expect(dryRun.outText).not.toContain('t [0]')
       await recover([2, 3])
@@ -80,7 +86,7 @@ test('unsafe-recover skips a partition that still has a majority of its voters',
   await cluster.stop()
   const io = new FakeIo()
   const recover = (names: string[], isConfirmed: boolean, lost?: number[]) =>
-    unsafeRecover(io, false, broker.fileSystem, '/data', names, isConfirmed, lost)
+    unsafeRecover(offline(broker, io), '/data', names, { yes: isConfirmed, lostBrokers: lost })
   await expect(recover([], true)).rejects.toThrow('brokers 2, 3, 4 also have replicas of these partitions')
   await expect(recover(['lost:0', 'lost:7'], true)).rejects.toThrow('no replica of lost:7')
   await recover([], false, [2, 3])
@@ -102,7 +108,7 @@ test('unsafe-recover on every survivor recovers each partition once', async () =
   await cluster.stop()
   const recovered = async ({ broker }: MemoryCluster['members'][number], names: string[] = []) => {
     const io = new FakeIo()
-    await unsafeRecover(io, false, broker.fileSystem, '/data', names, true, [2, 3])
+    await unsafeRecover(offline(broker, io), '/data', names, { yes: true, lostBrokers: [2, 3] })
     return [...io.outText.matchAll(/recovered from this replica: (\S+)/g)].map(([, topic]) => topic)
   }
   const all = [...(await recovered(first!)), ...(await recovered(fourth!))]
@@ -151,3 +157,8 @@ test('an automatic replication factor increase is retried after rebalance --canc
   const [described] = jsonOf(await cli('partition describe t --json')) as { replicas: number[] }[]
   expect(described!.replicas).toHaveLength(3)
 })
+
+/** Creates the context of a command that runs on the files of a stopped broker. */
+function offline({ fileSystem }: Pick<LogContext, 'fileSystem'>, io: FakeIo): LogContext {
+  return { io, json: false, fileSystem }
+}

@@ -193,7 +193,7 @@ test('a partition that was recovered as an empty log twice can be reassigned', a
     while ((await broker.fileSystem.stat('/data/t-0')) === null) await cluster.pass(100)
     const proceed = async (): Promise<void> =>
       expect(
-        await logRepair(new FakeIo(), false, broker.fileSystem, '/data/t-0', {
+        await logRepair({ io: new FakeIo(), json: false, fileSystem: broker.fileSystem }, '/data/t-0', {
           removeOtherReplicas: true,
           yes: true,
         }),

@@ -29,11 +29,11 @@ test('unsafe-recover lets one of three brokers continue alone and replicate to a
   await cluster.done(
     survivor!.broker.restartInPlace(async () => {
       const { fileSystem } = survivor!.broker
-      expect(await unsafeRecover(io, false, fileSystem, '/data', [], false)).toBe(1)
+      expect(await unsafeRecover({ io, json: false, fileSystem }, '/data', [], {})).toBe(1)
       expect(io.notes[0]).toContain(
         'Records stored only on the lost brokers are lost, even if they were acknowledged',
       )
-      expect(await unsafeRecover(io, false, fileSystem, '/data', [], true)).toBe(0)
+      expect(await unsafeRecover({ io, json: false, fileSystem }, '/data', [], { yes: true })).toBe(0)
     }),
   )
   const warning = 'partitions were recovered with unsafe-recover; records may have been lost'
@@ -66,7 +66,7 @@ test('a partition that lost its only replica is recovered as an empty log only i
   while ((await fileSystem.stat('/data/t-0')) === null) await cluster.pass(100)
   const io = new FakeIo()
   const repair = (path: string, yes: boolean) =>
-    logRepair(io, false, fileSystem, path, { removeOtherReplicas: true, yes })
+    logRepair({ io, json: false, fileSystem }, path, { removeOtherReplicas: true, yes })
   await cluster.done(
     broker.restartInPlace(async () => {
       expect(await repair('/data', false)).toBe(1)
@@ -85,7 +85,7 @@ test('log check reports a cluster member whose journal is missing', async () => 
   await cluster.stop()
   await fileSystem.unlink('/data/raft.journal')
   const io = new FakeIo()
-  expect(await logCheck(io, false, fileSystem, '/data', {})).toBe(1)
+  expect(await logCheck({ io, json: false, fileSystem }, '/data', {})).toBe(1)
   expect(io.outText).toContain('the journal (Raft state file) of this cluster member is missing')
 })
 

@@ -11,7 +11,7 @@ export async function randomLeader(
   try {
     return await cluster.withRetries({ topics: [topic] }, async () => {
       const { partitions } = await cluster.topic(topic)
-      const { nodeId } = await cluster.leader(topic, Math.floor(random() * partitions.length))
+      const nodeId = await cluster.leader(topic, Math.floor(random() * partitions.length))
       return nodeId
     })
   } finally {

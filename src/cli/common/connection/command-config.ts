@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
 import { OptionsError } from '../../../base/options.ts'
@@ -10,9 +9,9 @@ import type {
   TlsOptions,
 } from '../../../kafka-client/connection/client-security.ts'
 import { parseJaasOptions } from '../../../model/security/jaas-options.ts'
-import { EXIT_USAGE, usageError } from '../cli-error.ts'
+import { usageError } from '../cli-error.ts'
 import type { Io } from '../io/io.ts'
-import { fileReadError } from '../io/read-file.ts'
+import { readSettingsFile } from '../io/read-file.ts'
 import { loadClientKeyStore, loadClientTrustStore } from './key-stores.ts'
 import { unknownSettingWarnings } from './known-client-settings.ts'
 
@@ -31,11 +30,11 @@ export const BOOTSTRAP_ENV = 'MILLRACE_BOOTSTRAP'
 export interface CommandConfig {
   readonly security: ClientSecurity
   /** The value of `bootstrap.servers`. */
-  readonly bootstrap?: string
+  readonly bootstrap?: string | undefined
   /** The value of `http.url`: the address of the broker's HTTP API. */
-  readonly http?: string
+  readonly http?: string | undefined
   /** The value of `http.api.key`. HTTP requests send it instead of the user name and password. */
-  readonly apiKey?: string
+  readonly apiKey?: string | undefined
 }
 
 const PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL']
@@ -56,7 +55,7 @@ export function loadCommandConfig(io: Io): CommandConfig {
   const path = io.variables[COMMAND_CONFIG_ENV]
   if (path === undefined || path === '') return { security: {} }
   try {
-    const properties = parsePropertyEntries(readText(path))
+    const properties = parsePropertyEntries(String(readSettingsFile(path)))
     if (!warnedCommands.has(io))
       for (const warning of unknownSettingWarnings(properties)) io.log(`${path}: ${warning}`)
     warnedCommands.add(io)
@@ -87,17 +86,14 @@ function parseCommandConfig(properties: ReadonlyMap<string, string>): CommandCon
     throw new OptionsError([
       `invalid security.protocol '${protocol}': expected one of ${PROTOCOLS.join(', ')}`,
     ])
-  const bootstrap = properties.get('bootstrap.servers') ?? properties.get('metadata.broker.list')
-  const http = properties.get('http.url')
-  const apiKey = properties.get('http.api.key')
   return {
     security: {
       ...(protocol.endsWith('SSL') ? { ssl: parseTlsOptions(properties) } : {}),
       ...(protocol.startsWith('SASL') ? { sasl: parseSaslOptions(properties) } : {}),
     },
-    ...(bootstrap === undefined ? {} : { bootstrap }),
-    ...(http === undefined ? {} : { http }),
-    ...(apiKey === undefined ? {} : { apiKey }),
+    bootstrap: properties.get('bootstrap.servers') ?? properties.get('metadata.broker.list'),
+    http: properties.get('http.url'),
+    apiKey: properties.get('http.api.key'),
   }
 }
 
@@ -105,8 +101,8 @@ function parseTlsOptions(properties: ReadonlyMap<string, string>): TlsOptions {
   const identification = properties.get('ssl.endpoint.identification.algorithm')
   const skipsHostnameCheck = identification !== undefined && /^(none)?$/i.test(identification)
   return {
-    ...loadClientTrustStore(properties, readText),
-    ...loadClientKeyStore(properties, readBytes),
+    ...loadClientTrustStore(properties),
+    ...loadClientKeyStore(properties),
     ...(skipsHostnameCheck ? { checkServerIdentity: () => undefined } : {}),
     ...(properties.get('enable.ssl.certificate.verification') === 'false'
       ? { rejectUnauthorized: false }
@@ -153,17 +149,5 @@ function parseOauthOptions(properties: ReadonlyMap<string, string>): SaslOptions
         throw usageError(`cannot read the OAuth token file: ${(error as Error).message}`)
       }
     },
-  }
-}
-
-function readText(path: string): string {
-  return readBytes(path).toString()
-}
-
-function readBytes(path: string): Buffer {
-  try {
-    return readFileSync(path)
-  } catch (error) {
-    throw fileReadError(path, error, EXIT_USAGE)
   }
 }

@@ -1,5 +1,6 @@
 import { OptionsError } from '../../../base/options.ts'
 import type { TlsOptions } from '../../../kafka-client/connection/client-security.ts'
+import { readSettingsFile } from '../io/read-file.ts'
 
 type Properties = ReadonlyMap<string, string>
 
@@ -12,15 +13,12 @@ const JKS_MAGIC = 0xfeedfeed
  * default CAs apply.
  * @throws OptionsError if the truststore is not in PEM format
  */
-export function loadClientTrustStore(
-  properties: Properties,
-  readText: (path: string) => string,
-): Pick<TlsOptions, 'ca'> {
+export function loadClientTrustStore(properties: Properties): Pick<TlsOptions, 'ca'> {
   const inlinePem = properties.get('ssl.truststore.certificates') ?? properties.get('ssl.ca.pem')
   if (inlinePem !== undefined) return { ca: inlinePem }
   const path = properties.get('ssl.truststore.location') ?? properties.get('ssl.ca.location')
   if (path === undefined || path === 'probe') return {}
-  const ca = readText(path)
+  const ca = String(readSettingsFile(path))
   if (ca.includes(PEM_PREFIX)) return { ca }
   throw new OptionsError([
     `truststore ${path} is not in PEM format; convert it with 'keytool -exportcert -rfc -keystore ${path} -alias NAME > ca.pem' ('keytool -list' shows the aliases)`,
@@ -34,13 +32,12 @@ export function loadClientTrustStore(
  */
 export function loadClientKeyStore(
   properties: Properties,
-  readBytes: (path: string) => Buffer,
 ): Pick<TlsOptions, 'cert' | 'key' | 'passphrase' | 'pfx'> {
   const password = properties.get('ssl.key.password')
   const passphrase = password === undefined ? {} : { passphrase: password }
   const path = properties.get('ssl.keystore.location')
   if (path !== undefined) {
-    const store = readBytes(path)
+    const store = readSettingsFile(path)
     if (store.includes(PEM_PREFIX)) return { cert: store, key: store, ...passphrase }
     if (store.length >= 4 && store.readUInt32BE() === JKS_MAGIC)
       throw new OptionsError([
@@ -49,7 +46,8 @@ export function loadClientKeyStore(
     return { pfx: store, passphrase: properties.get('ssl.keystore.password') ?? password ?? '' }
   }
   const readInlineOrFile = (value: string, location: string): string | Buffer | undefined =>
-    properties.get(value) ?? (properties.has(location) ? readBytes(properties.get(location)!) : undefined)
+    properties.get(value) ??
+    (properties.has(location) ? readSettingsFile(properties.get(location)!) : undefined)
   const cert =
     properties.get('ssl.keystore.certificate.chain') ??
     readInlineOrFile('ssl.certificate.pem', 'ssl.certificate.location')

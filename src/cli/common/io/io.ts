@@ -1,5 +1,4 @@
 import { once } from 'node:events'
-import type { Readable, Writable } from 'node:stream'
 import { type Environment, systemEnvironment } from '../../../base/environment.ts'
 import { withTimeout } from '../../../base/timing.ts'
 import { EXIT_FAILED } from '../cli-error.ts'
@@ -55,11 +54,6 @@ export interface Io {
   ignoreOutputErrors(): void
 }
 
-interface OutputStream extends Writable {
-  readonly isTTY?: boolean
-  readonly columns?: number
-}
-
 /** Buffered stderr bytes above which log lines are dropped. Enough for a few thousand lines. */
 const STDERR_BUFFER_BYTES_MAX = 1024 * 1024
 
@@ -92,7 +86,7 @@ export function processIo(): Io {
     flushLog: (timeoutMs) => waitForDrain(stderr, timeoutMs),
     stderrColumns: terminalWidth(stderr),
     setStatus,
-    input: () => readChunks(stdin),
+    input: () => stdin,
     isInteractive: stdin.isTTY === true,
     promptSecrets: async (prompts) => (await import('./prompt-secrets.ts')).promptSecrets(prompts),
     onInterrupt(callback) {
@@ -135,24 +129,20 @@ export function exitOnOutputError(): void {
  * Returns a stream's terminal width, 80 if the terminal reports none, or null if the stream is not a
  * terminal.
  */
-function terminalWidth(stream: OutputStream): number | null {
+function terminalWidth(stream: NodeJS.WriteStream): number | null {
   if (stream.isTTY !== true) return null
   return stream.columns === undefined || stream.columns === 0 ? 80 : stream.columns
 }
 
-function supportsColour(stream: OutputStream, env: NodeJS.ProcessEnv): boolean {
+function supportsColour(stream: NodeJS.WriteStream, env: NodeJS.ProcessEnv): boolean {
   return stream.isTTY === true && (env['NO_COLOR'] ?? '') === '' && env['TERM'] !== 'dumb'
 }
 
-async function writeAll(stream: OutputStream, data: string | Buffer): Promise<void> {
+async function writeAll(stream: NodeJS.WriteStream, data: string | Buffer): Promise<void> {
   if (!stream.write(data)) await once(stream, 'drain')
 }
 
-async function waitForDrain(stream: OutputStream, timeoutMs: number): Promise<void> {
+async function waitForDrain(stream: NodeJS.WriteStream, timeoutMs: number): Promise<void> {
   if (stream.writableLength === 0 || stream.destroyed) return
   await withTimeout(systemEnvironment, timeoutMs, new Promise((resolve) => stream.write('', resolve)), null)
-}
-
-async function* readChunks(stream: Readable): AsyncGenerator<Buffer> {
-  for await (const chunk of stream) yield Buffer.isBuffer(chunk) ? chunk : Buffer.from(String(chunk))
 }

@@ -1,5 +1,6 @@
+import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
-import { CliError, messageOf } from '../cli-error.ts'
+import { CliError, EXIT_USAGE, messageOf } from '../cli-error.ts'
 
 /** Reads a file that the user named on the command line. Throws CliError if the read fails. */
 export async function readInputFile(path: string): Promise<Buffer> {
@@ -17,4 +18,13 @@ export function fileReadError(path: string, error: unknown, exitCode?: number): 
     code === 'ENOENT' ? `file not found: ${path}` : `cannot read ${path}: ${message}`,
     exitCode,
   )
+}
+
+/** Reads a config, key or certificate file. A failure is a usage error. */
+export function readSettingsFile(path: string): Buffer {
+  try {
+    return readFileSync(path)
+  } catch (error) {
+    throw fileReadError(path, error, EXIT_USAGE)
+  }
 }

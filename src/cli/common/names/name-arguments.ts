@@ -18,8 +18,12 @@ export async function resolveTopicNames(
   options: { regex?: boolean },
 ): Promise<string[]> {
   if (options.regex !== true) return [...args]
-  const existing = (await listTopics(cluster)).filter(({ internal }) => !internal).map(({ name }) => name)
-  return matchingNames(args, existing, 'topic')
+  return matchingNames(args, await listUserTopics(cluster), 'topic')
+}
+
+/** Returns the names of all topics that are not internal. */
+export async function listUserTopics(cluster: CliSession['cluster']): Promise<string[]> {
+  return (await listTopics(cluster)).filter(({ internal }) => !internal).map(({ name }) => name)
 }
 
 /**

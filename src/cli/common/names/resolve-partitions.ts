@@ -1,15 +1,14 @@
 import { findTopic, listTopics } from '../../../kafka-client/admin/topic-admin.ts'
 import { isKafkaError, unknownPartitionMessage } from '../../../kafka-client/client-error.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
-import { type IsolationLevel, resolveOffsets } from '../../../kafka-client/consume/offset-lookup.ts'
 import type { OngoingReassignment } from '../../../kafka-client/reassignment/reassignments.ts'
 import type { TopicMetadata } from '../../../kafka-client/topic-metadata.ts'
-import type { StartPosition, TopicPartition } from '../../../kafka-client/topic-partition.ts'
+import type { TopicPartition } from '../../../kafka-client/topic-partition.ts'
 import { CliError, EXIT_NOT_FOUND, usageError } from '../cli-error.ts'
 import type { CliSession } from '../connection/cli-session.ts'
 
 /** A partition's metadata together with its topic name. */
-export type ResolvedPartition = TopicMetadata['partitions'][number] & { readonly topic: string }
+export type ResolvedPartition = TopicPartition & Omit<TopicMetadata['partitions'][number], 'index'>
 
 /**
  * Resolves a `TOPIC` or `TOPIC:PARTITION` argument to partition metadata.
@@ -29,7 +28,17 @@ export async function resolvePartitions({ cluster }: CliSession, arg: string): P
   const selected = partitions.filter((partition) => index === undefined || partition.index === Number(index))
   if (selected.length === 0)
     throw new CliError(unknownPartitionMessage(topic, partitions.length, Number(index)), EXIT_NOT_FOUND)
-  return selected.map((partition) => ({ topic, ...partition }))
+  return toResolved(topic, selected)
+}
+
+/** Resolves several `TOPIC` or `TOPIC:PARTITION` arguments. Returns null if there are none. */
+export async function resolvePartitionArguments(session: CliSession, args: readonly string[]) {
+  if (args.length === 0) return null
+  return (await Promise.all(args.map((arg) => resolvePartitions(session, arg)))).flat()
+}
+
+function toResolved(topic: string, partitions: TopicMetadata['partitions']): ResolvedPartition[] {
+  return partitions.map(({ index, ...entry }) => ({ topic, partition: index, ...entry }))
 }
 
 /** Returns the partitions of all topics, optionally including internal topics. */
@@ -38,7 +47,7 @@ export async function listAllPartitions(
   includeInternal: boolean,
 ): Promise<ResolvedPartition[]> {
   const topics = (await listTopics(cluster)).filter((topic) => includeInternal || !topic.internal)
-  return topics.flatMap(({ name, partitions }) => partitions.map((entry) => ({ topic: name, ...entry })))
+  return topics.flatMap(({ name, partitions }) => toResolved(name, partitions))
 }
 
 /**
@@ -46,28 +55,14 @@ export async function listAllPartitions(
  * removes.
  */
 export function targetReplicas(
-  { topic, index, replicas }: ResolvedPartition,
+  { topic, partition, replicas }: ResolvedPartition,
   moves: readonly OngoingReassignment[],
 ): readonly number[] {
-  const move = moves.find((entry) => entry.topic === topic && entry.partition === index)
+  const move = moves.find((entry) => entry.topic === topic && entry.partition === partition)
   return move === undefined ? replicas : replicas.filter((id) => !move.removing.includes(id))
 }
 
 /** Returns the partitions of one topic. Throws KafkaError if the topic does not exist. */
 export async function listTopicPartitions(cluster: Cluster, topic: string): Promise<TopicPartition[]> {
   return (await findTopic(cluster, topic)).partitions.map(({ index }) => ({ topic, partition: index }))
-}
-
-/**
- * Resolves a position, such as the end or a timestamp, to an offset in each of the partitions. The result is
- * keyed by `partitionKey`.
- */
-export function offsetsAt(
-  cluster: Cluster,
-  partitions: readonly TopicPartition[],
-  start: StartPosition,
-  isolationLevel?: IsolationLevel,
-): Promise<Map<string, number>> {
-  const queries = partitions.map(({ topic, partition }) => ({ topic, partition, start }))
-  return resolveOffsets(cluster, queries, isolationLevel)
 }

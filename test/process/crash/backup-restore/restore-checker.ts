@@ -62,7 +62,7 @@ async function digest(
   entry: ManifestPartition,
   from: number,
 ): Promise<{ readonly digest: string; readonly byteLength: number }> {
-  const { nodeId } = await cluster.leader(entry.topic, entry.partition)
+  const nodeId = await cluster.leader(entry.topic, entry.partition)
   const partition: SnapshotPartition = { ...entry, leader: nodeId }
   const unsupported = () => Promise.reject(new Error('cluster snapshots are not supported here'))
   const source = new KafkaClusterSource(cluster, {

@@ -83,7 +83,7 @@ export class TransactionalWriter {
       topicData: [topicData],
     }
     await cluster.withRetries({ topics: [topic] }, async () => {
-      const { nodeId } = await cluster.leader(topic, partition)
+      const nodeId = await cluster.leader(topic, partition)
       const response = await cluster.sendToNode(nodeId, 'Produce', request, { versionMax: PRODUCE_VERSION })
       throwOnError(response.responses[0]!.partitionResponses[0]!.errorCode, `write to ${key}`)
     })
