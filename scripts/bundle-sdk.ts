@@ -6,7 +6,7 @@ const reexport = (path: string): Buffer => Buffer.from(`export * from './${path}
 
 /**
  * Bundles the compiled JavaScript SDK, and returns its files by name. On Node.js, the ES module re-exports the
- * CommonJS bundle, so that `import` and `require` share the error classes (ADR 70).
+ * CommonJS bundle, so that `import` and `require` share the error classes (ADR 68).
  */
 export async function bundleSdk(root: string): Promise<Map<string, Buffer>> {
   async function bundle(entry: string, packages: readonly string[], options: BuildOptions): Promise<Buffer> {

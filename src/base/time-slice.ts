@@ -19,7 +19,7 @@ export function runSteps<Result>(steps: Steps<Result>): Result {
  * Lets a long-running loop yield to the event loop. After each item, run `if (timeSlice.isExpired) await
  * timeSlice.next()`. Any shared state may have changed when `next` resolves.
  *
- * Use it only for work that can take more than 50 ms (ADR 74).
+ * Use it only for work that can take more than 50 ms (ADR 69).
  */
 export class TimeSlice {
   readonly #environment: Environment
