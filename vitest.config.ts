@@ -52,7 +52,7 @@ function project(name: string, test: TestProjectInlineConfiguration['test']): Te
 
 export default defineConfig({
   test: {
-    globalSetup: ['test/support/runtime/temporary-files.ts'],
+    globalSetup: ['test/support/runtime/global-setup.ts'],
     // More workers than cores, because many tests wait for other processes.
     maxWorkers: 3,
     sequence: { sequencer: LongestFirst },

@@ -71,7 +71,7 @@ it('a partition stays leaderless if its only replica returns with an empty disk'
   await cli('partition move t:0 --to 3 --wait 1m')
   await cluster.done(cluster.members.pop()!.broker.stop())
   await cluster.join({ 'node.id': '3' })
-  await cli('cluster health --brokers 3 --wait 10s')
+  await cluster.pass(120_000)
   await waitForUnhealthy(/^partitions without a leader: t \[0\]$/m)
   const [partition] = jsonOf(await cli('partition describe t --json'))
   expect(partition).toMatchObject({ leader: null, replicas: [3], inSync: [] })

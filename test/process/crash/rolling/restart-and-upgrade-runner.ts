@@ -43,8 +43,10 @@ const SETTINGS = {
 /** Performs `rounds` rolling restarts under load. */
 export function runRollingRestarts(plan: RollingPlan): Promise<RollingReport> {
   return underLoad(plan, async (run) => {
-    for (let round = 1; round <= plan.rounds; round++)
+    for (let round = 1; round <= plan.rounds; round++) {
+      await run.measureBaseline()
       await run.restartAll(`round ${round} of ${plan.rounds}`)
+    }
   })
 }
 
@@ -54,6 +56,7 @@ export function runRollingRestarts(plan: RollingPlan): Promise<RollingReport> {
  */
 export function runRollingUpgrade(plan: RollingPlan, next: string): Promise<RollingReport> {
   return underLoad(plan, async (run) => {
+    await run.measureBaseline()
     run.release = next
     await run.restartAll('upgrade')
     run.release = THIS_RELEASE
@@ -147,7 +150,6 @@ class RollingRun {
   async restartAll(label: string): Promise<void> {
     const { gaps } = this.#load
     const longest: string[] = []
-    const baselineMs = await this.#measureBaseline()
     for (const id of this.cluster.ids) {
       gaps.watch(ALL_PARTITIONS)
       const code = await this.cluster.stop(id)
@@ -159,21 +161,17 @@ class RollingRun {
     }
     await this.#load.checkCommits()
     const { acknowledged } = this.#load
-    this.#plan.log(
-      `${label}: ${acknowledged} records acknowledged; longest gap, ms: ${longest.join(' ')}, without a restart ${baselineMs.toFixed(0)}`,
-    )
+    this.#plan.log(`${label}: ${acknowledged} records acknowledged; longest gap, ms: ${longest.join(' ')}`)
   }
 
-  /** Returns the longest produce gap (ms) without restarts, which the host and the clients cause. */
-  async #measureBaseline(): Promise<number> {
+  /** Records the longest produce gaps without restarts, which the host and the clients cause. */
+  async measureBaseline(): Promise<void> {
     const gaps = new ProduceGaps()
     this.#load.extraGaps = gaps
     gaps.watch(ALL_PARTITIONS)
     await sleep(BASELINE_MS)
     this.#load.extraGaps = null
-    const found = [...gaps.settle(performance.now()).values()]
-    this.baselineGapsMs.push(...found)
-    return Math.max(...found)
+    this.baselineGapsMs.push(...gaps.settle(performance.now()).values())
   }
 
   async finalise(level: number): Promise<void> {

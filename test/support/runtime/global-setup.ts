@@ -11,6 +11,11 @@ export default function setup(): () => void {
   const before = new Set(readdirSync(packageRoot))
   const directory = mkdtempSync(join(tmpdir(), 'millrace-'))
   process.env['TMPDIR'] = directory
+  // Python programs start faster if they share compiled modules.
+  process.env['PYTHONPYCACHEPREFIX'] = join(directory, 'pycache')
+  delete process.env['PYTHONDONTWRITEBYTECODE']
+  // Loading extra certificates adds 50 ms to each Node.js process, and those connect only to this host.
+  delete process.env['NODE_EXTRA_CA_CERTS']
   return () => {
     if (process.env['MILLRACE_KEEP_FILES']) console.log(`kept the temporary files in ${directory}`)
     else rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
