@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import { afterEach, expect, it, vi } from 'vitest'
 import { FakeIo } from '../../../../test/support/fakes/fake-cli-io.ts'
-import { advanceUntilSettled, until } from '../../../../test/support/runtime/wait.ts'
+import { advanceUntilSettled, nextTurn, until } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { parseHttpBrokers } from '../option-parsers.ts'
 import { BrokerHttpClient } from './broker-http-client.ts'
@@ -120,4 +120,24 @@ it('resumes an interrupted event stream on any broker until it gets a 404', asyn
   }
   await expect(advanceUntilSettled(environment, watch())).rejects.toThrow('it is gone')
   expect(events).toEqual([1, 4, 5])
+})
+
+it('resumes an event stream on another broker if its broker hangs', async () => {
+  const environment = new ManualEnvironment()
+  let isHanging = false
+  const first = await listen(({ url }, response) => {
+    if (isHanging) environment.advance(2_000)
+    else if (url === '/health/live') response.end()
+    else response.write('data: 1\n\n')
+  })
+  const second = await serve(sendEvent(2))
+  const http = new BrokerHttpClient(new FakeIo(environment), { http: parseHttpBrokers(`${first},${second}`) })
+  const stream = http.watch(new AbortController().signal, (client) => client.GET('/v1/limits/watch'))
+  expect((await stream.next()).value).toBe(1)
+  isHanging = true
+  const resumed = stream.next()
+  await nextTurn()
+  environment.advance(360_000)
+  expect((await advanceUntilSettled(environment, resumed)).value).toBe(2)
+  await stream.return(null)
 })

@@ -43,6 +43,8 @@ type StreamRequest = (client: HttpClient) => Promise<unknown>
 const REQUEST_TIMEOUT_MS = 30_000
 /** Timeout for the liveness probe that selects one of several brokers. */
 const LIVENESS_TIMEOUT_MS = 2_000
+/** How long a streamed response may be silent. A profile sends nothing for up to 300 s. */
+const STREAM_IDLE_MS_MAX = 360_000
 /** Delay before reconnecting a broken server-sent event stream. */
 const SSE_RECONNECT_DELAY_MS = 500
 /** How long the client keeps trying to reconnect a broken server-sent event stream. */
@@ -130,8 +132,7 @@ export class BrokerHttpClient implements HttpClient {
     if (!(error instanceof UnavailableError))
       return cause ? unreachable(error.message) : usageError(error.message)
     const address = formatAddress(broker)
-    if (cause instanceof AttemptTimeout)
-      return unreachable(`the HTTP request to the broker at ${address} timed out`)
+    if (cause instanceof AttemptTimeout) return timeoutError(address)
     const hint =
       code === SOCKET_CLOSED_CODE
         ? `the server closed the connection; if it requires TLS, use https://${address} or --command-config FILE`
@@ -183,16 +184,24 @@ export class BrokerHttpClient implements HttpClient {
     }
   }
 
-  /** Yields the body of a response as it arrives, without a timeout. */
+  /** Yields the body of a response as it arrives. Throws a CliError if the broker hangs. */
   async *stream(request: StreamRequest, signal?: AbortSignal): AsyncGenerator<Buffer> {
     const sink = new PassThrough()
     const abandoned = new AbortController()
     const ended = request(this.#createClient(sink, [signal, abandoned.signal]))
     void Promise.allSettled([ended]).then(() => sink.end())
+    const timeOut = () => abandoned.abort(timeoutError(this.address))
+    const startTimer = () => this.#io.environment.setTimer(STREAM_IDLE_MS_MAX, timeOut)
+    let timer = startTimer()
     try {
-      yield* sink
+      for await (const chunk of sink) {
+        timer.cancel()
+        yield chunk
+        timer = startTimer()
+      }
       await ended
     } finally {
+      timer.cancel()
       abandoned.abort()
     }
   }
@@ -246,6 +255,10 @@ export class BrokerHttpClient implements HttpClient {
     const { token, username } = this.sdkOptions
     return new BrokerHttpError(status, problem, (token ?? username) !== undefined)
   }
+}
+
+function timeoutError(address: string): CliError {
+  return new CliError(`the HTTP request to the broker at ${address} timed out`, EXIT_UNREACHABLE)
 }
 
 /** Returns the TLS settings and credentials of the `--command-config` file as options for the SDK. */
