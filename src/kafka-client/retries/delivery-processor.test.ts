@@ -3,6 +3,7 @@ import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { deferred, nextTurn, promisesSettled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
+import { toConnectionError } from '../connection/socket.ts'
 import type { ConsumedRecord } from '../record.ts'
 import { DeliveryProcessor } from './delivery-processor.ts'
 import type { Handler } from './handler.ts'
@@ -228,11 +229,16 @@ it('causes no MaxListenersExceededWarning when many records await retries', asyn
   expect(warnings).toEqual([])
 })
 
-it('retries a temporary failure of the delay topic, and commits nothing if stopped first', async () => {
-  const fixture = new Fixture(failTemporarily, 'none')
-  fixture.writeRetry = () => Promise.reject(new Error('no broker'))
-  await fixture.begin(recordsWith([null]))
-  fixture.ending.abort()
-  await fixture.advance(0)
-  expect([fixture.deadLettered, fixture.doneBefore, fixture.isFinished]).toEqual([[], 10, true])
-})
+it.each(['ECONNREFUSED', 'CERT_HAS_EXPIRED'])(
+  'retries the delay topic after %s, and commits nothing if stopped first',
+  async (code) => {
+    const fixture = new Fixture(failTemporarily, 'none')
+    const cause = Object.assign(new Error(), { code })
+    fixture.writeRetry = () =>
+      Promise.reject(toConnectionError({ host: 'a', port: 1 }, cause, { sent: false }))
+    await fixture.begin(recordsWith([null]))
+    fixture.ending.abort()
+    await fixture.advance(0)
+    expect([fixture.deadLettered, fixture.doneBefore, fixture.isFinished]).toEqual([[], 10, true])
+  },
+)

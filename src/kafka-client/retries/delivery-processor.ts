@@ -3,6 +3,7 @@ import { groupBy } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { errorFields, type Logger } from '../../base/logger.ts'
 import { sleep, withTimeout } from '../../base/timing.ts'
+import { ConnectionError } from '../client-error.ts'
 import type { ConsumedRecord } from '../record.ts'
 import { backoff, DEFAULT_RETRY_POLICY } from '../retry.ts'
 import type { Handler } from './handler.ts'
@@ -166,7 +167,8 @@ export class DeliveryProcessor {
     try {
       await failureSink.retryLater(failed, error, delayMs)
     } catch (writeError) {
-      if (!isNonRetriable(writeError)) throw writeError
+      // An operator can fix a TLS failure, so it must not cost the record its retries.
+      if (writeError instanceof ConnectionError || !isNonRetriable(writeError)) throw writeError
       logger.error(
         'failed to write a record to the delay topic (where it waits for its retry); sending it to the dead-letter topic',
         errorFields(writeError),
