@@ -2,11 +2,15 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import type { LeasedJob } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
 import { openApiFetch } from '../../../../test/support/clients/openapi-fetch.ts'
+import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { scheduler } from '../service.ts'
+import { runRoutes } from './run-routes.ts'
+import { SchedulerFacade } from './scheduler-facade.ts'
 
+const service = scheduler.clone()
 let broker: MemoryBroker
 beforeAll(async () => {
-  broker = await MemoryBroker.withServices(scheduler.clone())
+  broker = await MemoryBroker.withServices(service)
 })
 afterAll(() => broker.stop())
 
@@ -64,6 +68,32 @@ it('a run goes to the next worker if a waiting worker disconnects', async () => 
   await expect(first).rejects.toThrow()
   await request('POST', '/schedules/left/trigger')
   expect((await take('left', { wait_ms: 10_000 }))[0]).toMatchObject({ schedule_id: 'left' })
+})
+
+it('a worker cannot report on a run through another queue', async () => {
+  await request('PUT', '/queues/reports', {})
+  await request('PUT', '/schedules/other', { pattern: '@manually', target: { worker: 'other' } })
+  await request('POST', '/schedules/other/trigger')
+  const [run] = await take('other')
+  for (const action of ['renew', 'complete', 'fail', 'release'])
+    expect(await report(run!, action)).toEqual([{ status: 'lease-lost' }])
+})
+
+it('the runs and the cursor of a page name only schedules that the client may describe', async () => {
+  for (const id of ['a-hidden', 'b-hidden', 'c', 'd-hidden', 'e']) {
+    await request('PUT', `/schedules/${id}`, { pattern: '@manually', target: { worker: 'pages' } })
+    await request('POST', `/schedules/${id}/trigger`)
+  }
+  const route = runRoutes(new SchedulerFacade(service.port)).find(({ path }) => path === '/v1/runs')!
+  const isVisible: HttpRequest['isVisible'] = (_operation, _type, name) => name === 'c' || name === 'e'
+  const page = async (cursor: string) => {
+    const query = { schedule: '', cursor, limit: 2 }
+    const { body } = await route.handle({ principal: { name: 'ann' }, query, isVisible } as never)
+    return JSON.parse(String(body))
+  }
+  expect(await page('')).toMatchObject({ runs: [{ schedule_id: 'c' }], next: 'c' })
+  expect(await page('c')).toMatchObject({ runs: [{ schedule_id: 'e' }], next: 'e' })
+  expect(await page('e')).toEqual({ runs: [], next: null })
 })
 
 it.each([
