@@ -37,7 +37,7 @@ export class PageCollector {
 
   /** Returns the page, in ascending order, given the names added so far. */
   sortedNames(): string[] {
-    return this.#names.sort(compareStrings).slice(0, this.#page.limit)
+    return this.#names.sort().slice(0, this.#page.limit)
   }
 }
 

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
 import type { ApiName, OutgoingRequestOf } from '../../../src/protocol/api.ts'
 import { API_NAMES, API_TABLE } from '../../../src/protocol/api.ts'
+import { defaultConsumerGroupHeartbeatRequest } from '../../../src/protocol/generated/consumer-groups.ts'
 import type { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import {
   indexes,
@@ -173,6 +174,23 @@ describe('time slicing', () => {
       // Groups are described and deleted in chunks.
       expect(clock.turns).toBeGreaterThanOrEqual(RESOURCE_COUNT - 1)
     })
+
+  it('yields before it parses a subscription pattern, because many connections can send one at once', async () => {
+    clock.turns = 0
+    const request = { ...defaultConsumerGroupHeartbeatRequest(), subscribedTopicRegex: 'a{0,999}' }
+    await client.call('ConsumerGroupHeartbeat', 1, request)
+    expect(clock.turns).toBe(1)
+  })
+
+  it('yields between sorting topic names and encoding the response', async () => {
+    clock.turns = 0
+    await client.call('DescribeTopicPartitions', 0, {
+      topics: [wide],
+      responsePartitionLimit: 1,
+      cursor: null,
+    })
+    expect(clock.turns).toBe(2)
+  })
 
   it('yields to the event loop while applying a changed default to all topics', async () => {
     clock.turns = 0

@@ -28,6 +28,7 @@ type DescribeTopicPartitionsResponse = ResponseOf<'DescribeTopicPartitions'>
  */
 export function describeTopicPartitionsHandler(ports: AdminPorts): Handler<'DescribeTopicPartitions'> {
   return async (request) => {
+    const timeSlice = new TimeSlice(ports.environment)
     const { topics: topicImages } = ports.metadata.image
     const { cursor } = request
     const isAllTopics = request.topics.length === 0
@@ -41,8 +42,9 @@ export function describeTopicPartitionsHandler(ports: AdminPorts): Handler<'Desc
     )
     // One more name than fits, for the next cursor.
     const laterNames = new PageCollector({ prefix: '', after: from, limit: limit + 1 })
-    await new TimeSlice(ports.environment).map(names, (name) => laterNames.add(name))
+    await timeSlice.map(names, (name) => laterNames.add(name))
     const pageNames = laterNames.sortedNames()
+    if (timeSlice.isExpired) await timeSlice.next()
     if (names.has(from)) pageNames.unshift(from)
     const topics: DescribeTopicPartitionsResponseTopic[] = []
     let nextCursor: DescribeTopicPartitionsResponse['nextCursor'] = null

@@ -1,3 +1,5 @@
+import { SerialQueue } from '../../../base/serial-queue.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { compilePattern } from '../../../base/untrusted-pattern.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
 import { type ApiError, invalidRequest } from '../../../protocol/error-codes.ts'
@@ -22,6 +24,7 @@ const MEMBER_TYPES = { classic: 0, consumer: 1 }
 export function consumerGroupHandlers(
   ports: GroupApiPorts,
 ): HandlersFor<'ConsumerGroupHeartbeat' | 'ConsumerGroupDescribe'> {
+  const checkPattern = createPatternCheck(ports)
   return {
     async ConsumerGroupHeartbeat(request, context) {
       const pattern = request.subscribedTopicRegex
@@ -31,7 +34,7 @@ export function consumerGroupHandlers(
         clientId,
         clientHost,
         canDescribe: ports.visibilityFor?.(context.connection),
-        patternError: pattern ? checkPattern(pattern) : null,
+        patternError: pattern ? await checkPattern(pattern) : null,
       }
       const result =
         validateHeartbeat(request, context.apiVersion) ??
@@ -62,9 +65,16 @@ export function consumerGroupHandlers(
   }
 }
 
-function checkPattern(pattern: string): ApiError | null {
-  const compiled = compilePattern(pattern)
-  return typeof compiled === 'string' ? invalidPattern(compiled) : null
+/** Returns a function that validates patterns. All clients share one time slice, as parsing can take 5 ms. */
+function createPatternCheck({ environment }: GroupApiPorts): (pattern: string) => Promise<ApiError | null> {
+  const queue = new SerialQueue()
+  const timeSlice = new TimeSlice(environment)
+  return (pattern) =>
+    queue.run(async () => {
+      if (timeSlice.isExpired) await timeSlice.next()
+      const compiled = compilePattern(pattern)
+      return typeof compiled === 'string' ? invalidPattern(compiled) : null
+    })
 }
 
 function validateHeartbeat(

@@ -352,3 +352,10 @@ describe('limits', () => {
     expect([...memory.users.keys()]).toEqual(['bob'])
   })
 })
+
+it('charges the rename of a hash for its fields and its values', () => {
+  const store = new LoggedStore()
+  for (let index = 0; index < 600; index++) store.run(() => store.setField('a', String(index), 'v'))
+  expect(store.run(() => store.rename('a', 'b'), { workMax: 150 })).toBe('too much work')
+  expect(store.run(() => store.rename('a', 'b'), { workMax: 250 })).toBeNull()
+})

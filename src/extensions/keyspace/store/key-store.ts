@@ -462,8 +462,10 @@ export class KeyStore {
     checkLimit('the key', key.length, 'bytes', KEY_BYTES_MAX)
     const start = this.#event.length
     this.#event.put(key, entry)
-    const elementWork = typeof entry.value === 'string' ? 0 : spliceWork(entry.value.size, 0)
-    this.#replace(key, entry, elementWork + ((this.#event.length - start) >> 10))
+    const { value } = entry
+    // Each element of a hash is two strings.
+    const stringCount = typeof value === 'string' ? 0 : value.size * (value.type === 'hash' ? 2 : 1)
+    this.#replace(key, entry, spliceWork(stringCount, 0) + ((this.#event.length - start) >> 10))
     checkLimit('the keyspace', this.keyCount, 'keys', KEYS_MAX)
   }
 
