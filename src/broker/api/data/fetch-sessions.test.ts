@@ -16,8 +16,9 @@ function request(
   sessionEpoch: number,
   partitions: number[],
   forgotten: number[] = [],
+  name = 't',
 ): Request {
-  const topic = { topic: 't', topicId: ZERO_UUID }
+  const topic = { topic: name, topicId: ZERO_UUID }
   return {
     ...defaultFetchRequest(),
     sessionId,
@@ -59,6 +60,15 @@ describe('FetchSessions', () => {
     const next = sessions.plan(request(session!.id, 1, [2], [0]), 11)
     expect(planned(next).isIncremental).toBe(true)
     expect(indexes(next)).toEqual([1, 2])
+  })
+
+  it('frees only what it charged when a partition is forgotten under a longer topic name', () => {
+    const sessions = new FetchSessions(new ManualEnvironment())
+    const { session } = planned(sessions.plan(request(0, 0, [0]), 12))
+    const { memoryBytes } = sessions
+    sessions.plan(request(session!.id, 1, [1], [], 't'.repeat(250)), 12)
+    sessions.plan(request(session!.id, 2, [], [1], 't'.repeat(30_000)), 12)
+    expect(sessions.memoryBytes).toBe(memoryBytes)
   })
 
   it('does not let another user advance or close a session', () => {

@@ -105,12 +105,7 @@ export class FetchSessions {
   }
 
   /** Opens, updates or closes the request's session, and returns the partitions to read. */
-  plan(
-    request: FetchRequest,
-    apiVersion: number,
-
-    user: string = ANONYMOUS.name,
-  ): FetchPlan {
+  plan(request: FetchRequest, apiVersion: number, user: string = ANONYMOUS.name): FetchPlan {
     const usesTopicIds = apiVersion >= 13
     const existing = this.#sessions.get(request.sessionId)
     const session = existing?.user === user ? existing : undefined
@@ -194,9 +189,13 @@ export class FetchSessions {
   }
 }
 
-/** Shortens a name that is too long to be valid, because the key repeats it for each partition. */
+/** Returns a topic's map key. An overlong name is shortened, because it is looked up for each partition. */
+export function topicKey(topic: string, topicId: Uuid): string {
+  return topicId === ZERO_UUID ? topic.slice(0, TOPIC_NAME_LENGTH_MAX + 1) : topicId
+}
+
 function targetKey(topic: string, topicId: Uuid, index: number): string {
-  return `${topicId === ZERO_UUID ? topic.slice(0, TOPIC_NAME_LENGTH_MAX + 1) : topicId}:${index}`
+  return `${topicKey(topic, topicId)}:${index}`
 }
 
 /**
@@ -206,8 +205,13 @@ function targetKey(topic: string, topicId: Uuid, index: number): string {
 function removeForgottenTargets(targets: Map<string, FetchTarget>, request: FetchRequest): number {
   let bytes = 0
   for (const { topic, topicId, partitions } of request.forgottenTopicsData)
-    for (const index of partitions)
-      if (targets.delete(targetKey(topic, topicId, index))) bytes += targetBytes(topic)
+    for (const index of partitions) {
+      const key = targetKey(topic, topicId, index)
+      // Names of different lengths can share a key, so the stored name determines the size.
+      const target = targets.get(key)
+      if (target !== undefined) bytes += targetBytes(target.topic)
+      targets.delete(key)
+    }
   return bytes
 }
 

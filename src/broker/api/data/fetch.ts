@@ -11,7 +11,13 @@ import type { Partition, PartitionRead } from '../../partition/partition.ts'
 import { type CurrentLeader, NO_LEADER } from '../../partition/partition-registry.ts'
 import { type Isolation, NO_EPOCH } from '../../partition/replica.ts'
 import { FetchFlow, type FetchFlowOptions } from './fetch-flow.ts'
-import { type FetchPlan, type FetchSession, FetchSessions, type FetchTarget } from './fetch-sessions.ts'
+import {
+  type FetchPlan,
+  type FetchSession,
+  FetchSessions,
+  type FetchTarget,
+  topicKey,
+} from './fetch-sessions.ts'
 import { type BrokerEndpointLookup, leaderEndpoints } from './leader-endpoints.ts'
 import { readMetadataLog } from './read-metadata-log.ts'
 import { DEBUGGING_REPLICA_ID, type ReplicaSelector } from './replica-selector.ts'
@@ -382,7 +388,7 @@ class PendingFetch {
       if (byteLength > 0 && this.#context.connection.originListener === undefined)
         partition!.traffic.recordFetch(byteLength, target.fetchOffset, endOffset)
       if (session !== null && !updateSessionTarget(session, result) && isIncremental) continue
-      const key = target.topicId === ZERO_UUID ? target.topic : target.topicId
+      const key = topicKey(target.topic, target.topicId)
       let topic = topics.get(key)
       if (topic === undefined) {
         topic = { topic: target.topic, topicId: target.topicId, partitions: [] }

@@ -58,7 +58,7 @@ function createFixture(network: ReplicaNetwork = STANDALONE_NETWORK) {
     }))
     const topics = [{ topic, topicId: ZERO_UUID, partitions: requested }]
     const response = await handler(
-      { ...defaultFetchRequest(), sessionEpoch: -1, ...session, topics },
+      { ...defaultFetchRequest(), sessionEpoch: -1, topics, ...session },
       context,
     )
     if (typeof response === 'symbol') throw new Error('no response')
@@ -98,6 +98,20 @@ describe('Fetch', () => {
   it('handles many partitions of a topic whose name is too long for V8 to hash', async () => {
     const { sendFetch } = createFixture()
     expect((await sendFetch(10_000, {}, 't'.repeat(20_000))).count).toBe(10_000)
+  })
+
+  it('quickly groups the partitions of many such topics', async () => {
+    const topics = Array.from({ length: 64 }, (_, index) => ({
+      topic: String(index % 63).padStart(32_000, 't'),
+      topicId: ZERO_UUID,
+      partitions: Array.from({ length: index < 63 ? 1 : 19_000 }, (_, offset) => ({
+        ...defaultFetchRequestTopicPartition(),
+        partition: index + offset,
+      })),
+    }))
+    const start = process.cpuUsage()
+    await createFixture().sendFetch(0, { topics })
+    expect(process.cpuUsage(start).user / 1000).toBeLessThan(800)
   })
 
   it('opens and updates a session of many partitions', async () => {
