@@ -38,7 +38,11 @@ const checkClientAddPartitions: RequestCheck<'AddPartitionsToTxn'> =
     const { v3AndBelowTopics: topics, v3AndBelowTransactionalId: transactionalId } = request
     const deniedResponse = (errorOf: (topic: string) => number): ResponseOf<'AddPartitionsToTxn'> => ({
       ...defaultAddPartitionsToTxnResponse(),
-      resultsByTopicV3AndBelow: topicResultsOf(topics, errorOf),
+      resultsByTopicV3AndBelow: topics.flatMap((topic) => {
+        // Once per topic, because looking up a very long name is slow (ADR 69).
+        const errorCode = errorOf(topic.name)
+        return topicResultsOf([topic], () => errorCode)
+      }),
     })
     const idError = authorizationErrorCode(dependencies, context, TRANSACTIONAL_ID.write, transactionalId)
     if (idError !== ERROR_CODES.NONE) return deniedResponse(() => idError)
