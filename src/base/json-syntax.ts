@@ -31,7 +31,7 @@ export function extractRawJson(
   paths: readonly JsonPath[],
   depthMax = Number.POSITIVE_INFINITY,
 ): (Buffer | undefined)[] {
-  const ends = new Array<number>(bytes.length)
+  const ends = new Int32Array(bytes.length)
   if (!scanDocument(bytes, depthMax, ends)) return paths.map(() => undefined)
   const segments = new Set<string | number>()
   for (const path of paths) for (const segment of path) segments.add(segment)
@@ -46,7 +46,7 @@ export function extractRawJson(
       start = typeof segment === 'string' ? members.get(segment) : elements.at(segment)
       if (start === undefined) return undefined
     }
-    return bytes.subarray(start, ends[start] ?? skipScalar(bytes, start))
+    return bytes.subarray(start, ends[start] || skipScalar(bytes, start))
   })
 }
 
@@ -56,7 +56,12 @@ interface Children {
   readonly elements: number[]
 }
 
-function childrenOf(bytes: Buffer, start: number, ends: number[], segments: Set<string | number>): Children {
+function childrenOf(
+  bytes: Buffer,
+  start: number,
+  ends: Int32Array,
+  segments: Set<string | number>,
+): Children {
   const children: Children = { members: new Map(), elements: [] }
   for (let at = skipWhitespace(bytes, start + 1); at < ends[start]! - 1; ) {
     if (bytes[start] === OPENING_BRACE) {
@@ -65,7 +70,7 @@ function childrenOf(bytes: Buffer, start: number, ends: number[], segments: Set<
       at = skipSeparator(bytes, end)
       if (segments.has(name)) children.members.set(name, at)
     } else children.elements.push(at)
-    at = skipSeparator(bytes, ends[at] ?? skipScalar(bytes, at))
+    at = skipSeparator(bytes, ends[at] || skipScalar(bytes, at))
   }
   return children
 }
@@ -157,7 +162,7 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
   return skipWhitespace(bytes, at) === bytes.length ? root : fail()
 }
 
-function scanDocument(bytes: Buffer, depthMax: number, ends?: number[]): boolean {
+function scanDocument(bytes: Buffer, depthMax: number, ends?: Int32Array): boolean {
   const value = scanValue(bytes, 0, ends)
   if (value === null || value.depth > depthMax) return false
   return skipWhitespace(bytes, value.end) === bytes.length && isUtf8(bytes)
@@ -167,7 +172,7 @@ function scanDocument(bytes: Buffer, depthMax: number, ends?: number[]): boolean
  * Returns the end and nesting depth of the JSON value that starts at `from`, or null if it is invalid. Stores
  * the end of each array and object in `ends`, at the position of its opening bracket.
  */
-function scanValue(bytes: Buffer, from: number, ends?: number[]): { end: number; depth: number } | null {
+function scanValue(bytes: Buffer, from: number, ends?: Int32Array): { end: number; depth: number } | null {
   let openers = new Int32Array(16)
   let openCount = 0
   let depth = 0
