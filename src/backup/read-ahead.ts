@@ -1,3 +1,5 @@
+import { Wakeup } from '../base/timing.ts'
+
 /** Maximum number of items that are read concurrently. Each buffers up to `BUFFERED_CHUNKS_MAX` chunks. */
 const CONCURRENT_READS_MAX = 8
 const BUFFERED_CHUNKS_MAX = 2
@@ -8,8 +10,8 @@ class Prefetcher<Chunk> implements AsyncIterable<Chunk> {
   #hasEnded = false
   #failure: { readonly error: unknown } | null = null
   #isCancelled = false
-  #wakeConsumer: (() => void) | null = null
-  #wakeReader: (() => void) | null = null
+  readonly #consumerWakeup = new Wakeup()
+  readonly #readerWakeup = new Wakeup()
   readonly ended: Promise<void>
 
   constructor(source: AsyncIterable<Chunk>) {
@@ -20,38 +22,33 @@ class Prefetcher<Chunk> implements AsyncIterable<Chunk> {
     try {
       for await (const chunk of source) {
         this.#chunks.push(chunk)
-        this.#wakeConsumer?.()
+        this.#consumerWakeup.wake()
         while (this.#chunks.length >= BUFFERED_CHUNKS_MAX && !this.#isCancelled)
-          await new Promise<void>((resolve) => {
-            this.#wakeReader = resolve
-          })
+          await this.#readerWakeup.wait()
         if (this.#isCancelled) return
       }
     } catch (error) {
       this.#failure = { error }
     } finally {
       this.#hasEnded = true
-      this.#wakeConsumer?.()
+      this.#consumerWakeup.wake()
     }
   }
 
   cancel(): void {
     this.#isCancelled = true
-    this.#wakeReader?.()
+    this.#readerWakeup.wake()
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Chunk> {
     for (;;) {
       const chunk = this.#chunks.shift()
       if (chunk !== undefined) {
-        this.#wakeReader?.()
+        this.#readerWakeup.wake()
         yield chunk
       } else if (this.#failure !== null) throw this.#failure.error
       else if (this.#hasEnded) return
-      else
-        await new Promise<void>((resolve) => {
-          this.#wakeConsumer = resolve
-        })
+      else await this.#consumerWakeup.wait()
     }
   }
 }

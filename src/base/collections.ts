@@ -58,6 +58,13 @@ export function sumBy<Item>(items: readonly Item[], amountOf: (item: Item) => nu
   return items.reduce((sum, item) => sum + amountOf(item), 0)
 }
 
+/** Counts how often each value occurs, in order of first appearance. */
+export function countBy<Value>(values: Iterable<Value>): Map<Value, number> {
+  const counts = new Map<Value, number>()
+  for (const value of values) addTo(counts, value, 1)
+  return counts
+}
+
 /**
  * Binary search: returns the index of the first item for which `isBefore` is false, or the array's length.
  * All items for which `isBefore` is true must come first.

@@ -81,6 +81,12 @@ export const list = optionFactory('list')
 export const className = optionFactory('class')
 export const password = optionFactory('password')
 
+/** Marks all options of a table as specific to Millrace. */
+export function millraceOnly<Table extends OptionTable>(table: Table): Table {
+  const entries = Object.entries(table).map(([name, option]) => [name, { ...option, isMillraceOnly: true }])
+  return Object.fromEntries(entries)
+}
+
 /**
  * Returns 'honoured' if an option takes effect, or 'accepted' if it is only reported for Kafka compatibility.
  */

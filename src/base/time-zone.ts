@@ -1,4 +1,5 @@
 import { getOrCreate } from './collections.ts'
+import { tryOrNull } from './errors.ts'
 
 /** A period in which a time zone's UTC offset is constant. Times are in epoch seconds. */
 interface OffsetPeriod {
@@ -171,11 +172,7 @@ export class TimeZone {
 export function isTimeZone(name: string): boolean {
   if (name === 'UTC') return true
   if (/^[+-]/.test(name)) return false
-  try {
-    return createFormatter(name) !== null
-  } catch {
-    return false
-  }
+  return tryOrNull(() => createFormatter(name)) !== null
 }
 
 function createFormatter(timeZone: string): Intl.DateTimeFormat {

@@ -2,7 +2,7 @@ import { getEventListeners } from 'node:events'
 import { describe, expect, it } from 'vitest'
 import { backoffMs } from './backoff.ts'
 import { ManualEnvironment } from './environment.ts'
-import { PeriodicTask, sleep, withTimeout } from './timing.ts'
+import { PeriodicTask, sleep, Wakeup, withTimeout } from './timing.ts'
 
 describe('sleep', () => {
   it('resolves after the delay and removes its abort listener', async () => {
@@ -81,5 +81,20 @@ describe('PeriodicTask', () => {
     expect(runs).toHaveLength(1)
     environment.advance(1)
     expect(runs).toHaveLength(2)
+  })
+})
+
+describe('Wakeup', () => {
+  it.each(['wake', 'timeout'])('ignores an earlier wake, and leaves no timer after a %s', async (cause) => {
+    const environment = new ManualEnvironment()
+    const wakeup = new Wakeup()
+    wakeup.wake()
+    const waiting = wakeup.waitAtMost(environment, 10)
+    environment.advance(9)
+    expect(await Promise.race([waiting, 'pending'])).toBe('pending')
+    if (cause === 'wake') wakeup.wake()
+    else environment.advance(1)
+    await waiting
+    expect(environment.pendingTimers).toBe(0)
   })
 })

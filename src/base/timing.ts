@@ -39,6 +39,35 @@ export function withTimeout<Result, Fallback>(
 }
 
 /**
+ * A condition variable for one waiter. A `wake` without a waiter has no effect, so check your condition before
+ * each wait.
+ */
+export class Wakeup {
+  #resolve: (() => void) | null = null
+  #timer: Timer | null = null
+
+  /** Resolves at the next `wake`. */
+  wait(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#resolve = resolve
+    })
+  }
+
+  /** Resolves at the next `wake`, or after `timeoutMs`. */
+  waitAtMost(timers: Timers, timeoutMs: number): Promise<void> {
+    this.#timer = timers.setTimer(timeoutMs, () => this.wake())
+    return this.wait()
+  }
+
+  wake(): void {
+    this.#timer?.cancel()
+    this.#timer = null
+    this.#resolve?.()
+    this.#resolve = null
+  }
+}
+
+/**
  * Runs a function repeatedly, with a fixed delay between the end of one run and the start of the next. Runs
  * never overlap. The function must handle its own errors: an exception is uncaught and ends the task.
  */

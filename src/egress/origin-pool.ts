@@ -6,6 +6,7 @@ import type { Dispatcher, Pool } from 'undici'
 import type { DescriptorBudget } from '../base/descriptor-budget.ts'
 import type { Environment } from '../base/environment.ts'
 import type { TlsIdentity } from '../base/http-sender.ts'
+import { Wakeup } from '../base/timing.ts'
 import { createConnector } from './connector.ts'
 import type { HttpExchange } from './http-exchange.ts'
 
@@ -73,7 +74,7 @@ export class OriginPool {
   readonly #descriptors: DescriptorBudget | undefined
   readonly #environment: Environment
   readonly #queue: QueuedRequest[] = []
-  #onEmpty: () => void = () => {}
+  readonly #emptied = new Wakeup()
   #connectionCount = 0
   #inFlightCount = 0
 
@@ -135,7 +136,7 @@ export class OriginPool {
       const { request, exchange } = this.#queue.shift()!
       if (!exchange.isSettled) this.#send(request, exchange)
     }
-    if (this.#queue.length === 0) this.#onEmpty()
+    if (this.#queue.length === 0) this.#emptied.wake()
   }
 
   /**
@@ -152,10 +153,7 @@ export class OriginPool {
 
   /** Closes the pool after all queued and in-flight requests have finished. */
   async close(): Promise<void> {
-    if (this.#queue.length > 0)
-      await new Promise<void>((resolve) => {
-        this.#onEmpty = resolve
-      })
+    if (this.#queue.length > 0) await this.#emptied.wait()
     await this.#pool.close()
   }
 

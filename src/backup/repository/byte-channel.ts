@@ -1,3 +1,5 @@
+import { Wakeup } from '../../base/timing.ts'
+
 /** `write` blocks while more than this many bytes are queued. */
 const QUEUED_BYTES_MAX = 16 * 1024 * 1024
 
@@ -15,8 +17,8 @@ export class ByteChannel implements AsyncIterable<Buffer> {
   #queuedBytes = 0
   #hasEnded = false
   #failure: { readonly error: unknown } | null = null
-  #wakeReader: (() => void) | null = null
-  #wakeWriter: (() => void) | null = null
+  readonly #readerWakeup = new Wakeup()
+  readonly #writerWakeup = new Wakeup()
 
   /**
    * Enqueues `bytes`, which must not be modified until `release` is called (never, if `release` is omitted).
@@ -25,25 +27,22 @@ export class ByteChannel implements AsyncIterable<Buffer> {
   async write(bytes: Buffer, release: () => void = () => {}): Promise<void> {
     this.#queue.push({ bytes, release })
     this.#queuedBytes += bytes.length
-    this.#wakeReader?.()
-    while (this.#failure === null && this.#queuedBytes > QUEUED_BYTES_MAX)
-      await new Promise<void>((resolve) => {
-        this.#wakeWriter = resolve
-      })
+    this.#readerWakeup.wake()
+    while (this.#failure === null && this.#queuedBytes > QUEUED_BYTES_MAX) await this.#writerWakeup.wait()
     if (this.#failure !== null) throw this.#failure.error
   }
 
   /** Signals the end of the stream to the reader. */
   end(): void {
     this.#hasEnded = true
-    this.#wakeReader?.()
+    this.#readerWakeup.wake()
   }
 
   /** Fails the channel. Both the reader and the writer receive the error. */
   fail(error: unknown): void {
     this.#failure ??= { error }
-    this.#wakeReader?.()
-    this.#wakeWriter?.()
+    this.#readerWakeup.wake()
+    this.#writerWakeup.wake()
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Buffer> {
@@ -52,14 +51,11 @@ export class ByteChannel implements AsyncIterable<Buffer> {
       const chunk = this.#queue.shift()
       if (chunk !== undefined) {
         this.#queuedBytes -= chunk.bytes.length
-        this.#wakeWriter?.()
+        this.#writerWakeup.wake()
         yield chunk.bytes
         chunk.release()
       } else if (this.#hasEnded) return
-      else
-        await new Promise<void>((resolve) => {
-          this.#wakeReader = resolve
-        })
+      else await this.#readerWakeup.wait()
     }
   }
 }

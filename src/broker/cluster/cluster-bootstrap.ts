@@ -1,3 +1,4 @@
+import { messageOf } from '../../base/errors.ts'
 import { type Logger, silentLogger } from '../../base/logger.ts'
 import type { Network } from '../../base/network.ts'
 import { anyValue, boundedString, type Infer, listOf, nullOr, objectOf } from '../../base/peer-schemas.ts'
@@ -167,7 +168,7 @@ async function probeBroker(peers: PeerNetwork, { address }: Probe): Promise<Prob
       if (error.rejection === 'connected-to-itself') return { address, result: 'self' }
       if (FATAL_REJECTIONS.has(error.rejection)) throw error
     }
-    return { address, result: { failure: error instanceof Error ? error.message : String(error) } }
+    return { address, result: { failure: messageOf(error) } }
   }
 }
 

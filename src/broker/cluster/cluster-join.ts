@@ -1,3 +1,4 @@
+import { messageOf } from '../../base/errors.ts'
 import { boundedString, type Infer, isUuid, listOf, nullOr, objectOf } from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidFromRandom, uuidFromString, uuidToString } from '../../base/uuid.ts'
@@ -176,7 +177,7 @@ async function join(
         )
       } catch (error) {
         if (isPermanentError(error)) throw error
-        const reason = error instanceof Error ? error.message : String(error)
+        const reason = messageOf(error)
         const isNew = round >= ROUNDS_BEFORE_WARNING && loggedReasons.get(address) !== reason
         if (isNew || round % LOG_INTERVAL_ROUNDS === 0) {
           loggedReasons.set(address, reason)

@@ -30,6 +30,17 @@ export interface TopicCreation {
   readonly owner?: string | undefined
 }
 
+/** Returns the request to create a topic with the broker's default partitions, replication and configs. */
+export function defaultTopicCreation(name: string): TopicCreation {
+  return {
+    name,
+    partitionCount: BROKER_DEFAULT,
+    replicationFactor: BROKER_DEFAULT,
+    assignment: null,
+    configs: [],
+  }
+}
+
 /** The manually assigned replicas of one partition, the preferred leader first. */
 export interface PartitionAssignment {
   readonly index: number

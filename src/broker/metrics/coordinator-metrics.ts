@@ -1,4 +1,4 @@
-import { groupBy } from '../../base/collections.ts'
+import { countBy, groupBy } from '../../base/collections.ts'
 import type { OverloadCounts } from '../../state-machine/pending-requests.ts'
 import type { Rejection } from '../../state-machine/state-machine.ts'
 import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
@@ -7,7 +7,7 @@ import type { TransactionCoordinator } from '../coordinator/transaction-coordina
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { LazyShareState } from '../share/state/lazy-share-state.ts'
 import type { Series } from './metric-family.ts'
-import { countBy, counterBy, gauge, gaugeBy, type MetricFamily, prefixed } from './metric-family.ts'
+import { counterBy, gauge, gaugeBy, type MetricFamily, prefixed } from './metric-family.ts'
 import { OVERFLOW_LABEL, type SeriesLimits } from './topic-metrics.ts'
 
 /** The partition states and overload counters that a coordinator or built-in service exposes for metrics. */

@@ -93,13 +93,6 @@ export function durationSamples(labels: Labels, values: Histogram): Iterable<Met
   return histogramSamples(labels, values, MS_PER_SECOND)
 }
 
-/** Counts how often each value occurs. */
-export function countBy<Value extends string>(values: Iterable<Value>): Map<Value, number> {
-  const counts = new Map<Value, number>()
-  for (const value of values) counts.set(value, (counts.get(value) ?? 0) + 1)
-  return counts
-}
-
 /** Adds a first label value to each series. */
 export function prefixed(labelValue: string, series: Iterable<Series>): Series[] {
   return Array.from(series, (rest) => [labelValue, ...rest])

@@ -1,3 +1,4 @@
+import { countBy } from '../../base/collections.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
 import type { MeteredFileSystem } from '../../storage/files/metered-file-system.ts'
 import type { CompactionCounters } from '../partition/compactor.ts'
@@ -5,7 +6,6 @@ import type { LogMaintenance } from '../partition/log-maintenance.ts'
 import type { Scrubber } from '../partition/scrubber.ts'
 import type { Series } from './metric-family.ts'
 import {
-  countBy,
   counter,
   counterBy,
   durationSamples,

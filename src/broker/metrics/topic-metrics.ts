@@ -1,7 +1,7 @@
-import { getOrCreate, sumBy } from '../../base/collections.ts'
+import { countBy, getOrCreate, sumBy } from '../../base/collections.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { countBy, gauge, gaugeBy, type MetricFamily, type MetricSource, metricsPer } from './metric-family.ts'
+import { gauge, gaugeBy, type MetricFamily, type MetricSource, metricsPer } from './metric-family.ts'
 
 /**
  * The label value of the series that sums all topics, groups or other resources beyond the cardinality limit.

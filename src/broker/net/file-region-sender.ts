@@ -2,6 +2,7 @@ import type { Socket } from 'node:net'
 import { assert } from '../../base/assert.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
 import type { FileRegion } from '../../base/byte-source.ts'
+import { asError } from '../../base/errors.ts'
 import { DRAIN_PROBE_BYTES, loadSendfileSyscalls, type SendfileSyscalls } from './sendfile-syscalls.ts'
 
 /**
@@ -281,8 +282,4 @@ function socketDescriptor(socket: Socket): number {
 
 function socketClosedError(): Error {
   return new Error('the socket closed while segment data was being sent')
-}
-
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error))
 }

@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { DescriptorBudget } from '../../base/descriptor-budget.ts'
+import { tryOrNull } from '../../base/errors.ts'
 
 /**
  * An estimate of the file descriptors that Node itself has open: streams, pollers and pipes between threads.
@@ -37,9 +38,5 @@ export function processDescriptorBudget(): DescriptorBudget {
 }
 
 function countOpenDescriptors(): number {
-  try {
-    return readdirSync('/proc/self/fd').length
-  } catch {
-    return OPEN_DESCRIPTORS_ESTIMATE
-  }
+  return tryOrNull(() => readdirSync('/proc/self/fd').length) ?? OPEN_DESCRIPTORS_ESTIMATE
 }

@@ -1,6 +1,7 @@
 import { closeSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { endianness } from 'node:os'
+import { tryOrNull } from '../../base/errors.ts'
 
 /**
  * The system calls that `FileRegionSender` needs. File descriptors must be open during a call and are not
@@ -70,12 +71,7 @@ export function loadSendfileSyscalls(): SendfileSyscalls | null {
 
 function tryLoad(): SendfileSyscalls | null {
   if (process.platform !== 'linux' || endianness() !== 'LE' || !ARCHITECTURES.has(process.arch)) return null
-  try {
-    const koffi: Koffi = createRequire(import.meta.url)('koffi')
-    return bindCalls(koffi)
-  } catch {
-    return null
-  }
+  return tryOrNull(() => bindCalls(createRequire(import.meta.url)('koffi')))
 }
 
 function bindCalls(koffi: Koffi): SendfileSyscalls {

@@ -1,28 +1,23 @@
+import { tryOrNull } from '../../base/errors.ts'
 import { int, list, splitList } from '../../base/options.ts'
-import { NO_CLIENT_METRICS } from './ignored-option-reasons.ts'
+import { ignored, NO_CLIENT_METRICS } from './ignored-option-reasons.ts'
 
 /** The configs of a client metrics subscription (KIP-714). */
-export const clientMetricsOptions = {
+export const clientMetricsOptions = ignored(NO_CLIENT_METRICS, {
   'interval.ms': int('300000', 'The interval at which clients push metrics, in milliseconds.', {
     min: 100,
     max: 3_600_000,
     dynamic: true,
-    ignoredReason: NO_CLIENT_METRICS,
   }),
   metrics: list('', 'Name prefixes of the metrics that clients push, or * for all metrics.', {
     dynamic: true,
-    ignoredReason: NO_CLIENT_METRICS,
   }),
   match: list(
     '',
     'Patterns on client_id, client_software_name and similar fields that select which clients push metrics. Empty selects all clients.',
-    {
-      check: validateClientPatterns,
-      dynamic: true,
-      ignoredReason: NO_CLIENT_METRICS,
-    },
+    { check: validateClientPatterns, dynamic: true },
   ),
-}
+})
 
 const MATCH_FIELDS: ReadonlySet<string> = new Set([
   'client_instance_id',
@@ -42,10 +37,5 @@ function isClientPattern(element: string): boolean {
   const equals = element.indexOf('=')
   const pattern = element.slice(equals + 1)
   if (!MATCH_FIELDS.has(element.slice(0, Math.max(equals, 0))) || pattern === '') return false
-  try {
-    new RegExp(pattern)
-    return true
-  } catch {
-    return false
-  }
+  return tryOrNull(() => new RegExp(pattern)) !== null
 }

@@ -1,4 +1,4 @@
-import { boolean, int, list, splitList, string } from '../../base/options.ts'
+import { boolean, int, list, millraceOnly, splitList, string } from '../../base/options.ts'
 import { NO_LISTENER, validateHostAndPort } from './host-and-port.ts'
 
 function listenerAddress(doc: string) {
@@ -18,88 +18,80 @@ export const gatewayOptions = {
   'http.listener': listenerAddress(
     'HOST:PORT of the HTTP listener, which serves the API, health checks, metrics, and CPU and heap profiles. Port 0 picks a free port, :PORT binds all interfaces, and none disables the listener. `millrace start` defaults to 127.0.0.1:9644.',
   ),
-  'http.max.connections': int(
-    '16384',
-    'Maximum number of HTTP connections, not counting those that have yet to authenticate. At the limit, the broker closes a connection of the user who has the most, preferably the longest-idle one. If that user is the one who connects and has no idle connection, the new connection is rejected.',
-    { min: 1, isMillraceOnly: true },
-  ),
-  'http.max.waiting.requests': int(
-    '2048',
-    'Maximum number of open HTTP long polls and streams, and at most half of http.max.connections. A user who has less than 1/16 of http.max.waiting.requests.per.user is exempt.',
-    { min: 1, isMillraceOnly: true },
-  ),
-  'http.max.waiting.requests.per.user': int(
-    '256',
-    'Maximum number of open HTTP long polls and streams of one user.',
-    { min: 1, isMillraceOnly: true },
-  ),
-  'endpoint.max.connections.per.user': int(
-    '2147483647',
-    'Maximum number of connections of one user to each of the HTTP, Redis and gRPC listeners. Even without this limit, a user cannot keep other users from connecting.',
-    { min: 1, isMillraceOnly: true },
-  ),
-  'endpoint.max.unauthenticated.connections': int(
-    '2048',
-    'Maximum number of HTTP, Redis and gRPC connections, in total, that have not authenticated yet. At the limit, the broker closes the oldest such connection of the address that has the most.',
-    { min: 1, isMillraceOnly: true },
-  ),
-  'endpoint.request.memory.max.bytes': int(
-    '67108864',
-    'Maximum memory for requests in progress and unsent responses on each of the HTTP, Redis and gRPC listeners, in bytes. One user can use half of it, and can always use 1/32 of it. At least 4 times http.request.max.bytes is used.',
-    { min: 1_048_576, isMillraceOnly: true },
-  ),
-  'http.request.max.bytes': int('1048576', 'Maximum size of an HTTP request body, in bytes.', {
-    min: 0,
-    isMillraceOnly: true,
-  }),
-  'http.header.timeout.ms': int(
-    '10000',
-    'Timeout for receiving the headers of an HTTP request, in milliseconds. The whole request must arrive within twice this time.',
-    { min: 100, isMillraceOnly: true },
-  ),
-  'http.allowed.hosts': list(
-    null,
-    "Host names that clients may use to reach an HTTP listener that has neither TLS nor authentication (DNS rebinding protection). IP addresses, localhost and the host names of this broker's listeners and advertised listeners are always allowed. *.example.com matches subdomains, and * disables the check.",
-    { isMillraceOnly: true },
-  ),
-  'http.public.origins': list(
-    null,
-    'The origins at which browsers reach the HTTP listener through a reverse proxy, such as https://ops.example.com. Required if the proxy rewrites the Host header.',
-    { isMillraceOnly: true, check: validateOrigins },
-  ),
-  'console.enable': boolean(
-    'true',
-    'Whether the HTTP listener serves the web console at /console/ and accepts session cookies. The HTTP API is available either way.',
-    { isMillraceOnly: true },
-  ),
-  'console.read.only': boolean(
-    'false',
-    'Whether this broker rejects HTTP requests from browsers that change data. Other HTTP clients and Kafka clients are not affected: use ACLs to restrict a user.',
-    { isMillraceOnly: true },
-  ),
-  'console.export.enable': boolean(
-    'true',
-    'Whether the web console offers to save records to a file. A user who may read a topic can still copy its records.',
-    { isMillraceOnly: true },
-  ),
-  'console.session.lifetime.ms': int(
-    '43200000',
-    'Maximum duration of a web console session, in milliseconds. Activity does not extend it.',
-    { min: 1_000, isMillraceOnly: true },
-  ),
-  'metrics.topics.max': int(
-    '100',
-    'Maximum number of topics with per-topic metrics. Further topics are aggregated under the label __other.',
-    { min: 0, isMillraceOnly: true },
-  ),
-  'metrics.partitions.max': int(
-    '1000',
-    'Maximum number of partitions with per-partition metrics, and of group-partition pairs with a lag metric.',
-    { min: 0, isMillraceOnly: true },
-  ),
-  'metrics.groups.max': int('100', 'Maximum number of consumer groups with per-group metrics.', {
-    min: 0,
-    isMillraceOnly: true,
+  ...millraceOnly({
+    'http.max.connections': int(
+      '16384',
+      'Maximum number of HTTP connections, not counting those that have yet to authenticate. At the limit, the broker closes a connection of the user who has the most, preferably the longest-idle one. If that user is the one who connects and has no idle connection, the new connection is rejected.',
+      { min: 1 },
+    ),
+    'http.max.waiting.requests': int(
+      '2048',
+      'Maximum number of open HTTP long polls and streams, and at most half of http.max.connections. A user who has less than 1/16 of http.max.waiting.requests.per.user is exempt.',
+      { min: 1 },
+    ),
+    'http.max.waiting.requests.per.user': int(
+      '256',
+      'Maximum number of open HTTP long polls and streams of one user.',
+      { min: 1 },
+    ),
+    'endpoint.max.connections.per.user': int(
+      '2147483647',
+      'Maximum number of connections of one user to each of the HTTP, Redis and gRPC listeners. Even without this limit, a user cannot keep other users from connecting.',
+      { min: 1 },
+    ),
+    'endpoint.max.unauthenticated.connections': int(
+      '2048',
+      'Maximum number of HTTP, Redis and gRPC connections, in total, that have not authenticated yet. At the limit, the broker closes the oldest such connection of the address that has the most.',
+      { min: 1 },
+    ),
+    'endpoint.request.memory.max.bytes': int(
+      '67108864',
+      'Maximum memory for requests in progress and unsent responses on each of the HTTP, Redis and gRPC listeners, in bytes. One user can use half of it, and can always use 1/32 of it. At least 4 times http.request.max.bytes is used.',
+      { min: 1_048_576 },
+    ),
+    'http.request.max.bytes': int('1048576', 'Maximum size of an HTTP request body, in bytes.', { min: 0 }),
+    'http.header.timeout.ms': int(
+      '10000',
+      'Timeout for receiving the headers of an HTTP request, in milliseconds. The whole request must arrive within twice this time.',
+      { min: 100 },
+    ),
+    'http.allowed.hosts': list(
+      null,
+      "Host names that clients may use to reach an HTTP listener that has neither TLS nor authentication (DNS rebinding protection). IP addresses, localhost and the host names of this broker's listeners and advertised listeners are always allowed. *.example.com matches subdomains, and * disables the check.",
+    ),
+    'http.public.origins': list(
+      null,
+      'The origins at which browsers reach the HTTP listener through a reverse proxy, such as https://ops.example.com. Required if the proxy rewrites the Host header.',
+      { check: validateOrigins },
+    ),
+    'console.enable': boolean(
+      'true',
+      'Whether the HTTP listener serves the web console at /console/ and accepts session cookies. The HTTP API is available either way.',
+    ),
+    'console.read.only': boolean(
+      'false',
+      'Whether this broker rejects HTTP requests from browsers that change data. Other HTTP clients and Kafka clients are not affected: use ACLs to restrict a user.',
+    ),
+    'console.export.enable': boolean(
+      'true',
+      'Whether the web console offers to save records to a file. A user who may read a topic can still copy its records.',
+    ),
+    'console.session.lifetime.ms': int(
+      '43200000',
+      'Maximum duration of a web console session, in milliseconds. Activity does not extend it.',
+      { min: 1_000 },
+    ),
+    'metrics.topics.max': int(
+      '100',
+      'Maximum number of topics with per-topic metrics. Further topics are aggregated under the label __other.',
+      { min: 0 },
+    ),
+    'metrics.partitions.max': int(
+      '1000',
+      'Maximum number of partitions with per-partition metrics, and of group-partition pairs with a lag metric.',
+      { min: 0 },
+    ),
+    'metrics.groups.max': int('100', 'Maximum number of consumer groups with per-group metrics.', { min: 0 }),
   }),
   'rls.listener': listenerAddress(
     "HOST:PORT of the gRPC listener that implements Envoy's rate limit service. Port 0 picks a free port, and :PORT binds all interfaces. When unset or none, the listener is disabled.",

@@ -1,5 +1,6 @@
 import { boolean, className, int, list, long, string } from '../../base/options.ts'
 import {
+  ignored,
   NO_CLIENT_METRICS,
   NO_JVM,
   NO_METRIC_SAMPLING,
@@ -63,58 +64,46 @@ export const generalOptions = {
     dynamic: true,
     ignoredReason: NO_THREAD_POOLS,
   }),
-  'delete.records.purgatory.purge.interval.requests': int(
-    '1',
-    'Number of completed DeleteRecords requests between purges of the purgatory.',
-    { ignoredReason: NO_PURGATORY },
-  ),
-  'fetch.purgatory.purge.interval.requests': int(
-    '1000',
-    'Number of completed fetch requests between purges of the purgatory.',
-    { ignoredReason: NO_PURGATORY },
-  ),
-  'producer.purgatory.purge.interval.requests': int(
-    '1000',
-    'Number of completed produce requests between purges of the purgatory.',
-    { ignoredReason: NO_PURGATORY },
-  ),
-  'share.fetch.purgatory.purge.interval.requests': int(
-    '1000',
-    'Number of completed share fetch requests between purges of the purgatory.',
-    { ignoredReason: NO_PURGATORY },
-  ),
-  'alter.config.policy.class.name': className(null, 'Java class that validates configuration changes.', {
-    ignoredReason: NO_JVM,
+  ...ignored(NO_PURGATORY, {
+    'delete.records.purgatory.purge.interval.requests': int(
+      '1',
+      'Number of completed DeleteRecords requests between purges of the purgatory.',
+    ),
+    'fetch.purgatory.purge.interval.requests': int(
+      '1000',
+      'Number of completed fetch requests between purges of the purgatory.',
+    ),
+    'producer.purgatory.purge.interval.requests': int(
+      '1000',
+      'Number of completed produce requests between purges of the purgatory.',
+    ),
+    'share.fetch.purgatory.purge.interval.requests': int(
+      '1000',
+      'Number of completed share fetch requests between purges of the purgatory.',
+    ),
   }),
-  'create.topic.policy.class.name': className(null, 'Java class that validates topic creation requests.', {
-    ignoredReason: NO_JVM,
+  ...ignored(NO_JVM, {
+    'alter.config.policy.class.name': className(null, 'Java class that validates configuration changes.'),
+    'create.topic.policy.class.name': className(null, 'Java class that validates topic creation requests.'),
+    'config.providers': list('', 'Names of the providers that resolve placeholders in this configuration.', {
+      dynamic: true,
+    }),
+    'kafka.metrics.polling.interval.secs': int(
+      '10',
+      'Polling interval of the metrics reporters, in seconds.',
+      { min: 1 },
+    ),
+    'kafka.metrics.reporters': list('', "Java classes that report the broker's Yammer metrics."),
+    'metric.reporters': list(
+      'org.apache.kafka.common.metrics.JmxReporter',
+      "Classes that report the broker's metrics.",
+      { dynamic: true },
+    ),
   }),
-  'config.providers': list('', 'Names of the providers that resolve placeholders in this configuration.', {
-    dynamic: true,
-    ignoredReason: NO_JVM,
-  }),
-  'kafka.metrics.polling.interval.secs': int('10', 'Polling interval of the metrics reporters, in seconds.', {
-    min: 1,
-    ignoredReason: NO_JVM,
-  }),
-  'kafka.metrics.reporters': list('', "Java classes that report the broker's Yammer metrics.", {
-    ignoredReason: NO_JVM,
-  }),
-  'metric.reporters': list(
-    'org.apache.kafka.common.metrics.JmxReporter',
-    "Classes that report the broker's metrics.",
-    { dynamic: true, ignoredReason: NO_JVM },
-  ),
-  'metrics.num.samples': int('2', 'Number of samples used to compute a metric.', {
-    min: 1,
-    ignoredReason: NO_METRIC_SAMPLING,
-  }),
-  'metrics.recording.level': string('INFO', 'Which metrics are recorded: INFO, DEBUG or TRACE.', {
-    ignoredReason: NO_METRIC_SAMPLING,
-  }),
-  'metrics.sample.window.ms': long('30000', 'Duration of each metric sample, in milliseconds.', {
-    min: 1,
-    ignoredReason: NO_METRIC_SAMPLING,
+  ...ignored(NO_METRIC_SAMPLING, {
+    'metrics.num.samples': int('2', 'Number of samples used to compute a metric.', { min: 1 }),
+    'metrics.recording.level': string('INFO', 'Which metrics are recorded: INFO, DEBUG or TRACE.'),
+    'metrics.sample.window.ms': long('30000', 'Duration of each metric sample, in milliseconds.', { min: 1 }),
   }),
   'quota.scope': string(
     'broker',

@@ -1,5 +1,6 @@
 import { boolean, int, list, long, string } from '../../base/options.ts'
 import {
+  ignored,
   MANAGED_INTERNALLY,
   NO_THREAD_POOLS,
   REQUIRES_RESTART,
@@ -96,19 +97,17 @@ export const networkOptions = {
     'Memory limit for waiting requests, such as long-polling fetches, in bytes. Above the limit, a large fetch returns immediately with the available records.',
     { min: 0, isMillraceOnly: true },
   ),
-  'request.timeout.ms': int('30000', 'Timeout for requests to other brokers, in milliseconds.', {
-    ignoredReason: MANAGED_INTERNALLY,
+  ...ignored(MANAGED_INTERNALLY, {
+    'request.timeout.ms': int('30000', 'Timeout for requests to other brokers, in milliseconds.'),
+    'socket.connection.setup.timeout.max.ms': long(
+      '30000',
+      'Maximum timeout for connecting to another broker, in milliseconds.',
+    ),
+    'socket.connection.setup.timeout.ms': long(
+      '10000',
+      'Initial timeout for connecting to another broker, in milliseconds.',
+    ),
   }),
-  'socket.connection.setup.timeout.max.ms': long(
-    '30000',
-    'Maximum timeout for connecting to another broker, in milliseconds.',
-    { ignoredReason: MANAGED_INTERNALLY },
-  ),
-  'socket.connection.setup.timeout.ms': long(
-    '10000',
-    'Initial timeout for connecting to another broker, in milliseconds.',
-    { ignoredReason: MANAGED_INTERNALLY },
-  ),
   'socket.listen.backlog.size': int(
     '50',
     'Maximum number of pending connections in the TCP listen backlog.',

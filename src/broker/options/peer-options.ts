@@ -1,46 +1,43 @@
-import { boolean, int, list, long, password, string } from '../../base/options.ts'
+import { boolean, int, list, long, millraceOnly, password, string } from '../../base/options.ts'
 import { NO_LISTENER, validateHostAndPort } from './host-and-port.ts'
 
 /** The broker options for inter-broker connections, cluster formation and feature activation. */
-export const peerOptions = {
+export const peerOptions = millraceOnly({
   'peer.listener': string(
     null,
     'HOST:PORT that this broker listens on for other brokers (Raft traffic). Port 0 picks a free port, and :PORT binds all interfaces. When unset or none, the broker runs standalone.',
-    { isMillraceOnly: true, check: (text) => (text === NO_LISTENER ? null : validateHostAndPort(text)) },
+    { check: (text) => (text === NO_LISTENER ? null : validateHostAndPort(text)) },
   ),
   'peer.advertised.listener': string(
     null,
     'HOST:PORT advertised to other brokers, if it differs from peer.listener.',
-    { isMillraceOnly: true, check: validateHostAndPort },
+    { check: validateHostAndPort },
   ),
   'peer.join': list(
     null,
     'The peer.listener addresses (HOST:PORT) of one or more brokers in an existing cluster. A broker with an empty data directory joins that cluster. A member uses the addresses to find brokers whose addresses have changed.',
-    { isMillraceOnly: true },
   ),
   'peer.initial.brokers': list(
     null,
     'The peer.listener addresses (HOST:PORT) of all brokers of a new cluster. Use the same list on each broker. The first broker in the list creates the cluster once all are reachable, unless one of them is already in a cluster. After a broker has joined, it uses the list only to find brokers whose addresses have changed.',
-    { isMillraceOnly: true },
   ),
   'metadata.voters.max': int(
     '5',
     'Maximum number of brokers that vote in the metadata quorum. The controller chooses an odd number of voters, spread over racks. It chooses fewer than the maximum if one rack would otherwise hold a majority.',
-    { isMillraceOnly: true, dynamic: true, min: 3, max: 9 },
+    { dynamic: true, min: 3, max: 9 },
   ),
   'features.auto.activation': boolean(
     'true',
     'Finalizes (permanently enables) the feature levels of a new release automatically once all brokers support them and have run for features.auto.activation.delay.ms. Set to false to keep a downgrade to the previous release possible.',
-    { isMillraceOnly: true, dynamic: true },
+    { dynamic: true },
   ),
   'features.auto.activation.delay.ms': long(
     '86400000',
     'Time that all brokers must run without a restart before the feature levels of a new release are finalized (permanently enabled), in milliseconds.',
-    { isMillraceOnly: true, dynamic: true, min: 0 },
+    { dynamic: true, min: 0 },
   ),
   'peer.secret': password(
     null,
     'A long random secret that all brokers of a cluster share to authenticate each other. It does not encrypt traffic.',
-    { isMillraceOnly: true },
   ),
-}
+})

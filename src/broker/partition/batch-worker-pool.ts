@@ -1,5 +1,6 @@
 import { Worker } from 'node:worker_threads'
 import { getOrCreate } from '../../base/collections.ts'
+import { tryOrNull } from '../../base/errors.ts'
 import { DecompressionScratch, loadCompression } from '../../protocol/compression.ts'
 import type { RecompressionResult } from '../../protocol/recompression.ts'
 import {
@@ -176,10 +177,8 @@ export class BatchWorkerPool {
   }
 
   #spawnThread(): Thread | null {
-    let worker: Worker
-    try {
-      worker = this.#createWorker!()
-    } catch {
+    const worker = tryOrNull(this.#createWorker!)
+    if (worker === null) {
       this.#hasSpawnFailed = true
       return null
     }

@@ -7,6 +7,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
+import { partitionName } from '../../storage/files/file-names.ts'
 import { isResourceExhaustion, type StorageError } from '../../storage/files/storage-error.ts'
 import type { Log, LogHooks } from '../../storage/log/log.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
@@ -132,7 +133,7 @@ export class PartitionRegistry {
    */
   hooksOf(topic: string, index: number): LogHooks {
     const { producers, hooks } = createProducerHooks()
-    this.#producers.set(logKey(topic, index), producers)
+    this.#producers.set(partitionName(topic, index), producers)
     return hooks
   }
 
@@ -389,7 +390,7 @@ export class PartitionRegistry {
   }
 
   #deleteLog(log: Log): Promise<void> {
-    this.#producers.delete(logKey(log.topic, log.partition))
+    this.#producers.delete(partitionName(log.topic, log.partition))
     return this.#directory!.deletePartition(log)
   }
 
@@ -455,7 +456,7 @@ export class PartitionRegistry {
       journal: this.#directory!.journal,
       self,
       network: this.#network,
-      producers: this.#producers.get(logKey(topic.name, index))!,
+      producers: this.#producers.get(partitionName(topic.name, index))!,
       config: topic.config,
       environment: this.#environment,
       logger: this.#logger,
@@ -510,7 +511,7 @@ export class PartitionRegistry {
    */
   async #existingLog(topic: OpenTopic, index: number, self: ReplicaId): Promise<Log | null> {
     const directory = this.#directory!
-    const log = directory.logs.get(logKey(topic.name, index))
+    const log = directory.logs.get(partitionName(topic.name, index))
     if (log === undefined || log.topicId !== topic.id) return null
     if (log.replica.id === '' || log.replica.id === self) return log
     this.#logger.info('partition was reassigned to this broker as a new replica; deleting the old log', {
@@ -550,10 +551,6 @@ export class PartitionRegistry {
 
 function newTopic({ name, id, internal, config }: TopicToOpen): OpenTopic {
   return { name, id, internal, config, partitions: [], isDeleted: false }
-}
-
-function logKey(topic: string, index: number): string {
-  return `${topic}-${index}`
 }
 
 /**

@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events'
+import { messageOf } from '../../base/errors.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
 import type { Log } from '../../storage/log/log.ts'
@@ -139,7 +140,7 @@ export class Scrubber {
         await this.#pause(Math.max(PAUSE_MS_MIN, pauseMs))
       }
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error)
+      const reason = messageOf(error)
       this.#options.logger.error('failed to check a segment for corruption', { path: segment.path, reason })
       await this.#pause(IDLE_MS)
     }

@@ -1,4 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
+import { tryOrNull } from '../../base/errors.ts'
 import type { Network } from '../../base/network.ts'
 import {
   boundedString,
@@ -103,12 +104,7 @@ export function decodeHello(fields: readonly unknown[]): { readonly hello: Hello
 }
 
 function decodeArray(bytes: Buffer): readonly unknown[] {
-  let values: unknown
-  try {
-    values = packr.unpack(bytes)
-  } catch {
-    throw notAPeerError()
-  }
+  const values: unknown = tryOrNull(() => packr.unpack(bytes))
   if (!Array.isArray(values)) throw notAPeerError()
   return values
 }

@@ -7,7 +7,7 @@ import { cloneRecord } from '../../state-machine/service/input/source-log.ts'
 import type { FoundRecords, RecordLookups } from '../../state-machine/service/input/source-topics.ts'
 import type { SourceRecord } from '../../state-machine/service/service-machine.ts'
 import { isInternalTopic, serviceTopicSpec } from '../metadata/internal-topics.ts'
-import { BROKER_DEFAULT } from '../metadata/metadata-command.ts'
+import { defaultTopicCreation } from '../metadata/metadata-command.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { sourceConfigOf } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -101,14 +101,7 @@ export class RecordLookup {
    * failure, or to null if the controller is unavailable.
    */
   async #createTopic(name: string): Promise<number | null> {
-    const creation = {
-      name,
-      partitionCount: BROKER_DEFAULT,
-      replicationFactor: BROKER_DEFAULT,
-      assignment: null,
-      configs: [],
-    }
-    const outcome = await this.#metadata.createTopics([creation], false)
+    const outcome = await this.#metadata.createTopics([defaultTopicCreation(name)], false)
     if ('rejected' in outcome) return null
     const reason = outcome.topics[0]!.message
     if (reason === null) return 0

@@ -1,3 +1,4 @@
+import { messageOf } from '../../base/errors.ts'
 import { localAddressFor } from '../../base/local-address.ts'
 import type { Network } from '../../base/network.ts'
 import { nodeNetwork } from '../../base/node-network.ts'
@@ -186,7 +187,7 @@ export async function openClusterMember(
   } catch (error) {
     const isOnlyVoter = directory.get(METADATA_TOPIC, 0)?.replica.hasOtherVoters !== true
     if (settings.isPeerListenerOptional !== true || identity.hasJoined || !isOnlyVoter) throw error
-    const reason = error instanceof Error ? error.message : String(error)
+    const reason = messageOf(error)
     logger.warn(
       'failed to open the inter-broker listener; running standalone, and other brokers cannot join',
       { address: options.get('peer.listener'), reason },

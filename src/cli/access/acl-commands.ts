@@ -1,13 +1,8 @@
 import { InvalidArgumentError } from 'commander'
 import type { AccessRule } from '../../../sdk/javascript/src/generated/paths.ts'
 import { RESOURCE_TYPES, SERVICE_RESOURCES } from '../../extensions/service-topics-and-configs.ts'
-import {
-  CLUSTER_RESOURCE_NAME,
-  OPERATIONS,
-  type Operation,
-  type ResourceType,
-} from '../../model/security/access-control.ts'
-import type { AclOperation, PatternType } from '../../security/acl/acl-binding.ts'
+import { CLUSTER_RESOURCE_NAME, OPERATIONS, type Operation } from '../../model/security/access-control.ts'
+import type { AclOperation, ResourcePattern } from '../../security/acl/acl-binding.ts'
 import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CommandContext, HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -17,12 +12,6 @@ import { formatCount } from '../common/io/format-quantities.ts'
 import { collectStrings, parseCount } from '../common/option-parsers.ts'
 
 const WILDCARD = '*'
-
-interface AclResourcePattern {
-  readonly type: ResourceType
-  readonly pattern: PatternType
-  readonly name: string
-}
 
 /** Values of ACL resource options such as `--topic`, keyed by commander's camelCase option names. */
 type ResourceOptions = { readonly [option: string]: unknown }
@@ -68,7 +57,7 @@ async function aclList(
  * Builds the ACL query for a resource. A literal name also matches the prefixed and wildcard ACLs that apply
  * to it.
  */
-function resourceQuery({ type, pattern, name }: AclResourcePattern) {
+function resourceQuery({ type, pattern, name }: ResourcePattern) {
   return { type, name, pattern: pattern === 'literal' && name !== WILDCARD ? 'match' : pattern } as const
 }
 
@@ -166,7 +155,7 @@ function toPrincipal(text: string): string {
  * Converts options such as `--topic` to ACL resource patterns. A name that ends in `*` becomes a prefixed
  * pattern.
  */
-export function parseResourcePatterns(options: ResourceOptions): readonly AclResourcePattern[] {
+export function parseResourcePatterns(options: ResourceOptions): readonly ResourcePattern[] {
   return RESOURCE_TYPES.flatMap((type) => {
     const values = options[type.replace(/-./g, (part) => part.slice(1).toUpperCase())]
     if (values === true) return [{ type, pattern: 'literal', name: CLUSTER_RESOURCE_NAME } as const]

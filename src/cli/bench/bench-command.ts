@@ -1,3 +1,4 @@
+import { Wakeup } from '../../base/timing.ts'
 import {
   createTopic,
   deleteTopic,
@@ -98,26 +99,23 @@ async function produceLoad(
   let sent = 0
   let settled = 0
   let failure: unknown = null
-  let wake: (() => void) | null = null
+  const wakeup = new Wakeup()
   const settle = (sentMs: number): void => {
     settled++
     latencies.add(environment.monotonicMs() - sentMs)
-    if (sent - settled < IN_FLIGHT_MAX / 2) wake?.()
+    if (sent - settled < IN_FLIGHT_MAX / 2) wakeup.wake()
   }
   const fail = (error: unknown): void => {
     settled++
     failure ??= error
-    wake?.()
+    wakeup.wake()
   }
   while (sent < records && failure === null && !isStopped()) {
     if (throttle !== null) await throttle.acquire()
     const sentMs = environment.monotonicMs()
     producer.send(topic, { value: values[sent % values.length]! }).then(() => settle(sentMs), fail)
     sent++
-    if (sent - settled >= IN_FLIGHT_MAX)
-      await new Promise<void>((resolve) => {
-        wake = resolve
-      })
+    if (sent - settled >= IN_FLIGHT_MAX) await wakeup.wait()
     progress.update(settled, records, `${settled} records`)
   }
   await producer.close()

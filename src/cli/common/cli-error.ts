@@ -35,8 +35,3 @@ export class CliError extends Error {
 export function usageError(message: string): CliError {
   return new CliError(message, EXIT_USAGE)
 }
-
-/** Returns the message of a caught value, which need not be an Error. */
-export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
-}

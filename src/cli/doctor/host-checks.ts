@@ -5,6 +5,7 @@ import { createServer } from 'node:net'
 import { freemem, totalmem } from 'node:os'
 import { dirname, join } from 'node:path'
 import type { Environment } from '../../base/environment.ts'
+import { messageOf, tryOrNull } from '../../base/errors.ts'
 import { misparsesEscapedKeys } from '../../base/json-text.ts'
 import { type Address, formatAddress } from '../../kafka-client/connection/address.ts'
 import { loadBlockDecoder } from '../../protocol/compression-lz4-block.ts'
@@ -14,7 +15,6 @@ import type { FileSystem } from '../../storage/files/file-system.ts'
 import { bindFlock } from '../../storage/files/flock.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import { loadJournal } from '../../storage/journal/journal-loader.ts'
-import { messageOf } from '../common/cli-error.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
 
 /**
@@ -383,9 +383,5 @@ async function checkLockAndJournal(path: string, fileSystem: FileSystem): Promis
 }
 
 function readText(path: string): string | null {
-  try {
-    return readFileSync(path, 'utf8')
-  } catch {
-    return null
-  }
+  return tryOrNull(() => readFileSync(path, 'utf8'))
 }

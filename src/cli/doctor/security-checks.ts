@@ -1,5 +1,6 @@
 import { X509Certificate } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
+import { tryOrNull } from '../../base/errors.ts'
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { isLoopback } from '../../broker/options/host-and-port.ts'
 import { insecureListeners } from '../../broker/options/insecure-listeners.ts'
@@ -111,9 +112,5 @@ function keyStorePaths(options: BrokerOptions): readonly string[] {
  * read.
  */
 function readCertificateExpiry(path: string): number | null {
-  try {
-    return Date.parse(new X509Certificate(readFileSync(path)).validTo)
-  } catch {
-    return null
-  }
+  return tryOrNull(() => Date.parse(new X509Certificate(readFileSync(path)).validTo))
 }

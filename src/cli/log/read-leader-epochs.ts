@@ -2,7 +2,7 @@ import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import { ReportedLeaderEpochs } from '../../broker/metadata/reported-leader-epochs.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { partitionName } from '../../storage/files/file-names.ts'
-import type { FileSystem } from '../../storage/files/file-system.ts'
+import { type FileSystem, withFile } from '../../storage/files/file-system.ts'
 import { dumpBatches } from '../../storage/inspection/batch-dump.ts'
 
 /**
@@ -17,13 +17,10 @@ export async function readLeaderEpochs(
   const path = `${directory}/${partitionName(METADATA_TOPIC, 0)}`
   const names = (await fileSystem.stat(path)) === null ? [] : await fileSystem.list(path)
   for (const name of names.filter((fileName) => fileName.endsWith('.log'))) {
-    const file = await fileSystem.open(`${path}/${name}`, 'read')
-    try {
+    await withFile(fileSystem, `${path}/${name}`, 'read', async (file) => {
       for await (const { buffer, position, isValid } of dumpBatches(file))
         if (isValid) epochs.add(buffer.subarray(position, position + batchBytes(buffer, position)))
-    } finally {
-      await file.close()
-    }
+    })
   }
   return epochs
 }

@@ -1,7 +1,8 @@
 import { readFile } from 'node:fs/promises'
 import { findDuplicates } from '../../base/collections.ts'
+import { messageOf } from '../../base/errors.ts'
 import type { TopicPartition } from '../../kafka-client/topic-partition.ts'
-import { CliError, messageOf, usageError } from '../common/cli-error.ts'
+import { CliError, usageError } from '../common/cli-error.ts'
 
 /**
  * A partition's replica assignment in a kafka-reassign-partitions.sh plan file. The first replica is the

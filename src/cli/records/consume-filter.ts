@@ -1,10 +1,11 @@
+import { messageOf } from '../../base/errors.ts'
 import {
   type BytesFilter,
   containing,
   createRecordFilter,
   type RecordConditions,
 } from '../../kafka-client/search/record-filter.ts'
-import { messageOf, usageError } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 
 /**
  * Builds the record predicate for the filter options of `consume`, or returns null if none is set. Each

@@ -1,3 +1,4 @@
+import { asError } from '../../base/errors.ts'
 import type { LogFields, Logger, LogLevel } from '../../base/logger.ts'
 import { VERSION } from '../../base/version.ts'
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'
@@ -59,7 +60,7 @@ export async function runStartCommand(
     logger.warn(`ignored a setting in the config file: ${message}`, { location })
   io.ignoreOutputErrors()
   io.onUncaughtError((error) => {
-    const { message, stack } = error instanceof Error ? error : new Error(String(error))
+    const { message, stack } = asError(error)
     logger.error('unexpected internal error, shutting down', { reason: message, stack })
     io.exitImmediately(EXIT_FAILED)
   })

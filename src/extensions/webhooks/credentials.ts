@@ -1,3 +1,4 @@
+import { tryOrNull } from '../../base/errors.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import type { WebhookDefinition } from './definition.ts'
 
@@ -81,11 +82,7 @@ export function credentialsOf(definition: WebhookDefinition): ReadonlyMap<string
  */
 export function webhookOrigin({ url }: WebhookDefinition): string | null {
   // Avoid `URL.canParse`: in Node.js 20 it rejects hosts with letters such as ü after a few thousand calls.
-  try {
-    return new URL(url).origin
-  } catch {
-    return null
-  }
+  return tryOrNull(() => new URL(url).origin)
 }
 
 /**

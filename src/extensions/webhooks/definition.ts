@@ -6,6 +6,7 @@ import {
   exactObject,
   type FieldsOf,
   integer,
+  nullableInteger,
   string,
 } from '../../endpoint/json-schemas.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../model/formats/scheduled-webhook-records.ts'
@@ -150,13 +151,10 @@ export const WEBHOOK_FIELDS = {
     description:
       'The dead-letter topic for records whose last webhook delivery attempt failed. Default: the source topic name followed by `.dlq`.',
   },
-  disable_after_ms: {
-    type: ['integer', 'null'],
-    minimum: 60_000,
-    maximum: 366 * DAY_MS,
-    description:
-      'Disables the webhook after all requests have failed for this many milliseconds. Set to null to never disable it for failures. Default: 5 days.',
-  },
+  disable_after_ms: nullableInteger(
+    'Disables the webhook after all requests have failed for this many milliseconds. Set to null to never disable it for failures. Default: 5 days.',
+    { minimum: 60_000, maximum: 366 * DAY_MS },
+  ),
   tls: TLS,
 } as const
 

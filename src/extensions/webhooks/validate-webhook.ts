@@ -1,4 +1,5 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { tryOrNull } from '../../base/errors.ts'
 import type { TlsIdentity } from '../../base/http-sender.ts'
 import { LIMIT_FIELDS, validateFields, validateLimitDefinition } from '../../base/rate/limit-definition.ts'
 import { webhookDeadLetterTopic } from './dead-letter-topic.ts'
@@ -142,19 +143,11 @@ function validateWebhookTls(tls: TlsIdentity = {}): string | null {
 
 /** Returns the first certificate in PEM text, or null if it cannot be parsed. */
 function parseCertificate(pem: string): X509Certificate | null {
-  try {
-    return new X509Certificate(pem)
-  } catch {
-    return null
-  }
+  return tryOrNull(() => new X509Certificate(pem))
 }
 
 function isKeyOf(certificate: X509Certificate, pem: string): boolean {
-  try {
-    return certificate.checkPrivateKey(createPrivateKey(pem))
-  } catch {
-    return false
-  }
+  return tryOrNull(() => certificate.checkPrivateKey(createPrivateKey(pem))) ?? false
 }
 
 /**

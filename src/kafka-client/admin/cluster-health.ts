@@ -1,5 +1,5 @@
 import { filterInBackground } from '../../base/background-scan.ts'
-import { addTo, groupBy } from '../../base/collections.ts'
+import { countBy, groupBy } from '../../base/collections.ts'
 import { withTimeout } from '../../base/timing.ts'
 import type { BrokerState } from '../../model/broker/broker-state.ts'
 import { HEALTH_CONFIG, type HealthProblem, type HealthReport } from '../../model/broker/health-report.ts'
@@ -183,8 +183,7 @@ async function fetchMembershipView(cluster: Cluster, brokerId: number): Promise<
 
 /** Returns the IDs of brokers whose view of the cluster membership differs from the most common view. */
 function findDivergentBrokers(views: ReadonlyMap<number, string>): number[] {
-  const counts = new Map<string, number>()
-  for (const view of views.values()) addTo(counts, view, 1)
+  const counts = countBy(views.values())
   const [commonView] = [...counts].sort(([, a], [, b]) => b - a)[0] ?? []
   return [...views].filter(([, view]) => view !== commonView).map(([brokerId]) => brokerId)
 }

@@ -1,4 +1,6 @@
 import { getOrCreate } from '../../base/collections.ts'
+import { asError } from '../../base/errors.ts'
+import { Wakeup } from '../../base/timing.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import {
@@ -77,7 +79,7 @@ export class Consumer {
   readonly #busyNodes = new Set<number>()
   readonly #paused = new Set<string>()
   #failure: Error | null = null
-  #wake: (() => void) | null = null
+  readonly #wakeup = new Wakeup()
   #isClosed = false
 
   constructor(cluster: Cluster, options: ConsumerOptions = {}) {
@@ -113,7 +115,7 @@ export class Consumer {
   /** Resumes a paused partition. */
   resume({ topic, partition }: TopicPartition): void {
     this.#paused.delete(partitionKey(topic, partition))
-    this.#wake?.()
+    this.#wakeup.wake()
   }
 
   /**
@@ -143,7 +145,7 @@ export class Consumer {
       this.#fetchIdle()
       const remainingMs = deadlineMs - environment.monotonicMs()
       if (remainingMs <= 0) return []
-      await this.#sleep(remainingMs)
+      await this.#wakeup.waitAtMost(this.#cluster.environment, remainingMs)
     }
     return []
   }
@@ -152,7 +154,7 @@ export class Consumer {
   close(): void {
     this.#isClosed = true
     this.#clearAssignment()
-    this.#wake?.()
+    this.#wakeup.wake()
   }
 
   #clearAssignment(): void {
@@ -190,17 +192,6 @@ export class Consumer {
     state.offset = nextOffset
     this.#fetchIdle()
     return records
-  }
-
-  #sleep(timeoutMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#cluster.environment.setTimer(timeoutMs, () => this.#wake?.())
-      this.#wake = () => {
-        this.#wake = null
-        timer.cancel()
-        resolve()
-      }
-    })
   }
 
   /**
@@ -246,7 +237,7 @@ export class Consumer {
       for (const state of states) this.#handleFailure(state, error)
     } finally {
       this.#busyNodes.delete(nodeId)
-      this.#wake?.()
+      this.#wakeup.wake()
     }
   }
 
@@ -296,7 +287,7 @@ export class Consumer {
       const offsets = await offsetsAt(this.#cluster, [state], { kind }, this.#options.isolationLevel)
       state.offset = offsets.get(partitionKey(topic, partition))!
       state.isBusy = false
-      this.#wake?.()
+      this.#wakeup.wake()
     } catch (error) {
       this.#handleFailure(state, error)
     }
@@ -315,13 +306,13 @@ export class Consumer {
       this.#cluster.invalidateTopic(state.topic)
       environment.setTimer(backoff(DEFAULT_RETRY_POLICY, state.failures, environment.random()), () => {
         state.isBusy = false
-        this.#wake?.()
+        this.#wakeup.wake()
       })
       return
     }
     this.#cluster.stalls.clear(state)
     state.isBusy = false
-    this.#failure = error instanceof Error ? error : new Error(String(error))
-    this.#wake?.()
+    this.#failure = asError(error)
+    this.#wakeup.wake()
   }
 }

@@ -1,6 +1,7 @@
 import { ByteBudget } from '../../base/byte-budget.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import type { Timer } from '../../base/environment.ts'
+import { asError } from '../../base/errors.ts'
 import { DecompressionError, loadCompression } from '../../protocol/compression.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { Compression } from '../../protocol/record-batch.ts'
@@ -244,7 +245,7 @@ export class Producer {
       if (this.#options.idempotent) identity = await this.#ensureProducerId()
       await this.#options.transactions?.addPartitions(queues)
     } catch (error) {
-      for (const queue of queues) this.#retryOrFail(queue, queue.beginSend(null), asError(error))
+      for (const queue of queues) this.#retryOrFail(queue, queue.beginSend(null), toProduceError(error))
       return
     }
     const byNode = new Map<number, PartitionBatchQueue[]>()
@@ -255,7 +256,7 @@ export class Producer {
         const nodeId = await this.#cluster.leader(queue.topic, queue.partition)
         getOrCreate(byNode, nodeId, () => []).push(queue)
       } catch (error) {
-        this.#retryOrFail(queue, batch, asError(error))
+        this.#retryOrFail(queue, batch, toProduceError(error))
       }
     }
     await Promise.all([...byNode].map(([nodeId, list]) => this.#sendToNode(nodeId, list)))
@@ -283,7 +284,8 @@ export class Producer {
       for (const queue of queues)
         this.#handleOutcome(queue, outcomes.get(partitionKey(queue.topic, queue.partition)))
     } catch (error) {
-      for (const queue of queues) if (queue.isBusy) this.#retryOrFail(queue, queue.first!, asError(error))
+      for (const queue of queues)
+        if (queue.isBusy) this.#retryOrFail(queue, queue.first!, toProduceError(error))
     }
   }
 
@@ -373,8 +375,8 @@ export class Producer {
   }
 }
 
-function asError(error: unknown): Error {
+function toProduceError(error: unknown): Error {
   if (error instanceof DecompressionError)
     return new InvalidOperationError(`cannot compress the batch: ${error.message}`, { cause: error })
-  return error instanceof Error ? error : new Error(String(error))
+  return asError(error)
 }

@@ -1,3 +1,4 @@
+import { countBy } from '../../base/collections.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { findTopic } from '../admin/topic-admin.ts'
 import type { Cluster } from '../cluster.ts'
@@ -102,11 +103,7 @@ export async function summarizeDeadLetters(
 
 /** Counts the failure reasons in the headers of dead-lettered records, most frequent first. */
 function countReasons(samples: readonly ConsumedRecord[]): { reason: string; count: number }[] {
-  const counts = new Map<string, number>()
-  for (const { headers } of samples) {
-    const reason = parseDeadLetterInfo(headers)?.reason ?? null
-    if (reason !== null) counts.set(reason, (counts.get(reason) ?? 0) + 1)
-  }
+  const counts = countBy(samples.flatMap(({ headers }) => parseDeadLetterInfo(headers)?.reason ?? []))
   return [...counts].map(([reason, count]) => ({ reason, count })).sort((a, b) => b.count - a.count)
 }
 

@@ -1,6 +1,7 @@
 import { ByteBudget } from '../../base/byte-budget.ts'
 import { groupBy } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
+import { tryOrNull } from '../../base/errors.ts'
 import { errorFields, type Logger } from '../../base/logger.ts'
 import { sleep, withTimeout } from '../../base/timing.ts'
 import { ConnectionError } from '../client-error.ts'
@@ -285,16 +286,8 @@ function normalizeError(error: unknown): unknown {
   const text =
     typeof message === 'string'
       ? message
-      : (tryStringify(message) ?? 'the record handler threw an error with no message')
+      : (tryOrNull(() => JSON.stringify(message)) ?? 'the record handler threw an error with no message')
   return Object.assign(new Error(text), { ...error, message: text })
-}
-
-function tryStringify(value: unknown): string | undefined {
-  try {
-    return JSON.stringify(value)
-  } catch {
-    return undefined
-  }
 }
 
 /** Returns whether an error has `retriable: false`. */

@@ -1,3 +1,4 @@
+import { messageOf } from '../../base/errors.ts'
 import { DELIVER_AFTER, DELIVER_AT, SCHEDULE_ID } from '../../model/formats/delay-headers.ts'
 import { headerText, textHeader } from '../../protocol/record-fields.ts'
 import type { ConsumedRecord, OutgoingRecord, RecordHeader } from '../record.ts'
@@ -56,7 +57,7 @@ export function headerNumber(headers: readonly RecordHeader[], name: string): nu
 
 /** Returns an error's message, truncated for use in a record header. */
 export function truncatedErrorMessage(error: unknown): string {
-  return (error instanceof Error ? error.message : String(error)).slice(0, REASON_LENGTH_MAX)
+  return messageOf(error).slice(0, REASON_LENGTH_MAX)
 }
 
 /**

@@ -3,7 +3,7 @@
  * Coordinator records do not use these, so that a change to an API cannot change a stored format.
  */
 
-import { array, int16, int32, string, struct, uuid } from '../schema.ts'
+import { array, bool, int16, int32, string, struct, uuid } from '../schema.ts'
 
 export const partitionsOfTopicId = {
   topicId: uuid(),
@@ -47,4 +47,9 @@ export const groupHeartbeatResult = {
   assignment: struct({ nullable: true, default: null }).of({
     topicPartitions: array().of(partitionsOfTopicId),
   }),
+}
+
+export const groupDescribeQuery = {
+  groupIds: array().of(string()),
+  includeAuthorizedOperations: bool(),
 }

@@ -1,7 +1,7 @@
 /** Schemas of the consumer group protocol with broker-side assignment (KIP-848). */
 
-import { array, bool, int8, int16, int32, message, responseTo, string, struct, uuid } from '../schema.ts'
-import { groupHeartbeatResult, partitionsOfTopicId } from './common-structs.ts'
+import { array, int8, int16, int32, message, responseTo, string, struct, uuid } from '../schema.ts'
+import { groupDescribeQuery, groupHeartbeatResult, partitionsOfTopicId } from './common-structs.ts'
 
 export const ConsumerGroupHeartbeatRequest = message({
   kind: 'request',
@@ -31,10 +31,7 @@ export const ConsumerGroupDescribeRequest = message({
   key: 69,
   versions: '0-1',
   flexible: '0+',
-  fields: {
-    groupIds: array().of(string()),
-    includeAuthorizedOperations: bool(),
-  },
+  fields: groupDescribeQuery,
 })
 
 const topicPartitions = {

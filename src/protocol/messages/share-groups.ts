@@ -17,7 +17,12 @@ import {
   struct,
   uuid,
 } from '../schema.ts'
-import { groupHeartbeatResult, nodeEndpoint, partitionsOfTopicId } from './common-structs.ts'
+import {
+  groupDescribeQuery,
+  groupHeartbeatResult,
+  nodeEndpoint,
+  partitionsOfTopicId,
+} from './common-structs.ts'
 
 export const ShareGroupHeartbeatRequest = message({
   kind: 'request',
@@ -42,10 +47,7 @@ export const ShareGroupDescribeRequest = message({
   key: 77,
   versions: '1',
   flexible: '1+',
-  fields: {
-    groupIds: array().of(string()),
-    includeAuthorizedOperations: bool(),
-  },
+  fields: groupDescribeQuery,
 })
 
 export const ShareGroupDescribeResponse = responseTo(ShareGroupDescribeRequest, {

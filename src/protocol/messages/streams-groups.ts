@@ -13,7 +13,7 @@ import {
   struct,
   uint16,
 } from '../schema.ts'
-import { partitionsOfTopic } from './common-structs.ts'
+import { groupDescribeQuery, partitionsOfTopic } from './common-structs.ts'
 
 const keyValue = {
   key: string(),
@@ -115,10 +115,7 @@ export const StreamsGroupDescribeRequest = message({
   key: 89,
   versions: '0',
   flexible: '0+',
-  fields: {
-    groupIds: array().of(string()),
-    includeAuthorizedOperations: bool(),
-  },
+  fields: groupDescribeQuery,
 })
 
 const assignment = {

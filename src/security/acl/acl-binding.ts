@@ -13,7 +13,7 @@ export type AclPermissionType = 'allow' | 'deny'
 export type PatternType = 'literal' | 'prefixed'
 
 /** The set of resources that an ACL applies to. */
-interface ResourcePattern {
+export interface ResourcePattern {
   readonly type: ResourceType
   readonly pattern: PatternType
   readonly name: string

@@ -1,6 +1,7 @@
 import type { CompactJWSHeaderParameters, CryptoKey, FlattenedJWSInput, LocalJWKSet } from 'jose'
 import { backoffMs } from '../../base/backoff.ts'
 import type { Environment } from '../../base/environment.ts'
+import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { JwksSource } from './jwks-source.ts'
 
@@ -87,7 +88,7 @@ export class JwksCache {
       const waitMs = backoffMs(this.#failures++, retryMs, retryMsMax)
       this.#nextRefreshMs = this.#environment.monotonicMs() + waitMs
       this.#logger.warn("failed to load the identity provider's signing keys (JWKS)", {
-        reason: error instanceof Error ? error.message : String(error),
+        reason: messageOf(error),
         usingCachedKeys: this.#keys !== null,
       })
     }

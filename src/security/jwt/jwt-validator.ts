@@ -1,5 +1,6 @@
 import type { JWTClaimVerificationOptions, JWTPayload } from 'jose'
 import type { Environment } from '../../base/environment.ts'
+import { messageOf } from '../../base/errors.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { JwksCache } from './jwks-cache.ts'
@@ -66,7 +67,7 @@ export class JwtValidator {
       return this.#validateClaims(await this.#verify(token))
     } catch (error) {
       // Catch more than jose's errors: the JWKS may contain a key that Node's crypto module cannot import.
-      return this.#reject(error instanceof Error ? error.message : String(error))
+      return this.#reject(messageOf(error))
     }
   }
 

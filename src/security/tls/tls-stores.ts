@@ -1,6 +1,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { createSecureContext, getCiphers, type SecureContextOptions, type SecureVersion } from 'node:tls'
+import { tryOrNull } from '../../base/errors.ts'
 import { TlsError, type TlsOptions } from './tls-options.ts'
 
 /** The loaded keystore and truststore of a listener, with the options for its TLS context. */
@@ -124,10 +125,8 @@ function parsePemKeystore(
   source: string,
 ): Keystore {
   const chain = parseCertificates(chainText, source)
-  let key: ReturnType<typeof createPrivateKey>
-  try {
-    key = createPrivateKey({ key: keyText, passphrase: password })
-  } catch {
+  const key = tryOrNull(() => createPrivateKey({ key: keyText, passphrase: password }))
+  if (key === null) {
     if (password === undefined && keyText.includes('ENCRYPTED'))
       throw new TlsError(`${source}: the private key is encrypted, but ssl.key.password is not set`)
     throw new TlsError(`${source}: no valid private key found, or ssl.key.password is wrong`)
@@ -152,11 +151,9 @@ async function loadTruststore(options: TlsOptions): Promise<readonly X509Certifi
 function parseCertificates(text: string, source: string): X509Certificate[] {
   const pems = text.match(CERTIFICATE)
   if (pems === null) throw new TlsError(`${source}: no certificate found`)
-  try {
-    return pems.map((pem) => new X509Certificate(pem))
-  } catch {
-    throw new TlsError(`${source}: contains an invalid certificate`)
-  }
+  const certificates = tryOrNull(() => pems.map((pem) => new X509Certificate(pem)))
+  if (certificates === null) throw new TlsError(`${source}: contains an invalid certificate`)
+  return certificates
 }
 
 /**

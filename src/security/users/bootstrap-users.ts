@@ -1,3 +1,4 @@
+import { tryOrNull } from '../../base/errors.ts'
 import { isScramMechanism, type ScramKeys, type ScramMechanism } from '../../protocol/scram/keys.ts'
 import { changeEntry, type SecurityStore, syncSecurityStore } from '../security-store.ts'
 import { decodeScramKeys, encodeScramKeys } from './scram-keys-codec.ts'
@@ -28,7 +29,7 @@ export function parseBootstrapUsers(text: string): readonly UserChange[] | null 
     const [, name, mechanism, encodedKeys] = /^\s*([^=\s]+)=([^:]+):(.+?)\s*$/.exec(item) ?? []
     if (name === undefined || mechanism === undefined || !isScramMechanism(mechanism)) return null
     const keys = decodeScramKeys(mechanism, encodedKeys)
-    const user = decodeUserName(name)
+    const user = tryOrNull(() => decodeURIComponent(name))
     if (keys === null || user === null) return null
     users.set(user, [...(users.get(user) ?? []), [mechanism, keys]])
   }
@@ -63,12 +64,4 @@ export async function ensureBootstrapUsers(
     name: BOOTSTRAP_MARKER,
     fields: [[BOOTSTRAP_MARKER, 'yes']],
   })
-}
-
-function decodeUserName(name: string): string | null {
-  try {
-    return decodeURIComponent(name)
-  } catch {
-    return null
-  }
 }

@@ -1,5 +1,6 @@
 import { Worker } from 'node:worker_threads'
 import type { Environment, Timer } from '../../base/environment.ts'
+import { tryOrNull } from '../../base/errors.ts'
 import { type ScramMechanism, saltPassword } from '../../protocol/scram/keys.ts'
 
 /** The message that requests a password hash from the worker thread. */
@@ -60,13 +61,9 @@ export class PasswordHasher {
   }
 
   #spawn(createWorker: () => Worker): void {
-    let worker: Worker
-    try {
-      worker = createWorker()
-    } catch {
-      // The operating system cannot create another thread right now.
-      return
-    }
+    const worker = tryOrNull(createWorker)
+    // The operating system cannot create another thread right now.
+    if (worker === null) return
     this.#worker = worker
     worker.unref()
     worker.on('message', (message: typeof HASH_WORKER_READY | Uint8Array) => {

@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts'
+import { getOrCreate } from '../../base/collections.ts'
 import type { FileLock, FileStat, FileSystem, OpenFile, OpenMode } from './file-system.ts'
 import { ignoreResourceExhaustion, StorageError } from './storage-error.ts'
 
@@ -393,11 +394,7 @@ export class MemoryFileSystem implements FileSystem {
     let current = this.#tree.root
     for (const name of path.split('/')) {
       if (name === '') continue
-      let next = current.get(name)
-      if (next === undefined) {
-        next = new Map()
-        current.set(name, next)
-      }
+      const next = getOrCreate(current, name, () => new Map())
       if (!(next instanceof Map))
         throw new StorageError('exists', path, 'a component of the path is a file, not a directory')
       current = next

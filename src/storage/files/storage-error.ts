@@ -1,4 +1,5 @@
 import { AssertionError } from '../../base/assert.ts'
+import { messageOf } from '../../base/errors.ts'
 
 /**
  * The kind of a storage error.
@@ -101,7 +102,7 @@ export function ignoreResourceExhaustion(error: unknown): void {
 export function asStorageError(error: unknown, path: string): StorageError {
   if (error instanceof AssertionError) throw error
   if (error instanceof StorageError) return error
-  return new StorageError('io', path, error instanceof Error ? error.message : String(error), {
+  return new StorageError('io', path, messageOf(error), {
     cause: error,
   })
 }

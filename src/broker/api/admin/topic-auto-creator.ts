@@ -1,6 +1,6 @@
 import { withTimeout } from '../../../base/timing.ts'
 import { isInternalTopic, isReservedTopic } from '../../metadata/internal-topics.ts'
-import { BROKER_DEFAULT, type TopicCreation } from '../../metadata/metadata-command.ts'
+import { defaultTopicCreation } from '../../metadata/metadata-command.ts'
 import { validateTopicName } from '../../metadata/topic-name.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
 
@@ -58,15 +58,7 @@ export class TopicAutoCreator {
   }
 
   async #createOrdinary(names: readonly string[]): Promise<void> {
-    const creations = names.map(
-      (name): TopicCreation => ({
-        name,
-        partitionCount: BROKER_DEFAULT,
-        replicationFactor: BROKER_DEFAULT,
-        assignment: null,
-        configs: [],
-      }),
-    )
+    const creations = names.map(defaultTopicCreation)
     const outcome = await this.#ports.metadata.createTopics(creations, false)
     if ('rejected' in outcome) return
     await Promise.all(

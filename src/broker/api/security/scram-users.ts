@@ -1,4 +1,4 @@
-import { addTo } from '../../../base/collections.ts'
+import { countBy } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { type ApiError, apiError, ERROR_CODES } from '../../../protocol/error-codes.ts'
@@ -43,8 +43,7 @@ export function scramUserHandlers(ports: ScramUserPorts): HandlersFor<ScramUserA
 
 function describeHandler({ accounts, environment }: ScramUserPorts): Handler<'DescribeUserScramCredentials'> {
   return async ({ users }) => {
-    const counts = new Map<string, number>()
-    for (const { name } of users ?? []) addTo(counts, name, 1)
+    const counts = countBy((users ?? []).map(({ name }) => name))
     if (counts.size === 0) for (const name of accounts.names()) counts.set(name, 1)
     const results = await new TimeSlice(environment).map(counts, ([user, count]) => {
       if (count > 1) {

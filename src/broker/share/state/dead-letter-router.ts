@@ -1,5 +1,5 @@
 import { autoCreatedTopicPermissions } from '../../../model/security/owner.ts'
-import { BROKER_DEFAULT } from '../../metadata/metadata-command.ts'
+import { defaultTopicCreation } from '../../metadata/metadata-command.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import { acceptsDeadLetters, DEAD_LETTER_TOPIC_CONFIG } from '../../options/dead-letter-options.ts'
 import { type GroupSettingsLookup, groupSettingsLookup } from '../../options/group-settings.ts'
@@ -50,12 +50,11 @@ export class DeadLetterRouter {
   }
 
   async #createTopic(name: string): Promise<void> {
-    const defaults = { partitionCount: BROKER_DEFAULT, replicationFactor: BROKER_DEFAULT, assignment: null }
     const configs = [
       [DEAD_LETTER_TOPIC_CONFIG, 'true'],
       ['cleanup.policy', 'delete'],
     ] as const
-    await this.#dependencies.metadata.createTopics([{ ...defaults, name, configs }], false)
+    await this.#dependencies.metadata.createTopics([{ ...defaultTopicCreation(name), configs }], false)
   }
 
   #validateTopic(topic: TopicImage): string | null {

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
-import { CliError, EXIT_USAGE, messageOf } from '../cli-error.ts'
+import { messageOf } from '../../../base/errors.ts'
+import { CliError, EXIT_USAGE } from '../cli-error.ts'
 
 /** Reads a file that the user named on the command line. Throws CliError if the read fails. */
 export async function readInputFile(path: string): Promise<Buffer> {

@@ -1,5 +1,6 @@
+import { messageOf } from '../../../base/errors.ts'
 import type { TopicSelection } from '../../../kafka-client/topic-partition.ts'
-import { CliError, EXIT_NOT_FOUND, messageOf, usageError } from '../cli-error.ts'
+import { CliError, EXIT_NOT_FOUND, usageError } from '../cli-error.ts'
 
 /**
  * Returns the candidates that fully match at least one regular expression, in their original order.

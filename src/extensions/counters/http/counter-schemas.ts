@@ -9,6 +9,7 @@ import {
   integer,
   NEXT_PAGE_SCHEMA,
   nonNegativeInteger,
+  nullableInteger,
   object,
   ownershipProperties,
   string,
@@ -134,12 +135,10 @@ export const SOURCE_PROGRESS_PROPERTIES = {
     { type: 'integer', minimum: 0 },
     'For a counter that counts the records of a topic: one offset per partition. All records before that offset have been counted.',
   ),
-  lag_ms: {
-    type: ['integer', 'null'],
-    minimum: 0,
-    description:
-      'For a counter that counts the records of a topic: the age in milliseconds of the oldest uncounted record, or null if unknown.',
-  },
+  lag_ms: nullableInteger(
+    'For a counter that counts the records of a topic: the age in milliseconds of the oldest uncounted record, or null if unknown.',
+    { minimum: 0 },
+  ),
   ...ownershipProperties('the counting of the topic'),
 } as const
 

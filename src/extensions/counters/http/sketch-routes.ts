@@ -1,3 +1,4 @@
+import { tryOrNull } from '../../../base/errors.ts'
 import { elementHash } from '../../../base/sketch/element-hash.ts'
 import { QuantileSketch, quantileBucketOf } from '../../../base/sketch/quantile-sketch.ts'
 import { TopKSketch } from '../../../base/sketch/top-k-sketch.ts'
@@ -210,10 +211,6 @@ function countUniques(merger: SketchMerger) {
  * long.
  */
 function parseNames(list: string | undefined): readonly string[] | null {
-  try {
-    const names = list === undefined ? [] : list.split(',')
-    return names.length <= UNION_COUNTERS_MAX ? names.map(decodeURIComponent) : null
-  } catch {
-    return null
-  }
+  const names = list === undefined ? [] : list.split(',')
+  return names.length <= UNION_COUNTERS_MAX ? tryOrNull(() => names.map(decodeURIComponent)) : null
 }

@@ -6,6 +6,7 @@ import {
   exactObject,
   integer,
   nonNegativeInteger,
+  nullableNumber,
   number,
   object,
   string,
@@ -173,10 +174,9 @@ export const QUANTILES_SCHEMA = object('Quantiles', {
       items: object('Quantile', {
         properties: {
           q: number('The quantile, from 0 to 1.'),
-          value: {
-            type: ['number', 'null'],
-            description: 'The value at this quantile, accurate to 1%, or null if no values were added.',
-          },
+          value: nullableNumber(
+            'The value at this quantile, accurate to 1%, or null if no values were added.',
+          ),
         },
       }),
       description: 'The quantiles, in request order.',

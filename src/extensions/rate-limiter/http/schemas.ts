@@ -15,6 +15,8 @@ import {
   type JsonOf,
   NEXT_PAGE_SCHEMA,
   nonNegativeInteger,
+  nullableInteger,
+  nullableNumber,
   nullableString,
   number,
   object,
@@ -304,16 +306,11 @@ const RESULT_PROPERTIES = {
     'The most restrictive rate limit that applied to the check, or null if no limit applied.',
   ),
   limit: { type: ['integer', 'null'] },
-  remaining: {
-    type: ['integer', 'null'],
-    description: 'The units of rate limit quota remaining, or null if no limit applied.',
-  },
+  remaining: nullableInteger('The units of rate limit quota remaining, or null if no limit applied.'),
   reset_ms: number('Milliseconds until the remaining rate limit quota next increases.', { minimum: 0 }),
-  retry_after_ms: {
-    type: ['number', 'null'],
-    description:
-      'Milliseconds until the same rate limit check can be allowed: 0 if it was allowed, null if it never can be.',
-  },
+  retry_after_ms: nullableNumber(
+    'Milliseconds until the same rate limit check can be allowed: 0 if it was allowed, null if it never can be.',
+  ),
   rejected_by: arrayOf(IDENTIFIER, 'The rate limits that rejected the check.'),
   lease: string(
     'The lease on a slot of a `concurrency` rate limit. To free the slot, send it in a check with the `release` action.',

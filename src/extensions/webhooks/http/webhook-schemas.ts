@@ -5,6 +5,7 @@ import {
   integer,
   NEXT_PAGE_SCHEMA,
   nonNegativeInteger,
+  nullableInteger,
   nullableString,
   ownershipProperties,
   string,
@@ -65,11 +66,9 @@ const STATE = exactObject('WebhookState', {
       WEBHOOK_TOPIC_SCHEMA,
       'Topics that the webhook subscribes to but that do not exist yet. Once created, they are delivered from their first record.',
     ),
-    lag: {
-      type: ['integer', 'null'],
-      description:
-        'The number of records in the subscribed topics that the webhook has not read yet, as of about two seconds ago. Null except in the response to `getWebhook`.',
-    },
+    lag: nullableInteger(
+      'The number of records in the subscribed topics that the webhook has not read yet, as of about two seconds ago. Null except in the response to `getWebhook`.',
+    ),
     breaker: { type: ['string', 'null'], enum: ['closed', 'open', 'half_open', null] },
     in_flight: nonNegativeInteger('The number of webhook requests in flight.'),
     waiting: nonNegativeInteger(

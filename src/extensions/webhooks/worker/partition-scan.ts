@@ -1,5 +1,6 @@
 import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
+import { Wakeup } from '../../../base/timing.ts'
 import { WEBHOOK_ENDPOINT_HEADER } from '../../../model/formats/scheduled-webhook-records.ts'
 import type { SourcePage, SourceTopics } from '../../../state-machine/service/input/source-topics.ts'
 import type { Actor } from '../../../state-machine/service/service-access.ts'
@@ -47,8 +48,7 @@ export class PartitionScan {
   #hasStarted = false
   #isRunning = false
   #isClosed = false
-  /** Wakes a waiting scan, such as after a webhook has regained capacity or changed its filter. */
-  wake: () => void = () => {}
+  readonly #wakeup = new Wakeup()
 
   constructor(
     dependencies: PartitionScanDependencies,
@@ -122,7 +122,7 @@ export class PartitionScan {
       // A subscriber that joined during the read may be full.
       await this.#waitForCapacity()
       if (this.#isClosed) break
-      if (page === null) await this.#sleep(RETRY_DELAY_MS)
+      if (page === null) await this.#wakeup.waitAtMost(this.#dependencies.environment, RETRY_DELAY_MS)
       else if (position === this.position) await this.#offerPage(page, timeSlice)
       if (timeSlice.isExpired) await timeSlice.next()
     }
@@ -218,20 +218,14 @@ export class PartitionScan {
         }
         return
       }
-      await this.#sleep(fullCount === size ? null : deadlineMs - nowMs)
+      if (fullCount === size) await this.#wakeup.wait()
+      else await this.#wakeup.waitAtMost(this.#dependencies.environment, deadlineMs - nowMs)
     }
   }
 
-  /** Waits until the scan is woken or the timeout expires. Null means no timeout. */
-  #sleep(timeoutMs: number | null): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = timeoutMs === null ? null : this.#dependencies.environment.setTimer(timeoutMs, resolve)
-      this.wake = () => {
-        timer?.cancel()
-        this.wake = () => {}
-        resolve()
-      }
-    })
+  /** Wakes a waiting scan, such as after a webhook has regained capacity or changed its filter. */
+  wake(): void {
+    this.#wakeup.wake()
   }
 }
 

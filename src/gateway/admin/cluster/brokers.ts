@@ -7,6 +7,8 @@ import {
   enumOf,
   exactObject,
   nonNegativeInteger,
+  nullableBoolean,
+  nullableInteger,
   nullableString,
   object,
   string,
@@ -35,7 +37,7 @@ import { formatPartitions } from '../../../kafka-client/topic-partition.ts'
 import { httpProblemError } from '../../http/problem.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { describeMembers, findBroker, ifAvailable, type Members, recentPlacements } from './cluster-view.ts'
-import { alsoOnCluster, brokerId, nullable, onCluster } from './schemas.ts'
+import { alsoOnCluster, brokerId, onCluster } from './schemas.ts'
 
 const ID = { id: brokerId('The broker ID.') }
 const STATE = enumOf(
@@ -46,8 +48,8 @@ const STATE = enumOf(
 const DISK = object('BrokerDisk', {
   properties: {
     path: string('The data directory.'),
-    total_bytes: nullable('integer', 'The size of the volume, or null if it is unknown.'),
-    usable_bytes: nullable('integer', 'The free disk space, or null if it is unknown.'),
+    total_bytes: nullableInteger('The size of the volume, or null if it is unknown.'),
+    usable_bytes: nullableInteger('The free disk space, or null if it is unknown.'),
     failed: boolean('True after an I/O error has made the directory unusable.'),
   },
 })
@@ -61,8 +63,7 @@ const BROKER = object('ClusterBroker', {
     online: boolean('False if the broker is fenced or did not respond.'),
     state: STATE,
     controller: boolean('Whether the broker leads the metadata quorum.'),
-    voter: nullable(
-      'boolean',
+    voter: nullableBoolean(
       'Whether the broker votes in the metadata quorum. Null if there is no controller.',
     ),
     leaders: nonNegativeInteger('The number of partitions that the broker leads.'),
@@ -159,7 +160,7 @@ const previewDrain = defineRoute('GET', '/v1/cluster/brokers/:id/drain', {
       description: 'The work that is needed to drain a broker.',
       properties: {
         replicas: nonNegativeInteger('The number of replicas on the broker.'),
-        bytes: nullable('integer', 'The size of those replicas, or null if the broker is down.'),
+        bytes: nullableInteger('The size of those replicas, or null if the broker is down.'),
         blocked_reason: nullableString(
           'Why the drain is impossible and what to do, or null if it is possible.',
         ),

@@ -6,6 +6,7 @@ import {
   enumOf,
   type JsonOf,
   nonNegativeInteger,
+  nullableInteger,
   object,
   string,
 } from '../../../endpoint/json-schemas.ts'
@@ -19,7 +20,7 @@ import { describeFeatureState } from '../../../kafka-client/admin/feature-admin.
 import { formatPartitions, type TopicPartition } from '../../../kafka-client/topic-partition.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { describeMembers, PROBE_MS, recentPlacements } from './cluster-view.ts'
-import { nullable, onCluster } from './schemas.ts'
+import { onCluster } from './schemas.ts'
 
 const FINDING = object('HealthFinding', {
   properties: {
@@ -27,7 +28,7 @@ const FINDING = object('HealthFinding', {
     severity: enumOf(['error', 'warning', 'info'], 'An `info` finding does not make the cluster unhealthy.'),
     message: string('What the check found.'),
     next_step: string('What an operator should do.'),
-    broker: nullable('integer', 'The ID of the affected broker, or null if there is no single one.'),
+    broker: nullableInteger('The ID of the affected broker, or null if there is no single one.'),
   },
 })
 type Finding = JsonOf<typeof FINDING>

@@ -9,6 +9,8 @@ import {
   CURSOR_SCHEMA,
   NEXT_PAGE_SCHEMA,
   nonNegativeInteger,
+  nullableInteger,
+  nullableNumber,
   object,
   pageLimit,
   string,
@@ -21,7 +23,7 @@ import {
 import type { TopicPartition } from '../../../kafka-client/topic-partition.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { describeMembers, ifAvailable, recentPlacements } from './cluster-view.ts'
-import { brokerId, brokerIds, nullable, onCluster, PARTITION } from './schemas.ts'
+import { brokerId, brokerIds, onCluster, PARTITION } from './schemas.ts'
 
 const PAGE_QUERY = {
   broker: brokerId('Return only partitions with a replica on this broker.'),
@@ -41,7 +43,7 @@ const EXAMPLE = { topic: 'orders', partition: 0, replicas: [1, 2, 4, 3], adding:
 const PLACEMENT = object('PartitionPlacement', {
   properties: {
     ...REPLICAS,
-    leader: nullable('integer', 'The ID of the leader, or null if there is none.'),
+    leader: nullableInteger('The ID of the leader, or null if there is none.'),
     in_sync: brokerIds('The brokers whose replica is in sync.'),
     offline: brokerIds('The brokers that are down or cannot use their replica.'),
   },
@@ -109,8 +111,7 @@ const listPlacements = defineRoute('GET', '/v1/cluster/partitions', {
 const REASSIGNMENT = object('Reassignment', {
   properties: {
     ...REPLICAS,
-    progress: nullable(
-      'number',
+    progress: nullableNumber(
       'The copied fraction of the slowest new replica, from 0 to 1. Null if a broker did not respond in time.',
     ),
   },

@@ -1,25 +1,31 @@
 import { defineRoute } from '../../../endpoint/define-route.ts'
 import { jsonResponse } from '../../../endpoint/http-route.ts'
-import { arrayOf, exactObject, type JsonOf, object, string } from '../../../endpoint/json-schemas.ts'
+import {
+  arrayOf,
+  exactObject,
+  type JsonOf,
+  nullableNumber,
+  object,
+  string,
+} from '../../../endpoint/json-schemas.ts'
 import { alterQuotas, describeQuotas } from '../../../kafka-client/admin/quota-admin.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { PAGE_FIELDS, searchQuery, selectPage } from '../name-page.ts'
-import { nullable, onCluster } from './schemas.ts'
+import { onCluster } from './schemas.ts'
 
 const entityName = (noun: string) =>
   string(`The ${noun}. An empty string selects the default for every ${noun}.`, { maxLength: 16_383 })
 const ENTITY = { user: entityName('user'), client_id: entityName('client ID'), ip: entityName('IP address') }
 
 const VALUES = {
-  producer_byte_rate: nullable('number', 'Produced bytes per second, on each broker.'),
-  consumer_byte_rate: nullable('number', 'Consumed bytes per second, on each broker.'),
-  cluster_producer_byte_rate: nullable('number', 'Produced bytes per second, on all brokers combined.'),
-  cluster_consumer_byte_rate: nullable('number', 'Consumed bytes per second, on all brokers combined.'),
-  request_percentage: nullable('number', "The share of a broker's request handling time, in percent."),
-  controller_mutation_rate: nullable('number', 'Created or deleted partitions per second.'),
-  connection_creation_rate: nullable(
-    'number',
+  producer_byte_rate: nullableNumber('Produced bytes per second, on each broker.'),
+  consumer_byte_rate: nullableNumber('Consumed bytes per second, on each broker.'),
+  cluster_producer_byte_rate: nullableNumber('Produced bytes per second, on all brokers combined.'),
+  cluster_consumer_byte_rate: nullableNumber('Consumed bytes per second, on all brokers combined.'),
+  request_percentage: nullableNumber("The share of a broker's request handling time, in percent."),
+  controller_mutation_rate: nullableNumber('Created or deleted partitions per second.'),
+  connection_creation_rate: nullableNumber(
     'New connections per second. This is the only quota for an IP address.',
   ),
 }

@@ -21,8 +21,3 @@ export const brokerId = (description: string) => nonNegativeInteger(description,
 
 export const brokerIds = (description: string) =>
   arrayOf({ ...COUNT_SCHEMA, ...INT32 }, description, { maxItems: 1000 })
-
-/** Returns the schema of a value that may be null. */
-export function nullable<const Type extends string>(type: Type, description: string) {
-  return { type: [type, 'null'], description } as const
-}

@@ -6,6 +6,7 @@ import {
   exactObject,
   integer,
   nonNegativeInteger,
+  nullableInteger,
   object,
   string,
 } from '../../../endpoint/json-schemas.ts'
@@ -21,7 +22,7 @@ import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts
 import type { AdminContext } from '../admin-route.ts'
 import { PAGE_FIELDS, searchQuery, selectPage } from '../name-page.ts'
 import { ifAvailable } from './cluster-view.ts'
-import { brokerId, brokerIds, nullable, PARTITION } from './schemas.ts'
+import { brokerId, brokerIds, PARTITION } from './schemas.ts'
 
 const SAFE = { maximum: Number.MAX_SAFE_INTEGER }
 const ID = { id: string('The transactional ID.', { minLength: 1 }) }
@@ -107,8 +108,7 @@ const getTransaction = defineRoute('GET', '/v1/transactions/:id', {
         timeout_ms: integer(
           'The time after which the coordinator aborts an open transaction, in milliseconds.',
         ),
-        started_at_ms: nullable(
-          'integer',
+        started_at_ms: nullableInteger(
           'When the transaction started, in milliseconds since the Unix epoch, or null.',
         ),
         partitions: arrayOf(

@@ -1,4 +1,4 @@
-import { addTo } from '../../../../base/collections.ts'
+import { countBy } from '../../../../base/collections.ts'
 import type { Assignor } from './assignor.ts'
 import { assignRange } from './range.ts'
 import { assignUniform } from './uniform.ts'
@@ -11,7 +11,6 @@ export const CONSUMER_ASSIGNORS: ReadonlyMap<string, Assignor> = new Map([
 
 /** Returns the enabled assignor that most members name. A tie goes to the one that is listed first. */
 export function electAssignor(votes: Iterable<string | null>, enabled: readonly string[]): string {
-  const counts = new Map<string, number>()
-  for (const vote of votes) if (vote !== null) addTo(counts, vote, 1)
+  const counts = countBy(votes)
   return enabled.reduce((best, name) => ((counts.get(name) ?? 0) > (counts.get(best) ?? 0) ? name : best))
 }
