@@ -202,3 +202,16 @@ export class ClaimableAccount extends ByteAccount {
     return user === undefined ? this.#pool : this.#pool.of(user)
   }
 }
+
+/** A number of slots, such as those for the waiters of one queue, that users share in the same way as memory. */
+export class SlotPool extends MemoryPool {
+  constructor(slotCount: number, userPercent?: PoolLimits['userPercent']) {
+    super(fixedLimits(slotCount, userPercent))
+  }
+
+  /** Returns whether a user may take another slot. The first always fits, because a slot cannot be divided. */
+  hasSlotFor(user: string | null | undefined): boolean {
+    const account = this.of(user)
+    return account.usedBytes === 0 || account.fits(1)
+  }
+}

@@ -12,7 +12,7 @@ export const JOB_MUTANTS: readonly JobMutant[] = [
   {
     name: 'jobs: a report with a stale token is accepted',
     symptom: /stale-accepted/,
-    edits: [edit(`${JOBS}/job-leases.js`, 'lease?.token !== token', 'false')],
+    edits: [edit(`${JOBS}/job-leases.js`, '!isHeldBy(lease, user, token)', 'false')],
   },
   {
     name: 'jobs: a completed job runs again after a failover',

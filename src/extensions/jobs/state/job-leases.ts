@@ -15,7 +15,7 @@ import {
   SHORT_ERROR_LENGTH,
   truncateError,
 } from './leases/attempts.ts'
-import type { Lease, LeaseIndex } from './leases/lease-index.ts'
+import { isHeldBy, type Lease, type LeaseIndex } from './leases/lease-index.ts'
 import type { Allowance, WorkSource } from './leases/work-source.ts'
 import { jobEvents, LEASE_BYTES, type Queue, type QueueStore } from './queue-store.ts'
 
@@ -91,21 +91,32 @@ export class JobLeases implements WorkSource {
     return leasedJob(queue.jobs.find(id)!, queue.leases.get(id)!, context)
   }
 
-  *report(name: string, reports: readonly JobReport[], context: ServiceContext): Steps<ReportStatus[]> {
+  *report(
+    name: string,
+    user: string | null,
+    reports: readonly JobReport[],
+    context: ServiceContext,
+  ): Steps<ReportStatus[]> {
     const queue = this.#queues.get(name)
     if (queue === undefined) return reports.map(() => 'lease-lost')
     const changes = new Changes()
-    const statuses = reports.map((report) => this.#report(queue, report, changes, context.wallMs))
+    const statuses = reports.map((report) => this.#report(queue, user, report, changes, context.wallMs))
     yield changes.toDecision(queue)
     return statuses
   }
 
-  #report(queue: Queue, report: JobReport, changes: Changes, wallMs: number): ReportStatus {
+  #report(
+    queue: Queue,
+    user: string | null,
+    report: JobReport,
+    changes: Changes,
+    wallMs: number,
+  ): ReportStatus {
     const { id, token, action, result = '' } = report
     const job = changes.jobs.get(id) ?? queue.jobs.find(id)
     if (job === undefined) return 'lease-lost'
     const lease = queue.leases.get(id)
-    if (!isRunning(job) || lease?.token !== token)
+    if (!isRunning(job) || lease === undefined || !isHeldBy(lease, user, token))
       return repeatedReportStatus(report, job.stage === 'completed', job.reportedToken)
     this.#index.confirm(lease.request)
     const isStopping = job.stage === 'stopping'

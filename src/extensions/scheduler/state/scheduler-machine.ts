@@ -56,7 +56,10 @@ export class SchedulerMachine
 
   constructor(timerQueue: TimerQueue, tokenFloor = 0, memory = unlimitedMemory()) {
     const timers = new NamedTimers(timerQueue)
-    const [index, waiting] = [new LeaseIndex(tokenFloor), new WaitingWorkers()]
+    const [index, waiting] = [
+      new LeaseIndex(tokenFloor),
+      new WaitingWorkers(memory.backlog.limits.userPercent),
+    ]
     this.#stores = new SchedulerStores(timers, index, memory.state)
     this.#leases = new RunLeases(this.#stores, index, waiting)
     this.#starter = new RunStarter(this.#stores, this.#leases)

@@ -3,11 +3,18 @@ import { getOrCreate } from '../../../../base/collections.ts'
 /** A worker's lease on a job or schedule run. */
 export interface Lease {
   readonly token: number
+  /** The user that took the lease. */
+  readonly user?: string | null
   /** The name that the worker gave itself. */
   readonly owner: string
   readonly leaseMs: number
   /** Identifies the request that took the lease, including its retries. */
   readonly request?: string | undefined
+}
+
+/** Returns whether a report comes from the holder of a lease. The token is no proof, because it is sequential. */
+export function isHeldBy(lease: Lease, user: string | null, token: number): boolean {
+  return lease.token === token && lease.user === user
 }
 
 /** The live leases that one request took. */

@@ -68,7 +68,7 @@ export class WorkDispatcher<RunEvent> {
       cost += costOf(report)
       return cost <= STEP_COST_MAX
     })
-    const statuses = [...progress.statuses, ...(yield* this.#report(queue, slice, context))]
+    const statuses = [...progress.statuses, ...(yield* this.#report(queue, user, slice, context))]
     yield* this.offer(queue, context)
     if (statuses.length < reports.length) {
       const command = { ...progress, kind: 'continue-poll', statuses } as const
@@ -85,7 +85,7 @@ export class WorkDispatcher<RunEvent> {
       return yield replyWith(requestId, queueNotFound(queue))
     if (take === undefined) return yield replyWith(requestId, { kind: 'polled', statuses, jobs: [] })
     const request = take.retryId === undefined ? take.id : JSON.stringify([queue, user, take.retryId])
-    yield* this.#take({ queue, take, requestId, request, statuses }, context)
+    yield* this.#take({ queue, user, take, requestId, request, statuses }, context)
   }
 
   *#take(waiter: Waiter, context: ServiceContext): Steps<void, RunEvent> {
@@ -102,8 +102,14 @@ export class WorkDispatcher<RunEvent> {
     yield replyWith(requestId, jobRejection('too-many-workers', detail))
   }
 
-  *#lease({ queue, take, request }: Waiter, context: ServiceContext): Steps<LeasedJob[], RunEvent> {
-    const lease = { token: this.#index.lastToken + 1, owner: take.owner, leaseMs: take.leaseMs, request }
+  *#lease({ queue, user, take, request }: Waiter, context: ServiceContext): Steps<LeasedJob[], RunEvent> {
+    const lease = {
+      token: this.#index.lastToken + 1,
+      user,
+      owner: take.owner,
+      leaseMs: take.leaseMs,
+      request,
+    }
     const allowance = new Allowance(take.countMax)
     const leased: LeasedJob[] = []
     for (const source of [this.#runs, this.#jobs])
@@ -113,12 +119,12 @@ export class WorkDispatcher<RunEvent> {
   }
 
   /** Renews and returns the leases that an earlier attempt at the same request took. */
-  *#repeat({ queue, request }: Waiter, context: ServiceContext): Steps<LeasedJob[], RunEvent> {
+  *#repeat({ queue, user, request }: Waiter, context: ServiceContext): Steps<LeasedJob[], RunEvent> {
     const leased = this.#index
       .idsOf(request)
       .flatMap((id) => this.sourceOf(id).describe(queue, id, context) ?? [])
     const renewals = leased.map(({ id, token }): JobReport => ({ id, token, action: 'renew' }))
-    yield* this.#report(queue, renewals, context)
+    yield* this.#report(queue, user, renewals, context)
     return leased
   }
 
@@ -129,18 +135,19 @@ export class WorkDispatcher<RunEvent> {
     const releases = this.#index
       .withdrawableBy(takeId)
       .map(([id, token]): JobReport => ({ id, token, action: 'release' }))
-    yield* this.#report(queue, releases, context)
+    yield* this.#report(queue, context.principal, releases, context)
   }
 
   *#report(
     queue: string,
+    user: string | null,
     reports: readonly JobReport[],
     context: ServiceContext,
   ): Steps<ReportStatus[], RunEvent> {
     const statuses: ReportStatus[] = []
     for (const [source, indexes] of groupBy(reports.keys(), (index) => this.sourceOf(reports[index]!.id))) {
       const own = indexes.map((index) => reports[index]!)
-      for (const [at, status] of (yield* source.report(queue, own, context)).entries())
+      for (const [at, status] of (yield* source.report(queue, user, own, context)).entries())
         statuses[indexes[at]!] = status
     }
     return statuses

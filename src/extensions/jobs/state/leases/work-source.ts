@@ -40,9 +40,10 @@ export interface WorkSource<RunEvent = never> {
   ): Steps<LeasedJob[], RunEvent>
   /** Returns leased work for its worker again, or undefined if the worker may no longer see it. */
   describe(queue: string, id: string, context: ServiceContext): LeasedJob | undefined
-  /** Applies reports in order, and returns one status for each. */
+  /** Applies a user's reports in order, and returns one status for each. */
   report(
     queue: string,
+    user: string | null,
     reports: readonly JobReport[],
     context: ServiceContext,
   ): Steps<ReportStatus[], RunEvent>

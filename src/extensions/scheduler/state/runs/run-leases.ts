@@ -12,7 +12,7 @@ import {
   SHORT_ERROR_LENGTH,
   truncateError,
 } from '../../../jobs/state/leases/attempts.ts'
-import type { Lease, LeaseIndex } from '../../../jobs/state/leases/lease-index.ts'
+import { isHeldBy, type Lease, type LeaseIndex } from '../../../jobs/state/leases/lease-index.ts'
 import type { WaitingWorkers } from '../../../jobs/state/leases/waiting-workers.ts'
 import type { Allowance, WorkSource } from '../../../jobs/state/leases/work-source.ts'
 import type { ScheduleTarget } from '../../definition.ts'
@@ -116,6 +116,7 @@ export class RunLeases implements WorkSource<RunEvent> {
 
   *report(
     worker: string,
+    user: string | null,
     reports: readonly JobReport[],
     context: ServiceContext,
   ): Steps<ReportStatus[], RunEvent> {
@@ -123,7 +124,7 @@ export class RunLeases implements WorkSource<RunEvent> {
     for (const report of reports) {
       const run = this.#runs.getWorkerRun(report.id)
       if (run?.work.worker !== worker) statuses.push('lease-lost')
-      else if (this.#findLeasedRun(report.id, report.token) === undefined)
+      else if (run.state !== 'running' || !isHeldBy(run.work, user, report.token))
         statuses.push(repeatedReportStatus(report, run.state === 'completed', run.work.reportedToken))
       else {
         yield this.#applyReport(run, report, context)
