@@ -85,7 +85,9 @@ export class TransactionCoordinator implements TransactionVerifier {
       environment,
       logger,
       batchBytesMax,
-      createMachine: (coordinatorEpoch, { submit }) => {
+      createMachine: (leaderEpoch, { submit }) => {
+        // Raft terms start at 1. Coordinator epochs start at 0 as in Kafka, where tools default to that value.
+        const coordinatorEpoch = leaderEpoch - 1
         const machine = new TransactionMachine(config, this.memory, topics.hasId)
         const onMarkersWritten = (effect: CompletionEffect) => reportMarkersWritten(effect, submit)
         const markerSender = new TransactionMarkerSender({ ...options, coordinatorEpoch, onMarkersWritten })

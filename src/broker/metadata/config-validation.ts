@@ -123,7 +123,7 @@ const CLUSTER_WIDE_OPTIONS = /^(maintenance|draining|leaving)\.brokers$/
 const PER_BROKER_OPTIONS = /^(ssl|sasl)\./
 
 /** Options that can be changed dynamically for one listener, but not for all listeners at once. */
-const PER_LISTENER_OPTIONS = /^ssl\.(keystore|truststore)\.location$/
+const PER_LISTENER_OPTIONS = /^ssl\.(keystore|truststore)\.(location|type)$/
 
 function optionOf(resource: ResourceWithOptions, name: string): OptionDefinition | null {
   const options = OPTIONS_BY_RESOURCE[resource]

@@ -296,7 +296,11 @@ describe('configs', () => {
     const changes = names.map((name) => set(name, value))
     const fits = await alter(node, { resource: 'broker', name: '1' }, ...changes)
     expect(fits.errorCode).toBe(ERROR_CODES.NONE)
-    const above = await alter(node, { resource: 'broker', name: '1' }, set('ssl.keystore.type', value))
+    const above = await alter(
+      node,
+      { resource: 'broker', name: '1' },
+      set('listener.name.a.ssl.keystore.type', value),
+    )
     expect(above.errorCode).toBe(ERROR_CODES.INVALID_REQUEST)
     const groups = Array.from({ length: CONFIGURED_GROUPS_MAX }, (_, at) => ({
       resource: 'group' as const,

@@ -68,8 +68,8 @@ export const coordinatorOptions = {
   ),
   'group.coordinator.rebalance.protocols': list(
     'classic,consumer,streams',
-    'The enabled group rebalance protocols.',
-    { oneOf: ['consumer', 'classic', 'share', 'streams'], ignoredReason: 'all group protocols are enabled' },
+    'The enabled group rebalance protocols. Classic and share groups are always enabled.',
+    { oneOf: ['consumer', 'classic', 'share', 'streams'] },
   ),
   'group.coordinator.threads': int('4', 'Number of threads of the group coordinator.', {
     min: 1,

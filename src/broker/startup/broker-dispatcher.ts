@@ -60,6 +60,9 @@ export function createBrokerDispatcher(
     environment,
     coordinator,
     topics,
+    disabledTypes: (['consumer', 'streams'] as const).filter(
+      (type) => !options.get('group.coordinator.rebalance.protocols').includes(type),
+    ),
     shareState: components.shareState,
     visibilityFor: (connection) =>
       authorizer === null ? undefined : createTopicVisibility(authorizer, connection),

@@ -5,6 +5,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import type { RequestOf } from '../../../src/protocol/api.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { defaultConsumerGroupHeartbeatRequest } from '../../../src/protocol/generated/consumer-groups.ts'
+import { defaultStreamsGroupHeartbeatRequest } from '../../../src/protocol/generated/streams-groups.ts'
 import { startBroker } from '../../support/brokers/broker-process.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
@@ -98,4 +99,21 @@ it('loads the code of consumer groups during the replay after a crash, and does 
   ])
   expect(await heartbeat(client, { memberEpoch: joined.memberEpoch })).toEqual(joined)
   expect(broker.log).not.toContain('group coordinator')
+})
+
+it('returns UNSUPPORTED_VERSION for the group protocols that are turned off', async () => {
+  const broker = await MemoryBroker.start({ ...settings, 'group.coordinator.rebalance.protocols': 'classic' })
+  onTestFinished(() => broker.stop())
+  const client = await connect(broker.port)
+  const disabled = { errorCode: ERROR_CODES.UNSUPPORTED_VERSION }
+  const request = { groupIds: ['g'], includeAuthorizedOperations: false }
+  expect(await heartbeat(client, {})).toMatchObject(disabled)
+  expect(await client.call('StreamsGroupHeartbeat', 0, defaultStreamsGroupHeartbeatRequest())).toMatchObject(
+    disabled,
+  )
+  for (const api of ['ConsumerGroupDescribe', 'StreamsGroupDescribe'] as const)
+    expect(await client.call(api, 0, request)).toMatchObject({ groups: [disabled] })
+  expect(await client.call('ShareGroupDescribe', 1, request)).toMatchObject({
+    groups: [{ errorCode: GROUP_ID_NOT_FOUND }],
+  })
 })

@@ -53,6 +53,23 @@ describe('Fetch', () => {
     expect(firstTwo.length).toBeLessThan(all.length)
   })
 
+  it('keeps the order of the request if topics alternate', async () => {
+    const order = [
+      ['three', 1],
+      ['other', 0],
+      ['three', 0],
+    ] as const
+    const topics = order.map(([topic, partition]) => ({
+      topic,
+      topicId: ZERO_UUID,
+      partitions: [{ ...defaultFetchRequestTopicPartition(), partition }],
+    }))
+    const { responses } = await client.call('Fetch', 12, { ...defaultFetchRequest(), topics })
+    expect(responses).toMatchObject(
+      order.map(([topic, partitionIndex]) => ({ topic, partitions: [{ partitionIndex }] })),
+    )
+  })
+
   it('E6, E7: returns empty, non-null records and no error at the log end', async () => {
     const { errorCode, records, highWatermark } = await fetchOne(client, 'three', { fetchOffset: 6 })
     expect([errorCode, records!.length, highWatermark]).toEqual([0, 0, 6])

@@ -326,6 +326,23 @@ describe('transactional offset commits', () => {
 })
 
 describe('WriteTxnMarkers', () => {
+  it('accepts coordinator epoch 0 after a marker of the first coordinator', async () => {
+    const { topic, client } = await start()
+    await client.write(topic, 0, { version: 12 })
+    await client.end(true, { version: 5 })
+    await expect.poll(() => client.fetchCommitted(topic)).toMatchObject({ lastStableOffset: 2 })
+    const marker = {
+      producerId: client.producerId,
+      producerEpoch: 1,
+      coordinatorEpoch: 0,
+      transactionResult: false,
+      transactionVersion: 0,
+      topics: [{ name: topic, partitionIndexes: [0] }],
+    }
+    const { markers } = await wire.call('WriteTxnMarkers', 1, { markers: [marker] })
+    expect(markers[0]!.topics[0]!.partitions).toMatchObject([{ errorCode: 0 }])
+  })
+
   it('E12: writes a marker unless its producer epoch or coordinator epoch is stale', async () => {
     const { topic, client } = await start()
     const { producerId } = client

@@ -245,6 +245,16 @@ describe('IncrementalAlterConfigs for brokers', () => {
     ])
   })
 
+  it.each(['ssl.keystore.type', 'ssl.truststore.type'])(
+    'accepts %s only for one listener',
+    async (option) => {
+      const fixture = await AdminFixture.start()
+      const set = (name: string) => alterIncrementally(fixture, [alteration(broker, '1', [name, SET, 'PEM'])])
+      expect(await set(`listener.name.ssl.${option}`)).toEqual([ERROR_CODES.NONE])
+      expect(await set(option)).toEqual([ERROR_CODES.INVALID_REQUEST])
+    },
+  )
+
   it('rejects changes to loggers', async () => {
     const fixture = await AdminFixture.start()
     const alterLogger = async (name: string, ...change: Change) =>

@@ -324,6 +324,18 @@ describe('UpdateFeatures', () => {
     }
   })
 
+  it.each(['eligible.leader.replicas.version', 'kraft.version'])(
+    'can disable %s, but not enable it',
+    async (feature) => {
+      const fixture = await startFixture()
+      expect(await update(fixture, 1, [feature, 0, 2])).toMatchObject({
+        errorCode: 0,
+        results: [{ feature, errorCode: 0 }],
+      })
+      expect((await update(fixture, 1, [feature, 1, 1])).errorCode).toBe(INVALID_UPDATE_VERSION)
+    },
+  )
+
   it('rejects the entire request if any update is invalid', async () => {
     const fixture = await startFixture()
     const rejected: [string, number, number][] = [

@@ -10,6 +10,8 @@ import { REQUESTED_RESOURCES_MAX } from './request-limits.ts'
 const UPGRADE_TYPE = { upgrade: 1, safeDowngrade: 2, unsafeDowngrade: 3 } as const
 const UPGRADE_TYPE_SINCE = 1
 const SINGLE_RESULT_SINCE = 2
+/** Kafka's features that Millrace does not have. They are always off, so disabling one succeeds. */
+const ABSENT_FEATURES = ['eligible.leader.replicas.version', 'kraft.version']
 
 /**
  * Handles UpdateFeatures (KIP-584): finalizes features at levels that every broker supports. If one update is
@@ -32,7 +34,8 @@ export function updateFeaturesHandler({ advertisedApis, metadata }: AdminPorts):
       metadata.image,
     )
     for (const update of featureUpdates) {
-      const isKnown = supportedFeatures.some(({ name }) => name === update.feature)
+      const isKnown =
+        disablesAbsentFeature(update) || supportedFeatures.some(({ name }) => name === update.feature)
       const error = isKnown ? validateUpgradeType(update.upgradeType, apiVersion) : 'unknown feature'
       if (error !== null)
         return reject(
@@ -40,7 +43,9 @@ export function updateFeaturesHandler({ advertisedApis, metadata }: AdminPorts):
           `No feature was updated: ${truncateForMessage(update.feature)} cannot be set to ${update.maxVersionLevel}: ${error}`,
         )
     }
-    const levels = featureUpdates.map(({ feature, maxVersionLevel }) => [feature, maxVersionLevel] as const)
+    const levels = featureUpdates
+      .filter((update) => !disablesAbsentFeature(update))
+      .map(({ feature, maxVersionLevel }) => [feature, maxVersionLevel] as const)
     const outcome = await metadata.submit({ kind: 'finalize-features', levels, validateOnly })
     const result = controllerResult(outcome)
     if (result.errorCode !== ERROR_CODES.NONE) return responseOf(result)
@@ -51,6 +56,10 @@ export function updateFeaturesHandler({ advertisedApis, metadata }: AdminPorts):
       results: reportedUpdates.map(({ feature }) => ({ feature, ...success })),
     }
   }
+}
+
+function disablesAbsentFeature(update: { feature: string; maxVersionLevel: number }): boolean {
+  return update.maxVersionLevel === 0 && ABSENT_FEATURES.includes(update.feature)
 }
 
 function validateUpgradeType(upgradeType: number, apiVersion: number): string | null {

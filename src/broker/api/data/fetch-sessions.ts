@@ -58,6 +58,7 @@ export type FetchPlan =
 type FetchRequest = RequestOf<'Fetch'>
 type FetchTopics = FetchRequest['topics']
 
+export const TOPIC_IDS_SINCE = 13
 const FINAL_EPOCH = -1
 const INITIAL_EPOCH = 0
 const EPOCH_MAX = 0x7fffffff
@@ -106,7 +107,7 @@ export class FetchSessions {
 
   /** Opens, updates or closes the request's session, and returns the partitions to read. */
   plan(request: FetchRequest, apiVersion: number, user: string = ANONYMOUS.name): FetchPlan {
-    const usesTopicIds = apiVersion >= 13
+    const usesTopicIds = apiVersion >= TOPIC_IDS_SINCE
     const existing = this.#sessions.get(request.sessionId)
     const session = existing?.user === user ? existing : undefined
     if (request.sessionEpoch === FINAL_EPOCH || request.sessionEpoch === INITIAL_EPOCH) {
@@ -190,7 +191,7 @@ export class FetchSessions {
 }
 
 /** Returns a topic's map key. An overlong name is shortened, because it is looked up for each partition. */
-export function topicKey(topic: string, topicId: Uuid): string {
+function topicKey(topic: string, topicId: Uuid): string {
   return topicId === ZERO_UUID ? topic.slice(0, TOPIC_NAME_LENGTH_MAX + 1) : topicId
 }
 

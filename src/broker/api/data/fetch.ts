@@ -1,7 +1,6 @@
 import { type ByteSource, EMPTY_SOURCE, releaseSource } from '../../../base/byte-source.ts'
 import type { Mutable } from '../../../base/mutable.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { ZERO_UUID } from '../../../base/uuid.ts'
 import { type Authorizer, CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
@@ -16,7 +15,7 @@ import {
   type FetchSession,
   FetchSessions,
   type FetchTarget,
-  topicKey,
+  TOPIC_IDS_SINCE,
 } from './fetch-sessions.ts'
 import { type BrokerEndpointLookup, leaderEndpoints } from './leader-endpoints.ts'
 import { readMetadataLog } from './read-metadata-log.ts'
@@ -58,6 +57,8 @@ const NO_SNAPSHOT = { endOffset: -1, epoch: -1 }
  *   E2). If there is no memory to keep it waiting, it returns immediately and the client is throttled
  *   (KIP-219).
  * - The first batch is always returned in full. Later batches are subject to the size limits (E3, E4, E5).
+ * - The response lists partitions in the order in which they were read, even if that repeats a topic. The
+ *   Java consumer derives the order of its next request from it (KIP-74).
  * - A fetch session caches the requested partitions, and its responses contain only changes (E8).
  * - A consumer that sends its rack may read from followers and may be redirected to a replica in that rack
  *   (KIP-392). Unlike in Kafka, other consumers must use the leader, so that they never read from a lagging
@@ -257,7 +258,7 @@ class PendingFetch {
 
   #resolveTarget(target: FetchTarget): ReadResult {
     const { registry, authorizer } = this.#options
-    const usesTopicIds = target.topicId !== ZERO_UUID
+    const usesTopicIds = this.#context.apiVersion >= TOPIC_IDS_SINCE
     const found = usesTopicIds
       ? registry.getById(target.topicId, target.index)
       : registry.get(target.topic, target.index)
@@ -380,7 +381,7 @@ class PendingFetch {
     const { session, isIncremental } = this.#plan
     const responses: TopicResponse[] = []
     const leaders: CurrentLeader[] = []
-    const topics = new Map<string, TopicResponse>()
+    let topic: TopicResponse | undefined
     for (const result of results) {
       const { target, partition, response, endOffset } = result
       const byteLength = response.records?.byteLength ?? 0
@@ -388,11 +389,8 @@ class PendingFetch {
       if (byteLength > 0 && this.#context.connection.originListener === undefined)
         partition!.traffic.recordFetch(byteLength, target.fetchOffset, endOffset)
       if (session !== null && !updateSessionTarget(session, result) && isIncremental) continue
-      const key = topicKey(target.topic, target.topicId)
-      let topic = topics.get(key)
-      if (topic === undefined) {
+      if (topic?.topicId !== target.topicId || topic.topic !== target.topic) {
         topic = { topic: target.topic, topicId: target.topicId, partitions: [] }
-        topics.set(key, topic)
         responses.push(topic)
       }
       topic.partitions.push(response)

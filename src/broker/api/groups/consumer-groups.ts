@@ -15,7 +15,13 @@ import { NO_PARTITIONS } from '../../coordinator/groups/heartbeat/partitions.ts'
 import { checkTopicNames } from '../../coordinator/groups/heartbeat/subscribing-group.ts'
 import type { HandlersFor } from '../../net/handler.ts'
 import type { GroupApiPorts } from './handler-dependencies.ts'
-import { clientOf, describeAssignment, describeHeartbeatGroups, runHeartbeat } from './heartbeat-groups.ts'
+import {
+  checkEnabled,
+  clientOf,
+  describeAssignment,
+  describeHeartbeatGroups,
+  runHeartbeat,
+} from './heartbeat-groups.ts'
 
 const CLIENT_MEMBER_ID_SINCE = 1
 const MEMBER_TYPES = { classic: 0, consumer: 1 }
@@ -37,6 +43,7 @@ export function consumerGroupHandlers(
         patternError: pattern ? await checkPattern(pattern) : null,
       }
       const result =
+        checkEnabled(ports, CONSUMER_GROUP) ??
         validateHeartbeat(request, context.apiVersion) ??
         (await runHeartbeat(ports, request, context, (group, decision) =>
           consumerHeartbeat(group, request, client, decision),

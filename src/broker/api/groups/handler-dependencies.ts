@@ -1,7 +1,7 @@
 import type { Environment } from '../../../base/environment.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { GroupCoordinator } from '../../coordinator/group-coordinator.ts'
-import type { TopicVisibility } from '../../coordinator/groups/group-types.ts'
+import type { HeartbeatGroupTypeName, TopicVisibility } from '../../coordinator/groups/group-types.ts'
 import type { ConnectionInfo, Handler } from '../../net/handler.ts'
 import type { LazyShareState } from '../../share/state/lazy-share-state.ts'
 
@@ -46,6 +46,8 @@ export interface GroupApiPorts {
   readonly coordinator: GroupCoordinator
   readonly shareState: Pick<LazyShareState, 'open'>
   readonly topics: TopicResolver
+  /** The group types that `group.coordinator.rebalance.protocols` turns off. Default: none. */
+  readonly disabledTypes?: readonly HeartbeatGroupTypeName[]
   /** Returns a check of a client's DESCRIBE permission on topics. Default: every topic is visible. */
   readonly visibilityFor?: (connection: ConnectionInfo) => TopicVisibility
   /** Handles CreateTopics as if the client had sent it, with its ACL checks and auditing. */

@@ -18,6 +18,17 @@ export function clientOf({ clientId, connection }: RequestContext) {
 }
 
 /**
+ * Returns UNSUPPORTED_VERSION if a group type is turned off, otherwise null. Clients then fall back to the
+ * classic protocol, or report the error in their own words (ADR 9).
+ */
+export function checkEnabled(
+  { disabledTypes }: GroupApiPorts,
+  { name }: Pick<GroupType, 'name'>,
+): ApiError | null {
+  return disabledTypes?.includes(name) ? apiError('UNSUPPORTED_VERSION') : null
+}
+
+/**
  * Runs the heartbeat of a consumer, share or streams group, and maps a rejection to an error that clients retry.
  * A join first tries to catch up with the controller, so that it sees new topics and group configs.
  */
@@ -54,10 +65,11 @@ export async function describeHeartbeatGroups<
   Instance extends HeartbeatGroup,
   Result extends { members: unknown[] },
 >(
-  { coordinator, environment }: Pick<GroupApiPorts, 'coordinator' | 'environment'>,
+  ports: GroupApiPorts,
   request: { readonly groupIds: readonly string[]; readonly includeAuthorizedOperations: boolean },
   { type, defaultResult, describeGroup, describeMember }: Describer<Instance, Result>,
 ): Promise<{ throttleTimeMs: number; groups: Result[] }> {
+  const { coordinator, environment } = ports
   const operations = request.includeAuthorizedOperations ? { authorizedOperations: GROUP_OPERATIONS } : {}
   const snapshotOf = (groupId: string) =>
     coordinator.run(groupId, (entry, decision) => {
@@ -78,7 +90,10 @@ export async function describeHeartbeatGroups<
   const requests = await timeSlice.map(new Set(request.groupIds), (groupId) => ({
     groupId,
     pending:
-      groupId === '' ? apiError('INVALID_GROUP_ID', 'The group ID must not be empty.') : snapshotOf(groupId),
+      checkEnabled(ports, type) ??
+      (groupId === ''
+        ? apiError('INVALID_GROUP_ID', 'The group ID must not be empty.')
+        : snapshotOf(groupId)),
   }))
   const groups: Result[] = []
   for (const { groupId, pending } of requests) {

@@ -9,7 +9,7 @@ import type { GroupApiPorts, TopicResolver } from './handler-dependencies.ts'
 
 const GROUP_NOT_FOUND_SINCE = 9
 const MEMBER_EPOCHS_SINCE = 9
-const TOPIC_IDS_SINCE = 10
+export const TOPIC_IDS_SINCE = 10
 
 /**
  * One partition's entry in an OffsetCommit response. It starts as a not-found error, which the coordinator's

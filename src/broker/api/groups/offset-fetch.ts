@@ -15,7 +15,7 @@ import type { GroupApiPorts, TopicResolver } from './handler-dependencies.ts'
 
 const GROUP_ERROR_SINCE = 2
 const GROUP_LIST_SINCE = 8
-const TOPIC_IDS_SINCE = 10
+export const TOPIC_IDS_SINCE = 10
 
 /**
  * Handles OffsetFetch: returns a group's committed offsets.

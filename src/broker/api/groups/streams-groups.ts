@@ -14,7 +14,7 @@ import { toTaskLists } from '../../coordinator/groups/streams/tasks.ts'
 import type { InternalTopicInfo, Topology } from '../../coordinator/groups/streams/topology.ts'
 import type { HandlersFor } from '../../net/handler.ts'
 import type { GroupApiPorts } from './handler-dependencies.ts'
-import { clientOf, describeHeartbeatGroups, runHeartbeat } from './heartbeat-groups.ts'
+import { checkEnabled, clientOf, describeHeartbeatGroups, runHeartbeat } from './heartbeat-groups.ts'
 import { StreamsTopicCreator } from './streams-topic-creator.ts'
 import { SUBTOPOLOGY_ID_BYTES_MAX, validateTopologyFields } from './streams-topology-checks.ts'
 
@@ -31,6 +31,7 @@ export function streamsGroupHandlers(
     async StreamsGroupHeartbeat(request, context) {
       const client = { connectionId: context.connection.id, ...clientOf(context) }
       const result =
+        checkEnabled(ports, STREAMS_GROUP) ??
         validateHeartbeat(request) ??
         (await runHeartbeat(ports, request, context, (group, decision) =>
           streamsHeartbeat(group, request, client, decision),

@@ -3,6 +3,7 @@ import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts
 import type { ResponseOf } from '../../../protocol/api.ts'
 import { standardError } from '../../../protocol/error-codes.ts'
 import { defaultDescribeGroupsResponseGroup } from '../../../protocol/generated/index.ts'
+import { TOPIC_IDS_SINCE } from '../../api/groups/offset-commit.ts'
 import { checkOffsetFetch } from './offset-fetch.ts'
 import {
   byVersion,
@@ -18,6 +19,7 @@ import {
   requireForEach,
   requirePermission,
   requirePermissionWithRecheck,
+  resolveTopicIdSince,
   resolveTopicName,
   TOPIC,
   TRANSACTIONAL_ID,
@@ -101,7 +103,7 @@ export const GROUP_CHECKS = {
     requirePermission(GROUP.read, groupOf, (errorCode, { topics }) => ({
       topics: topics.map((topic) => partitionErrors(topic, errorCode)),
     })),
-    requireForEach(['topics', 'topics'], TOPIC.read, resolveTopicName, partitionErrors),
+    requireForEach(['topics', 'topics'], TOPIC.read, resolveTopicIdSince(TOPIC_IDS_SINCE), partitionErrors),
   ),
   OffsetFetch: checkOffsetFetch,
   OffsetDelete: chainChecks(

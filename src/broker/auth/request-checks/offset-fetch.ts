@@ -2,7 +2,7 @@ import { ZERO_UUID } from '../../../base/uuid.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { defaultOffsetFetchResponse } from '../../../protocol/generated/index.ts'
-import { noOffsets } from '../../api/groups/offset-fetch.ts'
+import { noOffsets, TOPIC_IDS_SINCE } from '../../api/groups/offset-fetch.ts'
 import type { Guard, RequestContext } from '../../net/handler.ts'
 import {
   authorizationErrorCode,
@@ -10,13 +10,14 @@ import {
   GROUP,
   mapResponse,
   type RequestCheckDependencies,
-  resolveTopicName,
+  resolveTopicIdSince,
   TOPIC,
   withoutAudit,
 } from './request-check.ts'
 
 const GROUP_ERROR_SINCE = 2
 const GROUP_LIST_SINCE = 8
+const resolveTopic = resolveTopicIdSince(TOPIC_IDS_SINCE)
 
 type ResponseGroup = ResponseOf<'OffsetFetch'>['groups'][number]
 type ResponseTopic = ResponseGroup['topics'][number]
@@ -110,7 +111,7 @@ function topicErrorCode(
   context: RequestContext,
   topic: NamedTopic,
 ): number {
-  const name = resolveTopicName(topic, dependencies)
+  const name = resolveTopic(topic, dependencies, context)
   return name === null
     ? ERROR_CODES.NONE
     : authorizationErrorCode(dependencies, context, TOPIC.describe, name)

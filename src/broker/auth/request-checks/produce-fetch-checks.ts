@@ -3,6 +3,7 @@ import type { RequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { defaultInitProducerIdResponse, defaultProduceResponse } from '../../../protocol/generated/index.ts'
 import { BATCH_HEADER_BYTES, batchIsTransactional } from '../../../protocol/record-batch.ts'
+import { TOPIC_IDS_SINCE } from '../../api/data/produce/produce-plan.ts'
 import { createPartitionResponse } from '../../api/data/produce/produce-response-builder.ts'
 import { CLOSE_CONNECTION } from '../../net/handler.ts'
 import {
@@ -15,6 +16,7 @@ import {
   type RequestCheck,
   type RequestChecks,
   requireForEach,
+  resolveTopicIdSince,
   resolveTopicName,
   TOPIC,
   TRANSACTIONAL_ID,
@@ -86,7 +88,12 @@ export const DATA_CHECKS = {
   Produce: chainChecks(
     closeIfDeniedWithoutAcks,
     checkTransactionalBatches,
-    requireForEach(['topicData', 'responses'], TOPIC.write, resolveTopicName, deniedProduceTopic),
+    requireForEach(
+      ['topicData', 'responses'],
+      TOPIC.write,
+      resolveTopicIdSince(TOPIC_IDS_SINCE),
+      deniedProduceTopic,
+    ),
   ),
   // The handler authorizes each partition on every read, because the partitions of a fetch session are not in
   // the request.

@@ -140,6 +140,21 @@ export function resolveTopicName(
 }
 
 /**
+ * Like `resolveTopicName`, for an API that has only topic IDs from version `since`. There, the zero ID is an
+ * unknown ID, which clients retry. A denial would be fatal to them.
+ */
+export function resolveTopicIdSince(since: number) {
+  return (
+    topic: { readonly name: string; readonly topicId?: Uuid },
+    dependencies: RequestCheckDependencies,
+    { apiVersion }: RequestContext,
+  ): string | null =>
+    apiVersion >= since && topic.name === '' && topic.topicId === ZERO_UUID
+      ? null
+      : resolveTopicName(topic, dependencies)
+}
+
+/**
  * Returns a check that requires a permission on the one resource that `nameOf` selects. Without
  * `deniedFields`, a denied client gets a top-level error, so the API's response must have `errorCode`.
  */
@@ -244,7 +259,11 @@ export function requireForEach<
    * Returns the item's resource name, or null if the resource does not exist. The handler then reports that
    * error.
    */
-  nameOf: (item: RequestItem<A, RequestField>, dependencies: RequestCheckDependencies) => string | null,
+  nameOf: (
+    item: RequestItem<A, RequestField>,
+    dependencies: RequestCheckDependencies,
+    context: RequestContext,
+  ) => string | null,
   deniedResult: (
     item: RequestItem<A, RequestField>,
     errorCode: number,
@@ -254,7 +273,7 @@ export function requireForEach<
 ): RequestCheck<A> {
   const permissionFor = typeof permission === 'function' ? permission : () => permission
   return checkEach(fields, (item, dependencies, context) => {
-    const name = nameOf(item, dependencies)
+    const name = nameOf(item, dependencies, context)
     if (name === null) return null
     const errorCode = authorizationErrorCode(dependencies, context, permissionFor(item), name)
     return errorCode === ERROR_CODES.NONE ? null : deniedResult(item, errorCode, dependencies, context)

@@ -21,7 +21,7 @@ import {
   ProduceResponseBuilder,
 } from './produce-response-builder.ts'
 
-const TOPIC_IDS_SINCE = 13
+export const TOPIC_IDS_SINCE = 13
 /** The first Produce version whose clients support zstd (D6). */
 const ZSTD_SINCE = 7
 /** Substitutes for a null `records` field. */

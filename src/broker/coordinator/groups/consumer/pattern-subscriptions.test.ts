@@ -43,6 +43,16 @@ it('resolves a pattern in the background, follows new topics, and frees everythi
   expect([driver.group.memory.usedBytes, driver.group.patterns.resolved.size]).toEqual([usedBytes, 0])
 })
 
+it('does not rebalance for a pattern that matches nothing', () => {
+  const driver = new ConsumerGroupDriver()
+  driver.join('a', { ...PATTERN, subscribedTopicRegex: 'later' })
+  driver.settle()
+  expect(driver.heartbeat('a')).toMatchObject({ memberEpoch: 1, heartbeatIntervalMs: 5000 })
+  driver.setTopic('later', 1)
+  wait(driver, 10)
+  expect([driver.group.epoch, topicsOf(driver, 'a')]).toEqual([2, ['later']])
+})
+
 it.each([
   ['admin', 'user'],
   ['user', 'admin'],

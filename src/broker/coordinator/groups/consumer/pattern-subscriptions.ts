@@ -253,12 +253,12 @@ export class PatternSubscriptions {
       subscribers,
       (one) => subscriberBytes(visibleTo.get(one)!, topics) - one.chargedBytes,
     )
-    let isChanged = stored === undefined || !isSameList(stored, topics)
+    let isChanged = !isSameList(stored ?? NO_TOPICS, topics)
     const error =
       checkTopicNames(topics) ?? group.checkTopicCapacity(isChanged ? topics : NO_TOPICS, growthBytes)
     if (error !== null) return error
     const record = { topics: [...topics], version: -1, timestamp: decision.context.wallMs }
-    if (isChanged) group.write(CONSUMER_RECORDS.pattern, pattern, record, decision)
+    if (isChanged || stored === undefined) group.write(CONSUMER_RECORDS.pattern, pattern, record, decision)
     for (const subscriber of subscribers) {
       const previous = subscriber.topics
       this.#setTopics(subscriber, visibleTo.get(subscriber)!)

@@ -46,7 +46,10 @@ export function shareHeartbeat(
     checkMemberEpoch(member, memberEpoch, reported) ??
     group.checkCapacity(memberId, metadata)
   if (error !== null) return error
-  const isSubscriptionChanged = metadata.subscribedTopicNames !== previous.subscribedTopicNames
+  // As in Kafka, a deleted topic leaves the assignment without waiting for the assignment interval.
+  const isSubscriptionChanged =
+    metadata.subscribedTopicNames !== previous.subscribedTopicNames ||
+    group.currentHash(decision) !== group.metadataHash
   const result = applyHeartbeat(group, { memberId, metadata, reported, isSubscriptionChanged }, decision)
   if ('errorCode' in result) return result
   const { epoch, assigned } = result.member.current
