@@ -392,7 +392,11 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:buffer'],
   },
   {
-    files: ['src/extensions/webhooks/message/signatures.ts', 'src/extensions/webhooks/validate-webhook.ts'],
+    files: [
+      'src/extensions/webhooks/message/signatures.ts',
+      'src/extensions/webhooks/validate-webhook.ts',
+      'src/extensions/webhooks/worker/broker-headers.ts',
+    ],
     modules: ['node:crypto'],
   },
   {

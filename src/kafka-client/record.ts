@@ -34,6 +34,8 @@ export interface ConsumedRecord {
   readonly offset: number
   readonly timestampMs: number
   readonly leaderEpoch: number
+  /** Whether the batch has a producer ID that only built-in services can use. Only a record search sets this. */
+  readonly isFromService?: boolean
   readonly key: Buffer | null
   readonly value: Buffer | null
   readonly headers: readonly RecordHeader[]

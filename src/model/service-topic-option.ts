@@ -21,6 +21,8 @@ export interface SourceOption {
   readonly compactionError?: string
   /** If set, enabling the config on an existing compacted topic is rejected with this message. */
   readonly alreadyCompactedError?: string
+  /** Whether the topic's records are not meant for consumers yet, so that regex subscriptions skip the topic. */
+  readonly isHiddenFromPatterns?: boolean
   /** The format that produced records must have while the config is enabled. */
   readonly records?: RecordFormat
 }
@@ -46,8 +48,8 @@ export interface RecordFormat<Reason extends string = string> {
    */
   readonly messages: Readonly<Record<Reason, { readonly batch: string; readonly record: string }>>
   /**
-   * Record headers that take effect only on topics that this built-in service consumes. The broker logs a
-   * warning if it finds one on another topic.
+   * Record headers that take effect only on topics that this built-in service consumes. Other topics reject
+   * them, unless they have `allow.ignored.headers`.
    */
   readonly headers?: readonly string[]
 }

@@ -47,7 +47,7 @@ export interface ServiceRecordRules {
   readonly checks: readonly RecordCheck[]
   /**
    * The record headers that normally control a built-in service but have no effect on this topic. They are
-   * reported, not rejected.
+   * reported in `ignoredHeader`, and the caller decides whether to reject the batch.
    */
   readonly ignoredHeaders: readonly string[]
 }

@@ -284,7 +284,7 @@ test('creates a delay topic, and sends and cancels delayed records', async () =>
   await ui.act('Cancel delivery', {}, ui.row(MARKUP))
   await ui.see('No records are waiting')
   await ui.click('Delayed records')
-  await ui.see('Active', ui.row('reminders.delay'))
+  await ui.see('Active', ui.row('delay.reminders'))
   await ui.audit('delay-topics')
 })
 

@@ -16,13 +16,14 @@ export interface AssignableTopic {
   readonly id: Uuid
   readonly name: string
   readonly partitions: { readonly length: number }
+  readonly configs?: ReadonlyMap<string, string>
 }
 
 /** A live view of the topics in this broker's metadata image, for broker-side assignment. */
 export interface TopicCatalog {
   readonly byName: ReadonlyMap<string, AssignableTopic>
   readonly byId: ReadonlyMap<string, AssignableTopic>
-  /** Increases when a topic is created, is deleted or gets partitions. */
+  /** Increases when a topic is created, is deleted, is reconfigured or gets partitions. */
   readonly version: number
 }
 

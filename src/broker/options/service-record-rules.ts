@@ -27,8 +27,8 @@ export function recordRulesById(id: number): ServiceRecordRules {
   return rulesById[id]
 }
 
-/** Returns the log message for a service's header that was found in a topic without the service's config. */
-export function ignoredHeaderWarning(header: string): string {
-  const { name, records } = SOURCE_OPTIONS.find((option) => option.records?.headers?.includes(header))!
-  return `ignored a ${records!.headers!.join(' or ')} header because the topic has no ${name}`
+/** Returns the Produce error for a service's header in a topic without the service's config. */
+export function ignoredHeaderError(header: string): string {
+  const { name } = SOURCE_OPTIONS.find((option) => option.records?.headers?.includes(header))!
+  return `the record header ${header} would be ignored, because the topic has no ${name} config: write to a topic that has one, or set allow.ignored.headers=true on this topic`
 }

@@ -20,6 +20,11 @@ export function enabledSourceOptions(configs: ReadonlyMap<string, string>): read
   return SOURCE_OPTIONS.filter((option) => sourceValueOf(option, configs) !== undefined)
 }
 
+/** Returns whether regex subscriptions skip a topic with these configs (ADR 72). */
+export function isHiddenFromPatterns(configs: ReadonlyMap<string, string>): boolean {
+  return enabledSourceOptions(configs).some((option) => option.isHiddenFromPatterns)
+}
+
 /** Returns the values of the services' topic configs that `configs` enables, by name. */
 export function sourceValuesOf(configs: ReadonlyMap<string, string>): SourceConfig['sourceValues'] {
   return Object.fromEntries(

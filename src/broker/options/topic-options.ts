@@ -235,6 +235,17 @@ export const topicOptions = {
     },
   ),
   ...serviceTopicOptions,
+  'allow.ignored.headers': boolean(
+    'false',
+    'Accepts records with a deliver-at or deliver-after header although the topic has no delayed.target. Consumers see them immediately.',
+    {
+      isMillraceOnly: true,
+      brokerOption: 'allow.ignored.headers',
+      brokerDoc:
+        'Default for the topic config allow.ignored.headers: whether topics without delayed.target accept delay headers.',
+      field: 'allowsIgnoredHeaders',
+    },
+  ),
   'errors.deadletterqueue.group.enable': boolean(
     'false',
     'Lets share groups use this topic as their dead-letter topic.',

@@ -14,6 +14,7 @@ import {
   type RecordValidationResult,
   validateRecords,
 } from '../../protocol/records-validation.ts'
+import { ignoredHeaderError } from '../options/service-record-rules.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 
 /** An error in one record that causes its entire batch to be rejected. */
@@ -120,7 +121,9 @@ export function recordsRejection(
   validation: RecordValidationResult,
   config: TopicConfig,
 ): BatchRejection | null {
-  const { error, errorIndex, rejected, decompressionError } = validation
+  const { error, errorIndex, rejected, decompressionError, ignoredHeader } = validation
+  if (ignoredHeader !== undefined && !config.allowsIgnoredHeaders)
+    return createRejection(ERROR_CODES.INVALID_RECORD, ignoredHeaderError(ignoredHeader))
   if (error === null && rejected.length === 0) return null
   if (decompressionError !== null) {
     if (decompressionError.kind === 'too-large') return tooLargeDecompressed(config)

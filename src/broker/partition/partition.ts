@@ -19,7 +19,6 @@ import type { Log, LogReadResult } from '../../storage/log/log.ts'
 import type { AbortedTransaction } from '../../storage/log/transaction-index.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import type { TransactionMarker } from '../coordinator/transactions/transaction-marker-sender.ts'
-import { ignoredHeaderWarning } from '../options/service-record-rules.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import {
   type BatchRejection,
@@ -84,7 +83,6 @@ type AppendResult =
     }
   | BatchRejection
 
-const HEADER_WARNING_INTERVAL_MS = 3_600_000
 /** The minimum interval between log messages about failed reads of one partition. */
 const ERROR_LOG_INTERVAL_MS = 10_000
 const NO_TRANSACTIONS: readonly AbortedTransaction[] = []
@@ -150,7 +148,6 @@ export class Partition {
    */
   #tokenValidator: FencingTokenValidator | null = null
   #isDraining = false
-  #nextHeaderWarningMs = 0
 
   constructor(options: PartitionOptions) {
     this.topic = options.topic
@@ -222,7 +219,6 @@ export class Partition {
       : validateRecordsInline(batch, config, nowMs, decompressionLimitsOf(config))
     const recordRejection = recordsRejection(validation, config)
     if (recordRejection !== null) return recordRejection
-    if (validation.ignoredHeader !== undefined) this.#warnOfIgnoredHeader(validation.ignoredHeader, nowMs)
     const usesLogAppendTime = config.messageTimestampType === 'LogAppendTime'
     if (batchProducerId(batch, 0) >= 0) {
       const producerResult = this.#checkProducer(batch, admission)
@@ -243,16 +239,6 @@ export class Partition {
       endOffset: this.log.endOffset,
       logAppendTimeMs: usesLogAppendTime ? nowMs : -1,
     }
-  }
-
-  /**
-   * Logs a rate-limited warning about a service's header that has no effect in this topic. The records are
-   * accepted, because a mirror or an application may use the same header names.
-   */
-  #warnOfIgnoredHeader(header: string, nowMs: number): void {
-    if (nowMs < this.#nextHeaderWarningMs) return
-    this.#nextHeaderWarningMs = nowMs + HEADER_WARNING_INTERVAL_MS
-    this.#logger.warn(ignoredHeaderWarning(header), { topic: this.topic, partition: this.index })
   }
 
   /** Applies the topic's config to this partition and its log, from the next append on. */

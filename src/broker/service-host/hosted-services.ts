@@ -6,6 +6,13 @@ import { partitionOfKey } from '../../kafka-client/produce/partitioner.ts'
 import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
 import type { HealthProblem } from '../../model/broker/health-report.ts'
 import type { Keyring } from '../../model/security/keyring.ts'
+import { BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts'
+import { encodeBatch } from '../../protocol/records.ts'
+import {
+  areRecordsValid,
+  NO_RECORD_CONSTRAINTS,
+  validateUncompressedRecords,
+} from '../../protocol/records-validation.ts'
 import type {
   BuiltInService,
   RunningService,
@@ -14,7 +21,7 @@ import type {
 import { lazyService } from '../../state-machine/service/define-service.ts'
 import type { SourceTopics } from '../../state-machine/service/input/source-topics.ts'
 import type { MemoryConfig } from '../../state-machine/service/memory-budget.ts'
-import type { EffectRouter } from '../../state-machine/service/service-machine.ts'
+import type { EffectRecord, EffectRouter } from '../../state-machine/service/service-machine.ts'
 import { TIMER_BLOCK_BYTES } from '../../state-machine/timers/timer-block-store.ts'
 import { TimerService } from '../../state-machine/timers/timer-service.ts'
 import { TIMER_SPILL_FILE_NAME } from '../../storage/files/file-names.ts'
@@ -31,6 +38,9 @@ import {
 } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
+import { recordRulesFor } from '../options/service-record-rules.ts'
+import { enabledSourceOptions } from '../options/service-topic-configs.ts'
+import { recordsRejection } from '../partition/batch-validation.ts'
 import type { LocalTopics } from '../partition/local-topics.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
@@ -150,6 +160,7 @@ export class HostedServices implements ServiceHooks {
       lockTokensOf: (lock) => this.tokensOf(lock),
       sender,
       keyring: dependencies.keyring,
+      validateRecord: (topic, record) => validateServiceRules(metadata, topic, record),
       environment,
       logger,
       batchBytesMax: SERVICE_BATCH_BYTES_MAX,
@@ -232,6 +243,18 @@ export class HostedServices implements ServiceHooks {
  */
 function workerSources({ historyTopic, callsTopic }: BuiltInService): Pick<ServiceSources, 'reads'> {
   return { reads: (topic) => !isInternalTopic(topic) || topic === historyTopic || topic === callsTopic }
+}
+
+function validateServiceRules(metadata: MetadataNode, name: string, record: EffectRecord): string | null {
+  const topic = metadata.image.topics.get(name)
+  if (topic === undefined) return null
+  const serviceRules = recordRulesFor(enabledSourceOptions(topic.configs))
+  const batch = encodeBatch({ records: [record] })
+  const constraints = { ...NO_RECORD_CONSTRAINTS, serviceRules }
+  const validation = validateUncompressedRecords(batch, batch, BATCH_HEADER_BYTES, batch.length, constraints)
+  // Resolving the whole config is too slow for each item of a bulk request.
+  if (areRecordsValid(validation) && validation.ignoredHeader === undefined) return null
+  return recordsRejection(validation, metadata.topicConfig(topic))?.message ?? null
 }
 
 function lowestOffset(results: readonly (Promise<number> | null)[]): Promise<number> | null {

@@ -64,7 +64,13 @@ export async function openCoordinators(
 function topicCatalogOf(metadata: MetadataNode) {
   const catalog = { byName: metadata.image.topics, byId: metadata.image.topicsById, version: 0 }
   metadata.subscribe(({ kind }) => {
-    if (kind === 'topic-created' || kind === 'topic-deleted' || kind === 'partitions-added') catalog.version++
+    if (
+      kind === 'topic-created' ||
+      kind === 'topic-deleted' ||
+      kind === 'partitions-added' ||
+      kind === 'topic-configs-changed'
+    )
+      catalog.version++
   })
   return catalog
 }

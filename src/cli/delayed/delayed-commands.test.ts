@@ -12,50 +12,50 @@ afterAll(() => broker.stop())
 const cli = (args: string) => runCli(broker.port, `delayed ${args} --http ${broker.httpUrl}`)
 
 it('topic create --delay adds a delay topic to an existing topic, and reports a name conflict', async () => {
-  await runCli(broker.port, 'topic create old new new.delay')
+  await runCli(broker.port, 'topic create old new delay.new')
   const rejected = await runCli(broker.port, 'topic create old --delay')
   expect(rejected.notes[0]).toBe(
-    'pass --if-not-exists to keep the existing topic old and create only old.delay, the topic that holds its delayed records',
+    'pass --if-not-exists to keep the existing topic old and create only delay.old, the topic that holds its delayed records',
   )
   const create = 'topic create old new --delay --if-not-exists'
   const { exitCode, notes } = await runCli(broker.port, create)
   expect(exitCode).toBe(1)
-  const change = 'config set topic new.delay delayed.target=new'
+  const change = 'config set topic delay.new delayed.target=new'
   expect(notes).toContain(
-    `topic new.delay exists but is not a delay topic for new: to make it one, run 'millrace ${change}'. Its records are then delivered to new when they are due`,
+    `topic delay.new exists but is not a delay topic for new: to make it one, run 'millrace ${change}'. Its records are then delivered to new when they are due`,
   )
-  expect((await cli('count new.delay')).notes[0]).toContain('new.delay is not a delay topic')
+  expect((await cli('count delay.new')).notes[0]).toContain('delay.new is not a delay topic')
   await runCli(broker.port, change)
   expect((await runCli(broker.port, create)).exitCode).toBe(0)
 })
 
 it('millrace delayed lists, counts and cancels pending records', async () => {
   await runCli(broker.port, 'topic create orders --delay --partitions 1')
-  const write = 'produce orders.delay --header deliver-at=2099-12-24T18:00:00Z'
+  const write = 'produce delay.orders --header deliver-at=2099-12-24T18:00:00Z'
   await runCli(broker.port, write, { input: ['a\nb\nc\n'] })
   while (
-    jsonOf(await cli('count orders.delay --json')).some((queue) => (queue as { waiting: number }).waiting < 3)
+    jsonOf(await cli('count delay.orders --json')).some((queue) => (queue as { waiting: number }).waiting < 3)
   );
-  const page = await cli('list orders.delay --count 2')
+  const page = await cli('list delay.orders --count 2')
   expect(page.lines).toEqual([
     'SCHEDULE-ID  PARTITION  OFFSET  SCHEDULED-FOR',
     '0-0                  0       0  2099-12-24T18:00:00.000Z',
     '0-1                  0       1  2099-12-24T18:00:00.000Z',
   ])
   expect(page.notes).toEqual(['showing 2 of 3 pending records in the delay topic; use --count to show more'])
-  expect(jsonOf(await cli('cancel orders.delay 0-0 0-2 --json'))).toEqual([
+  expect(jsonOf(await cli('cancel delay.orders 0-0 0-2 --json'))).toEqual([
     { schedule_id: '0-0' },
     { schedule_id: '0-2' },
   ])
-  expect(jsonOf(await cli('list orders.delay --json'))).toMatchObject([{ schedule_id: '0-1', offset: 1 }])
-  await cli('cancel orders.delay 0-1')
-  expect((await cli('list orders.delay')).notes).toEqual([
-    'no pending records in orders.delay: no delayed record is waiting for delivery',
+  expect(jsonOf(await cli('list delay.orders --json'))).toMatchObject([{ schedule_id: '0-1', offset: 1 }])
+  await cli('cancel delay.orders 0-1')
+  expect((await cli('list delay.orders')).notes).toEqual([
+    'no pending records in delay.orders: no delayed record is waiting for delivery',
   ])
-  const { exitCode, notes } = await cli('cancel orders.delay 0-1')
+  const { exitCode, notes } = await cli('cancel delay.orders 0-1')
   expect([exitCode, notes.join()]).toEqual([
     expect.any(Number),
-    expect.stringContaining('delay topic orders.delay has no pending record with schedule ID 0-1'),
+    expect.stringContaining('delay topic delay.orders has no pending record with schedule ID 0-1'),
   ])
   expect(exitCode).not.toBe(0)
 })

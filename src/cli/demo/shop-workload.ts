@@ -166,7 +166,7 @@ export class ShopWorkload {
   #remind(producer: Producer): Promise<unknown> {
     const customer = pick(CUSTOMERS)
     const headers = { 'deliver-after': `${60 + skewed(600)}s`, 'schedule-id': `cart-${this.#orderNumber}` }
-    return producer.send('cart-reminders.delay', record(customer, { customer, sku: pick(PRODUCTS) }, headers))
+    return producer.send('delay.cart-reminders', record(customer, { customer, sku: pick(PRODUCTS) }, headers))
   }
 
   async #updateStock(cluster: Cluster): Promise<void> {

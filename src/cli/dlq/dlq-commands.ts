@@ -75,22 +75,22 @@ async function dlqShow(session: CliSession, topic: string, { count }: ShowOption
     empty: `no records in ${topic}`,
     toJson: (record) => ({
       ...recordToJson(record, false),
-      origin: parseDeadLetterInfo(record.headers),
+      origin: parseDeadLetterInfo(record),
       original: record.original && recordToJson(record.original, false),
     }),
     columns: [
       { title: 'OFFSET', name: true, value: (record) => `${record.partition}/${record.offset}` },
       { title: 'TIME', name: true, value: (record) => formatTimestamp(record.timestampMs) },
       { title: 'SOURCE', name: true, value: formatSource },
-      { title: 'REASON', value: (record) => parseDeadLetterInfo(record.headers)?.reason },
+      { title: 'REASON', value: (record) => parseDeadLetterInfo(record)?.reason },
       { title: 'KEY', value: (record) => (record.original ?? record).key?.toString() },
       { title: 'VALUE', value: (record) => (record.original ?? record).value?.toString() },
     ],
   })
 }
 
-function formatSource({ headers }: ConsumedRecord): string | null {
-  const origin = parseDeadLetterInfo(headers)
+function formatSource(letter: ConsumedRecord): string | null {
+  const origin = parseDeadLetterInfo(letter)
   return origin && [origin.topic, origin.partition, origin.offset].filter((part) => part !== null).join('/')
 }
 

@@ -16,6 +16,7 @@ interface RedriveOptions {
   readonly reason?: string
   readonly record?: readonly RedriveRange[]
   readonly rate?: number
+  readonly includeUnverified?: boolean
   readonly dryRun?: boolean
 }
 
@@ -33,12 +34,16 @@ async function dlqRedrive(session: CliSession, topic: string, options: RedriveOp
     shouldStop: () => interrupted.aborted,
   })
   await redrive.run()
-  const { counts, unconfirmedCounts, unreadCounts, unroutableCount } = redrive
+  const { counts, unconfirmedCounts, unreadCounts, unroutableCount, unverifiedCount } = redrive
   const dryRun = options.dryRun === true
   for (const [target, records] of counts)
     await output.status(
       { topic, to: target, records, dryRun },
       `${dryRun ? 'would send' : 'sent'} ${formatCount(records, 'record')} to ${target}`,
+    )
+  if (unverifiedCount > 0)
+    throw new CliError(
+      `skipped ${formatCount(unverifiedCount, 'record')} that any writer of ${topic} could have forged: inspect the topic with 'millrace dlq show', then pass --include-unverified, with --record to select records`,
     )
   if (unconfirmedCounts.size > 0) {
     const skipped = Array.from(
@@ -92,6 +97,10 @@ export function addRedriveCommand(group: CliCommand): void {
       "with --to, allow copying the records that a share group's dead letters refer to from this topic; repeatable",
       collectStrings,
     )
+    .option(
+      '--include-unverified',
+      'also redrive records that any writer of the dead-letter topic could have forged',
+    )
     .option('--reason <text>', 'redrive only records whose failure reason contains this text')
     .option(
       '--record <partition/offset>',
@@ -102,7 +111,7 @@ export function addRedriveCommand(group: CliCommand): void {
     .option('--dry-run', 'show how many dead-lettered records would go to each topic, without writing them')
     .kafkaAction(dlqRedrive)
     .details(
-      "Records that the millrace/consumer library dead-lettered go to that consumer group's retry topic. Other records go to the source topic named in their headers. By default, NAME.dlq is redriven only to NAME.retry if it exists, otherwise to NAME. Confirm other destinations with --only-to. Progress is committed in the same transaction as the records, so you can safely run the command again after an interruption.",
+      "Records that the millrace/consumer library dead-lettered go to that consumer group's retry topic. Other records go to the source topic named in their headers. By default, NAME.dlq is redriven only to NAME.retry if it exists, otherwise to NAME. Confirm other destinations with --only-to. With ACLs, a dead letter that a client wrote is skipped, unless it goes to the retry topic of a group that consumes the original record. Progress is committed in the same transaction as the records, so you can safely run the command again after an interruption.",
     )
     .examples(
       'millrace dlq redrive billing.dlq --dry-run',

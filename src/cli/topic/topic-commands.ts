@@ -8,6 +8,7 @@ import {
 } from '../../kafka-client/admin/topic-admin.ts'
 import type { TopicSpecification } from '../../kafka-client/admin/topic-specification.ts'
 import { isKafkaError } from '../../kafka-client/client-error.ts'
+import { delayTopicOf } from '../../model/formats/delay-headers.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
@@ -44,11 +45,11 @@ async function topicCreate(
     const partitionCount = await createAndReport(session, spec, options).catch((error) => {
       if (isKafkaError(error, 'TOPIC_ALREADY_EXISTS'))
         io.log(
-          `pass --if-not-exists to keep the existing topic ${name} and create only ${name}.delay, the topic that holds its delayed records`,
+          `pass --if-not-exists to keep the existing topic ${name} and create only ${delayTopicOf(name)}, the topic that holds its delayed records`,
         )
       throw error
     })
-    const delayTopic = { name: `${name}.delay`, configs: { 'delayed.target': name }, replicationFactor }
+    const delayTopic = { name: delayTopicOf(name), configs: { 'delayed.target': name }, replicationFactor }
     // Use the same partition count, because a delayed record is delivered to the partition with the same
     // index.
     await createDelayTopic(session, { ...delayTopic, partitions: partitionCount }, name, options)
@@ -290,7 +291,7 @@ function addTopicCreateCommand(topic: CliCommand): void {
     .option('-c, --config <name=value>', 'set a topic config; repeatable', collectKeyValues)
     .option(
       '--delay',
-      'also create the delay topic NAME.delay, which delivers its records to NAME when they are due',
+      'also create the delay topic delay.NAME, which delivers its records to NAME when they are due',
     )
     .option('--if-not-exists', 'succeed without changes if the topic already exists')
     .option('-d, --dry-run', 'validate the request without creating topics')

@@ -17,17 +17,21 @@ const cli = (args: string) => runCli(fixture.broker.port, `webhook ${args} --htt
 it('adds, describes, pauses, resumes and deletes webhooks', async () => {
   expect((await cli('list')).notes).toEqual(['no webhooks found'])
   const url = `${fixture.receiver.url}/shop`
+  const shownUrl = `${fixture.receiver.url}/[redacted]`
   const added = await cli(`add shop ${url} --topic orders --rate 100/1s --header X-Shop=1`)
-  expect(added.notes[0]).toBe(`created webhook shop: delivers orders to ${url}`)
+  expect(added.notes[0]).toBe(`created webhook shop: delivers orders to ${shownUrl}`)
   expect(added.notes.join(' ')).toContain('not shown again')
   expect(added.lines).toEqual([expect.stringMatching(/^whsec_/)])
   const filter = '--match region=eu --match region=us --event-type order.* --ordering key'
   const changed = await cli(`add shop ${url} --topic orders ${filter} --retry long --from-beginning`)
-  expect(changed).toMatchObject({ notes: [`updated webhook shop: delivers orders to ${url}`], lines: [] })
+  expect(changed).toMatchObject({
+    notes: [`updated webhook shop: delivers orders to ${shownUrl}`],
+    lines: [],
+  })
   expect(jsonOf(await cli('describe shop --json'))).toMatchObject([
     {
       id: 'shop',
-      url,
+      url: shownUrl,
       topics: ['orders'],
       event_types: ['order.*'],
       filter: [{ header: 'region', in: ['eu', 'us'] }],
@@ -36,7 +40,7 @@ it('adds, describes, pauses, resumes and deletes webhooks', async () => {
       starts_at: 'earliest',
     },
   ])
-  expect((await cli('describe shop')).lines).toContain(`  url ${url}`)
+  expect((await cli('describe shop')).lines).toContain(`  url ${shownUrl}`)
   expect((await cli('pause shop')).notes).toEqual(['paused webhook shop'])
   expect((await cli('list')).lines[1]).toMatch(/^shop +orders +http\S+ +paused/)
   expect((await cli('resume shop')).notes).toEqual(['resumed webhook shop'])
@@ -54,7 +58,7 @@ it('reads a definition from a file with flag overrides, and rotates its secret',
     JSON.stringify({ url: `${fixture.receiver.url}/file`, topics: ['orders'], concurrency: 7 }),
   )
   const [webhook] = jsonOf(await cli(`add file --file ${file} --concurrency 3 --json`))
-  expect(webhook).toMatchObject({ id: 'file', url: `${fixture.receiver.url}/file`, concurrency: 3 })
+  expect(webhook).toMatchObject({ id: 'file', url: `${fixture.receiver.url}/[redacted]`, concurrency: 3 })
   const { secrets } = webhook as { secrets: object[] }
   expect(jsonOf(await cli('rotate file --grace 2h --json'))).toMatchObject([
     { secrets: [{ until: null }, {}] },

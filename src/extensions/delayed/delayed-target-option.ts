@@ -46,6 +46,7 @@ export const DELAYED_TARGET: SourceOption = {
     ...autoCreatedTopicPermissions(delayDeadLetterTopic(topic)),
   ],
   validate: validateTarget,
+  isHiddenFromPatterns: true,
   compactionError:
     'delayed.target cannot be combined with cleanup.policy=compact: compaction would delete records before they are delivered to the target topic',
   records: { check: validateDelayedRecords, messages, headers: [DELIVER_AT, DELIVER_AFTER] },

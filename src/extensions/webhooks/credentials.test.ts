@@ -7,7 +7,7 @@ import type { Webhook } from './state/commands.ts'
 import { WebhookCipher } from './webhook-cipher.ts'
 
 const DEFINITION: WebhookDefinition = {
-  url: 'https://shop.example/hook?code=a%2Fb-query&code=second&bare-token&cGFkZGVk==',
+  url: 'https://shop.example/services/a-path-token?code=a%2Fb-query&code=second&bare-token&cGFkZGVk==',
   topics: ['orders'],
   headers: { Authorization: 'Bearer header/token', 'X-Shop': 'shop-token', 'Content-Type': 'text/csv' },
   tls: { certificate: 'certificate', key: 'private-key' },
@@ -16,14 +16,22 @@ const REDACTED_DEFINITION = mapCredentials(DEFINITION, () => REDACTED)
 const keep = (update: Partial<WebhookDefinition>) =>
   restoreRedactedCredentials({ ...REDACTED_DEFINITION, ...update }, DEFINITION, (stored) => stored)
 
-it('redacts every query value, every non-standard header and the TLS key', () => {
+it('redacts the path, every query value, every non-standard header and the TLS key', () => {
   expect(REDACTED_DEFINITION).toEqual({
-    url: 'https://shop.example/hook?code=[redacted]&code=[redacted]&[redacted]&[redacted]',
+    url: 'https://shop.example/[redacted]?code=[redacted]&code=[redacted]&[redacted]&[redacted]',
     topics: ['orders'],
     headers: { Authorization: REDACTED, 'X-Shop': REDACTED, 'Content-Type': 'text/csv' },
     tls: { certificate: 'certificate', key: REDACTED },
   })
 })
+
+it.each(['https:host/token', 'https:///host//token', 'https://host\\token', 'https://[::1]:8/token/#a'])(
+  'redacts the path of %s, and keeps its origin',
+  (url) => {
+    const redacted = mapCredentials({ url, topics: [] }, () => REDACTED)
+    expect(new URL(redacted.url).href).toBe(`${new URL(url).origin}/${REDACTED}`)
+  },
+)
 
 it('keeps redacted values for the same origin', () => {
   expect(keep({})).toEqual(DEFINITION)
@@ -43,6 +51,8 @@ it.each<[Partial<WebhookDefinition>, string]>([
   [{ url: 'http://shop.example/hook' }, 'host or port has changed'],
   [{ url: 'https://evil.example/?code=[redacted]', headers: {}, tls: {} }, 'URL parameter code'],
   [{ url: 'https://evil.example/', headers: {}, tls: { certificate: 'certificate' } }, 'tls.key'],
+  [{ url: 'https://evil.example/[redacted]', headers: {}, tls: {} }, 'URL path'],
+  [{ url: 'https://shop.example/[redacted]/v2' }, 'send the whole path'],
   [{ tls: { ca: 'another CA' } }, 'tls.ca has changed'],
   [{ headers: { 'X-Echoed': REDACTED } }, 'no value is stored'],
 ])('does not keep a redacted value for %j', (update, reason) => {
@@ -73,6 +83,7 @@ it('binds ciphertext to the webhook, the field and the origin', () => {
 })
 
 it.each([
+  ['unknown a-path-token in services', 'unknown [redacted] in services'],
   ['got Bearer header/token.', 'got [redacted].'],
   ['{"token":"header\\/token"}', '{"token":"[redacted]"}'],
   ['a/b-query a%2Fb-query text/csv', '[redacted] [redacted] text/csv'],

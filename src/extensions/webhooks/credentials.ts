@@ -10,17 +10,20 @@ export const REDACTED = '[redacted]'
 /** The custom headers whose values are not credentials. Any other header might hold one. */
 const PUBLIC_HEADER = /^(?:accept|content-type|origin|user-agent)$/i
 const TLS_KEY = 'tls.key'
+const URL_PATH = 'URL path'
 /**
  * Credentials shorter than this are not redacted from a receiver's response, because they also occur in
  * ordinary text.
  */
 const ECHO_LENGTH_MIN = 6
+/** Matches the path segments that are redacted on their own. Shorter ones tend to be words, like `services`. */
+const PATH_TOKEN = /[^/]{12,}/g
 
 /**
- * Applies `map` to each credential in a definition: header values, query values and the TLS key. Encryption
- * and redaction both use this function, so a new field with a credential needs to be added only here. `field`
- * is a stable name for the value, and is part of its encryption context. Returns the same object if no value
- * changes.
+ * Applies `map` to each credential in a definition: header values, the URL's path and query values, and the TLS
+ * key. Encryption and redaction both use this function, so a new field with a credential needs to be added only
+ * here. `field` is a stable name for the value, and is part of its encryption context. Returns the same object if
+ * no value changes.
  */
 export function mapCredentials(
   definition: WebhookDefinition,
@@ -39,11 +42,20 @@ export function mapCredentials(
   ]
   const result = {
     ...definition,
-    url: mapQuery(url, mapped),
+    url: mapQuery(mapPath(url, mapped), mapped),
     ...(headers && { headers: Object.fromEntries(Object.entries(headers).map(mapHeader)) }),
     ...(tls?.key !== undefined && { tls: { ...tls, key: mapped(tls.key, TLS_KEY) } }),
   }
   return isChanged ? result : definition
+}
+
+/**
+ * Applies `map` to a URL's path, in which Slack and Discord put their token. Like the WHATWG URL parser, accepts
+ * backslashes and any number of slashes after the scheme.
+ */
+function mapPath(url: string, map: (value: string, field: string) => string): string {
+  const [, origin, path, query] = /^([^:]*:[/\\\t\n\r]*[^/\\?]*[/\\]?)([^?]*)(.*)$/s.exec(url) ?? []
+  return path ? origin + map(path, URL_PATH) + query : url
 }
 
 /**
@@ -108,7 +120,11 @@ export function restoreRedactedCredentials(
   const isSameCa = tls?.ca === previous?.tls?.ca
   let error: string | null = null
   const restored = mapCredentials(input, (value, field) => {
-    if (value !== REDACTED && value !== encodeURIComponent(REDACTED)) return value
+    if (value !== REDACTED && value !== encodeURIComponent(REDACTED)) {
+      if (field === URL_PATH && value.includes(REDACTED))
+        error ??= "cannot keep a part of the webhook's URL path: send the whole path"
+      return value
+    }
     const ciphertext = stored.get(field)
     const plaintext = ciphertext === undefined ? null : decrypt(ciphertext, field)
     const reject = (reason: string): string => {
@@ -162,7 +178,9 @@ function echoesOf(definition: WebhookDefinition): readonly string[] {
     if (field === TLS_KEY) continue
     const decoded = field.startsWith('URL') ? new URLSearchParams(`v=${value}`).get('v')! : value
     // The last word is the token of a value such as `Bearer TOKEN`.
-    for (const text of [value, decoded, value.slice(value.lastIndexOf(' ') + 1)]) {
+    const tokens =
+      field === URL_PATH ? (value.match(PATH_TOKEN) ?? []) : [value.slice(value.lastIndexOf(' ') + 1)]
+    for (const text of [value, decoded, ...tokens]) {
       const inJson = JSON.stringify(text).slice(1, -1)
       echoes.add(text).add(inJson).add(inJson.replaceAll('/', '\\/'))
     }

@@ -1,3 +1,4 @@
+import { CONNECT_PREFIX } from '../../model/formats/dead-letter-headers.ts'
 import {
   WEBHOOK_CALLS_TOPIC,
   WEBHOOK_ENDPOINT_HEADER,
@@ -7,8 +8,6 @@ import type { WebhookDefinition } from './definition.ts'
 
 /** The suffix added to a source topic's name to form its default dead-letter topic. */
 const DEFAULT_SUFFIX = '.dlq'
-/** The prefix of Kafka Connect's dead-letter headers. */
-export const CONNECT_HEADER_PREFIX = '__connect.errors.'
 
 /**
  * Returns the dead-letter topic for records of the topic `source`. Records from the scheduler use the
@@ -29,6 +28,6 @@ export function deadLetterOrigin({
   headers = [],
 }: EffectRecord): { readonly id: string; readonly topic: string } | null {
   const id = headers.find(({ key }) => key === WEBHOOK_ENDPOINT_HEADER)
-  const topic = headers.find(({ key }) => key === `${CONNECT_HEADER_PREFIX}topic`)
+  const topic = headers.find(({ key }) => key === `${CONNECT_PREFIX}topic`)
   return id === undefined || topic === undefined ? null : { id: String(id.value), topic: String(topic.value) }
 }

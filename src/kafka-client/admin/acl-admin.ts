@@ -1,4 +1,4 @@
-import { throwOnError } from '../client-error.ts'
+import { isKafkaError, throwOnError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
 
 /**
@@ -23,4 +23,16 @@ export async function hasAcls(cluster: Cluster, principal: string): Promise<bool
   const response = await cluster.withRetries({}, () => cluster.sendToAny('DescribeAcls', filter))
   throwOnError(response.errorCode, 'list ACLs', response.errorMessage)
   return response.resources.length > 0
+}
+
+/** Returns whether the brokers enforce ACLs. The caller needs no permission. */
+export async function hasAuthorizer(cluster: Cluster): Promise<boolean> {
+  try {
+    await hasAcls(cluster, 'User:ANONYMOUS')
+    return true
+  } catch (error) {
+    if (isKafkaError(error, 'SECURITY_DISABLED')) return false
+    if (isKafkaError(error, 'CLUSTER_AUTHORIZATION_FAILED')) return true
+    throw error
+  }
 }

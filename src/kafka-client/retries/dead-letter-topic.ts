@@ -103,7 +103,7 @@ export async function summarizeDeadLetters(
 
 /** Counts the failure reasons in the headers of dead-lettered records, most frequent first. */
 function countReasons(samples: readonly ConsumedRecord[]): { reason: string; count: number }[] {
-  const counts = countBy(samples.flatMap(({ headers }) => parseDeadLetterInfo(headers)?.reason ?? []))
+  const counts = countBy(samples.flatMap((letter) => parseDeadLetterInfo(letter)?.reason ?? []))
   return [...counts].map(([reason, count]) => ({ reason, count })).sort((a, b) => b.count - a.count)
 }
 

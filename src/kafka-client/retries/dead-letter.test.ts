@@ -59,7 +59,7 @@ it('ignores retry headers outside the retry topic', () => {
 })
 
 it('a redrive restores the original record, resets its attempts and increments redrive-count', () => {
-  const record = recordWith([{ key: 'colour', value: Buffer.from('red') }])
+  const record = recordWith(['colour', 'deliver-at'].map((key) => ({ key, value: Buffer.from('red') })))
   const failure = {
     error: new Error('no'),
     group: 'g',

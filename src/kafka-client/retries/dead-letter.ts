@@ -1,3 +1,10 @@
+import {
+  brokerTrailerOf,
+  CONNECT_PREFIX,
+  isFailureHeader,
+  REDRIVE_COUNT_HEADER,
+  SHARE_PREFIX,
+} from '../../model/formats/dead-letter-headers.ts'
 import { DELIVER_AFTER, DELIVER_AT, SCHEDULE_ID } from '../../model/formats/delay-headers.ts'
 import { QUEUE_HEADER } from '../../model/formats/job-headers.ts'
 import {
@@ -17,30 +24,14 @@ import {
   truncatedErrorMessage,
 } from './retry-record.ts'
 
-/** The prefix of Kafka Connect's dead-letter headers. Their numeric values are decimal strings. */
-const CONNECT_PREFIX = '__connect.errors.'
-/** The prefix of the headers that a broker sets on the dead letters of a share group (KIP-1191). */
-const SHARE_PREFIX = '__dlq.errors.'
 /**
  * The header that names the group's retry topic, so that a redriven record reaches only the group that failed
  * to process it.
  */
 const RETRY_TOPIC_HEADER = 'retry.topic'
-/** The header that counts how often a record was redriven (republished from the dead-letter topic). */
-const REDRIVE_COUNT_HEADER = 'redrive-count'
-/**
- * The prefixes of the failure headers that Kafka Connect, Spring Kafka and Millrace add to dead-letter
- * records.
- */
-const FAILURE_HEADER_PREFIXES = [
-  CONNECT_PREFIX,
-  'kafka_dlt-',
-  'kafka_original-',
-  'kafka_exception-',
-  'retry_topic-',
-  'springDeserializerException',
-  'retry.',
-]
+/** The prefix that escapes a consumed record's delay headers, which a dead-letter topic would reject. */
+const ESCAPE_PREFIX = 'dlq.kept.'
+const DELAY_HEADERS = [DELIVER_AT, DELIVER_AFTER]
 const TOPIC_NAME = /^[\w.-]{1,249}$/
 const STACK_LENGTH_MAX = 4_000
 
@@ -78,10 +69,26 @@ export function toDeadLetterRecord(failure: FinalFailure): OutgoingRecord {
     key,
     value,
     headers: [
-      ...headers.filter((header) => !names.has(header.key)),
+      ...headers.filter((header) => !names.has(header.key)).map(escapeDelayHeader),
       ...failureHeaders.map(([name, text]) => textHeader(name, text)),
     ],
   }
+}
+
+function escapeDelayHeader(header: RecordHeader): RecordHeader {
+  return DELAY_HEADERS.includes(header.key) ? { ...header, key: ESCAPE_PREFIX + header.key } : header
+}
+
+function restoreDelayHeader(header: RecordHeader): RecordHeader {
+  return { ...header, key: DELAY_HEADERS.find((name) => header.key === ESCAPE_PREFIX + name) ?? header.key }
+}
+
+/**
+ * Returns the headers that describe a failure. For a broker's dead letter, these exclude the headers of the
+ * failed record, with which its producer could choose the destination of a redrive.
+ */
+function failureHeadersOf(letter: ConsumedRecord): readonly RecordHeader[] {
+  return brokerTrailerOf(letter) ?? letter.headers
 }
 
 /**
@@ -136,7 +143,8 @@ export function isReferenceOnly({ key, value, headers }: ConsumedRecord): boolea
  * Parses the dead-letter headers written by Millrace, a share group, Kafka Connect or Spring Kafka. Returns
  * null if there are none.
  */
-export function parseDeadLetterInfo(headers: readonly RecordHeader[]): DeadLetterInfo | null {
+export function parseDeadLetterInfo(letter: ConsumedRecord): DeadLetterInfo | null {
+  const headers = failureHeadersOf(letter)
   if (!isDeadLetter(headers) && headerText(headers, 'kafka_original-topic') === null) return null
   const text = (...names: readonly string[]): string | null => {
     for (const name of names) {
@@ -171,7 +179,7 @@ export function parseDeadLetterInfo(headers: readonly RecordHeader[]): DeadLette
       'kafka_dlt-original-consumer-group',
       'kafka_original-consumer-group',
     ),
-    redrives: headerNumber(headers, REDRIVE_COUNT_HEADER) ?? 0,
+    redrives: headerNumber(letter.headers, REDRIVE_COUNT_HEADER) ?? 0,
   }
 }
 
@@ -188,12 +196,13 @@ function readSpringInteger(headers: readonly RecordHeader[], name: string): numb
 /** Returns a filter for dead letters whose failure reason contains `text`. Every record matches empty text. */
 export function reasonFilter(text = ''): (record: ConsumedRecord) => boolean {
   const matches = containing(text)
-  return ({ headers }) => text === '' || matches(Buffer.from(parseDeadLetterInfo(headers)?.reason ?? ''))
+  return (letter) => text === '' || matches(Buffer.from(parseDeadLetterInfo(letter)?.reason ?? ''))
 }
 
 /** Returns what failed to process a dead letter: a named webhook, group, schedule, queue or topic. */
-export function deadLetterSource({ topic, headers }: ConsumedRecord) {
-  const info = parseDeadLetterInfo(headers)
+export function deadLetterSource(letter: ConsumedRecord) {
+  const headers = failureHeadersOf(letter)
+  const info = parseDeadLetterInfo(letter)
   const webhook = headerText(headers, WEBHOOK_ENDPOINT_HEADER)
   if (webhook !== null && info?.group === `webhook ${webhook}`)
     return { kind: 'webhook', name: webhook } as const
@@ -203,7 +212,7 @@ export function deadLetterSource({ topic, headers }: ConsumedRecord) {
   const queue = headerText(headers, QUEUE_HEADER)
   if (info?.topic === null && queue !== null) return { kind: 'queue', name: queue } as const
   // The delayed records service sets neither a group nor an error class.
-  if (info?.topic && info.error === null && topic === `${info.topic}.dlq`)
+  if (info?.topic && info.error === null && letter.topic === `${info.topic}.dlq`)
     return { kind: 'delayed', name: info.topic } as const
   return null
 }
@@ -226,19 +235,14 @@ export function toRedriveRecord(
   const origin = parseShareOrigin(deadLetter.headers)
   if (origin !== null)
     return { topic: targetTopic ?? origin.topic, record: toRequeuedRecord({ ...deadLetter, headers: [] }) }
-  const info = parseDeadLetterInfo(deadLetter.headers)
+  const info = parseDeadLetterInfo(deadLetter)
   const isDelayed = deadLetterSource(deadLetter)?.kind === 'delayed'
   // A delayed record is already due, and its schedule ID could replace a newer pending record.
-  const dropped = [REDRIVE_COUNT_HEADER, ...(isDelayed ? [SCHEDULE_ID, DELIVER_AT, DELIVER_AFTER] : [])]
-  const headers = [
-    ...deadLetter.headers.filter(
-      ({ key }) =>
-        !dropped.includes(key) && !FAILURE_HEADER_PREFIXES.some((prefix) => key.startsWith(prefix)),
-    ),
-    textHeader(REDRIVE_COUNT_HEADER, (info?.redrives ?? 0) + 1),
-  ]
+  const dropped = isDelayed ? [SCHEDULE_ID, ...DELAY_HEADERS] : []
+  const kept = deadLetter.headers.filter(({ key }) => !dropped.includes(key) && !isFailureHeader(key))
+  const headers = withRedriveCount(kept, (info?.redrives ?? 0) + 1)
   const { key, value } = deadLetter
-  const retryTopic = headerText(deadLetter.headers, RETRY_TOPIC_HEADER)
+  const retryTopic = headerText(failureHeadersOf(deadLetter), RETRY_TOPIC_HEADER)
   if (targetTopic !== null) return { topic: targetTopic, record: { key, value, headers } }
   if (info === null || info.topic === null || info.topic === WEBHOOK_CALLS_TOPIC) return null
   // The dead letter of an oversized delayed record only points to the original.
@@ -247,15 +251,32 @@ export function toRedriveRecord(
   if (retryTopic === null || partition === null || offset === null)
     return { topic, record: { key, value, headers } }
   const timestampMs = headerNumber(deadLetter.headers, RETRY_TIMESTAMP) ?? deadLetter.timestampMs
-  const original = { ...deadLetter, topic, partition, offset, timestampMs, headers }
-  return {
-    topic: retryTopic,
-    record: toRetryRecord(original, { attempts: 0, firstFailedMs: null }, null, null),
+  const original = {
+    ...deadLetter,
+    topic,
+    partition,
+    offset,
+    timestampMs,
+    headers: headers.map(restoreDelayHeader),
   }
+  return { topic: retryTopic, record: toRedrivenRetry(original, info.redrives) }
+}
+
+/** Builds the retry topic's record for a consumed record that has already been redriven `redrives` times. */
+export function toRedrivenRetry(original: ConsumedRecord, redrives: number): OutgoingRecord {
+  const headers = withRedriveCount(original.headers, redrives + 1)
+  return toRetryRecord({ ...original, headers }, { attempts: 0, firstFailedMs: null }, null, null)
 }
 
 /** Builds the record that returns a share group's failed record to the queue, with its redrive count raised. */
 export function toRequeuedRecord({ key, value, headers }: ConsumedRecord): OutgoingRecord {
-  const count = textHeader(REDRIVE_COUNT_HEADER, (headerNumber(headers, REDRIVE_COUNT_HEADER) ?? 0) + 1)
-  return { key, value, headers: [...headers.filter((header) => header.key !== REDRIVE_COUNT_HEADER), count] }
+  const redrives = headerNumber(headers, REDRIVE_COUNT_HEADER) ?? 0
+  return { key, value, headers: withRedriveCount(headers, redrives + 1) }
+}
+
+function withRedriveCount(headers: readonly RecordHeader[], count: number): RecordHeader[] {
+  return [
+    ...headers.filter(({ key }) => key !== REDRIVE_COUNT_HEADER),
+    textHeader(REDRIVE_COUNT_HEADER, count),
+  ]
 }

@@ -3,10 +3,10 @@ import { ClientError, isKafkaError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
 import type { ConsumedRecord } from '../record.ts'
 import type { Scanner } from '../search/record-scan.ts'
-import { isReferenceOnly, parseShareOrigin } from './dead-letter.ts'
+import { isReferenceOnly, parseDeadLetterInfo, parseShareOrigin } from './dead-letter.ts'
 
 /**
- * Reads the record that a share group's dead letter refers to, with the permissions of `cluster`. Resolves to
+ * Reads the record that a dead letter refers to, with the permissions of `cluster`. Resolves to
  * the reason instead if the record is unavailable, or may be a different record at the same offset.
  */
 export async function readOriginalRecord(
@@ -14,9 +14,10 @@ export async function readOriginalRecord(
   scan: Scanner,
   letter: ConsumedRecord,
 ): Promise<ConsumedRecord | string> {
-  const origin = parseShareOrigin(letter.headers)
-  if (origin === null) return 'the dead letter refers to no record'
-  const { topic, partition, offset, topicId } = origin
+  const { topic = null, partition = null, offset = null } = parseDeadLetterInfo(letter) ?? {}
+  if (topic === null || partition === null || offset === null) return 'the dead letter refers to no record'
+  // The ID is null for a share group on Kafka, and undefined for the dead letter of a client.
+  const topicId = parseShareOrigin(letter.headers)?.topicId
   try {
     const page = await scan({
       topic,
@@ -25,7 +26,7 @@ export async function readOriginalRecord(
       from: { kind: 'offset', offset },
       recordsMax: 1,
     })
-    if (topicId !== null && topicId !== uuidToString((await cluster.topic(topic)).id))
+    if (typeof topicId === 'string' && topicId !== uuidToString((await cluster.topic(topic)).id))
       return `topic ${topic} was deleted and created again`
     if (page.unavailable.length > 0) return `${topic} [${partition}] has no leader`
     const [record] = page.records

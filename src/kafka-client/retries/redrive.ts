@@ -24,6 +24,7 @@ import {
   impliedDestinations,
   redriveGroupId,
 } from './dead-letter-topic.ts'
+import { DeadLetterVerifier } from './dead-letter-verifier.ts'
 import { readOriginalRecord } from './original-record.ts'
 
 /** The offsets [`offset`, `end`) of one partition of a dead-letter topic. */
@@ -55,6 +56,8 @@ interface RedriveOptions {
    * can refer to any record that the caller may read. Default: none.
    */
   readonly copyFrom?: readonly string[] | undefined
+  /** Also sends dead letters that any writer of the dead-letter topic could have forged. Default: false. */
+  readonly includeUnverified?: boolean | undefined
   readonly dryRun?: boolean
   /**
    * Reduces the maximum number of dead letters republished per transaction, so that a throttled transaction
@@ -96,6 +99,7 @@ export class Redrive {
   readonly #topic: string
   readonly #options: RedriveOptions
   readonly #timeSlice: TimeSlice
+  readonly #verifier: DeadLetterVerifier
   /** The transactional producer, or null in a dry run. */
   #producer: TransactionalProducer | null = null
   #isStopped = false
@@ -107,7 +111,8 @@ export class Redrive {
   unroutableCount = 0
   /** The number of records per target topic that stay pending until the caller lists the topic in `onlyTo`. */
   readonly unconfirmedCounts = new Map<string, number>()
-
+  /** The number of dead letters that stay pending until the caller sets `includeUnverified`. */
+  unverifiedCount = 0
   /** The number of dead letters that stay pending because their original record was not read, by reason. */
   readonly unreadCounts = new Map<string, number>()
 
@@ -116,6 +121,7 @@ export class Redrive {
     this.#topic = topic
     this.#options = options
     this.#timeSlice = new TimeSlice(cluster.environment)
+    this.#verifier = new DeadLetterVerifier(cluster, options.scan)
   }
 
   /**
@@ -244,8 +250,11 @@ export class Redrive {
         addTo(this.unconfirmedCounts, target.topic, 1)
         continue
       }
-      const outgoing = await this.#withOriginal(record, target)
-      if (typeof outgoing === 'string') addTo(this.unreadCounts, outgoing, 1)
+      const outgoing = (await this.#isTrusted(record))
+        ? await this.#withOriginal(record, target)
+        : await this.#verifier.rebuildRetry(record, target.topic)
+      if (outgoing === null) this.unverifiedCount++
+      else if (typeof outgoing === 'string') addTo(this.unreadCounts, outgoing, 1)
       else if (this.#producer !== null) {
         await this.#options.beforeSend?.()
         const sent = this.#producer.send(target.topic, outgoing)
@@ -257,7 +266,7 @@ export class Redrive {
           await Promise.allSettled(sends)
         redriven.add(record.offset, record.offset + 1)
       }
-      if (typeof outgoing !== 'string') addTo(this.counts, target.topic, 1)
+      if (outgoing !== null && typeof outgoing !== 'string') addTo(this.counts, target.topic, 1)
       this.#isStopped = this.#options.shouldStop()
       if (this.#isStopped) break
     }
@@ -291,12 +300,16 @@ export class Redrive {
       const target = toRedriveRecord(record, to)
       if (target !== null && onlyTo?.includes(target.topic) === false) continue
       targets.set(record, target)
-      // A missing source topic is reported with the unread records.
-      if (isReferenceOnly(record)) continue
+      // A missing source topic is reported with the unread records. A forged destination must not end the run.
+      if (isReferenceOnly(record) || !(await this.#isTrusted(record))) continue
       if (this.#producer !== null && target !== null && this.#isConfirmed(target.topic))
         await this.#cluster.topic(target.topic)
     }
     return targets
+  }
+
+  async #isTrusted(letter: ConsumedRecord): Promise<boolean> {
+    return this.#options.includeUnverified === true || this.#verifier.isTrusted(letter)
   }
 
   #isConfirmed(destination: string): boolean {

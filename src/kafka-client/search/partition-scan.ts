@@ -8,7 +8,9 @@ import {
   batchCompression,
   batchLeaderEpoch,
   batchNextOffset,
+  batchProducerId,
   isBatchCrcValid,
+  MACHINE_PRODUCER_ID_MIN,
   validateBatchHeader,
 } from '../../protocol/record-batch.ts'
 import { RecordCursor, readRecord } from '../../protocol/records.ts'
@@ -213,6 +215,7 @@ export class PartitionScan {
     }
     context.scannedBytes += Math.max(0, cursor.bytes.length - batch.length)
     const leaderEpoch = batchLeaderEpoch(batch, 0)
+    const isFromService = batchProducerId(batch, 0) >= MACHINE_PRODUCER_ID_MIN
     // Keeps more matches than a page can take, so `boundary` never passes a match that was dropped.
     const found: ConsumedRecord[] = []
     while (!(isForward && found.length > recordsMax) && cursor.next() && cursor.offset < end) {
@@ -231,7 +234,17 @@ export class PartitionScan {
       context.scannedRecordCount++
       this.#decodedRank = Math.max(this.#decodedRank, isForward ? timestampMs : -timestampMs)
       const { key, value, headers } = readRecord(cursor)
-      const record = { topic, partition, offset, timestampMs, leaderEpoch, key, value, headers }
+      const record = {
+        topic,
+        partition,
+        offset,
+        timestampMs,
+        leaderEpoch,
+        isFromService,
+        key,
+        value,
+        headers,
+      }
       if (matches === null || matches(record)) found.push(record)
       if (found.length > 2 * recordsMax) found.splice(0, recordsMax)
     }

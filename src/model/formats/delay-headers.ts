@@ -7,6 +7,14 @@ export const DELIVER_AFTER = 'deliver-after'
 /** The header that identifies a delayed record, so that a later record can replace or cancel it. */
 export const SCHEDULE_ID = 'schedule-id'
 
+/**
+ * Returns the conventional name of a topic's delay topic. With a suffix, a subscription to `^orders.*` would
+ * receive the records for `orders` before they are due (ADR 72).
+ */
+export function delayTopicOf(target: string): string {
+  return `delay.${target}`
+}
+
 /** The latest delivery time: the end of the year 9999. */
 export const DUE_MS_MAX = 253_402_300_799_999
 /**

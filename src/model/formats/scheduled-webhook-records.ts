@@ -4,7 +4,7 @@
  */
 export const WEBHOOK_CALLS_TOPIC = '__webhook_calls'
 
-/** The header that addresses a record, in any topic, to a single webhook. Its value is the webhook's name. */
+/** The header that addresses a record to the webhook that it names. It is ignored unless a broker set it. */
 export const WEBHOOK_ENDPOINT_HEADER = 'webhook-endpoint'
 /** The record header that overrides the `webhook-id` of the record's delivery. */
 export const WEBHOOK_ID_HEADER = 'webhook-id'

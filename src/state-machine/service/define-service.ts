@@ -20,7 +20,7 @@ import type { DigestFactory } from './input/source-digest.ts'
 import type { SourceTopics } from './input/source-topics.ts'
 import { MemoryBudget, type MemoryConfig, type MemorySplit } from './memory-budget.ts'
 import { type DefinitionRequest, type ServiceAccess, UNRESTRICTED_ACCESS } from './service-access.ts'
-import type { MachineFactory, PartitionId, ServiceMachine } from './service-machine.ts'
+import type { EffectRecord, MachineFactory, PartitionId, ServiceMachine } from './service-machine.ts'
 import type { ServiceWorker, WorkerContext } from './service-worker.ts'
 import type { ServiceMetric } from './status/service-metric.ts'
 
@@ -149,6 +149,7 @@ export class ServicePort<Command, Reply, Query = never> {
   #sender: HttpSender | null = null
   #access: ServiceAccess | null = null
   #keyring = new Keyring()
+  #validateRecord: ServiceDependencies['validateRecord']
 
   /**
    * Submits a command to the state machine that owns `key`, and resolves when the result is committed.
@@ -224,10 +225,20 @@ export class ServicePort<Command, Reply, Query = never> {
     return this.#keyring
   }
 
+  /**
+   * Returns the error that a producer would get for breaking a service's record format in `topic`. Returns null if
+   * the record is valid or the topic is unknown. The outbox does not check this, because it cannot report errors.
+   */
+  validateRecord(topic: string, record: EffectRecord): string | null {
+    return this.#validateRecord?.(topic, record) ?? null
+  }
+
   /** Connects the port to the router that handles its requests from now on. */
   attach(
     router: AttachedRouter<Command, Reply, Query>,
-    dependencies: Partial<Pick<ServiceDependencies, 'access' | 'sourceTopics' | 'sender' | 'keyring'>> = {},
+    dependencies: Partial<
+      Pick<ServiceDependencies, 'access' | 'sourceTopics' | 'sender' | 'keyring' | 'validateRecord'>
+    > = {},
   ): void {
     this.#router = router
     this.#access = dependencies.access ?? UNRESTRICTED_ACCESS
@@ -237,6 +248,7 @@ export class ServicePort<Command, Reply, Query = never> {
         : authorizedTopics(dependencies.sourceTopics, this.#access)
     this.#sender = dependencies.sender ?? null
     this.#keyring = dependencies.keyring ?? this.#keyring
+    this.#validateRecord = dependencies.validateRecord
   }
 }
 
@@ -247,7 +259,14 @@ export class ServicePort<Command, Reply, Query = never> {
 export interface RoutePort<Command, Reply, Query = never>
   extends Pick<
     ServicePort<Command, Reply, Query>,
-    'authorize' | 'query' | 'isUnused' | 'sourceTopics' | 'environment' | 'sender' | 'keyring'
+    | 'authorize'
+    | 'query'
+    | 'isUnused'
+    | 'sourceTopics'
+    | 'environment'
+    | 'sender'
+    | 'keyring'
+    | 'validateRecord'
   > {
   /**
    * Submits a command to the state machine that owns `key` (see `ServicePort.submit`). A request may submit

@@ -17,7 +17,8 @@ const JOB = { key: 'id', value: 'payload', headers: [{ key: 'trace', value: '7' 
 const REDRIVEN = { key: 'redrive-count', value: '1' }
 const produce = (topic: string, body: object) => api.call('POST', `/v1/topics/${topic}/records`, body)
 const redrive = async (topic: string, body = {}) =>
-  (await api.call('POST', `/v1/dead-letters/dlq.${topic}/redrive`, body)).body
+  (await api.call('POST', `/v1/dead-letters/dlq.${topic}/redrive`, { include_unverified: true, ...body }))
+    .body
 const newest = async (topic: string, user?: string) =>
   (await api.call<DeadLetterPage>('GET', `/v1/dead-letters/${topic}/records`, undefined, user)).body
     .records[0]

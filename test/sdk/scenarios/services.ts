@@ -106,8 +106,9 @@ export const SERVICE_SCENARIOS: Scenarios = {
     const url = `${receiver.url}/hook`
     await broker.send('POST /v1/topics', { name, partition_count: 1 })
     await client.call('webhooks.set', { name, url, topics: [name] })
-    expect(await client.call('webhooks.get', { name })).toMatchObject({ url })
-    expect(await client.call('webhooks.list')).toContainEqual(expect.objectContaining({ url }))
+    const shown = { url: `${receiver.url}/[redacted]` }
+    expect(await client.call('webhooks.get', { name })).toMatchObject(shown)
+    expect(await client.call('webhooks.list')).toContainEqual(expect.objectContaining(shown))
     await client.call('webhooks.test', { name })
     expect(receiver.received).toHaveLength(1)
 

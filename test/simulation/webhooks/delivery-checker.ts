@@ -120,7 +120,7 @@ export class Subscriber {
     if (log !== undefined && record !== undefined) {
       if (delivery.replayedMs === 0 && offset < (this.startOffsets.get(source)?.allowed ?? 0))
         reportViolation('sent a record before the start offset')
-      if (!this.definitions.some(({ definition }) => matches(definition, this.id, record)))
+      if (!this.definitions.some(({ definition }) => matches(definition, record)))
         reportViolation('sent a record that does not match the filter')
       this.#checkOrder(log, record, reportViolation)
       this.#checkLatency(record, delivery, reportViolation)
@@ -266,9 +266,7 @@ export class Subscriber {
     const start = this.startOffsets.get(partitionKey(log.id))
     if (start === undefined || record.offset < start.required) return false
     const last = this.definitions.findLastIndex(({ sinceMs }) => sinceMs < record.timestamp)
-    return this.definitions
-      .slice(Math.max(0, last))
-      .every(({ definition }) => matches(definition, this.id, record))
+    return this.definitions.slice(Math.max(0, last)).every(({ definition }) => matches(definition, record))
   }
 
   /** Checks that every required record of a log was delivered, dead-lettered or reported as missed. */
@@ -317,11 +315,9 @@ function recordKey(source: string, offset: number): string {
   return `${source}/${offset}`
 }
 
-/** Matches a record by its `webhook-endpoint` header if it has one, and otherwise by the region filter. */
-function matches({ filter }: WebhookDefinition, id: string, { headers }: DecodedRecord): boolean {
+/** Matches a record by the region filter. A producer's `webhook-endpoint` header must have no effect. */
+function matches({ filter }: WebhookDefinition, { headers }: DecodedRecord): boolean {
   const headerOf = (name: string) => headers.find(({ key }) => key === name)?.value?.toString()
-  const endpoint = headerOf('webhook-endpoint')
-  if (endpoint !== undefined) return endpoint === id
   const [condition] = filter ?? []
   return (
     condition === undefined || (condition as { in: readonly string[] }).in.includes(headerOf('region') ?? '')

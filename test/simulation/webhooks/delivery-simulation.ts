@@ -152,7 +152,7 @@ export class DeliverySimulation implements SubscriberContext {
   }
 
   #newSubscriber(id: string): Subscriber {
-    const url = `https://receiver/${id}/${this.#urls++}`
+    const url = `https://${id}-${this.#urls++}.example/`
     const subscriber = new Subscriber(id, url, this.random.chance(0.3), this)
     this.receivers.byUrl.set(url, subscriber)
     this.subscribers.set(id, subscriber)

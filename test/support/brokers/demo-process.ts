@@ -11,7 +11,7 @@ export const DEMO_PAGES = [
   ['dead-letters', 'dead-letters/billing.dlq', 'unsupported currency'],
   ['work-queue', 'groups/label-printers', 'printer-3'],
   ['failed-jobs', 'dead-letters/dlq.shipping-labels', '"address":null'],
-  ['delayed', 'delayed/cart-reminders.delay', 'cart-1'],
+  ['delayed', 'delayed/delay.cart-reminders', 'cart-1'],
   ['webhooks', 'webhooks', 'warehouse'],
   ['webhook', 'webhooks/crm-sync', 'API v1 was retired'],
   ['queues', 'queues', 'thumbnails'],

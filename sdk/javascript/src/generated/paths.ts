@@ -986,6 +986,8 @@ export type RedriveRequest = {
   "only_to"?: (string)[]
   /** With `to`, the topics from which to copy the records that a share group's dead letters refer to. Default: none. */
   "copy_from"?: (string)[]
+  /** Also redrive records that any writer of the dead-letter topic could have forged. */
+  "include_unverified"?: boolean
   /** Count the records without writing them. */
   "dry_run"?: boolean
 }
@@ -1003,6 +1005,8 @@ export type RedriveResult = {
   "unconfirmed": (RedriveCount)[]
   /** A share group's dead letters that stay pending because their original record was not read. */
   "unread": (FailureReason)[]
+  /** The number of records that were skipped because they need `include_unverified`. */
+  "unverified": number
   /** The number of records that were skipped because they need `to`. */
   "unroutable": number
   /** Pass this value as `ranges` to continue. Empty when the redrive is complete. */
@@ -2937,7 +2941,7 @@ export type WebhookState = {
 export type Webhook = {
   /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
   "id": string
-  /** The URL of the webhook receiver. Each record is sent to it in a POST request. Query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
+  /** The URL of the webhook receiver. Each record is sent to it in a POST request. The path and query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
   "url": string
   /** The topics that the webhook delivers records from. If a topic does not exist yet, delivery starts when it is created. */
   "topics": (string)[]
@@ -2999,7 +3003,7 @@ export type WebhookPage = {
 export type WebhookBatchItem = {
   /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
   "id": string
-  /** The URL of the webhook receiver. Each record is sent to it in a POST request. Query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
+  /** The URL of the webhook receiver. Each record is sent to it in a POST request. The path and query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
   "url": string
   /** The topics that the webhook delivers records from. If a topic does not exist yet, delivery starts when it is created. */
   "topics": (string)[]
@@ -3078,7 +3082,7 @@ export type WebhookBatchResponse = {
 export type NewWebhook = {
   /** Ignored. The webhook name comes from the URL path. */
   "id"?: string
-  /** The URL of the webhook receiver. Each record is sent to it in a POST request. Query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
+  /** The URL of the webhook receiver. Each record is sent to it in a POST request. The path and query values are returned as `[redacted]`. In an update, that placeholder keeps the stored value if the origin and `tls.ca` are unchanged. */
   "url": string
   /** The topics that the webhook delivers records from. If a topic does not exist yet, delivery starts when it is created. */
   "topics": (string)[]

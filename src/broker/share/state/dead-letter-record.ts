@@ -1,4 +1,5 @@
 import { uuidFromString, uuidToString } from '../../../base/uuid.ts'
+import { SHARE_PREFIX } from '../../../model/formats/dead-letter-headers.ts'
 import { textHeader } from '../../../protocol/record-fields.ts'
 import type { EffectRecord } from '../../../state-machine/service/service-machine.ts'
 import {
@@ -7,8 +8,6 @@ import {
   STORED_STATE,
   type StateRun,
 } from './share-state-store.ts'
-
-const HEADER_PREFIX = '__dlq.errors.'
 
 /** The values of the `__dlq.errors.message` header. Applications compare them (KIP-1191). */
 const MESSAGES = {
@@ -36,13 +35,13 @@ export function deadLetterRecord(
   return {
     key: copiesRecord ? letter.key : null,
     value: copiesRecord ? letter.value : null,
-    headers: Object.entries(fields).map(([name, value]) => textHeader(HEADER_PREFIX + name, String(value))),
+    headers: Object.entries(fields).map(([name, value]) => textHeader(SHARE_PREFIX + name, String(value))),
   }
 }
 
 /** Returns the source of a record from `deadLetterRecord`, and the state in which it waited. */
 export function sourceOfDeadLetter({ headers }: EffectRecord): SharePartitionId & { run: StateRun } {
-  const field = (name: string) => String(headers!.find(({ key }) => key === HEADER_PREFIX + name)!.value)
+  const field = (name: string) => String(headers!.find(({ key }) => key === SHARE_PREFIX + name)!.value)
   const offset = Number(field('offset'))
   const state = field('message') === MESSAGES.rejected ? STORED_STATE.rejected : STORED_STATE.exhausted
   return {

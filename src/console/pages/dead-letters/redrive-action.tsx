@@ -22,6 +22,14 @@ interface RedriveProps {
   readonly reason?: string
 }
 
+interface RedriveValues {
+  to: string
+  copyFrom: string
+  includeUnverified: boolean
+  reason: string
+  onlyTo: string[] | undefined
+}
+
 /** The button that sends dead letters back for processing. */
 export function RedriveAction({ topic, label, letters, reason = '' }: RedriveProps) {
   const pending = letters?.filter(({ redriven }) => !redriven)
@@ -38,53 +46,78 @@ export function RedriveAction({ topic, label, letters, reason = '' }: RedrivePro
         ['read', 'group', `${topic}.redrive`],
       ]}
       disabledReason={pending?.length === 0 ? 'These records have already been redriven.' : null}
-      initial={{ to: '', copyFrom: '', reason, onlyTo: pending && targets.filter((name) => name !== null) }}
+      initial={{
+        to: '',
+        copyFrom: '',
+        includeUnverified: false,
+        reason,
+        onlyTo: pending && targets.filter((name) => name !== null),
+      }}
       fields={({ bind, ...form }) => (
         <>
           {!pending && (
             <TextField label="Only if the reason contains" placeholder="Any reason" {...bind('reason')} />
           )}
-          <TopicField
-            label="Destination topic"
-            required={targets.includes(null)}
-            placeholder={targets.filter(Boolean).join(', ')}
-            hint={
-              targets.includes(null)
-                ? 'A record has no source topic to return to, so choose one.'
-                : "Default: the consumer group's retry topic, or else the source topic. Kafka consumers of that topic receive the record again."
-            }
-            {...bind('to')}
-          />
-          {form.values.to && (
-            <TopicField
-              label="Allow copying from"
-              hint="A share group's dead letters refer to records in its source topic. Name that topic to copy them."
-              {...bind('copyFrom')}
-            />
-          )}
+          <DestinationFields targets={targets} bind={bind} {...form} />
           {!pending && !form.values.to && <Destinations topic={topic} {...form} />}
+          <CheckField
+            label="Include unverified records, which any writer of this topic could have forged"
+            {...bind('includeUnverified')}
+          />
         </>
       )}
-      command={({ to, copyFrom, reason, onlyTo }) =>
+      command={({ to, copyFrom, includeUnverified, reason, onlyTo }) =>
         cliCommand('dlq redrive', [topic], {
           to,
           reason,
           'copy-from': to && copyFrom,
           'only-to': !to && onlyTo,
+          'include-unverified': includeUnverified,
           record: pending?.map(recordId),
         })
       }
-      submit={({ to, copyFrom, reason, onlyTo = [] }) => {
+      submit={({ to, copyFrom, includeUnverified, reason, onlyTo = [] }) => {
         if (!to && !ranges && onlyTo.length === 0) throw new Error('Select or enter a destination.')
         const selection = {
           ...(ranges && { ranges }),
           ...(to ? { to, copy_from: copyFrom ? [copyFrom] : [] } : { only_to: onlyTo }),
         }
-        return redrive(topic, { reason, ...selection }).finally(reloadRecords)
+        return redrive(topic, { reason, include_unverified: includeUnverified, ...selection }).finally(
+          reloadRecords,
+        )
       }}
       success="Redrive finished"
       result={(result) => <RedriveOutcome {...result} />}
     />
+  )
+}
+
+function DestinationFields({
+  targets,
+  bind,
+  values,
+}: { readonly targets: readonly (string | null)[] } & Form<RedriveValues>) {
+  return (
+    <>
+      <TopicField
+        label="Destination topic"
+        required={targets.includes(null)}
+        placeholder={targets.filter(Boolean).join(', ')}
+        hint={
+          targets.includes(null)
+            ? 'A record has no source topic to return to, so choose one.'
+            : "Default: the consumer group's retry topic, or else the source topic. Kafka consumers of that topic receive the record again."
+        }
+        {...bind('to')}
+      />
+      {values.to && (
+        <TopicField
+          label="Allow copying from"
+          hint="A share group's dead letters refer to records in its source topic. Name that topic to copy them."
+          {...bind('copyFrom')}
+        />
+      )}
+    </>
   )
 }
 
@@ -96,10 +129,12 @@ function Destinations({
   topic,
   values: { reason, onlyTo = [] },
   set,
-}: { readonly topic: string } & Omit<Form<{ reason: string; onlyTo: string[] | undefined }>, 'bind'>) {
+}: { readonly topic: string } & Omit<Form<RedriveValues>, 'bind'>) {
   const query = useQuery(
     [reason],
-    async (signal) => ({ data: (await redrive(topic, { reason, dry_run: true }, signal)).counts }),
+    async (signal) => ({
+      data: (await redrive(topic, { reason, dry_run: true, include_unverified: true }, signal)).counts,
+    }),
     { refreshMs: null, debounceMs: 200 },
   )
   // A reload after a failed attempt must keep the user's selection.
@@ -126,7 +161,7 @@ function Destinations({
   )
 }
 
-function RedriveOutcome({ counts, unread, unroutable }: Awaited<ReturnType<typeof redrive>>) {
+function RedriveOutcome({ counts, unread, unverified, unroutable }: Awaited<ReturnType<typeof redrive>>) {
   return (
     <>
       {[...counts].map(([name, count]) => (
@@ -139,13 +174,21 @@ function RedriveOutcome({ counts, unread, unroutable }: Awaited<ReturnType<typeo
           Skipped {formatCount(count, 'record')} because {reason}.
         </Notice>
       ))}
+      {unverified > 0 && (
+        <Notice tone="warning">
+          Skipped {formatCount(unverified, 'unverified record')}. Inspect the pending records before you
+          include them.
+        </Notice>
+      )}
       {unroutable > 0 && (
         <Notice tone="warning">
           Skipped {formatCount(unroutable, 'record')} without a source topic. Redrive again with a destination
           topic.
         </Notice>
       )}
-      {counts.size + unread.size + unroutable === 0 && <Notice>No pending records matched.</Notice>}
+      {counts.size + unread.size + unverified + unroutable === 0 && (
+        <Notice>No pending records matched.</Notice>
+      )}
     </>
   )
 }
@@ -153,6 +196,7 @@ function RedriveOutcome({ counts, unread, unroutable }: Awaited<ReturnType<typeo
 async function redrive(topic: string, request: RedriveRequest, signal: AbortSignal | null = null) {
   const counts = new Map<string, number>()
   const unread = new Map<string, number>()
+  let unverified = 0
   let unroutable = 0
   for (let body = request; body.ranges?.length !== 0; ) {
     const { data } = await api.POST('/v1/dead-letters/{topic}/redrive', {
@@ -164,8 +208,9 @@ async function redrive(topic: string, request: RedriveRequest, signal: AbortSign
     for (const sent of [...data.sent, ...data.unconfirmed])
       counts.set(sent.topic, (counts.get(sent.topic) ?? 0) + sent.records)
     for (const { reason, count } of data.unread) unread.set(reason, (unread.get(reason) ?? 0) + count)
+    unverified += data.unverified
     unroutable += data.unroutable
     body = { ...body, ranges: data.remaining }
   }
-  return { counts, unread, unroutable }
+  return { counts, unread, unverified, unroutable }
 }

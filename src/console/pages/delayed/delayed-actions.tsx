@@ -28,14 +28,14 @@ export function CreateDelayTopic() {
         <TopicField
           label="Deliver to topic"
           required
-          hint={`Creates ${values.target || 'TOPIC'}.delay, and the target topic if it does not exist.`}
+          hint={`Creates delay.${values.target || 'TOPIC'}, and the target topic if it does not exist.`}
           {...bind('target')}
         />
       )}
       command={({ target }) => cliCommand('topic create', [target], { delay: true, 'if-not-exists': true })}
       submit={({ target }) => createDelayTopic(target)}
       success="Delay topic created"
-      onDone={({ target }) => navigate(['delayed', `${target}.delay`])}
+      onDone={({ target }) => navigate(['delayed', `delay.${target}`])}
     />
   )
 }
@@ -50,7 +50,7 @@ async function createDelayTopic(target: string) {
   // With equal partition counts, a delivered record keeps its partition number.
   return api.POST('/v1/topics', {
     body: {
-      name: `${target}.delay`,
+      name: `delay.${target}`,
       ...(partition_count && { partition_count }),
       configs: { 'delayed.target': target },
     },

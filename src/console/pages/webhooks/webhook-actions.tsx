@@ -58,6 +58,7 @@ function saveCommand(texts: Texts, definition: NewWebhook): string {
     ...definition,
     url: url
       .replace(/(?<=\/\/)[^/?]*(?=@)/, REDACTED)
+      .replace(/^([^/?]*\/\/[^/?]*\/)[^?]+/, `$1${REDACTED}`)
       .replace(/\?.*/, (query) => query.replace(/([?&](?:[^&=]*=(?=[^&=]))?)[^&]+/g, `$1${REDACTED}`)),
     headers:
       headers &&

@@ -12,7 +12,7 @@ export const DELAYED_ROUTE_DOCS = {
     description:
       'Returns the partition, offset and due time of each undelivered record in a delay topic (which holds records until they are due), and their total count.',
     example: {
-      parameters: { topic: 'orders.delay' },
+      parameters: { topic: 'delay.orders' },
       response: { waiting: 1, records: [EXAMPLE_RECORD], next: null },
     },
   },
@@ -21,7 +21,7 @@ export const DELAYED_ROUTE_DOCS = {
     description:
       'Cancels a pending delayed record so that it is never delivered. Fails with 404 if no pending record has this ID, for example because it was already delivered.',
     example: {
-      parameters: { topic: 'orders.delay', schedule_id: 'reminder-42' },
+      parameters: { topic: 'delay.orders', schedule_id: 'reminder-42' },
       response: { schedule_id: 'reminder-42' },
     },
   },

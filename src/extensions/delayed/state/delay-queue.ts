@@ -1,3 +1,4 @@
+import { assert } from '../../../base/assert.ts'
 import { textBytes } from '../../../base/byte-account.ts'
 import type { MemoryAccount } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
@@ -275,32 +276,54 @@ const QUEUES_MAX = 2 ** 17
 
 /**
  * The delay topic partitions of one state machine. Each gets a number, which is part of its records' timer
- * IDs. Numbers are assigned round-robin, so a deleted partition's number is reused as late as possible. By
+ * IDs. Numbers are assigned round-robin, so an idle partition's number is reused as late as possible. By
  * then only stale timers can refer to it, and those are harmless.
  */
 export class DelayQueueRegistry {
   readonly #queues = new Map<string, DelayQueue>()
   readonly #byNumber: (DelayQueue | undefined)[] = []
+  readonly #queuesMax: number
   #nextNumber = 0
   /** This state machine's partition of the copies topic, or null if no record has been copied yet. */
   copiesPartition: PartitionId | null = null
   /** The timer ID of each copied record, by its offset in the copies topic. */
   readonly timerIdsByCopyOffset = new OffsetTable()
 
+  constructor(queuesMax = QUEUES_MAX) {
+    this.#queuesMax = queuesMax
+  }
+
   get(id: PartitionId): DelayQueue | undefined {
     return this.#queues.get(partitionKey(id))
   }
 
+  /** Returns whether a partition has a queue or can get one. */
+  hasCapacityFor(id: PartitionId): boolean {
+    return this.get(id) !== undefined || this.#availableNumber() !== null
+  }
+
+  /** Returns a partition's queue. Check `hasCapacityFor` first. */
   getOrCreate(id: PartitionId, topic: string): DelayQueue {
     const existing = this.get(id)
     if (existing !== undefined) return existing
-    while (this.#byNumber[this.#nextNumber] !== undefined)
-      this.#nextNumber = (this.#nextNumber + 1) % QUEUES_MAX
-    const queue = new DelayQueue(id, topic, this.#nextNumber, this.timerIdsByCopyOffset)
+    const number = this.#availableNumber()
+    assert(number !== null, 'too many delay topic partitions have pending records')
+    const idle = this.#byNumber[number]
+    if (idle !== undefined) this.delete(idle.id)
+    const queue = new DelayQueue(id, topic, number, this.timerIdsByCopyOffset)
     this.#queues.set(partitionKey(id), queue)
-    this.#byNumber[queue.number] = queue
-    this.#nextNumber = (this.#nextNumber + 1) % QUEUES_MAX
+    this.#byNumber[number] = queue
+    this.#nextNumber = number + 1
     return queue
+  }
+
+  /** Returns the next queue number that has no pending records, or null if there is none. */
+  #availableNumber(): number | null {
+    for (let step = 0; step < this.#queuesMax; step++) {
+      const number = (this.#nextNumber + step) % this.#queuesMax
+      if ((this.#byNumber[number]?.count ?? 0) === 0) return number
+    }
+    return null
   }
 
   delete(id: PartitionId): void {

@@ -6,7 +6,7 @@ import { encodeBatch, RecordCursor } from '../../../protocol/records.ts'
 import type { FoundRecord, ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import { DELAYED_COPIES_TOPIC } from '../manifest.ts'
 import { DELAYED_COMPLETED_METRIC } from '../metrics.ts'
-import { REMOVAL_BATCH_MAX } from './delay-queue.ts'
+import { DelayQueueRegistry, REMOVAL_BATCH_MAX } from './delay-queue.ts'
 import { type DelayedEvent, delayedCodec } from './delayed-event.ts'
 import { DelayedMachine } from './delayed-machine.ts'
 import { COPIES_PER_PASS_MAX } from './record-relocator.ts'
@@ -70,6 +70,26 @@ describe('DelayedMachine', () => {
     expect(machine.recordFor(timers[1]![1])).toBeNull()
     expect(fireTimer(1, fakeServiceContext(502, TARGET), foundRecord(9))).toEqual({ events: [] })
     expect(machine.neededFrom(QUEUE, 0)).toBe(7)
+  })
+
+  it('postpones a partition above the limit until another one has no pending records', () => {
+    const machine = new DelayedMachine({ add() {} }, undefined, new DelayQueueRegistry(2))
+    const pendingIn = (partition: number) =>
+      ({
+        kind: 'pending',
+        queue: { ...QUEUE, partition },
+        topic: 'later',
+        rows: [7, 1_000],
+        scheduleIds: [],
+      }) as const
+    const fullPartitions = () => [1, 2, 3].filter((partition) => machine.isFull([pendingIn(partition)], null))
+    for (const partition of [1, 2]) machine.apply(pendingIn(partition))
+    expect(fullPartitions()).toEqual([3])
+    machine.apply({ kind: 'completed', queue: pendingIn(2).queue, offset: 7 })
+    expect(fullPartitions()).toEqual([])
+    machine.apply(pendingIn(3))
+    expect(fullPartitions()).toEqual([2])
+    expect(listPending(machine)).toMatchObject({ count: 1 })
   })
 
   it('names timers independently of the order in which delay queues are created', () => {
@@ -263,7 +283,16 @@ describe('a record whose dead-letter topic cannot be created', () => {
     expect(machine.undeliverable(effects![0]!, at(62_000))).toEqual({
       events: [],
       effects: [
-        { target: QUEUE, records: [{ key: Buffer.from('k'), value: Buffer.from('v'), headers: [] }] },
+        {
+          target: QUEUE,
+          records: [
+            {
+              key: Buffer.from('k'),
+              value: Buffer.from('v'),
+              headers: [{ key: 'deliver-after', value: Buffer.from('0') }],
+            },
+          ],
+        },
       ],
     })
   })

@@ -86,7 +86,7 @@ export class DelayedMachine
   readonly topics: TopicCapability<DelayedEvent> = this
   readonly status: StatusCapability = this
   readonly #timerQueue: TimerQueue
-  readonly #queues = new DelayQueueRegistry()
+  readonly #queues: DelayQueueRegistry
   readonly #stats = new DelayTopicStats()
   readonly #deadLetters = new DeadLetterRouter()
   readonly #relocator: RecordRelocator
@@ -95,7 +95,8 @@ export class DelayedMachine
   readonly #memory: MemoryPool
   #cachedFiredAt: { readonly ms: number; readonly header: RecordHeader } | null = null
 
-  constructor(timerQueue: TimerQueue, memory = new MemoryPool()) {
+  constructor(timerQueue: TimerQueue, memory = new MemoryPool(), queues = new DelayQueueRegistry()) {
+    this.#queues = queues
     this.#timerQueue = timerQueue
     this.#memory = memory
     this.#blocked = new BlockedRecords(timerQueue, (id) => this.#queues.findByTimerId(id) !== null)
@@ -128,12 +129,14 @@ export class DelayedMachine
   }
 
   /**
-   * Returns whether the user's memory quota prevents adding the delayed records in `digest`, a summary of
-   * newly consumed records. A summary that only cancels or copies records is always accepted.
+   * Returns whether the user's memory quota or the partition limit prevents adding the delayed records in
+   * `digest`, a summary of newly consumed records. Cancellations and copies need no quota.
    */
   isFull(digest: unknown, user: string | null): boolean {
     const [pending] = digest as readonly DelayedEvent[]
-    if (pending?.kind !== 'pending' || pending.rows.length === 0) return false
+    if (pending?.kind !== 'pending') return false
+    if (!this.#queues.hasCapacityFor(pending.queue)) return true
+    if (pending.rows.length === 0) return false
     return this.#accountOf(pending.topic, user).rejection(1) !== null
   }
 

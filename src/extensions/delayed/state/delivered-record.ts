@@ -69,12 +69,12 @@ export function toDeliveredRecord(
  * Prepares an undeliverable record for writing back to its delay topic. The result is due immediately and has
  * no schedule ID, because another record may use that ID by now.
  *
- * Its last header comes from the producer, so this also strips the headers from which `parseBouncedRecord`
- * derives a delay topic and thus an owner.
+ * The last header must not be the producer's, because it identifies the record to `parseBouncedRecord` and to
+ * a redrive.
  */
 export function toRequeuedRecord({ key, value, headers = [] }: EffectRecord): EffectRecord {
-  const retained = headers.filter(({ key }) => !DELIVERY_HEADERS.has(key) && key !== ERROR_MESSAGE_HEADER)
-  return { key, value, headers: retained }
+  const retained = headers.filter(({ key }) => !DELIVERY_HEADERS.has(key))
+  return { key, value, headers: [...retained, textHeader(DELIVER_AFTER, 0)] }
 }
 
 /** A delivery or dead letter whose destination topic was deleted before the record was written. */

@@ -18,6 +18,7 @@ function locksOf(
     isUnused: async () => false,
     authorize: () => undefined,
     sourceTopics: null,
+    validateRecord: () => null,
     sender: null,
     keyring: new Keyring(),
     query: () => new Promise(() => {}),

@@ -5,6 +5,7 @@ import { failWith } from '../../../endpoint/http-problem.ts'
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { enumOf, type JsonOf } from '../../../endpoint/json-schemas.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
+import { textHeader } from '../../../protocol/record-fields.ts'
 import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
 import { dueTime } from '../cron/next-run.ts'
 import { ScheduleError } from '../cron/schedule-error.ts'
@@ -153,9 +154,22 @@ function saveAll(
 ) {
   const owned = validateSchedules(inputs).map((schedule) => {
     const owner = schedules.port.authorize(request, scheduleOwnerPermissions(schedule.definition))
+    validateHeaders(schedules, schedule)
     return owner === undefined ? schedule : { ...schedule, owner }
   })
   return schedules.submit({ kind: 'put', schedules: owned, ...condition }, 'put', request)
+}
+
+/** Ends the request if the target topic would reject a schedule's headers, such as a misspelt delay header. */
+function validateHeaders({ port }: SchedulerFacade, { id, definition }: NamedSchedule): void {
+  const { topic, key = null, value = null, headers } = definition.target
+  if (topic === undefined || headers === undefined) return
+  const error = port.validateRecord(topic, {
+    key: key === null ? null : Buffer.from(key),
+    value: value === null ? null : Buffer.from(value),
+    headers: Object.entries(headers).map(([name, text]) => textHeader(name, text)),
+  })
+  if (error !== null) failWith(schedulerProblem('bad-request', `schedule ${id}: ${error}`))
 }
 
 /** Validates the schedules of a request. Ends the request at the first error. */

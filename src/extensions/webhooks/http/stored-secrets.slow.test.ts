@@ -5,7 +5,7 @@ import { readFileIfExists, replaceFileAtomically } from '../../../storage/files/
 
 const TOKEN = 'receiver-token-77'
 const QUERY = 'query-token-88'
-const PATH = `/shop?code=${QUERY}`
+const PATH = `/shop/${QUERY}?code=${QUERY}`
 let fixture: WebhookFixture
 
 beforeEach(async () => {
@@ -40,7 +40,7 @@ it('keeps secrets out of files and later responses, even if the receiver echoes 
     .secret!
   await fixture.produce('orders', 'rejected')
   const attempts = await fixture.attempts('shop', 1)
-  expect(attempts).toMatchObject([{ state: 'dead', response: 'echo /shop?code=[redacted] [redacted]' }])
+  expect(attempts).toMatchObject([{ state: 'dead', response: 'echo /[redacted]?code=[redacted] [redacted]' }])
   const responses = [
     await fixture.request('GET', '/shop'),
     await fixture.request('GET', ''),

@@ -26,7 +26,8 @@ const ACTIVE_STATE = { status: 'active', reason: null, since: null, failing_sinc
 describe('webhook HTTP API', () => {
   it('returns the secret only on creation, and accepts a GET response as a PUT body', async () => {
     const created = await request('PUT', '/shop', shop())
-    expect(created).toMatchObject({ status: 201, body: { id: 'shop', ...shop(), state: ACTIVE_STATE } })
+    const url = `${fixture.receiver.url}/[redacted]`
+    expect(created).toMatchObject({ status: 201, body: { id: 'shop', ...shop(), url, state: ACTIVE_STATE } })
     const { secret, ...rest } = created.body
     expect(secret).toMatch(/^whsec_[A-Za-z0-9+/]{43}=$/)
     expect(rest.secrets).toEqual([{ ends_with: secret!.slice(-4), until: null }])

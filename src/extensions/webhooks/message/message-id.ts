@@ -2,6 +2,9 @@ import type { Uuid } from '../../../base/uuid.ts'
 import { headerText } from '../../../protocol/record-fields.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'
 
+/** The record headers with which a producer can choose the message ID, in order of precedence. */
+export const MESSAGE_ID_HEADERS = ['webhook-id', 'idempotency-key']
+
 const BASE62_DIGITS = '0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'
 /** The number of base-62 digits needed for 128 bits. */
 const UUID_DIGITS = 22
@@ -23,7 +26,7 @@ export function messageIdOf(
   offset: number,
   headers: readonly RecordHeader[],
 ): string {
-  for (const name of ['webhook-id', 'idempotency-key']) {
+  for (const name of MESSAGE_ID_HEADERS) {
     const provided = headerText(headers, name)
     if (provided !== null && VALID_ID.test(provided)) return provided
   }

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { settled, until } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import type { Uuid } from '../../../base/uuid.ts'
+import { Keyring } from '../../../model/security/keyring.ts'
 import type { DecodedRecord } from '../../../protocol/records.ts'
 import type { WebhookDefinition } from '../definition.ts'
 import { RecordFilter } from '../filter/record-filter.ts'
@@ -51,6 +52,7 @@ it('yields in the middle of a page, without gaps or duplicates for webhooks that
   const ports = {
     sourceTopics: { longPoll: async () => (scan.position < PAGE_SIZE ? page : new Promise<never>(() => {})) },
     environment,
+    keyring: new Keyring(),
     onPositionChanged() {},
     onRecordsMissed() {},
   }

@@ -2,16 +2,19 @@ import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { Wakeup } from '../../../base/timing.ts'
 import { WEBHOOK_ENDPOINT_HEADER } from '../../../model/formats/scheduled-webhook-records.ts'
+import type { Keyring } from '../../../model/security/keyring.ts'
 import type { SourcePage, SourceTopics } from '../../../state-machine/service/input/source-topics.ts'
 import type { Actor } from '../../../state-machine/service/service-access.ts'
 import type { PartitionId, SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import { ParsedRecord } from '../filter/parsed-record.ts'
+import { withoutForgedHeaders } from './broker-headers.ts'
 import type { PartitionProgress } from './partition-progress.ts'
 import { SubscriptionIndex } from './subscription-index.ts'
 
 export interface PartitionScanDependencies {
   readonly sourceTopics: Pick<SourceTopics, 'longPoll'>
   readonly environment: Environment
+  readonly keyring: Keyring
   /**
    * Called when a webhook joins or leaves the shared scan or reaches the end of a replay, so that its
    * position is committed.
@@ -179,7 +182,8 @@ export class PartitionScan {
     }
   }
 
-  #offer(record: SourceRecord): void {
+  #offer(stored: SourceRecord): void {
+    const record = withoutForgedHeaders(stored, this.#dependencies.keyring)
     const parsed = new ParsedRecord(record)
     const targetWebhook = parsed.header(WEBHOOK_ENDPOINT_HEADER) ?? null
     // A record that is addressed to one webhook bypasses that webhook's filter.

@@ -187,7 +187,7 @@ export class ProgressCommitter {
   addDeadLetter(delivery: WebhookDelivery, attempt: DeliveryAttempt, onSubmitted: () => void): void {
     const { progress } = delivery
     const { id, webhook } = progress.dispatcher
-    const record = webhookDeadLetter(delivery.record!, id, attempt.outcome)
+    const record = webhookDeadLetter(delivery.record!, id, attempt.outcome, this.#dependencies.keyring)
     const historyRecord = attemptRecord(delivery, attempt)
     const byteLength = contentBytes(record) + contentBytes(historyRecord)
     this.#dependencies.store.counts.dead++

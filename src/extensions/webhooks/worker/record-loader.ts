@@ -2,9 +2,11 @@ import { getOrCreate } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { sleep } from '../../../base/timing.ts'
 import type { Uuid } from '../../../base/uuid.ts'
+import type { Keyring } from '../../../model/security/keyring.ts'
 import type { AuthorizedLookups } from '../../../state-machine/service/input/authorized-topics.ts'
 import { partitionKey } from '../../../state-machine/service/outbox/outbox.ts'
 import type { PartitionId, SourceRecord } from '../../../state-machine/service/service-machine.ts'
+import { withoutForgedHeaders } from './broker-headers.ts'
 import type { PartitionProgress, WebhookDelivery } from './partition-progress.ts'
 import type { DeliveryRecordCache } from './record-cache.ts'
 
@@ -25,12 +27,14 @@ const RETRY_DELAY_MS = 200
 export class RecordLoader {
   readonly #lookups: AuthorizedLookups
   readonly #environment: Environment
+  readonly #keyring: Keyring
   readonly #pending = new Map<string, PendingReads>()
   #isClosed = false
 
-  constructor(lookups: AuthorizedLookups, environment: Environment) {
+  constructor(lookups: AuthorizedLookups, environment: Environment, keyring: Keyring) {
     this.#lookups = lookups
     this.#environment = environment
+    this.#keyring = keyring
   }
 
   close(): void {
@@ -75,7 +79,9 @@ export class RecordLoader {
         await sleep(this.#environment, RETRY_DELAY_MS)
         continue
       }
-      const records = new Map(found.records.map((record) => [record.offset, record]))
+      const records = new Map(
+        found.records.map((record) => [record.offset, withoutForgedHeaders(record, this.#keyring)]),
+      )
       for (const offset of offsets) {
         if (offset >= found.endOffset) break
         const resolvers = waiters.get(offset)

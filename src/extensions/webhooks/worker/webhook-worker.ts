@@ -92,8 +92,8 @@ export class WebhookWorker implements ServiceWorker {
     this.#cipher = new WebhookCipher(context.keyring)
     this.#records = new DeliveryRecordCache(store.memory.cache)
     this.#accessVersion = context.access.version
-    const { environment, lookups, sourceTopics } = context
-    this.#loader = new RecordLoader(lookups, environment)
+    const { environment, keyring, lookups, sourceTopics } = context
+    this.#loader = new RecordLoader(lookups, environment, keyring)
     this.#sends = new RoundRobin(environment, SEND_TIME_SLICE_MS)
     this.#committer = new ProgressCommitter({
       ...context,
@@ -107,6 +107,7 @@ export class WebhookWorker implements ServiceWorker {
     this.#scanDependencies = {
       sourceTopics,
       environment,
+      keyring,
       onPositionChanged: (progress) => this.#committer.markDirty(progress),
       onRecordsMissed: (progress, count) => this.#committer.recordMissed(progress, count),
     }

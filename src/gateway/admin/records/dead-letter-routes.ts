@@ -212,7 +212,7 @@ function failureOf(record: ConsumedRecord) {
     reason = null,
     error = null,
     redrives = 0,
-  } = parseDeadLetterInfo(record.headers) ?? {}
+  } = parseDeadLetterInfo(record) ?? {}
   const source = deadLetterSource(record)
   const target = toRedriveRecord(record, null)
   return {
@@ -239,6 +239,7 @@ const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive'
       sent: [{ topic: 'billing.retry', records: 1 }],
       unconfirmed: [],
       unread: [],
+      unverified: 0,
       unroutable: 0,
       remaining: [],
     },
@@ -264,6 +265,7 @@ const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive'
       ...request.body,
       onlyTo: request.body.only_to,
       copyFrom: request.body.copy_from,
+      includeUnverified: request.body.include_unverified,
       dryRun: request.body.dry_run,
       scan: scannerOf(cluster, request),
       shouldStop: () => request.aborted.aborted || environment.monotonicMs() > deadlineMs,
@@ -277,6 +279,7 @@ const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive'
       sent: toList(redrive.counts),
       unconfirmed: toList(redrive.unconfirmedCounts),
       unread: Array.from(redrive.unreadCounts, ([reason, count]) => ({ reason: clip(reason), count })),
+      unverified: redrive.unverifiedCount,
       unroutable: redrive.unroutableCount,
       remaining,
     })

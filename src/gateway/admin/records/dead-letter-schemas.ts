@@ -117,6 +117,10 @@ export const REDRIVE_REQUEST = exactObject('RedriveRequest', {
       "With `to`, the topics from which to copy the records that a share group's dead letters refer to. Default: none.",
       { maxItems: 1000 },
     ),
+    include_unverified: boolean(
+      'Also redrive records that any writer of the dead-letter topic could have forged.',
+      { default: false },
+    ),
     dry_run: boolean('Count the records without writing them.', { default: false }),
   },
 })
@@ -134,6 +138,9 @@ export const REDRIVE_RESULT = object('RedriveResult', {
     unread: arrayOf(
       REASON_COUNT,
       "A share group's dead letters that stay pending because their original record was not read.",
+    ),
+    unverified: nonNegativeInteger(
+      'The number of records that were skipped because they need `include_unverified`.',
     ),
     unroutable: nonNegativeInteger('The number of records that were skipped because they need `to`.'),
     remaining: arrayOf(RANGE, 'Pass this value as `ranges` to continue. Empty when the redrive is complete.'),

@@ -21,7 +21,7 @@ export const DELAY_TOPIC_ROUTES = {
   listDelayTopics: defineRoute('GET', '/v1/delayed', {
     summary: 'List delay topics',
     description: 'Returns the topics that have the config `delayed.target` and that you may read.',
-    example: { response: { topics: [{ name: 'orders.delay', target: 'orders' }], total: 1, next: null } },
+    example: { response: { topics: [{ name: 'delay.orders', target: 'orders' }], total: 1, next: null } },
     requires: 'authentication',
     query: searchQuery('delay topics'),
     responseSchemas: {

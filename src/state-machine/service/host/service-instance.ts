@@ -23,7 +23,7 @@ import type { RecordLookups, SourceTopics } from '../input/source-topics.ts'
 import type { PartitionMemory } from '../memory-budget.ts'
 import { type EffectTargets, OutboxSender } from '../outbox/outbox-sender.ts'
 import type { ServiceAccess } from '../service-access.ts'
-import type { EffectRouter, MachineFactory, ServiceMachine } from '../service-machine.ts'
+import type { EffectRecord, EffectRouter, MachineFactory, ServiceMachine } from '../service-machine.ts'
 import type { ServiceWorker, WorkerContext } from '../service-worker.ts'
 import { createMissingTopics, TimerDispatcher } from '../timers/timer-dispatcher.ts'
 import { ValueStore } from '../values/value-store.ts'
@@ -48,6 +48,8 @@ export interface ServiceInstanceOptions<Command, Event, Reply, Query> {
   readonly sourceTopics?: SourceTopics
   readonly sender?: HttpSender
   readonly keyring?: Keyring
+  /** See `ServicePort.validateRecord`. */
+  readonly validateRecord?: (topic: string, record: EffectRecord) => string | null
   readonly routeOf: EffectRouter
   readonly access: ServiceAccess
   readonly targets: EffectTargets

@@ -71,6 +71,15 @@ it.each([
   wait(driver, 3, check)
 })
 
+it('skips a delay topic, whatever its name, unless a member names it', () => {
+  const driver = new ConsumerGroupDriver()
+  driver.setTopic('t.later', 2, new Map([['delayed.target', 't']]))
+  driver.join('a', PATTERN)
+  driver.join('b', { subscribedTopicNames: ['t.later'] })
+  wait(driver, 2)
+  expect([topicsOf(driver, 'a'), topicsOf(driver, 'b')]).toEqual([['t'], ['t.later']])
+})
+
 it('applies a revoked permission at the next heartbeat, and a granted one within a minute', () => {
   const driver = new ConsumerGroupDriver()
   driver.join('a', PATTERN)

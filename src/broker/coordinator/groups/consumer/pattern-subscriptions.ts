@@ -2,6 +2,7 @@ import { addTo, getOrCreate, isSameList, partitionPoint, sumBy } from '../../../
 import type { Steps } from '../../../../base/time-slice.ts'
 import { compilePattern } from '../../../../base/untrusted-pattern.ts'
 import { type ApiError, apiError } from '../../../../protocol/error-codes.ts'
+import { isHiddenFromPatterns } from '../../../options/service-topic-configs.ts'
 import { WorkMeter } from '../assignors/assignor.ts'
 import type { GroupDecisionBuilder } from '../group-decision-builder.ts'
 import type { TopicVisibility } from '../group-types.ts'
@@ -180,12 +181,13 @@ export class PatternSubscriptions {
     const work = new WorkMeter()
     const matches: string[] = []
     const checks = this.#distinctChecks(pattern)
-    for (const name of byName.keys()) {
+    for (const { name, configs } of byName.values()) {
       // The duration of a match would let a client guess a hidden name, one character at a time.
       const index = checks.findIndex((canDescribe) => canDescribe?.(name) !== false)
       if (work.spend(2 * (index < 0 ? checks.length : index))) yield
       if (index < 0) continue
       if (!(yield* compiled.matches(name))) continue
+      if (configs !== undefined && isHiddenFromPatterns(configs)) continue
       const position = partitionPoint(matches, (other) => other < name)
       if (matches[position] !== name) matches.splice(position, 0, name)
       if (work.spend(8 + matches.length / 256)) yield

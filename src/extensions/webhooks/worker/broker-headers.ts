@@ -1,0 +1,77 @@
+import { createHash } from 'node:crypto'
+import { isFailureHeader, REDRIVE_COUNT_HEADER } from '../../../model/formats/dead-letter-headers.ts'
+import {
+  WEBHOOK_CALLS_TOPIC,
+  WEBHOOK_ENDPOINT_HEADER,
+} from '../../../model/formats/scheduled-webhook-records.ts'
+import type { Keyring } from '../../../model/security/keyring.ts'
+import { headerText, textHeader } from '../../../protocol/record-fields.ts'
+import type { RecordHeader } from '../../../protocol/records.ts'
+import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
+import { MESSAGE_ID_HEADERS } from '../message/message-id.ts'
+
+/** The header that proves that a broker addressed a redriven record to one webhook. */
+const SIGNATURE_HEADER = 'webhook-redrive-signature'
+/** Matches the message IDs that brokers assign to records and to schedule runs. Both are predictable. */
+const BROKER_MESSAGE_ID = /^msg_[0-9A-Za-z]{22}_|@\d{4}-\d\d-\d\dT[\d:]{8}~/
+const PRODUCER_ID_SUFFIX = '+producer'
+/** A redrive reads no record with more headers. Hashing many more would block the event loop. */
+const SIGNED_HEADERS_MAX = 10_000
+
+/**
+ * Returns the headers of a dead letter, preceded by a signature of the record that a redrive will write to the
+ * source topic. Without a secrets key there is no signature, and every webhook receives that record.
+ */
+export function signForRedrive(letter: SourceRecord, keyring: Keyring): readonly RecordHeader[] {
+  const headers = letter.headers.filter(({ key }) => key !== SIGNATURE_HEADER)
+  if (keyring.keyIds.length === 0 || headers.length > SIGNED_HEADERS_MAX) return headers
+  const redriven = { ...letter, headers: headers.filter(({ key }) => !isFailureHeader(key)) }
+  return [textHeader(SIGNATURE_HEADER, keyring.encrypt('', signedContent(redriven))), ...headers]
+}
+
+/**
+ * Returns a record as webhooks may act on it (ADR 71). A producer's `webhook-endpoint` header is removed, because
+ * it would hide the record from other webhooks. A producer's message ID in the broker's format gets a suffix,
+ * because the receiver would drop the record that really has that ID as a duplicate.
+ */
+export function withoutForgedHeaders(record: SourceRecord, keyring: Keyring): SourceRecord {
+  const { topic, headers } = record
+  if (topic === WEBHOOK_CALLS_TOPIC || !headers.some(isBrokerHeader) || isSigned(record, keyring))
+    return record
+  return {
+    ...record,
+    headers: headers
+      .filter(({ key }) => key !== WEBHOOK_ENDPOINT_HEADER)
+      .map((header) =>
+        isBrokerHeader(header) ? textHeader(header.key, `${header.value}${PRODUCER_ID_SUFFIX}`) : header,
+      ),
+  }
+}
+
+function isBrokerHeader({ key, value }: RecordHeader): boolean {
+  return (
+    key === WEBHOOK_ENDPOINT_HEADER ||
+    (MESSAGE_ID_HEADERS.includes(key) && BROKER_MESSAGE_ID.test(String(value)))
+  )
+}
+
+function isSigned(record: SourceRecord, keyring: Keyring): boolean {
+  if (record.headers.length > SIGNED_HEADERS_MAX) return false
+  const [signature, ...headers] = record.headers
+  // The redrive count changes after signing, so it must have no room for other content.
+  const count = headerText(headers, REDRIVE_COUNT_HEADER) ?? ''
+  if (signature?.key !== SIGNATURE_HEADER || !/^-?\d{1,16}$/.test(count)) return false
+  if (headers.findIndex(({ key }) => key === REDRIVE_COUNT_HEADER) !== headers.length - 1) return false
+  return keyring.decrypt(String(signature.value), signedContent({ ...record, headers })) !== null
+}
+
+/** Returns a digest of a record's topic, key, value and headers, as an encryption context. */
+function signedContent({ topic, key, value, headers }: SourceRecord): string {
+  const signed = headers.filter((header) => header.key !== REDRIVE_COUNT_HEADER)
+  const fields = signed.map((header) => [header.key, header.value?.toString('base64')])
+  const hash = createHash('sha256').update(JSON.stringify([topic, key?.length, value?.length, fields]))
+  return `redrive ${hash
+    .update(key ?? '')
+    .update(value ?? '')
+    .digest('base64')}`
+}
