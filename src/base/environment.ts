@@ -21,6 +21,8 @@ export interface Environment {
    * Returns the time for record timestamps, in epoch ms. See the function `latestWallMs`. Default: `wallMs`.
    */
   latestWallMs?(): number
+  /** Returns how far `wallMs` is ahead of the function `calendarMs`. Default: 0. */
+  leadMs?(): number
   /** Returns monotonic time in fractional ms from an arbitrary origin. Use it to measure all durations. */
   monotonicMs(): number
   /**
@@ -52,6 +54,15 @@ export function expiryMs(environment: Environment): number {
  */
 export function latestWallMs(environment: Environment): number {
   return environment.latestWallMs?.() ?? environment.wallMs()
+}
+
+/**
+ * The time to compare with dates from outside the broker, such as a cron pattern or the expiry of a JWT. It is
+ * earlier than `wallMs` only while a single broker ignores a backward step of its clock (ADR 75). Never
+ * measure a delay or a window with it.
+ */
+export function calendarMs(environment: Pick<Environment, 'wallMs' | 'leadMs'>): number {
+  return environment.wallMs() - (environment.leadMs?.() ?? 0)
 }
 
 /** The longest delay that `setTimeout` supports. A longer delay fires immediately. */

@@ -212,6 +212,7 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
     const environment = this.#environment
     return {
       wallMs: environment.wallMs(),
+      leadMs: environment.leadMs?.() ?? 0,
       expiryMs: () => expiryMs(environment),
       monotonicMs: environment.monotonicMs(),
       uniqueId: () => uuidToString(uuidFromRandom(environment.randomBytes(16))),

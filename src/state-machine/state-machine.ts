@@ -11,8 +11,10 @@ import type { RecordHeader } from '../protocol/records.ts'
  * machine deterministic.
  */
 export interface DecisionContext {
-  /** Wall-clock time in ms since the Unix epoch. Use it for stored timestamps. */
+  /** Wall-clock time in ms since the Unix epoch. Use it for stored timestamps, delays and windows. */
   readonly wallMs: number
+  /** How far `wallMs` is ahead of `calendarMsOf`. Default: 0. */
+  readonly leadMs?: number
   /** The time against which stored state is expired: see `expiryMs` in environment.ts. Default: `wallMs`. */
   expiryMs?(): number
   /** Monotonic time in ms. Use it for deadlines that exist only in memory. */
@@ -21,6 +23,11 @@ export interface DecisionContext {
   uniqueId(): string
   /** Returns a uniform random number in [0, 1), for jitter. */
   random(): number
+}
+
+/** Returns the time for dates that clients specify, and for a `TimerQueue`: see `calendarMs` in environment.ts. */
+export function calendarMsOf({ wallMs, leadMs = 0 }: Pick<DecisionContext, 'wallMs' | 'leadMs'>): number {
+  return wallMs - leadMs
 }
 
 /**

@@ -2,7 +2,9 @@ import { expect, it } from 'vitest'
 import { recordingLogger } from '../../../test/support/fakes/recording-logger.ts'
 import { SkewedEnvironment } from '../../../test/support/fakes/skewed-environment.ts'
 import { promisesSettled } from '../../../test/support/runtime/wait.ts'
-import { expiryMs, latestWallMs, ManualEnvironment } from '../../base/environment.ts'
+import { calendarMs, expiryMs, latestWallMs, ManualEnvironment } from '../../base/environment.ts'
+import { ClockFile } from '../../storage/directory/clock-file.ts'
+import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
 import { PeerRequestError, peerUnreachableError } from '../peers/peer-requests.ts'
 import { ClusterClock } from './cluster-clock.ts'
 
@@ -14,11 +16,12 @@ async function startCluster(...skewDays: readonly (number | null)[]) {
   const time = new ManualEnvironment()
   const handlers = new Map<number, () => Promise<unknown>>()
   const brokers: { clock: ClusterClock; system: SkewedEnvironment; lines: readonly string[] }[] = []
+  const disk = new MemoryFileSystem()
   const start = async (node: number, days: number) => {
     const { logger, lines } = recordingLogger('info')
     const system = new SkewedEnvironment(time, days * DAY_MS)
     const clock = new ClusterClock(system, logger)
-    brokers[node]?.clock.close()
+    await brokers[node]?.clock.close()
     brokers[node] = { clock, system, lines }
     clock.serve({
       serve: (_name, _shape, handler) => void handlers.set(node, handler as () => Promise<unknown>),
@@ -26,6 +29,8 @@ async function startCluster(...skewDays: readonly (number | null)[]) {
     })
     const others = [...skewDays.keys()].filter((other) => other !== node)
     for (const other of others) void clock.sample(other)
+    await disk.makeDirectory(`/${node}`)
+    await clock.open(new ClockFile(disk, `/${node}`), () => DAY_MS)
     await clock.trackBrokers(
       () => others,
       (other) => skewDays[other] === null,
@@ -56,6 +61,7 @@ async function startCluster(...skewDays: readonly (number | null)[]) {
       brokers[node]!.system.skewMs = days * DAY_MS
     },
     times: () => mapClocks(({ environment }) => inDays(environment.wallMs())),
+    calendars: () => mapClocks(({ environment }) => inDays(calendarMs(environment))),
     stamps: () => mapClocks(({ environment }) => inDays(latestWallMs(environment))),
     expiries: () =>
       mapClocks(({ environment }) => (expiryMs(environment) ? inDays(expiryMs(environment)) : PAUSED)),
@@ -63,11 +69,24 @@ async function startCluster(...skewDays: readonly (number | null)[]) {
   }
 }
 
-it('uses the system clock of a single broker, also after a step', async () => {
-  const { set, times, expiries, problems } = await startCluster(30)
-  expect([times(), expiries()]).toEqual([[30], [30]])
+it('ignores a backward step of a single broker for a day, also across restarts', async () => {
+  const { set, start, poll, times, calendars, expiries, problems } = await startCluster(30)
   set(0, -2)
-  expect([times(), expiries(), problems()]).toEqual([[-2], [-2], [null]])
+  expect([times(), calendars(), expiries(), problems()]).toEqual([[30], [-2], [-2], [null]])
+  await poll(DAY_MS / 2)
+  await start(0, -2)
+  expect(times()).toEqual([30])
+  await poll(DAY_MS / 2)
+  await poll()
+  expect([times(), calendars()]).toEqual([[-2], [-2]])
+})
+
+it('follows a single broker whose clock steps forward and returns', async () => {
+  const { set, times } = await startCluster(0)
+  for (const days of [30, 0]) {
+    set(0, days)
+    expect(times()).toEqual([days])
+  }
 })
 
 it('corrects and reports a clock that is ahead from the start, until it is fixed', async () => {

@@ -3,6 +3,7 @@ import { JumpGuardedClock } from '../../base/jump-guarded-clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import { anyValue, type Infer, integerInRange, nullOr, objectOf } from '../../base/peer-schemas.ts'
 import { PeriodicTask } from '../../base/timing.ts'
+import type { ClockFile } from '../../storage/directory/clock-file.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
 
 const CLOCK_REQUEST = 'clock'
@@ -23,6 +24,7 @@ const START_ROUNDS_MAX = 5
 /** How long the brokers may have no agreed time before that is reported. It is normal during startup. */
 const UNKNOWN_MS_MAX = 60_000
 const REPORT_INTERVAL_MS = 600_000
+const SAVE_INTERVAL_MS = 10_000
 
 const isClockResponse = objectOf({
   /** The system clock, without any correction. */
@@ -49,7 +51,8 @@ type ClockPeers = Pick<PeerNetwork, 'request' | 'serve'>
  * reads the time from `environment`, so one wrong system clock cannot expire, fire or stamp anything.
  *
  * The cluster time is the time on which a majority of the registered brokers agree. Without a majority, the
- * last cluster time continues on the monotonic clock. A broker that is alone is its own majority.
+ * last cluster time continues on the monotonic clock. A broker that is alone is its own majority, except
+ * that it ignores a backward step for a while, also across restarts. This is called a hold (ADR 75).
  */
 export class ClusterClock {
   /**
@@ -79,6 +82,8 @@ export class ClusterClock {
    */
   #earliestSkewMs = 0
   #latestSkewMs = 0
+  /** The same for the earliest clock that is not before the stored time, or else for the stored time. */
+  #plausibleSkewMs = 0
   #trackingSinceMs = 0
   #reportedMs: number | null = null
   #poller: PeriodicTask | null = null
@@ -87,6 +92,18 @@ export class ClusterClock {
    * time.
    */
   #stepGuard: JumpGuardedClock | null = null
+  /** The origin of the time that the previous process stored. A clock before it has been set back. */
+  #storedOriginMs = Number.NEGATIVE_INFINITY
+  /** The origin before the last forward step. A clock that returns to it has been corrected. */
+  #formerOriginMs = Number.NaN
+  /** When the current hold began, on the monotonic clock, or null if there is none. */
+  #heldSinceMs: number | null = null
+  #holdMsMax = () => 0
+  /** How far the cluster time is ahead of the system clock during a hold, and otherwise 0. */
+  #leadMs = 0
+  #file: ClockFile | null = null
+  #saver: PeriodicTask | null = null
+  #saving = Promise.resolve()
 
   constructor(system: Environment, logger: Logger) {
     this.#system = system
@@ -94,6 +111,7 @@ export class ClusterClock {
     this.environment = {
       wallMs: () => this.#timeMs('earliest'),
       latestWallMs: () => this.#timeMs('latest'),
+      leadMs: () => this.#leadMs,
       expiryMs: () => this.#expiryMs(),
       monotonicMs: () => system.monotonicMs(),
       setTimer: (delayMs, callback) => system.setTimer(delayMs, callback),
@@ -101,6 +119,17 @@ export class ClusterClock {
       randomBytes: (count) => system.randomBytes(count),
       random: () => system.random(),
     }
+  }
+
+  /** Loads the time that the previous process stored, and keeps `file` current. Call it before `trackBrokers`. */
+  async open(file: ClockFile, holdMsMax: () => number): Promise<void> {
+    const stored = await file.read()
+    const nowMs = this.#system.monotonicMs()
+    if (stored !== null) this.#storedOriginMs = stored.wallMs - nowMs
+    if (stored?.heldMs) this.#heldSinceMs = nowMs - stored.heldMs
+    this.#file = file
+    this.#holdMsMax = holdMsMax
+    this.#saver = new PeriodicTask(this.#system, SAVE_INTERVAL_MS, () => this.#save()).start()
   }
 
   /** Responds to the clock requests of other brokers, and polls their clocks until `close`. */
@@ -136,6 +165,7 @@ export class ClusterClock {
       while (this.#clusterOriginMs === null && this.#requests.size > 0)
         await Promise.race(this.#requests.values())
     }
+    void this.#save()
     this.#stepGuard = new JumpGuardedClock(this.environment, (aheadMs) =>
       this.#logger.warn(
         'the system clock jumped forward; retention and expiry will wait one hour before using the new time',
@@ -151,8 +181,22 @@ export class ClusterClock {
     return request
   }
 
-  close(): void {
+  /** Stops polling, and stores the time. */
+  close(): Promise<void> {
     this.#poller?.close()
+    this.#saver?.close()
+    return this.#save()
+  }
+
+  /** Stores the cluster time, if it is known. */
+  #save(): Promise<void> {
+    this.#saving = this.#saving.then(async () => {
+      this.#evaluate()
+      if (this.#clusterOriginMs === null) return
+      const heldMs = this.#leadMs === 0 ? 0 : this.#system.monotonicMs() - this.#heldSinceMs!
+      await this.#file?.write({ wallMs: this.environment.wallMs(), heldMs })
+    })
+    return this.#saving
   }
 
   /**
@@ -165,14 +209,14 @@ export class ClusterClock {
       : this.#systemOriginMs - this.#clusterOriginMs
   }
 
-  /** Whether the system clock agrees with the cluster time. If not, this broker deletes nothing by age. */
+  /** Whether the system clock agrees with the cluster time. */
   get isTrusted(): boolean {
     return this.#isSystemClockInSync
   }
 
   /** A message for the operator if the system clock is wrong or cannot be checked; otherwise null. */
   get problem(): string | null {
-    if (this.#isSystemClockInSync || this.#otherBrokers === null) return null
+    if (this.#isSystemClockInSync || this.#otherBrokers === null || this.#leadMs > 0) return null
     const paused = 'this broker deletes nothing by age'
     if (this.#clusterOriginMs !== null)
       return `the system clock is ${formatSkew(this.skewMs)} the cluster time, so ${paused}; synchronize the clocks of all brokers`
@@ -185,13 +229,17 @@ export class ClusterClock {
 
   /**
    * Returns the cluster time. While that is unknown, returns the earliest or the latest broker clock,
-   * whichever is safe for the caller.
+   * whichever is safe for the caller. Clocks before the stored time do not count.
    */
   #timeMs(ifUnknown: 'earliest' | 'latest'): number {
     const systemMs = this.#readSystemClock()
     if (this.#isSystemClockInSync) return systemMs
+    if (this.#leadMs > 0) return systemMs + this.#leadMs
     if (this.#clusterOriginMs !== null) return Math.floor(this.#clusterOriginMs + this.#system.monotonicMs())
-    return systemMs + (ifUnknown === 'earliest' ? this.#earliestSkewMs : this.#latestSkewMs)
+    return (
+      systemMs +
+      (ifUnknown === 'earliest' ? this.#plausibleSkewMs : Math.max(this.#plausibleSkewMs, this.#latestSkewMs))
+    )
   }
 
   /**
@@ -201,7 +249,9 @@ export class ClusterClock {
   #expiryMs(): number {
     const systemMs = this.#readSystemClock()
     const guardedMs = this.#stepGuard?.read() ?? systemMs
-    return this.#isSystemClockInSync ? Math.min(guardedMs, systemMs + this.#earliestSkewMs) : 0
+    return this.#isSystemClockInSync || this.#leadMs > 0
+      ? Math.min(guardedMs, systemMs + this.#earliestSkewMs)
+      : 0
   }
 
   /** Reads the system clock. A step takes effect here, before any caller sees the new time. */
@@ -228,7 +278,9 @@ export class ClusterClock {
         ? null
         : majorityOrigin(origins, this.#countedBrokers(otherBrokers, oldestMs), marginMs)
     const reportedMs = samples.find(({ clusterOriginMs }) => clusterOriginMs !== null)?.clusterOriginMs
-    const clusterMs = agreedMs ?? knownMs ?? reportedMs ?? null
+    const heldMs = otherBrokers?.length === 0 ? this.#heldOrigin(localOriginMs) : null
+    this.#setLead(heldMs === null ? 0 : Math.round(heldMs - localOriginMs))
+    const clusterMs = heldMs ?? agreedMs ?? knownMs ?? reportedMs ?? null
     const isNoise = knownMs !== null && clusterMs !== null && Math.abs(clusterMs - knownMs) < STEP_MS_MIN
     if (!isNoise) this.#clusterOriginMs = clusterMs
     this.#systemOriginMs = localOriginMs
@@ -238,6 +290,33 @@ export class ClusterClock {
       .filter((ms) => Math.abs(ms) > SKEW_MS_MAX)
     this.#earliestSkewMs = Math.min(0, ...skews)
     this.#latestSkewMs = Math.max(0, ...skews)
+    const storedSkewMs = Math.round(this.#storedOriginMs - localOriginMs)
+    const plausible = [0, ...skews].filter((ms) => ms >= storedSkewMs - SKEW_MS_MAX)
+    this.#plausibleSkewMs = plausible.length > 0 ? Math.min(...plausible) : storedSkewMs
+  }
+
+  /** Returns the origin that a single broker keeps because its clock was set back, or null to follow the clock. */
+  #heldOrigin(localOriginMs: number): number | null {
+    const knownMs = this.#clusterOriginMs ?? this.#storedOriginMs
+    const stepMs = localOriginMs - knownMs
+    const nowMs = this.#system.monotonicMs()
+    if (stepMs > SKEW_MS_MAX && this.#isSystemClockInSync) this.#formerOriginMs = knownMs
+    const isCorrection = Math.abs(localOriginMs - this.#formerOriginMs) <= SKEW_MS_MAX
+    const sinceMs = this.#heldSinceMs ?? nowMs
+    const isHeld = stepMs < -SKEW_MS_MAX && !isCorrection && nowMs - sinceMs < this.#holdMsMax()
+    this.#heldSinceMs = isHeld ? sinceMs : null
+    return isHeld ? knownMs : null
+  }
+
+  #setLead(leadMs: number): void {
+    if (Math.abs(leadMs - this.#leadMs) < STEP_MS_MIN) return
+    this.#leadMs = leadMs
+    if (leadMs === 0) this.#logger.info('stopped ignoring a backward step of the system clock')
+    else
+      this.#logger.warn(
+        'the system clock was set back, so delays, windows and timestamps continue from the previous time; correct the clock, or set clock.hold.ms=0 if it is right now',
+        { behindMs: leadMs },
+      )
   }
 
   /**

@@ -100,7 +100,7 @@ export class ClusterMember {
       if (from !== null) stoppingBrokers.add(from)
       return null
     })
-    this.#own(context.clock).serve(peers)
+    context.clock.serve(peers)
   }
 
   /** Returns `component`, and closes it when this member closes. */

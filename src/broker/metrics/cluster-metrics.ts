@@ -50,7 +50,7 @@ export function clockMetrics(clock: ClusterClock): MetricFamily[] {
   return [
     gauge(
       'millrace_clock_trusted',
-      '1 if the system clock agrees with the cluster time, otherwise 0. While it is 0, this broker deletes nothing by age.',
+      '1 if the system clock agrees with the cluster time, otherwise 0. While it is 0, a broker with peers deletes nothing by age.',
       () => (clock.isTrusted ? 1 : 0),
     ),
     gauge(

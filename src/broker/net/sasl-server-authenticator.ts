@@ -1,5 +1,5 @@
 import { readInt16 } from '../../base/bytes.ts'
-import type { Environment, Timer } from '../../base/environment.ts'
+import { calendarMs, type Environment, type Timer } from '../../base/environment.ts'
 import {
   API_TABLE,
   type ApiName,
@@ -234,7 +234,7 @@ export class SaslServerAuthenticator {
     const mechanism = this.#mechanism!.name
     const sessionMsMax = this.#options.sessionMsMax(mechanism)
     const credentialLifetimeMs =
-      session.expiresMs === null ? Number.POSITIVE_INFINITY : session.expiresMs - environment.wallMs()
+      session.expiresMs === null ? Number.POSITIVE_INFINITY : session.expiresMs - calendarMs(environment)
     const lifetimeMs = Math.max(
       1,
       Math.min(credentialLifetimeMs, sessionMsMax === 0 ? Number.POSITIVE_INFINITY : sessionMsMax),

@@ -36,6 +36,11 @@ export const peerOptions = millraceOnly({
     'Time that all brokers must run without a restart before the feature levels of a new release are finalized (permanently enabled), in milliseconds.',
     { dynamic: true, min: 0 },
   ),
+  'clock.hold.ms': long(
+    '86400000',
+    'Time for which a single broker ignores a backward step of its system clock, so that no delay or window ends early, in milliseconds. Set to 0 to accept the step.',
+    { dynamic: true, min: 0 },
+  ),
   'peer.secret': password(
     null,
     'A long random secret that all brokers of a cluster share to authenticate each other. It does not encrypt traffic.',

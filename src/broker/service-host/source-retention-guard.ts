@@ -1,4 +1,4 @@
-import type { Environment } from '../../base/environment.ts'
+import { calendarMs, type Environment } from '../../base/environment.ts'
 import type { SourceStart } from '../../state-machine/service/adapter/adapter-command.ts'
 import type { ServiceSources } from '../../state-machine/service/define-service.ts'
 import type { InputClient } from '../../state-machine/service/input/input-client.ts'
@@ -75,7 +75,7 @@ export class SourceRetentionGuard {
     // Compaction can remove records anywhere in the log.
     const desiredStartOffset = config.isCompacted
       ? replica.lastStableOffset
-      : log.startOffsetAfterRetention(this.#environment.wallMs())
+      : log.startOffsetAfterRetention(calendarMs(this.#environment))
     if (isFormer && desiredStartOffset === log.startOffset) return this.#queryEarly(partition)
     if (isFormer && this.#isReleased(partition)) return null
     return replica.isReadyLeader

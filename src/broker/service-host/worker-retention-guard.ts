@@ -1,4 +1,4 @@
-import type { Environment } from '../../base/environment.ts'
+import { calendarMs, type Environment } from '../../base/environment.ts'
 import { SERVICE_CALLS_TOPICS } from '../../extensions/service-topics-and-configs.ts'
 import type { SourceStart } from '../../state-machine/service/adapter/adapter-command.ts'
 import type { InputClient } from '../../state-machine/service/input/input-client.ts'
@@ -52,7 +52,7 @@ export class WorkerRetentionGuard {
     const { log, replica, topic, topicId, index } = partition
     const isReadableByWorkers = SERVICE_CALLS_TOPICS.includes(topic) || !isInternalTopic(topic)
     if (this.#service.partitionCount === 0 || !isReadableByWorkers) return null
-    const nowMs = this.#environment.wallMs()
+    const nowMs = calendarMs(this.#environment)
     const desiredStartOffset = log.startOffsetAfterRetention(nowMs)
     if (desiredStartOffset === log.startOffset) return null
     if (!replica.isReadyLeader) return Promise.resolve(0)

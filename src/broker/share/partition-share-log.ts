@@ -1,6 +1,6 @@
 import { type ByteSource, readByteSource, releaseSource } from '../../base/byte-source.ts'
 import { groupBy, partitionPoint } from '../../base/collections.ts'
-import type { Environment } from '../../base/environment.ts'
+import { calendarMs, type Environment } from '../../base/environment.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import {
   BATCH_HEADER_BYTES,
@@ -88,7 +88,7 @@ export class PartitionShareLog implements ShareLog {
     const { highWatermark } = this.#partition.replica
     if (offsetReset === 'earliest') return this.startOffset
     if (offsetReset === 'latest') return highWatermark
-    const timestampMs = Math.max(0, this.#context.environment.wallMs() - offsetReset.durationMs)
+    const timestampMs = Math.max(0, calendarMs(this.#context.environment) - offsetReset.durationMs)
     return this.#partition.log.offsetForTimestamp(timestampMs, highWatermark).then(
       (found) => found?.offset ?? highWatermark,
       (error: unknown) => this.#reportError(error),

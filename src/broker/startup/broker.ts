@@ -64,6 +64,7 @@ interface OpenComponents extends ServingComponents {
   /** The HTTP server, or null if the broker has no HTTP listener. */
   readonly httpServer: BrokerHttpServer | null
   readonly gateways: GatewayListeners
+  readonly clock: ClusterClock
 }
 
 const TAIL_CACHE_BYTES = 16 * 1024 * 1024
@@ -231,7 +232,7 @@ async function openComponents(
   opened: Partial<OpenComponents>,
 ): Promise<OpenComponents> {
   const { environment, logger } = initial
-  add(opened, { httpServer: await openHttpServer(initial) })
+  add(opened, { clock: initial.clock, httpServer: await openHttpServer(initial) })
   const metered = { ...initial, fileSystem: opened.httpServer?.fileSystem ?? initial.fileSystem }
   // Bootstrapping and joining can write to the data directory before it is opened.
   await checkDirectoryFormat(initial.fileSystem, initial.options.dataDirectory)
@@ -283,7 +284,7 @@ async function openComponents(
 /** Opens the client listeners and starts the background tasks, and adds them to `opened`. */
 async function startServing(
   settings: ResolvedSettings,
-  opened: BrokerComponents & Pick<OpenComponents, 'httpServer'>,
+  opened: BrokerComponents & Pick<OpenComponents, 'httpServer' | 'clock'>,
 ): Promise<OpenComponents> {
   const { registry, directory, member, metadata, security, httpServer } = opened
   add(opened, { dispatcher: createBrokerDispatcher(settings, opened, httpServer !== null) })
@@ -329,6 +330,9 @@ async function closeComponents(opened: Partial<OpenComponents>): Promise<void> {
   opened.metadata?.close()
   await Promise.all([opened.compactor?.close(), opened.batchThreads?.close(), opened.scrubber?.close()])
   registry?.close()
+  const clockClosed = opened.clock?.close()
+  // A write to a failed disk may never return.
+  if (opened.directory?.health.failure === null) await clockClosed
   await member?.close()
   opened.peerTls?.close()
   opened.quotas?.cluster.close()

@@ -1,6 +1,7 @@
 import type { Logger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
+import { ClockFile } from '../../storage/directory/clock-file.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { isCorruptOrUnreadable, StorageError } from '../../storage/files/storage-error.ts'
 import { readUnsafeRecoveries } from '../../storage/inspection/unsafe-recovery-history.ts'
@@ -74,6 +75,8 @@ export async function openMetadata(
     await (member === null ? registered : Promise.race([registered, member.membershipEnded]))
     const otherBrokerIds = () => [...metadata.image.brokers.keys()].filter((id) => id !== options.nodeId)
     const isFenced = (id: number) => metadata.image.brokers.get(id)?.isFenced === true
+    const holdMsMax = dynamicOption('clock.hold.ms', options, metadata)
+    await clock.open(new ClockFile(settings.fileSystem, directory.path), holdMsMax)
     await clock.trackBrokers(member === null ? () => [] : otherBrokerIds, isFenced)
     // After a disk failure the image may be arbitrarily stale, so it must not be used to open or delete logs.
     if (directory.health.failure !== null) throw directory.health.failure

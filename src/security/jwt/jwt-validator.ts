@@ -1,5 +1,5 @@
 import type { JWTClaimVerificationOptions, JWTPayload } from 'jose'
-import type { Environment } from '../../base/environment.ts'
+import { calendarMs, type Environment } from '../../base/environment.ts'
 import { messageOf } from '../../base/errors.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -76,7 +76,7 @@ export class JwtValidator {
     const { audiences, issuer, clockSkewSeconds } = this.#rules
     const keys = this.#keys
     const options: JWTClaimVerificationOptions = {
-      currentDate: new Date(this.#environment.wallMs()),
+      currentDate: new Date(calendarMs(this.#environment)),
       clockTolerance: clockSkewSeconds,
       requiredClaims: keys === null ? ['exp'] : ['exp', 'iat'],
       ...(audiences.length > 0 && { audience: [...audiences] }),
@@ -103,7 +103,7 @@ export class JwtValidator {
     }
     const claimedExpiryMs = claims.exp! * 1_000
     // A token accepted only because of the clock skew tolerance stays valid until that tolerance ends.
-    const isExpired = claimedExpiryMs <= this.#environment.wallMs()
+    const isExpired = claimedExpiryMs <= calendarMs(this.#environment)
     const expiresMs = Math.floor(isExpired ? claimedExpiryMs + clockSkewSeconds * 1_000 : claimedExpiryMs)
     return { isValid: true, user, expiresMs: Math.min(expiresMs, EXPIRES_MS_MAX) }
   }

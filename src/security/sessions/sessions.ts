@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto'
-import type { Environment } from '../../base/environment.ts'
+import { calendarMs, type Environment } from '../../base/environment.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Principal } from '../../model/security/access-control.ts'
 import type { ApiKeys } from '../api-keys/api-keys.ts'
@@ -71,7 +71,7 @@ export class Sessions {
   create(login: Principal): Promise<{ readonly setCookie: string; readonly expiresMs: number } | string> {
     const { store, environment, lifetimeMs } = this.#options
     return this.#creationQueue.run(async () => {
-      const nowMs = environment.wallMs()
+      const nowMs = calendarMs(environment)
       const kind = credentialKindOf(login)
       const obsolete = this.#obsoleteIds(login.name, kind, nowMs)
       if (obsolete.size === 0 && this.#entries.size >= SESSIONS_MAX)
@@ -123,7 +123,7 @@ export class Sessions {
     if (login === null) return null
     const isRevoked = (): boolean =>
       !this.#entries.has(id) ||
-      this.#options.environment.wallMs() >= expiresMs ||
+      calendarMs(this.#options.environment) >= expiresMs ||
       login.isRevoked?.() === true
     const principal = {
       ...login,

@@ -9,7 +9,7 @@ import {
   type Server,
   type TLSSocket,
 } from 'node:tls'
-import type { Environment } from '../../base/environment.ts'
+import { calendarMs, type Environment } from '../../base/environment.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
@@ -238,7 +238,7 @@ export class TlsTerminator implements MutualEncryption {
   #warnIfExpiring(): void {
     const { certificateExpiresMs } = this
     const { name, environment, logger } = this.#options
-    const nowMs = environment.wallMs()
+    const nowMs = calendarMs(environment)
     if (
       certificateExpiresMs === null ||
       certificateExpiresMs - nowMs > EXPIRY_WARNING_MS ||
@@ -272,7 +272,7 @@ export class TlsTerminator implements MutualEncryption {
     const subject = distinguishedNameOf(certificate.subject)
     // OpenSSL does not verify the certificate of a resumed session again.
     const hasExpired =
-      socket.isSessionReused() && Date.parse(certificate.validTo) < this.#options.environment.wallMs()
+      socket.isSessionReused() && Date.parse(certificate.validTo) < calendarMs(this.#options.environment)
     if (!socket.authorized || hasExpired) {
       this.#logDisconnect('rejected a client certificate', socket, {
         subject,

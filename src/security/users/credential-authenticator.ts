@@ -1,11 +1,11 @@
-import type { Environment } from '../../base/environment.ts'
+import { calendarMs, type Environment } from '../../base/environment.ts'
 import type { Authenticator, Principal } from '../../model/security/access-control.ts'
 import { ApiKeys } from '../api-keys/api-keys.ts'
 import type { JwtValidator } from '../jwt/jwt-validator.ts'
 import type { PasswordAuthenticator } from '../sasl/plain.ts'
 
 interface CredentialAuthenticatorOptions {
-  readonly environment: Pick<Environment, 'wallMs'>
+  readonly environment: Pick<Environment, 'wallMs' | 'leadMs'>
   readonly passwords: PasswordAuthenticator
   readonly apiKeys: Pick<ApiKeys, 'principalOf'>
   /** The JWT validator, or null if JWTs are not accepted. */
@@ -46,7 +46,7 @@ export class CredentialAuthenticator implements Authenticator {
       name: user,
       scope: null,
       expiresMs,
-      isRevoked: () => this.#options.environment.wallMs() >= expiresMs,
+      isRevoked: () => calendarMs(this.#options.environment) >= expiresMs,
     }
   }
 

@@ -1,5 +1,5 @@
 import { getOrCreate } from '../../base/collections.ts'
-import type { Environment } from '../../base/environment.ts'
+import { calendarMs, type Environment } from '../../base/environment.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { TIMER_BLOCK_BYTES, TIMERS_PER_BLOCK, type TimerBlockStore } from './timer-block-store.ts'
 import { NO_INDEX } from './timer-table.ts'
@@ -63,7 +63,7 @@ export class SpilledTimers {
    */
   transfer(): void {
     const { wheel, environment } = this.#options
-    if (!this.#isTransferring && (wheel.hasFullBlock || this.wakeMs <= environment.wallMs()))
+    if (!this.#isTransferring && (wheel.hasFullBlock || this.wakeMs <= calendarMs(environment)))
       void this.#transfer()
   }
 
@@ -84,7 +84,7 @@ export class SpilledTimers {
     const timeSlice = new TimeSlice(environment)
     const block = new Float64Array(2 * TIMERS_PER_BLOCK)
     while (!this.#isClosed) {
-      if (this.#firstMs - READ_AHEAD_MS <= environment.wallMs()) await this.#read(block)
+      if (this.#firstMs - READ_AHEAD_MS <= calendarMs(environment)) await this.#read(block)
       else {
         const slot = this.#slotToWrite()
         if (slot === NO_INDEX) break
@@ -99,7 +99,7 @@ export class SpilledTimers {
   #slotToWrite(): number {
     const { wheel, environment } = this.#options
     const canWrite = wheel.hasFullBlock && environment.monotonicMs() >= this.#writeRetryAtMs
-    const fromMs = Math.max(wheel.nowMs, environment.wallMs()) + SPILL_HORIZON_MS
+    const fromMs = Math.max(wheel.nowMs, calendarMs(environment)) + SPILL_HORIZON_MS
     const slot = canWrite ? wheel.findSpillableSlot(fromMs) : NO_INDEX
     // The wheel sets the flag again when another block fills.
     if (slot === NO_INDEX) wheel.hasFullBlock = false

@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts'
-import type { Environment } from '../../base/environment.ts'
+import { calendarMs, type Environment } from '../../base/environment.ts'
 import { SpilledTimers } from './spilled-timers.ts'
 import type { TimerBlockStore } from './timer-block-store.ts'
 import { TimerTable } from './timer-table.ts'
@@ -8,7 +8,7 @@ import { TimingWheel } from './timing-wheel.ts'
 /** The wall-clock timers of one state machine instance. */
 export interface TimerQueue {
   /**
-   * Schedules a timer that fires at or after the wall-clock time `dueMs`. `id` is a safe integer chosen by
+   * Schedules a timer that fires at or after the calendar time `dueMs`. `id` is a safe integer chosen by
    * the state machine. Timers cannot be cancelled, so the machine must ignore obsolete IDs when they fire.
    */
   add(dueMs: number, id: number): void
@@ -127,7 +127,7 @@ export class WheelTimerQueue implements TimerQueueHandle {
   poll(): void {
     const { environment, listener } = this.#options
     this.#spilled?.transfer()
-    this.#dueIds ??= this.#takeDue(environment.wallMs())
+    this.#dueIds ??= this.#takeDue(calendarMs(environment))
     if (this.#dueIds === null) return
     if (listener.onDue(this.#dueIds)) this.#dueIds = null
     else this.#retryAtMs = environment.monotonicMs() + RETRY_MS
@@ -163,7 +163,7 @@ export class WheelTimerQueue implements TimerQueueHandle {
 
   #wheelFor(dueMs: number): TimingWheel {
     if (this.#wheels.length === 0) {
-      const first = new TimingWheel(this.#rows, this.#options.environment.wallMs())
+      const first = new TimingWheel(this.#rows, calendarMs(this.#options.environment))
       this.#wheels.push(first)
       if (!this.#isMemoryOnly) this.#spilled = this.#createSpilledTimers(first)
     }

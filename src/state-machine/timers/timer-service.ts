@@ -1,4 +1,4 @@
-import type { Environment, Timer } from '../../base/environment.ts'
+import { calendarMs, type Environment, type Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { ClockJumpDetector } from './clock-jump-detector.ts'
@@ -89,7 +89,7 @@ export class TimerService {
   #checkClock(): void {
     const { environment, logger } = this.#options
     const jump = this.#jumpDetector.check({
-      wallMs: environment.wallMs(),
+      wallMs: calendarMs(environment),
       monotonicMs: environment.monotonicMs(),
     })
     if (jump !== null)
@@ -99,7 +99,7 @@ export class TimerService {
   }
 
   #waitMs(): number {
-    const wallMs = this.#options.environment.wallMs()
+    const wallMs = calendarMs(this.#options.environment)
     const monotonicMs = this.#options.environment.monotonicMs()
     let waitMs = Number.POSITIVE_INFINITY
     for (const queue of this.#queues) waitMs = Math.min(waitMs, queue.waitMs(wallMs, monotonicMs))
@@ -112,7 +112,7 @@ export class TimerService {
     const timeSlice = new TimeSlice(environment)
     while (this.#waitMs() <= 0) {
       for (const queue of [...this.#queues]) {
-        if (queue.waitMs(environment.wallMs(), environment.monotonicMs()) <= 0) queue.poll()
+        if (queue.waitMs(calendarMs(environment), environment.monotonicMs()) <= 0) queue.poll()
         if (timeSlice.isExpired) await timeSlice.next()
       }
     }

@@ -12,6 +12,9 @@ export const JOURNAL_SNAPSHOT_NAME = 'raft.snapshot'
 /** The temporary file that far-future timers are spilled to. It is unlinked right after it is created. */
 export const TIMER_SPILL_FILE_NAME = '.timer-spill'
 
+/** The file that stores the last time that the broker knew. See `ClockFile`. */
+export const CLOCK_FILE_NAME = '.clock'
+
 /** The placeholder file that reserves emergency disk space while space is low. See `DiskSpaceMonitor`. */
 export const RESERVE_FILE_NAME = '.reserve'
 

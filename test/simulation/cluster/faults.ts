@@ -86,6 +86,7 @@ const FAULTS: readonly Fault[] = [
     inject: (simulation) =>
       badDisk(simulation, (host) => host.fillDisk(Math.floor(simulation.random() * 20_000))),
   },
+  { name: 'clock behind', weight: 3, inject: restartWithClockBehind },
   { name: 'wall clock', weight: 2, inject: jumpClock },
   { name: 'reassignment', weight: 4, inject: (simulation) => adminFault(simulation, reassign) },
   { name: 'election', weight: 2, inject: (simulation) => adminFault(simulation, electPreferred) },
@@ -323,6 +324,25 @@ function startWithWrongClock(simulation: ClusterSimulation): () => void {
   simulation.events.add(host.name, `has a clock error of ${host.process.wallAheadMs} ms`)
   simulation.countEvent('a broker starts with a wrong clock')
   return restart
+}
+
+/**
+ * Cuts all power, and restarts a bare majority in which one clock is a month behind, so that no majority agrees
+ * on the time. When the fault ends, the clock is corrected and the other brokers start.
+ */
+function restartWithClockBehind(simulation: ClusterSimulation): () => void {
+  const { hosts, profile } = simulation
+  const behind = hosts[profile.wrongClock]!
+  const restartAll = takeDown(hosts, (host) => host.cutPower())
+  behind.process.wallAheadMs = -CLOCK_ERROR_MS
+  simulation.hasClockJumped = true
+  simulation.countEvent('a majority starts with one clock behind')
+  const others = hosts.filter((host) => host !== behind).slice(0, hosts.length >> 1)
+  for (const host of [behind, ...others]) if (host.state === 'down') host.start()
+  return () => {
+    behind.process.wallAheadMs = 0
+    restartAll()
+  }
 }
 
 /** Steps the clock of one broker, or of all. A cluster ignores the clock of a minority. */

@@ -1,6 +1,6 @@
 import { serviceTopic } from '../../../src/broker/metadata/internal-topics.ts'
 import type { JobPayload } from '../../support/checkers/job-history.ts'
-import { DEAD_LETTER_TOPIC, JobWorkload } from '../../support/checkers/job-workload.ts'
+import { DEAD_LETTER_TOPIC, type JobRequest, JobWorkload } from '../../support/checkers/job-workload.ts'
 import type { ClusterClient } from './cluster-client.ts'
 import type { ClusterSimulation } from './cluster-simulation.ts'
 import { COMMITTED, EARLIEST, offsetOf, readPartition } from './consumers.ts'
@@ -10,6 +10,8 @@ import { Violation } from './violation.ts'
 const FILLER_BYTES = 4 * 1024
 /** The time for the dead letters of the last jobs to be written. */
 const DEAD_LETTERS_MS = 10_000
+/** A job whose delay outlasts the run and any step of all clocks. */
+const REMINDER = { payload: 1, delay_ms: 12 * 3_600_000, deduplication_id: 'reminder' }
 
 /** The job workload. Clients call the HTTP routes of random brokers. */
 export class JobClients {
@@ -36,6 +38,8 @@ export class JobClients {
     const run = async (): Promise<void> => {
       await this.#simulation.ensureTopic(this.#client, DEAD_LETTER_TOPIC, {}, 1)
       await this.#workload.createQueues()
+      await this.#call({ method: 'PUT', path: 'queues/reminders' })
+      await this.#call({ method: 'POST', path: 'queues/reminders/jobs', body: REMINDER })
       await Promise.all([this.#workload.run(isFinished), this.#countTrims(isFinished)])
     }
     this.#running = run()
@@ -50,9 +54,19 @@ export class JobClients {
     this.#throwOnViolation()
     await this.#workload.drain()
     await this.#client.process.sleep(DEAD_LETTERS_MS)
+    const { jobs } = await this.#call({ method: 'POST', path: 'queues/reminders/take' })
+    if (jobs?.length !== 0) throw new Violation('jobs: a wrong clock ended a delay of 12 hours')
     history.checkDeadLetters(await this.#readDeadLetters())
     this.#throwOnViolation()
     for (const [name, count] of Object.entries(history.counts)) simulation.counts.set(`jobs: ${name}`, count)
+  }
+
+  /** Sends a request until it succeeds. */
+  async #call(request: JobRequest): Promise<{ readonly jobs?: readonly unknown[] }> {
+    for (; ; await this.#client.backOff()) {
+      const reply = await this.#simulation.callRandomBroker(({ schedules }) => callRoute(schedules, request))
+      if (reply !== null && reply.status < 300) return reply.body as object
+    }
   }
 
   #throwOnViolation(): void {

@@ -102,13 +102,14 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
     edit('src/broker/partition/scrubber.js', 'this.#options.repairer.add(partition, segment);', ''),
   ),
   mutant(
-    'a schedule repeats its runs after a clock correction',
+    'a schedule repeats its run IDs after a clock correction',
     { seed: 1, options: { only: 'wall clock', hosts: 'schedules' } },
-    edit(
-      'src/extensions/scheduler/state/schedules/fired-ranges.js',
-      'isInFiredRange(range, nextMs))',
-      'false)',
-    ),
+    edit('src/extensions/scheduler/state/runs/run-starter.js', ' + suffix', ''),
+  ),
+  mutant(
+    'a broker trusts a clock that is behind the time that it stored',
+    { seed: 1, options: { only: 'clock behind', hosts: 'jobs' } },
+    edit('src/broker/cluster/cluster-clock.js', 'await file.read()', 'null'),
   ),
   mutant(
     'a replica is deleted as soon as its reassignment is cancelled',

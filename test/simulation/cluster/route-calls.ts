@@ -17,10 +17,13 @@ export async function callRoute(service: BuiltInService, request: JobRequest): P
     if (match === null || route.method !== method) continue
     const body = parseJsonEnvelope(Buffer.from(JSON.stringify(request.body ?? {})), route.rawJsonFields ?? [])
     if (route.body !== undefined && !ajv.validate(route.body, body)) throw new Error(ajv.errorsText())
+    const query = {}
+    // Validation fills in the defaults.
+    if (route.query !== undefined) ajv.validate(route.query, query)
     const idempotency = key !== undefined && { idempotency: { key, requestHash: path } }
     const response = await handle(
       route,
-      httpRequest({ parameters: { ...match.groups }, body, ...idempotency }),
+      httpRequest({ parameters: { ...match.groups }, query, body, ...idempotency }),
     )
     return { status: response.status, body: JSON.parse(String(response.body)) }
   }

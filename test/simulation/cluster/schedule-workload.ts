@@ -22,6 +22,7 @@ export class ScheduleClients {
   readonly #tasks: Promise<void>[] = []
   readonly #tokens = new Set<number>()
   readonly #completed = new Set<string>()
+  #createdMs = 0
 
   constructor(simulation: ClusterSimulation) {
     this.#simulation = simulation
@@ -48,21 +49,23 @@ export class ScheduleClients {
     const client = this.#simulation.newClient('reader')
     const paused = await submitToScheduler(this.#simulation, client, { kind: 'pause', id: TOPIC })
     const { progress } = (paused as { readonly state: { readonly schedule: StoredSchedule } }).state.schedule
-    let times: number[] = []
-    while (times.length < progress.runs) {
+    let ids: string[] = []
+    while (ids.length < progress.runs) {
       await client.backOff()
-      times = (await this.#read(client)) ?? times
+      ids = (await this.#read(client)) ?? ids
     }
-    times.sort((a, b) => a - b)
+    const times = [...new Set(ids.map((id) => Date.parse(/@(.*?Z)/.exec(id)![1]!)))].sort((a, b) => a - b)
+    // A time can fire again under a new ID, but only after a clock was set back.
+    const distinctCount = this.#simulation.hasClockJumped ? new Set(ids).size : times.length
     // `sinceMs` is the leader's current time. A fast clock may have fired future runs and left gaps before
-    // them.
-    const past = times.filter((at) => at <= progress.sinceMs)
+    // them. A slow clock may have done so before the schedule was created.
+    const past = times.filter((at) => at > this.#createdMs && at <= progress.sinceMs)
     const wrong = past.findIndex((at, index) => at !== past[0]! + index * STEP_MS)
     if (wrong >= 0)
       throw new Violation(`schedules: the run at ${past[wrong - 1]} is followed by ${past[wrong]}`)
-    const lastMs = past.length === times.length ? (past.at(-1) ?? null) : progress.lastMs
-    if (times.length !== progress.runs || lastMs !== progress.lastMs || new Set(times).size !== times.length)
-      throw new Violation(`schedules: found ${times.length} runs, but ${progress.runs} were reported`)
+    const lastMs = past.length === ids.length ? (past.at(-1) ?? null) : progress.lastMs
+    if (ids.length !== progress.runs || lastMs !== progress.lastMs || distinctCount !== ids.length)
+      throw new Violation(`schedules: found ${distinctCount} runs, but ${progress.runs} were reported`)
     this.#simulation.countEvent('a run of a schedule')
   }
 
@@ -78,8 +81,13 @@ export class ScheduleClients {
         endMs: null,
       },
     ]
-    while ((await submitToScheduler(this.#simulation, client, { kind: 'put', schedules })).kind !== 'put')
-      await client.backOff()
+    for (; ; await client.backOff()) {
+      const reply = await submitToScheduler(this.#simulation, client, { kind: 'put', schedules })
+      if (reply.kind !== 'put') continue
+      const { sinceMs, setBackFromMs } = reply.states[0]!.schedule.progress
+      this.#createdMs = setBackFromMs ?? sinceMs
+      return
+    }
   }
 
   /** Leases a run, then completes or abandons it. */
@@ -101,16 +109,16 @@ export class ScheduleClients {
     this.#simulation.countEvent('a worker completes a run')
   }
 
-  /** Returns the scheduled times of all records, or null if a partition cannot be read now. */
-  async #read(client: ClusterClient): Promise<number[] | null> {
-    const times: number[] = []
+  /** Returns the run IDs of all records, or null if a partition cannot be read now. */
+  async #read(client: ClusterClient): Promise<string[] | null> {
+    const ids: string[] = []
     for (let partition = 0; partition < PARTITIONS; partition++) {
       const target = { topic: TOPIC, partition }
       const found = await readPartition(client, target, COMMITTED)
       if (found === null) return null
-      for (const { value } of found.records) times.push(Date.parse(value.slice(TOPIC.length + 1)))
+      for (const { value } of found.records) ids.push(value)
     }
-    return times
+    return ids
   }
 }
 

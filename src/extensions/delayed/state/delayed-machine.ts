@@ -1,5 +1,6 @@
 import { type MemoryAccount, MemoryPool } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
+import { DELIVER_AFTER, DELIVER_AT } from '../../../model/formats/delay-headers.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
@@ -21,6 +22,7 @@ import {
   type TopicCapability,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
+import { calendarMsOf } from '../../../state-machine/state-machine.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import { DELAYED_TARGET } from '../delayed-target-option.ts'
 import { BlockedRecords, type RetryCommand } from './blocked-records.ts'
@@ -70,6 +72,8 @@ type Decision = ServiceDecision<DelayedCommand, DelayedEvent, DelayedReply>
 
 /** The delay before retrying a due record, if the user who configured the delay topic lost a permission. */
 const DENIED_RETRY_MS = 1_000
+/** How far the clock of a producer may be ahead of the broker's and still count as the same. */
+const PRODUCER_SKEW_MS_MAX = 10_000
 
 /**
  * State machine that delivers the records of delay topics when they are due. It stores each record's location
@@ -93,6 +97,8 @@ export class DelayedMachine
   readonly #blocked: BlockedRecords
   readonly relocateRecords: RecordRelocator['relocateRecords']
   readonly #memory: MemoryPool
+  /** `DecisionContext.leadMs` when records were last consumed. They can be due that much earlier: see `timeFor`. */
+  #leadMs = 0
   #cachedFiredAt: { readonly ms: number; readonly header: RecordHeader } | null = null
 
   constructor(timerQueue: TimerQueue, memory = new MemoryPool(), queues = new DelayQueueRegistry()) {
@@ -144,7 +150,11 @@ export class DelayedMachine
     return this.#memory.of(user).resource(`delay topic ${topic}`)
   }
 
-  consumeDigest(digest: unknown, { principal: user }: ServiceContext): InputDecision<DelayedEvent> {
+  consumeDigest(
+    digest: unknown,
+    { principal: user, leadMs = 0 }: ServiceContext,
+  ): InputDecision<DelayedEvent> {
+    this.#leadMs = leadMs
     const [pending, ...otherEvents] = digest as readonly DelayedEvent[]
     if (pending?.kind !== 'pending') return { events: digest as readonly DelayedEvent[] }
     const queue = this.#queues.get(pending.queue)
@@ -195,7 +205,8 @@ export class DelayedMachine
     const pending = this.#queues.findByTimerId(id)
     if (pending === null) return NO_CHANGE
     const { queue, offset, dueMs } = pending
-    if (dueMs > context.wallMs) {
+    const nowMs = timeFor(record, context)
+    if (dueMs > nowMs) {
       // The wall clock moved backwards.
       this.#timerQueue.add(dueMs, id)
       return NO_CHANGE
@@ -204,11 +215,11 @@ export class DelayedMachine
     const target = record.config.sourceValues[DELAYED_TARGET.name] ?? null
     const owner = record.config.sourceOwners?.[DELAYED_TARGET.name]
     const location = { topic: queue.topic, partition: queue.id.partition, offset }
-    const metadata = { name: queue.scheduleIdOf(offset), dueMs, firedAt: this.#firedAtHeader(context.wallMs) }
+    const metadata = { name: queue.scheduleIdOf(offset), dueMs, firedAt: this.#firedAtHeader(nowMs) }
     const delivered = toDeliveredRecord(record, location, metadata)
     const routed = target === null ? 'no-target' : context.routeOf(target, delivered, owner, queue.id)
     if (routed === 'denied') {
-      this.#timerQueue.add(context.wallMs + DENIED_RETRY_MS, id)
+      this.#timerQueue.add(calendarMsOf(context) + DENIED_RETRY_MS, id)
       return NO_CHANGE
     }
     const route = record.isTooLarge === true ? 'too-large' : routed
@@ -217,12 +228,12 @@ export class DelayedMachine
       ? { target: route, records: [delivered], user: owner?.name }
       : this.#deadLetters.createEffect(record, queue.id, location, deadLetterReason(route, target), context)
     if (effect === null) {
-      this.#timerQueue.add(context.wallMs + this.#deadLetters.retryDelayMs(queue.topic, context), id)
+      this.#timerQueue.add(calendarMsOf(context) + this.#deadLetters.retryDelayMs(queue.topic, context), id)
       return { ...NO_CHANGE, missingTopic: this.#deadLetters.missingTopic(queue.id, queue.topic, context) }
     }
     const timers = this.#blocked.postpone(id, effect, context)
     if (timers !== null) return { events: [], timers }
-    if (isDeliverable) this.#stats.recordLateness(queue.topic, context.wallMs - dueMs)
+    if (isDeliverable) this.#stats.recordLateness(queue.topic, nowMs - dueMs)
     const event = this.#complete(queue, offset, isDeliverable ? 'delivered' : 'dead-lettered')
     return { events: [event], effects: [effect] }
   }
@@ -267,7 +278,7 @@ export class DelayedMachine
     if (event.kind === 'pending') {
       const queue = this.#queues.getOrCreate(event.queue, event.topic)
       queue.addPending(event, (offset, dueMs) =>
-        this.#timerQueue.add(dueMs, this.#queues.timerId(queue, offset)),
+        this.#timerQueue.add(Math.max(0, dueMs - this.#leadMs), this.#queues.timerId(queue, offset)),
       )
       if (event.copies !== undefined) this.#queues.markCopied(queue, event.copies)
       queue.chargeMemory(this.#accountOf(event.topic, event.user))
@@ -317,4 +328,15 @@ function deadLetterReason(
     case 'needs-key':
       return `the delayed record's target topic ${target} requires a record key`
   }
+}
+
+/**
+ * Returns the time to compare with a record's due time. A delay is measured on the clock that stamped the
+ * record, and a timestamp that the calendar has not reached comes from the clock that was not set back.
+ */
+function timeFor(record: FoundRecord | null, context: ServiceContext): number {
+  const calendarMs = calendarMsOf(context)
+  if (record === null || record.timestamp <= calendarMs + PRODUCER_SKEW_MS_MAX) return calendarMs
+  const has = (name: string) => record.headers.some(({ key }) => key === name)
+  return has(DELIVER_AFTER) && !has(DELIVER_AT) ? context.wallMs : calendarMs
 }

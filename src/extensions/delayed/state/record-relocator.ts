@@ -7,6 +7,7 @@ import {
   type ServiceContext,
   type ServiceDecision,
 } from '../../../state-machine/service/service-machine.ts'
+import { calendarMsOf } from '../../../state-machine/state-machine.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import { DELAYED_COPIES_TOPIC, delayedManifest } from '../manifest.ts'
 import type { DelayQueueRegistry } from './delay-queue.ts'
@@ -62,18 +63,19 @@ export class RecordRelocator {
     source: PartitionId,
     startOffset: number,
     desiredStartOffset: number,
-    { wallMs }: ServiceContext,
+    context: ServiceContext,
   ): void {
     const retained = this.#queues.retainedOffsets(source)
-    if (retained === undefined || wallMs < (this.#busyUntilMs.get(retained) ?? 0)) return
+    const nowMs = calendarMsOf(context)
+    if (retained === undefined || nowMs < (this.#busyUntilMs.get(retained) ?? 0)) return
     const count = retained.countFrom(startOffset) - retained.countFrom(desiredStartOffset)
     if (count * SPARSITY_MIN > desiredStartOffset - startOffset) return
     const queue = this.#queues.get(source)
     const rows = retained.rowsFrom(startOffset, Math.min(count, COPIES_PER_PASS_MAX))
-    this.#busyUntilMs.set(retained, wallMs + (rows.length / 2) * COPY_INTERVAL_MS)
+    this.#busyUntilMs.set(retained, nowMs + (rows.length / 2) * COPY_INTERVAL_MS)
     for (let index = 0; index < rows.length; index += 2) {
       const timerId = queue === undefined ? rows[index + 1]! : this.#queues.timerId(queue, rows[index]!)
-      this.#timerQueue.add(wallMs + (index / 2) * COPY_INTERVAL_MS, -1 - timerId)
+      this.#timerQueue.add(nowMs + (index / 2) * COPY_INTERVAL_MS, -1 - timerId)
     }
   }
 
@@ -93,7 +95,7 @@ export class RecordRelocator {
       // The next retention pass reschedules a skipped copy.
       return context.isBlocked(target) ? NO_CHANGE : { events: [], effects: [{ target, records: [copy] }] }
     }
-    this.#timerQueue.add(context.wallMs + MISSING_TOPIC_RETRY_MS, -1 - id)
+    this.#timerQueue.add(calendarMsOf(context) + MISSING_TOPIC_RETRY_MS, -1 - id)
     return { ...NO_CHANGE, missingTopic: { name: DELAYED_COPIES_TOPIC, actor: SERVICE_ACTOR } }
   }
 }

@@ -1,6 +1,6 @@
 import type { DecisionContext } from '../../../state-machine/state-machine.ts'
 
-type Clocks = Pick<DecisionContext, 'wallMs' | 'monotonicMs'>
+type Clocks = Pick<DecisionContext, 'wallMs' | 'leadMs' | 'monotonicMs'>
 
 /** A smaller change of the wall clock's offset is jitter. Following it would make EXPIRETIME unstable. */
 const STEP_MS_MIN = 50
@@ -17,16 +17,16 @@ export class KeyspaceClock {
   readonly #startMs: number
   readonly #startMonotonicMs: number
 
-  constructor(loggedMs: number, { wallMs, monotonicMs }: Clocks) {
+  constructor(loggedMs: number, { wallMs, leadMs = 0, monotonicMs }: Clocks) {
     this.nowMs = loggedMs
-    this.wallOffsetMs = Math.floor(wallMs) - loggedMs
+    this.wallOffsetMs = Math.floor(wallMs - leadMs) - loggedMs
     this.#startMs = loggedMs
     this.#startMonotonicMs = monotonicMs
   }
 
-  advance({ wallMs, monotonicMs }: Clocks): void {
+  advance({ wallMs, leadMs = 0, monotonicMs }: Clocks): void {
     this.nowMs = this.#startMs + Math.floor(monotonicMs - this.#startMonotonicMs)
-    const offsetMs = Math.floor(wallMs) - this.nowMs
+    const offsetMs = Math.floor(wallMs - leadMs) - this.nowMs
     if (Math.abs(offsetMs - this.wallOffsetMs) >= STEP_MS_MIN) this.wallOffsetMs = offsetMs
   }
 }

@@ -1,4 +1,4 @@
-import type { Environment } from '../../../base/environment.ts'
+import { calendarMs, type Environment } from '../../../base/environment.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import { UNRESTRICTED_ACCESS } from '../../../state-machine/service/service-access.ts'
 import { findCommand } from '../commands/command-table.ts'
@@ -13,7 +13,7 @@ export function readEmptyKeyspace(
 ): BatchResult | null {
   if (!pipelines.every(({ requests }) => requests.every(isRead))) return null
   const context = {
-    wallMs: environment.wallMs(),
+    wallMs: calendarMs(environment),
     monotonicMs: 0,
     uniqueId: () => 'A'.repeat(22),
     random: () => 0,

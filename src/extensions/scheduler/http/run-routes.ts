@@ -1,3 +1,4 @@
+import { calendarMs } from '../../../base/environment.ts'
 import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { bindRoutes, defineRoute } from '../../../endpoint/define-route.ts'
@@ -43,7 +44,7 @@ const backfillSchedule = defineRoute('POST', '/v1/schedules/:id/backfill', {
       return schedulerProblem('bad-request', 'the schedule backfill start must be earlier than its end')
     const { schedule } = (await schedules.query({ kind: 'show', id }, 'schedule', request)).state
     const { environment } = schedules.port
-    const untilMs = Math.min(endMs, environment!.wallMs())
+    const untilMs = Math.min(endMs, calendarMs(environment!))
     const parsed = parseStoredSchedule(schedule, new TimeZoneCache())
     const firstMs = nextRun(parsed, startMs - 1)
     const runs = await countRuns(parsed, firstMs, untilMs, new TimeSlice(environment!))

@@ -1,3 +1,4 @@
+import { calendarMs } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { parseVersionCondition } from '../../../endpoint/conditional-requests.ts'
 import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
@@ -204,7 +205,7 @@ const previewSchedule = defineRoute('GET', '/v1/schedules/:id/preview', {
     const { nextMs, firedRanges = [] } = schedule.progress
     const parsed = parseStoredSchedule(schedule, schedules.zones)
     const first = nextMs === null ? [] : [nextMs]
-    const afterMs = Math.max(nextMs ?? 0, schedules.port.environment!.wallMs())
+    const afterMs = Math.max(nextMs ?? 0, calendarMs(schedules.port.environment!))
     const laterTimes = nextRuns(parsed, afterMs, request.query.n - first.length)
     const upcoming = laterTimes.filter((at) => !firedRanges.some((range) => isInFiredRange(range, at)))
     const runs = [...first, ...upcoming].map((at) => ({
@@ -226,7 +227,7 @@ const previewCron = defineRoute('GET', '/v1/cron/preview', {
     const definition = { ...timing, exclude: exclude.split('\n').filter(Boolean), target: { worker: name } }
     const named = validateSchedule(name, definition, zones)
     if (named instanceof ScheduleError) return jsonResponse(200, { times: [], error: named.message })
-    const times = nextRuns(parseStoredSchedule(named, zones), environment.wallMs(), CRON_PREVIEW_COUNT)
+    const times = nextRuns(parseStoredSchedule(named, zones), calendarMs(environment), CRON_PREVIEW_COUNT)
     return jsonResponse(200, { times: times.map(formatRunTime), error: null })
   },
 })

@@ -15,6 +15,7 @@ class ScheduleModel {
   stepMinutes = 1
   #handledMs = NOON
   #lastRunMs = 0
+  #setBackFromMs = NOON
   readonly #ran = new Set<number>()
 
   constructor(misfire: MisfireSettings) {
@@ -30,6 +31,9 @@ class ScheduleModel {
 
   /** Returns the new runs up to `nowMs`. If the broker was not running, the misfire policy applies. */
   runs(nowMs: number, wasRunning: boolean): readonly number[] {
+    const [firstMs = nowMs] = this.#between(nowMs)
+    if (!wasRunning && nowMs - firstMs > MISFIRE_THRESHOLD_MS && this.#setBackFromMs <= nowMs)
+      this.#handledMs = Math.max(this.#handledMs, this.#setBackFromMs)
     const dueTimes = this.#between(nowMs)
     if (dueTimes.length === 0) return dueTimes
     this.#handledMs = dueTimes.at(-1)!
@@ -50,9 +54,14 @@ class ScheduleModel {
     return policy === 'fire_all' ? newest : newest.filter((at) => nowMs - at <= windowMs)
   }
 
-  /** Sets the clock back. Every later scheduled time that has not run yet becomes eligible again. */
+  /** Sets the clock back. Of three or more consecutive future times that have run, all but the first run again. */
   setBack(nowMs: number): void {
     this.#handledMs = nowMs
+    const future = new Set([...this.#ran].filter((at) => at > nowMs))
+    this.#setBackFromMs = Math.max(this.#setBackFromMs, ...future)
+    for (const at of future)
+      if (future.has(at - MINUTE) && (future.has(at - 2 * MINUTE) || future.has(at + MINUTE)))
+        this.#ran.delete(at)
   }
 
   /** Changes the interval from `nowMs` onward. */
@@ -96,7 +105,7 @@ it.each<MisfireSettings>([
 })
 
 it.each<MisfireSettings>([{ policy: 'fire_once' }, { policy: 'fire_all', max: 7 }, { policy: 'skip' }])(
-  'a schedule continues after the clock is set back and never repeats a run: %j',
+  'a schedule continues after the clock is set back and never repeats a run ID: %j',
   (misfire) => {
     for (let seed = 0; seed < 100; seed++) {
       const random = seededRandom(seed)
@@ -104,6 +113,7 @@ it.each<MisfireSettings>([{ policy: 'fire_once' }, { policy: 'fire_all', max: 7 
       const model = new ScheduleModel(misfire)
       fixture.put('a', { misfire })
       const history: string[] = []
+      const runIds: string[] = []
       for (let step = 0; step < 10; step++) {
         const ms = Math.floor(random() ** 3 * 300 * MINUTE)
         const action = Math.floor(random() * 4)
@@ -121,6 +131,8 @@ it.each<MisfireSettings>([{ policy: 'fire_once' }, { policy: 'fire_all', max: 7 
           model.setBack(fixture.wallMs)
           fixture.pass(CLOCK_CHECK_MS)
         }
+        runIds.push(...fixture.fired.map(({ runId }) => runId))
+        expect(new Set(runIds).size).toBe(runIds.length)
         expect(fixture.newRuns('a'), `seed ${seed}: ${history.join(', ')}`).toEqual(runs)
       }
     }

@@ -87,12 +87,12 @@ describe('a schedule', () => {
     expect(new Set(fixture.fired.map(({ forMs }) => forMs))).toEqual(new Set([NOON + HOUR]))
   })
 
-  it('does not repeat runs after the clock is set back', () => {
+  it('does not repeat runs after the clock is set back a little', () => {
     const fixture = new SchedulerFixture(NOON)
     fixture.put('a', {})
     fixture.pass(5 * MINUTE)
-    fixture.wallMs -= 3 * MINUTE
-    fixture.pass(4 * MINUTE)
+    fixture.wallMs -= 2 * MINUTE
+    fixture.pass(3 * MINUTE)
     expect(fixture.newRuns('a')).toEqual(minutes(1, 6))
   })
 
@@ -136,17 +136,26 @@ describe('a schedule', () => {
     expect(fixture.newRuns('a')).toEqual(minutes(61, 180))
   })
 
-  it('restarts from the current time when resumed, including times that ran while the clock was ahead', () => {
+  it.each([false, true])('resumes with new run IDs after hours on a fast clock (restart: %s)', (restarts) => {
     const fixture = new SchedulerFixture(NOON)
     fixture.put('a', {})
     fixture.pass(3 * HOUR)
     fixture.wallMs -= 2 * HOUR
-    fixture.newRuns('a')
+    if (restarts) fixture.restart()
     fixture.pass(5 * MINUTE)
-    expect(fixture.newRuns('a')).toEqual([])
-    for (const kind of ['pause', 'resume'] as const) fixture.execute({ kind, id: 'a' })
-    fixture.pass(MINUTE)
-    expect(fixture.newRuns('a')).toEqual(minutes(66, 66))
+    expect(new Set(fixture.fired.map(({ runId }) => runId)).size).toBe(fixture.fired.length)
+    expect(fixture.newRuns('a')).toEqual([...minutes(1, 180), ...minutes(62, 65)])
+  })
+
+  it('catches up on no runs when a clock that was behind is corrected', () => {
+    const fixture = new SchedulerFixture(NOON)
+    fixture.put('a', { pattern: '@hourly', misfire: { policy: 'fire_all' } })
+    fixture.pass(5 * HOUR)
+    for (const stepMs of [-24 * HOUR, 24 * HOUR]) {
+      fixture.wallMs += stepMs
+      fixture.pass(30 * MINUTE)
+    }
+    expect(fixture.newRuns('a')).toEqual([1, 2, 3, 4, 5, 6].map((hours) => NOON + hours * HOUR))
   })
 
   it('still fires a run delayed by jitter if its pattern changes', () => {

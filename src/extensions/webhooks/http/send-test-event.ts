@@ -1,3 +1,4 @@
+import { calendarMs } from '../../../base/environment.ts'
 import type { Validated } from '../../../endpoint/json-schemas.ts'
 import { redactingSender } from '../credentials.ts'
 import { RecordFilter } from '../filter/record-filter.ts'
@@ -21,7 +22,7 @@ export async function sendTestEvent(
   webhooks: WebhookFacade,
 ) {
   const { environment, sender } = webhooks.components
-  const atMs = environment.wallMs()
+  const atMs = calendarMs(environment)
   const example = { type, timestamp: new Date(atMs).toISOString(), data: { test: true } }
   const id = `test_${environment.randomBytes(ID_BYTES).toString('hex')}`
   const headers = [{ key: 'event-type', value: Buffer.from(type) }]

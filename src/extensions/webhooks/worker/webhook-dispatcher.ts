@@ -1,5 +1,5 @@
 import { chunksOf } from '../../../base/collections.ts'
-import type { Environment, Timer } from '../../../base/environment.ts'
+import { calendarMs, type Environment, type Timer } from '../../../base/environment.ts'
 import type { HttpSender, PendingRequest } from '../../../base/http-sender.ts'
 import type { RoundRobin } from '../../../base/round-robin.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
@@ -370,7 +370,7 @@ export class WebhookDispatcher {
     this.#wasRetry = wasRetry
     this.#countInFlight(delivery, 1)
     const started = this.#receiver.startRequest()
-    const atMs = environment.wallMs()
+    const atMs = calendarMs(environment)
     const startMs = environment.monotonicMs()
     const { topic, offset, timestamp: timestampMs, key, headers } = record
     const { topicId, partition } = record.source
@@ -385,7 +385,7 @@ export class WebhookDispatcher {
     const durationMs = environment.monotonicMs() - startMs
     const attempt = { messageId, outcome, atMs, durationMs, number: delivery.attempts + 1 }
     const retryAfter = 'error' in outcome ? undefined : outcome.headers['retry-after']
-    const requestedDelayMs = parseRetryAfterMs(retryAfter, environment.wallMs())
+    const requestedDelayMs = parseRetryAfterMs(retryAfter, calendarMs(environment))
     const result =
       'error' in outcome ? classifySendError(outcome.error) : classifyResponse(outcome.status, retryAfter)
     const cause = result === 'failed' ? failureCauseOf(outcome) : null

@@ -63,12 +63,13 @@ export class ServiceContextFactory {
   }
 
   create(
-    { wallMs, expiryMs = () => wallMs, monotonicMs, uniqueId, random }: DecisionContext,
+    { wallMs, leadMs = 0, expiryMs = () => wallMs, monotonicMs, uniqueId, random }: DecisionContext,
     principal: string | null = null,
   ): ServiceContext {
     const { access, inbox, storesReply, routeOf, quotas, values } = this.#options
     return {
       wallMs,
+      leadMs,
       expiryMs,
       monotonicMs,
       uniqueId,

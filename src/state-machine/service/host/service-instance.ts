@@ -1,4 +1,4 @@
-import type { Environment } from '../../../base/environment.ts'
+import { calendarMs, type Environment } from '../../../base/environment.ts'
 import type { HttpSender } from '../../../base/http-sender.ts'
 import type { Logger } from '../../../base/logger.ts'
 import type { Uuid } from '../../../base/uuid.ts'
@@ -136,7 +136,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
     // Each token takes at least one record, so this also exceeds the tokens in records that were lost.
     const machine = createMachine(this.#timerQueue, idFloorForTerm(log.leaderEpoch) + log.endOffset, memory)
     const reschedule = (id: number, delayMs = TIMER_RETRY_MS) =>
-      this.#timerQueue.add(environment.wallMs() + delayMs, id)
+      this.#timerQueue.add(calendarMs(environment) + delayMs, id)
     if (machine.values !== undefined)
       this.#values = new ValueStore({
         log,

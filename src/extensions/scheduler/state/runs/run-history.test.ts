@@ -22,13 +22,11 @@ describe('run history', () => {
   it('publishes a second entry for a run that repeats after a clock correction', () => {
     const fixture = new SchedulerFixture(NOON)
     fixture.put('a', {})
-    fixture.wallMs += MINUTE + 5
-    fixture.pass(0)
-    fixture.wallMs -= MINUTE
-    for (const kind of ['pause', 'resume'] as const) fixture.execute({ kind, id: 'a' })
-    fixture.pass(MINUTE + 1)
-    expect(fixture.fired).toHaveLength(2)
-    expect(publishedStates(fixture)).toEqual(['a completed', 'a completed'])
+    fixture.pass(3 * MINUTE)
+    fixture.wallMs -= 3 * MINUTE
+    fixture.pass(2 * MINUTE)
+    expect(fixture.fired).toHaveLength(4)
+    expect(publishedStates(fixture)).toEqual(Array(4).fill('a completed'))
   })
 
   it('publishes each state change of a worker run, but not lease renewals', () => {

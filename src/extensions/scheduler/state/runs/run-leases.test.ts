@@ -255,6 +255,21 @@ describe('a run that is queued when the target changes', () => {
     expect(fixture.take('payroll')).toMatchObject({ attempt: 1, payload: { text: '"private"' } })
   })
 
+  it.each(['retrying', 'fail', 'release', 'expire'] as const)(
+    'reaches a webhook after a lease: %s',
+    (end) => {
+      fixture.execute({ kind: 'trigger', id: 'a' })
+      const run = fixture.take('w')!
+      if (end === 'retrying') fixture.report('w', 'fail', run)
+      put('a', { ...manual, target: { webhook: 'shop' } })
+      if (end === 'fail' || end === 'release') fixture.report('w', end, run)
+      fixture.restart()
+      fixture.pass(MINUTE)
+      expect(runsOf('a')).toEqual(['0 completed', '0 completed'])
+      expect(fixture.fired).toHaveLength(2)
+    },
+  )
+
   it.each([{ topic: 'jobs' }, { webhook: 'shop' }])('is written once to %j, if its owner may', (target) => {
     for (let count = 0; count < 2; count++) fixture.execute({ kind: 'trigger', id: 'a' })
     put('a', { ...manual, target })

@@ -179,7 +179,7 @@ export class RunLeases implements WorkSource<RunEvent> {
     const wakeMs = runWakeTimeMs(run)!
     if (wakeMs > context.wallMs) {
       // The clock has stepped back.
-      this.#timers.reschedule(wakeMs, timerId)
+      this.#timers.reschedule(wakeMs - this.#runs.leadMs, timerId)
       return NO_CHANGE
     }
     const { deadlineMs } = run.work

@@ -6,6 +6,7 @@ import type {
   EffectRecord,
   ServiceContext,
 } from '../../../../state-machine/service/service-machine.ts'
+import { calendarMsOf } from '../../../../state-machine/state-machine.ts'
 import { deadLetterEffect, topicEffect } from '../../../jobs/state/topic-effects.ts'
 import type { NamedSchedule } from '../../definition.ts'
 import { scheduleOwnerPermissions } from '../../permissions.ts'
@@ -98,7 +99,7 @@ export function describeSchedule(
   const denial = scheduleDenialReason(schedule, context.denialOf)
   if (denial !== null) return { schedule, blockedReason: denial, isDenied: true }
   const { dueMs, pendingRuns } = schedule.progress
-  const isDue = (dueMs !== null && dueMs <= context.wallMs) || !!pendingRuns?.length
+  const isDue = (dueMs !== null && dueMs <= calendarMsOf(context)) || !!pendingRuns?.length
   return {
     schedule,
     blockedReason: isDue

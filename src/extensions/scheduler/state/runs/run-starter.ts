@@ -1,4 +1,5 @@
 import { NO_CHANGE, type ServiceContext } from '../../../../state-machine/service/service-machine.ts'
+import { calendarMsOf } from '../../../../state-machine/state-machine.ts'
 import { BLOCKED_RETRY_MS } from '../../../jobs/state/leases/attempts.ts'
 import { dueTime, nextRun } from '../../cron/next-run.ts'
 import type { OverlapPolicy } from '../../definition.ts'
@@ -66,22 +67,29 @@ export class RunStarter {
         : this.#notifyNextDependent(run, timerId, context)
     }
     const { progress } = stored
-    const isDue = progress.dueMs !== null && progress.dueMs <= context.wallMs
+    const nowMs = calendarMsOf(context)
+    const isDue = progress.dueMs !== null && progress.dueMs <= nowMs
     if (!isDue && progress.pendingRuns?.length) return this.#startPendingRun(stored, timerId, context)
     if (!isDue && progress.backfill !== null) return this.#startNextBackfillRun(stored, timerId, context)
     const [nextMs, dueMs] = [progress.nextMs!, progress.dueMs!]
     // A timer fires early if the clock has stepped back.
     if (!isDue) return this.#postpone(timerId, dueMs)
     const parsed = this.#stores.parsedSchedules.get(stored)
-    const id = runIdOf(stored.id, nextMs, this.#stores.formatTime)
+    const { setBackFromMs = 0, repeat } = progress
+    const isMisfire = nextMs > progress.catchUpUntilMs && nowMs - dueMs > MISFIRE_THRESHOLD_MS
+    // The clock was behind and has been corrected. The times that it skipped were not missed.
+    if (isMisfire && nextMs <= setBackFromMs && setBackFromMs <= nowMs)
+      return withProgress(null, stored, advanceAfter(parsed, progress, setBackFromMs))
+    const suffix = repeat !== undefined && nextMs <= repeat.untilMs ? `-${repeat.suffix}` : ''
+    const id = runIdOf(stored.id, nextMs, this.#stores.formatTime) + suffix
     const started = this.#startRun(stored, { id, scheduledMs: nextMs }, context)
-    if (typeof started === 'string') return this.#postpone(timerId, context.wallMs + BLOCKED_RETRY_MS)
-    if (nextMs > progress.catchUpUntilMs && context.wallMs - dueMs > MISFIRE_THRESHOLD_MS) {
+    if (typeof started === 'string') return this.#postpone(timerId, nowMs + BLOCKED_RETRY_MS)
+    if (isMisfire) {
       const resolution = this.#misfires.resolve(stored, parsed, context)
       if (resolution !== null) return { events: [this.#applyMisfireResolution(stored, resolution)] }
-      return this.#postpone(timerId, context.wallMs)
+      return this.#postpone(timerId, nowMs)
     }
-    if (started !== null && nextMs > progress.catchUpUntilMs) this.counts.latenessMs += context.wallMs - dueMs
+    if (started !== null && nextMs > progress.catchUpUntilMs) this.counts.latenessMs += nowMs - dueMs
     const firedRanges = withFiredTime(parsed, progress.firedRanges ?? [], nextMs)
     const updated = { ...this.#countRun(progress, started), lastMs: nextMs, firedRanges }
     return withProgress(started, stored, advanceAfter(parsed, updated, nextMs))
@@ -103,7 +111,7 @@ export class RunStarter {
   #startPendingRun(stored: StoredSchedule, timerId: number, context: ServiceContext): SchedulerDecision {
     const [run, ...pendingRuns] = stored.progress.pendingRuns!
     const started = this.#startRun(stored, run!, context)
-    if (typeof started === 'string') return this.#postpone(timerId, context.wallMs + BLOCKED_RETRY_MS)
+    if (typeof started === 'string') return this.#postpone(timerId, calendarMsOf(context) + BLOCKED_RETRY_MS)
     const progress = this.#countRun(stored.progress, started)
     return withProgress(started, stored, { ...progress, lastMs: run!.scheduledMs, pendingRuns })
   }
@@ -115,7 +123,7 @@ export class RunStarter {
     const started = this.#startRun(stored, run, context, 'buffer_all')
     // The run may fit in the queue once earlier runs have finished.
     if (typeof started === 'string' || started === null)
-      return this.#postpone(timerId, context.wallMs + BLOCKED_RETRY_MS)
+      return this.#postpone(timerId, calendarMsOf(context) + BLOCKED_RETRY_MS)
     const followingMs = nextRun(this.#stores.parsedSchedules.get(stored), nextMs)
     const isFinished = followingMs === null || followingMs >= endMs
     const remaining = isFinished ? null : { ...backfill, nextMs: followingMs }
@@ -132,7 +140,7 @@ export class RunStarter {
     context: ServiceContext,
     overlap?: OverlapPolicy,
   ): SchedulerDecision | string | null {
-    const run = { id, scheduledMs, firedMs: context.wallMs }
+    const run = { id, scheduledMs, firedMs: calendarMsOf(context) }
     const denial = scheduleDenialReason(stored, context.denialOf)
     if (denial !== null) return denial
     const { target } = stored.definition
@@ -156,7 +164,7 @@ export class RunStarter {
     const schedule = scheduleIdOfRun(run.id)
     const child = this.#stores.schedules.dependents.next(schedule, lastNotified)
     if (child === undefined) return { events: [{ kind: 'run-updated', schedule, run: notifiedRun }] }
-    this.#stores.timers.reschedule(context.wallMs, timerId)
+    this.#stores.timers.reschedule(calendarMsOf(context), timerId)
     const event = { kind: 'run-updated', schedule, run: { ...run, lastNotified: child } } as const
     const stored = this.#stores.schedules.get(child)!
     const dependencies = stored.definition.depends_on!

@@ -111,6 +111,8 @@ export class RunStore {
   /** The pending timer of each run, by run ID. */
   readonly #timerIds = new Map<string, number>()
   readonly #leaseIndex: LeaseIndex
+  /** The latest `DecisionContext.leadMs`. It converts retry times and deadlines to the time of the timers. */
+  leadMs = 0
 
   constructor(timers: NamedTimers, leaseIndex: LeaseIndex) {
     this.#leaseIndex = leaseIndex
@@ -244,11 +246,19 @@ export class RunStore {
       queue.add(queueKeyOf(activeAfter))
     }
     const [oldMs, wakeMs] = [before, after].map((run) => (run ? runWakeTimeMs(run) : null))
-    if (oldMs === wakeMs) return
-    const { id } = (after ?? before)!
+    if (oldMs !== wakeMs) this.#setTimer((after ?? before)!.id, wakeMs ?? null)
+  }
+
+  /** Sets the timers of a schedule's unfinished runs again, because `leadMs` may have grown. */
+  resetTimers(schedule: string): void {
+    if (this.leadMs === 0) return
+    for (const run of this.runsOf(schedule)) if (isActiveRun(run)) this.#setTimer(run.id, runWakeTimeMs(run))
+  }
+
+  #setTimer(id: string, wakeMs: number | null): void {
     const timerId = this.#timerIds.get(id)
     if (timerId !== undefined) this.#timers.cancel(timerId)
-    if (typeof wakeMs === 'number') this.#timerIds.set(id, this.#timers.add(wakeMs, id))
+    if (wakeMs !== null) this.#timerIds.set(id, this.#timers.add(Math.max(0, wakeMs - this.leadMs), id))
     else this.#timerIds.delete(id)
   }
 }

@@ -1,5 +1,5 @@
 import { NO_CHANGE, type ServiceContext } from '../../../../state-machine/service/service-machine.ts'
-import type { TimerChange } from '../../../../state-machine/state-machine.ts'
+import { calendarMsOf, type TimerChange } from '../../../../state-machine/state-machine.ts'
 import { ClockJumpDetector } from '../../../../state-machine/timers/clock-jump-detector.ts'
 import type { ClockCommand, SchedulerDecision, SchedulerEvent } from '../commands.ts'
 import type { RunLeases } from '../runs/run-leases.ts'
@@ -31,6 +31,7 @@ export class ClockRecovery {
    * to be handled.
    */
   #rewindToMs: number | null = null
+  #hasLeadChanged = false
   /** The number of backward jumps since this broker became the leader. */
   setBackCount = 0
 
@@ -45,7 +46,11 @@ export class ClockRecovery {
   }
 
   observe(context: ServiceContext): void {
-    this.#rewindToMs = this.#clock.check(context)?.sinceMs ?? this.#rewindToMs
+    const { leadMs = 0, monotonicMs } = context
+    const jump = this.#clock.check({ wallMs: calendarMsOf(context), monotonicMs })
+    this.#rewindToMs = jump?.sinceMs ?? this.#rewindToMs
+    this.#hasLeadChanged ||= leadMs !== this.#stores.runs.leadMs
+    this.#stores.runs.leadMs = leadMs
   }
 
   /**
@@ -55,25 +60,30 @@ export class ClockRecovery {
   check(): SchedulerDecision {
     if (this.#stores.schedules.count === 0) return NO_CHANGE
     const fromMs = this.#rewindToMs
-    if (fromMs === null) return { events: [], timers: [CLOCK_CHECK_TIMER] }
+    if (fromMs === null && !this.#hasLeadChanged) return { events: [], timers: [CLOCK_CHECK_TIMER] }
     this.#rewindToMs = null
-    this.setBackCount++
+    this.#hasLeadChanged = false
+    if (fromMs !== null) this.setBackCount++
     return { events: [], timers: [recomputeTimesTimer('', fromMs), CLOCK_CHECK_TIMER] }
   }
 
   recomputeTimes(after: string, sinceMs: number | null, context: ServiceContext): SchedulerDecision {
-    const fromMs = sinceMs ?? context.wallMs
+    const nowMs = calendarMsOf(context)
+    const fromMs = sinceMs ?? nowMs
     const events: SchedulerEvent[] = []
     let count = 0
     for (const id of this.#stores.schedules.namesFrom(after)) {
       if (id === after) continue
       const stored = this.#stores.schedules.get(id)!
+      this.#stores.runs.resetTimers(id)
       events.push(...this.#leases.clampWaitTimes(stored, context))
       const { nextMs, isPaused } = stored.progress
-      if (!isPaused && (nextMs === null || nextMs > context.wallMs)) {
-        const rewound = rewindProgress(stored.progress, fromMs, context.wallMs)
-        const progress = advanceAfter(this.#stores.parsedSchedules.get(stored), rewound, fromMs)
-        if (progress.nextMs !== nextMs) events.push(progressEvent(stored, progress))
+      if (!isPaused && (nextMs === null || nextMs > nowMs)) {
+        const parsed = this.#stores.parsedSchedules.get(stored)
+        const rewound = rewindProgress(parsed, stored.progress, fromMs, context)
+        const progress = advanceAfter(parsed, rewound, fromMs)
+        if (progress.nextMs !== nextMs || rewound !== stored.progress)
+          events.push(progressEvent(stored, progress))
       }
       if (++count === RECOMPUTE_BATCH_SIZE) return { events, timers: [recomputeTimesTimer(id, sinceMs)] }
     }

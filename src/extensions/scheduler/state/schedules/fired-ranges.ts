@@ -10,6 +10,8 @@ export type FiredRange = readonly [firstMs: number, lastMs: number]
  * such short gaps are skipped.
  */
 const FIRED_RANGES_MAX = 8
+/** After the clock was set back, a schedule waits out a fired range up to this length instead of repeating it. */
+const IDLE_MS_MAX = 60_000
 
 /**
  * Returns the first scheduled time after `afterMs` that has not fired yet, or null if there is none. A future
@@ -30,6 +32,23 @@ export function isInFiredRange([firstMs, lastMs]: FiredRange, atMs: number): boo
   return firstMs <= atMs && atMs <= lastMs
 }
 
+/**
+ * Returns the ranges without the future times that would keep the schedule idle, or null if there are none.
+ * The first future time of a range stays fired, so a repeated run never comes sooner than the usual interval.
+ */
+export function reopenFutureTimes(
+  schedule: ParsedSchedule,
+  firedRanges: readonly FiredRange[],
+  nowMs: number,
+): readonly FiredRange[] | null {
+  const reopened = firedRanges.map((range): FiredRange => {
+    const [firstMs, lastMs] = range
+    const nextMs = firstMs > nowMs ? firstMs : nextRun(schedule, nowMs)
+    return nextMs !== null && lastMs - nextMs > IDLE_MS_MAX ? [firstMs, nextMs] : range
+  })
+  return reopened.some((range, index) => range !== firedRanges[index]) ? reopened : null
+}
+
 /** Returns a schedule's sorted ranges of fired times, with `atMs` added. */
 export function withFiredTime(
   schedule: ParsedSchedule,
@@ -38,10 +57,10 @@ export function withFiredTime(
 ): readonly FiredRange[] {
   const before = firedRanges.filter(([, lastMs]) => lastMs < atMs)
   const after = firedRanges.slice(before.length)
-  const last = before.at(-1)
-  if (last !== undefined && nextRun(schedule, last[1]) === atMs)
-    return [...before.slice(0, -1), [last[0], atMs], ...after]
-  const ranges: readonly FiredRange[] = [...before, [atMs, atMs], ...after]
+  const joinsBefore = before.length > 0 && nextRun(schedule, before.at(-1)![1]) === atMs
+  const joinsAfter = after.length > 0 && nextRun(schedule, atMs) === after[0]![0]
+  const added: FiredRange = [joinsBefore ? before.pop()![0] : atMs, joinsAfter ? after.shift()![1] : atMs]
+  const ranges = [...before, added, ...after]
   if (ranges.length <= FIRED_RANGES_MAX) return ranges
   let [nearest, shortestMs] = [1, Number.POSITIVE_INFINITY]
   for (let index = 1; index < ranges.length; index++) {

@@ -1,4 +1,5 @@
 import type { ServiceContext } from '../../../../state-machine/service/service-machine.ts'
+import { calendarMsOf } from '../../../../state-machine/state-machine.ts'
 import { dueTime, nextRun } from '../../cron/next-run.ts'
 import type { ParsedSchedule } from '../../cron/parsed-schedule.ts'
 import { isSameTiming } from '../../definition.ts'
@@ -146,7 +147,8 @@ export class MisfireResolver {
     context: ServiceContext,
   ): MisfireResolution | null {
     if (this.#budget.context !== context) this.#budget = { context, remaining: COUNTED_PER_ITERATION_MAX }
-    const counter = this.#counters.get(stored) ?? new MissedRunCounter(schedule, stored, context.wallMs)
+    const counter =
+      this.#counters.get(stored) ?? new MissedRunCounter(schedule, stored, calendarMsOf(context))
     const before = counter.counted
     const resolution = counter.count(this.#budget.remaining)
     this.#budget.remaining -= counter.counted - before

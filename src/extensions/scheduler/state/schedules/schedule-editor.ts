@@ -1,6 +1,7 @@
 import { validateVersionCondition } from '../../../../endpoint/version-condition.ts'
 import { isSameOwner } from '../../../../model/security/owner.ts'
 import { replyWith, type ServiceContext } from '../../../../state-machine/service/service-machine.ts'
+import { calendarMsOf } from '../../../../state-machine/state-machine.ts'
 import { isSameTiming, type NamedSchedule } from '../../definition.ts'
 import { blockingDependent } from '../../permissions.ts'
 import {
@@ -17,9 +18,9 @@ import type { SchedulerStores } from '../scheduler-stores.ts'
 import { CLOCK_CHECK_TIMER } from './clock-recovery.ts'
 import { resolvePastRun } from './misfire-resolver.ts'
 import {
-  advanceAfter,
   INITIAL_PROGRESS,
   progressEvent,
+  restartProgress,
   type ScheduleProgress,
   type StoredSchedule,
 } from './schedule-store.ts'
@@ -85,7 +86,7 @@ export class ScheduleEditor {
       if (targetError !== null)
         return reject(requestId, 'invalid-target', `schedule ${named.id}: ${targetError}`)
       const stored = this.#toStoredSchedule(named, existing, context)
-      const schedule = resolvePastRun(stored, existing, this.#stores.parsedSchedules, context.wallMs)
+      const schedule = resolvePastRun(stored, existing, this.#stores.parsedSchedules, calendarMsOf(context))
       if (typeof schedule === 'string') return reject(requestId, 'bad-request', schedule)
       saved.push(schedule)
       if (schedule !== existing) changed.push(schedule)
@@ -112,9 +113,9 @@ export class ScheduleEditor {
     existing: StoredSchedule | undefined,
     context: ServiceContext,
   ): StoredSchedule {
-    const { wallMs } = context
+    const nowMs = calendarMsOf(context)
     const advance = (from: ScheduleProgress) =>
-      advanceAfter(this.#stores.parsedSchedules.get(named), { ...from, sinceMs: wallMs }, wallMs)
+      restartProgress(this.#stores.parsedSchedules.get(named), from, context)
     if (existing === undefined)
       return { ...named, version: context.uniqueId(), progress: advance(INITIAL_PROGRESS) }
     if (JSON.stringify(existing.definition) === JSON.stringify(named.definition))
@@ -125,14 +126,14 @@ export class ScheduleEditor {
     if (isSameTiming(existing, named) || progress.isPaused) return changed
     const { nextMs } = progress
     // Keep the next run. Its scheduled time has passed, and only jitter or broker downtime has delayed it.
-    if (nextMs !== null && nextMs <= wallMs)
-      return { ...changed, progress: { ...progress, sinceMs: wallMs, catchUpUntilMs: nextMs } }
+    if (nextMs !== null && nextMs <= nowMs)
+      return { ...changed, progress: { ...progress, sinceMs: nowMs, catchUpUntilMs: nextMs } }
     return { ...changed, progress: advance(progress) }
   }
 
   #trigger(stored: StoredSchedule, requestId: number, context: ServiceContext): SchedulerDecision {
-    const { wallMs } = context
-    const run = { id: `${runIdOf(stored.id, wallMs)}-${context.uniqueId()}`, scheduledMs: wallMs }
+    const nowMs = calendarMsOf(context)
+    const run = { id: `${runIdOf(stored.id, nowMs)}-${context.uniqueId()}`, scheduledMs: nowMs }
     const started = this.#starter.startExtraRun(stored, run, context)
     if (typeof started === 'string') return reject(requestId, 'invalid-target', started)
     if (started === null) {
@@ -152,12 +153,16 @@ export class ScheduleEditor {
     let { progress } = stored
     if (isPaused !== progress.isPaused) {
       const parsed = this.#stores.parsedSchedules.get(stored)
-      const restarted = { ...progress, isPaused, sinceMs: context.wallMs }
-      // Resuming clears the fired ranges, so the schedule also runs for times that fired early because a
-      // clock was ahead.
       progress = isPaused
-        ? { ...restarted, nextMs: null, dueMs: null, pendingRuns: [] }
-        : advanceAfter(parsed, { ...restarted, firedRanges: [] }, context.wallMs)
+        ? {
+            ...progress,
+            isPaused,
+            sinceMs: calendarMsOf(context),
+            nextMs: null,
+            dueMs: null,
+            pendingRuns: [],
+          }
+        : restartProgress(parsed, { ...progress, isPaused }, context)
     }
     const reply = { kind: 'schedule', state: describeSchedule({ ...stored, progress }, context) } as const
     const events = progress === stored.progress ? [] : [progressEvent(stored, progress)]

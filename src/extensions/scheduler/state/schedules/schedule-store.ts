@@ -3,6 +3,7 @@ import { addTo } from '../../../../base/collections.ts'
 import type { MemoryPool } from '../../../../base/memory-pool.ts'
 import type { PageRequest } from '../../../../base/page-collector.ts'
 import { SortedStringSet } from '../../../../base/sorted-string-set.ts'
+import { calendarMsOf, type DecisionContext } from '../../../../state-machine/state-machine.ts'
 import { StateMap } from '../../../../state-machine/state-map.ts'
 import type { NamedTimers } from '../../../../state-machine/timers/named-timers.ts'
 import { dueTime } from '../../cron/next-run.ts'
@@ -10,7 +11,7 @@ import type { ParsedSchedule } from '../../cron/parsed-schedule.ts'
 import type { NamedSchedule } from '../../definition.ts'
 import { DependencyGraph, type DependencyJoin } from '../dag/dependencies.ts'
 import type { FiredRun } from '../runs/run-store.ts'
-import { type FiredRange, nextUnfiredRun } from './fired-ranges.ts'
+import { type FiredRange, nextUnfiredRun, reopenFutureTimes } from './fired-ranges.ts'
 
 /** The runtime state of a schedule: its next run, counters and queued work. Times are Unix milliseconds. */
 export interface ScheduleProgress {
@@ -35,6 +36,10 @@ export interface ScheduleProgress {
    * ahead.
    */
   readonly firedRanges?: readonly FiredRange[]
+  /** The time that the schedule had reached when the clock was set back. */
+  readonly setBackFromMs?: number
+  /** Set if times up to `untilMs` may fire a second time. The suffix keeps their run IDs unique. */
+  readonly repeat?: { readonly untilMs: number; readonly suffix: string }
   readonly runs: number
   readonly missed: number
   /** The backfill in progress, or null if there is none. */
@@ -79,13 +84,39 @@ export const INITIAL_PROGRESS: ScheduleProgress = {
 }
 
 /**
- * Corrects a schedule's progress after the clock was set back. If `sinceMs` or `catchUpUntilMs` is in the
- * future, both are capped at `fromMs`.
+ * Lets a schedule continue from `fromMs` after the clock was set back. Returns the same object if none of its
+ * times is in the future.
  */
-export function rewindProgress(progress: ScheduleProgress, fromMs: number, nowMs: number): ScheduleProgress {
-  const { sinceMs, catchUpUntilMs } = progress
-  if (sinceMs <= nowMs && catchUpUntilMs <= nowMs) return progress
-  return { ...progress, sinceMs: Math.min(sinceMs, fromMs), catchUpUntilMs: Math.min(catchUpUntilMs, fromMs) }
+export function rewindProgress(
+  parsed: ParsedSchedule,
+  progress: ScheduleProgress,
+  fromMs: number,
+  context: DecisionContext,
+): ScheduleProgress {
+  const { sinceMs, catchUpUntilMs, setBackFromMs = 0, firedRanges = [] } = progress
+  const nowMs = calendarMsOf(context)
+  const reachedMs = Math.max(sinceMs, firedRanges.at(-1)?.[1] ?? 0)
+  if (reachedMs <= nowMs && catchUpUntilMs <= nowMs) return progress
+  const untilMs = Math.max(setBackFromMs, reachedMs)
+  const reopened = reopenFutureTimes(parsed, firedRanges, nowMs)
+  return {
+    ...progress,
+    sinceMs: Math.min(sinceMs, fromMs),
+    catchUpUntilMs: Math.min(catchUpUntilMs, fromMs),
+    setBackFromMs: untilMs,
+    ...(reopened && { firedRanges: reopened, repeat: { untilMs, suffix: context.uniqueId() } }),
+  }
+}
+
+/** Returns `progress` for a schedule that starts now, because it is new, resumed or has a new timing. */
+export function restartProgress(
+  parsed: ParsedSchedule,
+  progress: ScheduleProgress,
+  context: DecisionContext,
+): ScheduleProgress {
+  const nowMs = calendarMsOf(context)
+  const started = { ...progress, sinceMs: context.wallMs }
+  return advanceAfter(parsed, rewindProgress(parsed, started, nowMs, context), nowMs)
 }
 
 /** Returns `progress` with the next run set to the first scheduled time after `atMs` that has not fired yet. */
