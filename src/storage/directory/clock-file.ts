@@ -3,8 +3,8 @@ import { CLOCK_FILE_NAME, parentDirectory } from '../files/file-names.ts'
 import { type FileSystem, readFileIfExists, withFile } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 
-/** What a broker remembers about the time across a restart. */
-export interface StoredTime {
+/** The clock state that a broker keeps across a restart. */
+interface StoredTime {
   readonly wallMs: number
   /** For how long the broker had ignored a backward step of its clock, or 0. */
   readonly heldMs: number

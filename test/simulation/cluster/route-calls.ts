@@ -17,9 +17,9 @@ export async function callRoute(service: BuiltInService, request: JobRequest): P
     if (match === null || route.method !== method) continue
     const body = parseJsonEnvelope(Buffer.from(JSON.stringify(request.body ?? {})), route.rawJsonFields ?? [])
     if (route.body !== undefined && !ajv.validate(route.body, body)) throw new Error(ajv.errorsText())
-    const query = {}
-    // Validation fills in the defaults.
-    if (route.query !== undefined) ajv.validate(route.query, query)
+    const query = Object.fromEntries(
+      Object.entries(route.query ?? {}).map(([name, schema]) => [name, schema.default]),
+    )
     const idempotency = key !== undefined && { idempotency: { key, requestHash: path } }
     const response = await handle(
       route,

@@ -3,6 +3,7 @@ import {
   type ServiceContext,
   type ValueWrite,
 } from '../../../state-machine/service/service-machine.ts'
+import { QUEUE_DEFAULTS } from '../queue-settings.ts'
 import type { JobReport, LeasedJob, ReportStatus } from './job-commands.ts'
 import type { JobDecision, JobTimer, Steps } from './job-decision.ts'
 import { isRunning, type Job, jobIdOf, outcomeKey, payloadKey } from './job-row.ts'
@@ -16,6 +17,7 @@ import {
   truncateError,
 } from './leases/attempts.ts'
 import { isHeldBy, type Lease, type LeaseIndex } from './leases/lease-index.ts'
+import { RECEIPT_RETENTION_MS, RECEIPTS_MAX } from './leases/report-receipts.ts'
 import type { Allowance, WorkSource } from './leases/work-source.ts'
 import { jobEvents, LEASE_BYTES, type Queue, type QueueStore } from './queue-store.ts'
 
@@ -57,6 +59,14 @@ export class JobLeases implements WorkSource {
 
   hasQueue(name: string): boolean {
     return this.#queues.get(name) !== undefined
+  }
+
+  retainsCompleted(name: string): boolean {
+    const {
+      retention_ms: retentionMs = QUEUE_DEFAULTS.retention_ms,
+      retention_jobs: countMax = QUEUE_DEFAULTS.retention_jobs,
+    } = this.#queues.get(name)!.stored.settings
+    return retentionMs >= RECEIPT_RETENTION_MS && countMax >= RECEIPTS_MAX
   }
 
   hasWork(name: string): boolean {

@@ -45,7 +45,14 @@ export class JobMachine<RunEvent> {
     this.maintenance = new QueueMaintenance(this.store, timers)
     this.#queues = new JobQueues(this.store, this.maintenance)
     this.#leases = new JobLeases(this.store, index)
-    this.#dispatcher = new WorkDispatcher(runs, this.#leases, this.maintenance, waiting, index)
+    this.#dispatcher = new WorkDispatcher(
+      runs,
+      this.#leases,
+      this.maintenance,
+      waiting,
+      index,
+      this.store.receipts,
+    )
   }
 
   *decide(
@@ -70,6 +77,8 @@ export class JobMachine<RunEvent> {
       case 'expire':
         yield this.#dispatcher.sourceOf(command.id).expire(command.queue, command.id, command.token, context)
         break
+      case 'expire-receipts':
+        return yield { events: [{ ...command, kind: 'receipts', added: null }] }
       case 'sweep':
         this.maintenance.onSweepTimer(command.queue)
         break

@@ -47,7 +47,8 @@ export class QueueMaintenance {
 
   /** Returns the timers that start the recovery of each queue on a new leader. */
   resume(): JobTimer[] {
-    return Array.from(this.#queues.from(), (queue) => recoveryTimer(queue, 0))
+    const recoveries = Array.from(this.#queues.from(), (queue) => recoveryTimer(queue, 0))
+    return [...recoveries, ...this.#queues.receipts.resume()]
   }
 
   /** Discards the timers of a queue that is being deleted. */

@@ -10,6 +10,7 @@ import type { QueueSettings } from '../queue-settings.ts'
 import { decodeJob, encodeJobs, isRunning, type Job, jobIdOf, jobNumberOfKey, ROW_BYTES } from './job-row.ts'
 import { JobTable } from './job-table.ts'
 import type { Lease, LeaseIndex } from './leases/lease-index.ts'
+import { type ReceiptsEvent, ReportReceipts } from './leases/report-receipts.ts'
 
 /** The memory of a job's row and index entries, including the unused space in their blocks. */
 export const JOB_BYTES = 92
@@ -38,6 +39,7 @@ export type QueueEvent =
   | { readonly kind: 'queue-saved'; readonly queue: StoredQueue }
   | { readonly kind: 'queue-deleted'; readonly queue: string }
   | JobsEvent
+  | ReceiptsEvent
   /** Records the last range of job numbers in use, and the highest fencing token. Written by checkpoints. */
   | { readonly kind: 'job-counters'; readonly range: number; readonly token: number }
 
@@ -75,6 +77,7 @@ export function queueBytes(stored: StoredQueue): number {
 
 /** The in-memory store of job queues. A queue's memory and disk space are charged to its owner. */
 export class QueueStore implements ValueCapability {
+  readonly receipts: ReportReceipts
   readonly #memory: PartitionMemory
   readonly #leaseIndex: LeaseIndex
   readonly #queues = new StateMap<string, Queue>()
@@ -83,6 +86,7 @@ export class QueueStore implements ValueCapability {
   #lastRange = 0
 
   constructor(memory: PartitionMemory, leaseIndex: LeaseIndex) {
+    this.receipts = new ReportReceipts(memory.responses)
     this.#memory = memory
     this.#leaseIndex = leaseIndex
   }
@@ -132,6 +136,7 @@ export class QueueStore implements ValueCapability {
 
   apply(event: QueueEvent): void {
     if (event.kind === 'jobs') this.#applyJobs(event)
+    else if (event.kind === 'receipts') this.receipts.apply(event)
     else if (event.kind === 'queue-saved') this.#save(event.queue)
     else if (event.kind === 'queue-deleted') this.#delete(event.queue)
     else {
@@ -209,6 +214,7 @@ export class QueueStore implements ValueCapability {
 
   *checkpoint(): Generator<QueueEvent, void, undefined> {
     yield { kind: 'job-counters', range: this.#lastRange, token: this.#leaseIndex.lastToken }
+    yield* this.receipts.checkpoint()
     for (const [name, queue] of this.#queues.checkpointEntries()) {
       // Later jobs follow the queue's event in the log.
       const lastNumber = queue.lastNumber || (this.#lastRange + 1) * RANGE_SIZE

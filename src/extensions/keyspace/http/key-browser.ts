@@ -3,6 +3,7 @@ import { defineProblems, failWith, PERMISSION_DENIED } from '../../../endpoint/h
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import type { JsonOf } from '../../../endpoint/json-schemas.ts'
 import { type ByteString, isErrorReply, type Reply } from '../../../endpoint/resp-reply.ts'
+import type { CommandOrigin } from '../../../state-machine/service/define-service.ts'
 import { replyUnwrapper } from '../../../state-machine/service/requests/crud-routes.ts'
 import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
 import { callerOf } from '../state/caller.ts'
@@ -11,7 +12,7 @@ import { escapeBytes, escapeStart } from './escaped-text.ts'
 import { type KEY_SCHEMA, PREVIEW_BYTES_MAX, PREVIEW_ELEMENTS_MAX } from './schemas.ts'
 
 type KeyDetails = JsonOf<typeof KEY_SCHEMA>
-type Client = Pick<HttpRequest, 'principal' | 'clientHost' | 'traffic' | 'aborted'>
+type Client = CommandOrigin & Pick<HttpRequest, 'clientHost' | 'traffic' | 'aborted'>
 
 /** One page examines about `SCAN_COUNT * SCANS_MAX` keys. */
 const SCAN_COUNT = 100
@@ -107,13 +108,11 @@ export class KeyBrowser {
     return replies
   }
 
-  async #submit(
-    { principal, clientHost, aborted }: Client,
-    commands: readonly Args[],
-  ): Promise<readonly Reply[]> {
+  async #submit(client: Client, commands: readonly Args[]): Promise<readonly Reply[]> {
+    const { principal, clientHost, aborted } = client
     if (aborted.aborted) failWith(keyspaceProblem('bad-request', 'the client disconnected'))
     const caller = callerOf(principal, clientHost)
-    const reply = unwrap(await this.#port.submit(MACHINE_KEY, { kind: 'call', caller, commands }))
+    const reply = unwrap(await this.#port.submit(MACHINE_KEY, { kind: 'call', caller, commands }, client))
     assert(reply.kind === 'call', 'unexpected keyspace reply')
     const [first] = reply.replies
     if (isErrorReply(first))

@@ -16,7 +16,7 @@ import { connectAs } from '../connect-as.ts'
 import { AccessModel, type Acl, ADMIN, fieldsOf, type Identity, type Permission } from './access-model.ts'
 import { Clients } from './clients.ts'
 
-const ADMIN_IDENTITY: Identity = { user: ADMIN, secret: `${ADMIN}-secret`, isKey: false, scope: null }
+export const ADMIN_IDENTITY: Identity = { user: ADMIN, secret: `${ADMIN}-secret`, isKey: false, scope: null }
 const BROKER = 4
 const SCRAM_SHA_256 = 1
 const SHA_256_BYTES = 32

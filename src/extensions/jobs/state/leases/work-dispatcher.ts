@@ -10,6 +10,7 @@ import type { JobDecision, Steps } from '../job-decision.ts'
 import { jobRejection, queueNotFound } from '../job-queues.ts'
 import type { QueueMaintenance } from '../queue-maintenance.ts'
 import type { LeaseIndex } from './lease-index.ts'
+import type { ReportReceipts } from './report-receipts.ts'
 import type { Waiter, WaitingWorkers } from './waiting-workers.ts'
 import { Allowance, type WorkSource } from './work-source.ts'
 
@@ -28,6 +29,7 @@ export class WorkDispatcher<RunEvent> {
   readonly #maintenance: QueueMaintenance
   readonly #waiting: WaitingWorkers
   readonly #index: LeaseIndex
+  readonly #receipts: ReportReceipts
 
   constructor(
     runs: WorkSource<RunEvent>,
@@ -35,12 +37,14 @@ export class WorkDispatcher<RunEvent> {
     maintenance: QueueMaintenance,
     waiting: WaitingWorkers,
     index: LeaseIndex,
+    receipts: ReportReceipts,
   ) {
     this.#runs = runs
     this.#jobs = jobs
     this.#maintenance = maintenance
     this.#waiting = waiting
     this.#index = index
+    this.#receipts = receipts
   }
 
   /** Leases available work to a queue's waiting workers, in arrival order. Call it after each change. */
@@ -68,7 +72,7 @@ export class WorkDispatcher<RunEvent> {
       cost += costOf(report)
       return cost <= STEP_COST_MAX
     })
-    const statuses = [...progress.statuses, ...(yield* this.#report(queue, user, slice, context))]
+    const statuses = [...progress.statuses, ...(yield* this.#reportRepeatably(queue, user, slice, context))]
     yield* this.offer(queue, context)
     if (statuses.length < reports.length) {
       const command = { ...progress, kind: 'continue-poll', statuses } as const
@@ -136,6 +140,26 @@ export class WorkDispatcher<RunEvent> {
       .withdrawableBy(takeId)
       .map(([id, token]): JobReport => ({ id, token, action: 'release' }))
     yield* this.#report(queue, context.principal, releases, context)
+  }
+
+  /** Applies a worker's reports, and confirms those that repeat an accepted one. */
+  *#reportRepeatably(
+    queue: string,
+    user: string | null,
+    reports: readonly JobReport[],
+    context: ServiceContext,
+  ): Steps<ReportStatus[], RunEvent> {
+    const statuses = yield* this.#report(queue, user, reports, context)
+    const needsReceipt = ({ id, action }: JobReport) =>
+      action === 'complete' ? !this.sourceOf(id).retainsCompleted(queue) : action !== 'renew'
+    const accepted = reports.filter(
+      (report, index) =>
+        statuses[index] === 'ok' && needsReceipt(report) && !this.#receipts.has({ queue, user }, report),
+    )
+    if (accepted.length > 0) yield this.#receipts.add({ queue, user }, accepted)
+    return statuses.map((status, index) =>
+      status === 'lease-lost' && this.#receipts.has({ queue, user }, reports[index]!) ? 'ok' : status,
+    )
   }
 
   *#report(

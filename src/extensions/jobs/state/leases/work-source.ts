@@ -40,6 +40,8 @@ export interface WorkSource<RunEvent = never> {
   ): Steps<LeasedJob[], RunEvent>
   /** Returns leased work for its worker again, or undefined if the worker may no longer see it. */
   describe(queue: string, id: string, context: ServiceContext): LeasedJob | undefined
+  /** Returns whether completed work stays long enough to confirm a repeated report without a receipt. */
+  retainsCompleted(queue: string): boolean
   /** Applies a user's reports in order, and returns one status for each. */
   report(
     queue: string,

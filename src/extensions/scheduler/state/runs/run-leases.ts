@@ -85,6 +85,10 @@ export class RunLeases implements WorkSource<RunEvent> {
     return this.#schedules.targetsWorker(worker)
   }
 
+  retainsCompleted(): boolean {
+    return false
+  }
+
   hasWork(worker: string): boolean {
     return this.#runs.hasAvailable(worker)
   }
