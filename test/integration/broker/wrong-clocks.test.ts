@@ -283,6 +283,7 @@ describe.each([
     await cluster.startPeriods('ahead')
     await cluster.setClock(0, restarts)
     await cluster.startPeriods('corrected')
+    expect(await cluster.periodsThatAre('over')).toEqual([])
     await cluster.pass(2 * PERIOD_MS, 5_000)
     // These two store only the date at which they end.
     const late = restarts ? ['ahead-record'] : ['ahead-expiry', 'ahead-record']
