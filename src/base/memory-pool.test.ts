@@ -15,3 +15,16 @@ it("limits a claimable account by the pool, and then by its first user's share",
   account.add(5)
   expect(pool.of('ann').usedBytes).toBe(15)
 })
+
+it('lets a full account grow after other users have filled their shares', () => {
+  const pool = new MemoryPool(
+    fixedLimits(10_000, () => 50),
+    10,
+  )
+  for (const user of ['ann', 'a', 'b', 'c', 'd']) pool.of(user).add(pool.of(user).freeBytes)
+  expect([pool.of('ann').fits(1), pool.of('ann').canGrow(200), pool.of('ann').canGrow(501)]).toEqual([
+    false,
+    true,
+    false,
+  ])
+})

@@ -19,6 +19,14 @@ export interface PoolLimits {
 /** The user that is charged for state without a known owner. */
 export const NO_USER = ''
 
+/**
+ * For each byte that an account leaves free, growth may take this many times as much as new state. A reserve
+ * of 10% then suffices for a user to grow to the default share of 50%.
+ */
+const GROWTH_FACTOR = 5
+/** If other users' growth has reached the reserve, this part of what remains is still open to new state. */
+const OPEN_RESERVE_SHARE = 1 / 4
+
 /** Returns the limits of a pool whose size never changes, and whose callers word their own errors. */
 export function fixedLimits(
   capacityBytes: number,
@@ -64,6 +72,16 @@ export class MemoryPool extends ByteAccount {
     return this.capacityBytes * this.#newStateShare - this.usedBytes
   }
 
+  /** Returns the bytes of which a user who holds `heldBytes` may take its percentage for new state. */
+  availableTo(heldBytes: number): number {
+    const { capacityBytes } = this
+    const othersBytes = this.usedBytes - heldBytes
+    return Math.max(
+      capacityBytes * this.#newStateShare - othersBytes,
+      (capacityBytes - othersBytes) * this.#newStateShare * OPEN_RESERVE_SHARE,
+    )
+  }
+
   override fits(bytes: number): boolean {
     return bytes <= 0 || bytes <= this.freeBytes
   }
@@ -107,10 +125,29 @@ export class MemoryAccount extends ByteAccount {
 
   /** The bytes that are left for new state. Negative if the account is over its limit. */
   get freeBytes(): number {
+    const { usedBytes } = this
+    const availableBytes =
+      this.#parent === null ? this.#pool.availableTo(usedBytes) : this.#parent.freeBytes + usedBytes
+    return (availableBytes * this.#percent) / 100 - usedBytes
+  }
+
+  get #percent(): number {
     const { limits } = this.#pool
-    const percent = this.#parent === null ? limits.userPercent(this.user) : limits.resourcePercent()
-    const availableBytes = (this.#parent ?? this.#pool).freeBytes + this.usedBytes
-    return (availableBytes * percent) / 100 - this.usedBytes
+    return this.#parent === null ? limits.userPercent(this.user) : limits.resourcePercent()
+  }
+
+  /** The account's share of an otherwise empty pool, including the reserve. */
+  get #bytesMax(): number {
+    return ((this.#parent === null ? this.#pool.capacityBytes : this.#parent.#bytesMax) * this.#percent) / 100
+  }
+
+  /** The bytes by which existing state may still grow. */
+  get #growthBytes(): number {
+    const pool = this.#pool
+    const leftBytes = this.#parent === null ? pool.capacityBytes - pool.usedBytes : this.#parent.#growthBytes
+    const percent = this.#percent
+    const share = (GROWTH_FACTOR * percent) / (GROWTH_FACTOR * percent + 100 - percent)
+    return Math.min(this.#bytesMax, (leftBytes + this.usedBytes) * share) - this.usedBytes
   }
 
   override fits(bytes: number): boolean {
@@ -119,14 +156,14 @@ export class MemoryAccount extends ByteAccount {
 
   /**
    * Returns true if existing state may grow by `bytes` during background work, for which a rejection would
-   * drop data or stall progress. Such growth may use the pool's reserve, and its limit does not shrink when
-   * other users add state. A false result counts as a rejection.
+   * drop data or stall progress. Such growth may use the pool's reserve and a larger share, but it too leaves
+   * room for other users and resources. A false result counts as a rejection.
    */
   canGrow(bytes: number): boolean {
-    const { limits, usedBytes: poolBytes } = this.#pool
-    const isPoolFull = poolBytes + bytes > limits.capacityBytes()
-    if (!isPoolFull && this.#isWithinUserMax(bytes)) return true
-    limits.reject(isPoolFull ? 'budget' : 'user', this.user, this.#resource)
+    if (bytes <= this.#growthBytes) return true
+    const { limits } = this.#pool
+    if (this.#parent === null) limits.reject(this.#pool.fitsLocally(bytes) ? 'user' : 'budget', this.user, '')
+    else if (this.#parent.canGrow(bytes)) limits.reject('resource', this.user, this.#resource)
     return false
   }
 
@@ -135,14 +172,9 @@ export class MemoryAccount extends ByteAccount {
    * nothing can take over any amount, so that an operator can repair state that is over its limit.
    */
   transferRejection(bytes: number): string | null {
-    if (bytes === 0 || this.#userAccount.usedBytes === 0 || this.#isWithinUserMax(bytes)) return null
+    const { usedBytes } = this.#userAccount
+    if (bytes === 0 || usedBytes === 0 || usedBytes + bytes <= this.#userAccount.#bytesMax) return null
     return this.#pool.limits.reject('user', this.user, this.#resource)
-  }
-
-  #isWithinUserMax(addedBytes: number): boolean {
-    const { limits } = this.#pool
-    const userBytesMax = (limits.capacityBytes() * limits.userPercent(this.user)) / 100
-    return this.#userAccount.usedBytes + addedBytes <= userBytesMax
   }
 
   /** Returns null if the bytes fit. Otherwise counts a rejection and returns the error text. */
@@ -167,8 +199,8 @@ export class MemoryAccount extends ByteAccount {
 }
 
 /**
- * The memory of one object whose user is not stored, such as a Kafka group. Until `chargeTo` names the user, its
- * bytes count only towards the pool. Unlike a `MemoryAccount`, it stays valid while it is empty.
+ * The memory of one object that may have no user, such as a group from Kafka's log. Until `chargeTo` names the
+ * user, its bytes count only towards the pool. Unlike a `MemoryAccount`, it stays valid while it is empty.
  */
 export class ClaimableAccount extends ByteAccount {
   readonly #pool: MemoryPool
@@ -178,6 +210,10 @@ export class ClaimableAccount extends ByteAccount {
   constructor(pool: MemoryPool, capacityBytes = Number.POSITIVE_INFINITY, parent: ByteAccount | null = null) {
     super(capacityBytes, parent)
     this.#pool = pool
+  }
+
+  get user(): string | undefined {
+    return this.#user
   }
 
   /** Charges the account's current and future bytes to a user. Only the first call has an effect. */

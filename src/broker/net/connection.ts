@@ -1,12 +1,12 @@
 import type { Socket } from 'node:net'
 import { AssertionError } from '../../base/assert.ts'
-import type { ByteAccount } from '../../base/byte-account.ts'
 import type { ByteBudget } from '../../base/byte-budget.ts'
 import { releaseSource } from '../../base/byte-source.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import type { ItemHandle } from '../../base/high-churn-set.ts'
 import type { LogThrottle } from '../../base/log-throttle.ts'
 import { errorFields, type LogFields } from '../../base/logger.ts'
+import type { MemoryPool } from '../../base/memory-pool.ts'
 import { type DirectReader, enableDirectRead } from '../../base/socket-direct-read.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { FrameSplitter, type FrameStep } from '../../protocol/frame-splitter.ts'
@@ -39,7 +39,7 @@ export interface KafkaConnectionContext {
    */
   readonly unauthenticatedBudget: ByteBudget
   /** Tracks the memory retained by parked requests, such as long polls. */
-  readonly waiting: ByteAccount
+  readonly waiting: MemoryPool
   readonly unread: UnreadResponseLimiter
   readonly memory: FrameBufferPool
   readonly traffic: TrafficCounters
@@ -287,7 +287,8 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
   }
 
   tryPark(exchange: KafkaExchange, retainedBytes: number): boolean {
-    const { waiting } = this.#context
+    exchange.parkedUser ??= this.info.principal.name
+    const waiting = this.#context.waiting.of(exchange.parkedUser)
     if (retainedBytes > this.#unqueuedBytesMax && !waiting.fits(retainedBytes)) return false
     const addedBytes = this.#isDiscardingResponses ? 0 : retainedBytes - exchange.parkedBytes
     exchange.parkedBytes += addedBytes
@@ -341,7 +342,8 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
   }
 
   #releaseParkedBytes(exchange: KafkaExchange): void {
-    this.#context.waiting.add(-exchange.parkedBytes)
+    if (exchange.parkedBytes === 0) return
+    this.#context.waiting.of(exchange.parkedUser).add(-exchange.parkedBytes)
     exchange.parkedBytes = 0
   }
 

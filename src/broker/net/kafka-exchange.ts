@@ -34,6 +34,8 @@ export class KafkaExchange implements RequestContext, OutgoingResponse {
   isUnauthenticated = false
   /** The memory that this request retains while it is parked, as charged to the limit for parked requests. */
   parkedBytes = 0
+  /** The user that is charged for `parkedBytes`. */
+  parkedUser: string | null = null
   apiVersion = 0
   clientId: string | null = null
   correlationId = 0

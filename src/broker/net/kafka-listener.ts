@@ -1,6 +1,5 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { scanInBackground } from '../../base/background-scan.ts'
-import { ByteAccount } from '../../base/byte-account.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
 import { addTo } from '../../base/collections.ts'
 import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
@@ -8,6 +7,7 @@ import type { Environment } from '../../base/environment.ts'
 import { HandleSet } from '../../base/high-churn-set.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
+import { MemoryPool } from '../../base/memory-pool.ts'
 import { boundPort, listenOn } from '../../base/node-network.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { PeriodicTask } from '../../base/timing.ts'
@@ -63,7 +63,7 @@ export interface KafkaListenerOptions {
    * Limits the memory retained by parked requests, such as long polls. Listeners may share it. Default:
    * unlimited.
    */
-  readonly waiting?: ByteAccount | undefined
+  readonly waiting?: MemoryPool | undefined
   /**
    * Limits the memory of responses that clients have not read. Listeners may share it. Default: unlimited.
    */
@@ -146,7 +146,7 @@ export class KafkaListener {
       budget: options.budget,
       unauthenticatedBudget: new ByteBudget(UNAUTHENTICATED_BYTES_MAX),
       login: options.login ?? null,
-      waiting: options.waiting ?? new ByteAccount(Number.POSITIVE_INFINITY),
+      waiting: options.waiting ?? new MemoryPool(),
       unread: options.unread ?? new UnreadResponseLimiter(Number.POSITIVE_INFINITY),
       traffic: this.traffic,
       memory: options.memory ?? new FrameBufferPool(),
@@ -215,7 +215,7 @@ export class KafkaListener {
   }
 
   /** The memory accounting for parked requests, which other listeners may share. */
-  get waiting(): ByteAccount {
+  get waiting(): MemoryPool {
     return this.#context.waiting
   }
 

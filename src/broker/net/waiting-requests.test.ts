@@ -6,8 +6,8 @@ import {
   startNetFixture,
 } from '../../../test/support/fixtures/net-fixture.ts'
 import { type Deferred, deferred, until } from '../../../test/support/runtime/wait.ts'
-import { ByteAccount } from '../../base/byte-account.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
+import { fixedLimits, MemoryPool } from '../../base/memory-pool.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { RequestContext } from './handler.ts'
 
@@ -23,7 +23,7 @@ let fixture: NetFixture
 const waiters: Waiter[] = []
 
 /** Starts a listener whose requests wait until the test resolves them. */
-async function startWaiting(waiting: ByteAccount, retainedBytes: number): Promise<void> {
+async function startWaiting(waiting: MemoryPool, retainedBytes: number): Promise<void> {
   waiters.length = 0
   fixture = await startNetFixture(
     {
@@ -42,7 +42,7 @@ afterEach(() => {
 })
 
 test('a waiting request releases its request memory and is charged for the bytes it retains', async () => {
-  const waiting = new ByteAccount(100_000)
+  const waiting = new MemoryPool(fixedLimits(100_000))
   await startWaiting(waiting, 70_000)
   const client = await fixture.connect()
   client.write(FRAME)
@@ -56,7 +56,7 @@ test('a waiting request releases its request memory and is charged for the bytes
 })
 
 test('waiting again replaces the previous charge', async () => {
-  const waiting = new ByteAccount(100_000)
+  const waiting = new MemoryPool(fixedLimits(100_000))
   await startWaiting(waiting, 70_000)
   const client = await fixture.connect()
   client.write(FRAME)
@@ -66,7 +66,7 @@ test('waiting again replaces the previous charge', async () => {
 })
 
 test('closing a connection releases the memory of its waiting request at once', async () => {
-  const waiting = new ByteAccount(100_000)
+  const waiting = new MemoryPool(fixedLimits(100_000))
   await startWaiting(waiting, 70_000)
   const client = await fixture.connect()
   client.write(FRAME)
@@ -82,7 +82,7 @@ test('closing a connection releases the memory of its waiting request at once', 
 })
 
 test('a large request may not wait if the waiting budget is full, and keeps its request memory', async () => {
-  const waiting = new ByteAccount(100_000)
+  const waiting = new MemoryPool(fixedLimits(100_000))
   await startWaiting(waiting, 70_000)
   const clients = [await fixture.connect(), await fixture.connect()]
   for (const client of clients) {
@@ -94,7 +94,7 @@ test('a large request may not wait if the waiting budget is full, and keeps its 
 })
 
 test('a small request may always wait', async () => {
-  const waiting = new ByteAccount(0)
+  const waiting = new MemoryPool(fixedLimits(0))
   await startWaiting(waiting, 1024)
   const client = await fixture.connect()
   client.write(FRAME)

@@ -1,9 +1,9 @@
 import { int, list, long, millraceOnly, splitList } from '../../base/options.ts'
 import { SERVICE_MANIFESTS } from '../../extensions/services.ts'
 
-const ENTRY_PATTERN = /^(.+):(100|[1-9]\d?)$/
+const ENTRY_PATTERN = /^(?:User:)?(.+):(100|[1-9]\d?)$/
 
-/** Parses the entries of a validated list such as `alice:80,bob:10`. */
+/** Parses the entries of a validated list such as `alice:80,bob:10`. A name may have the prefix `User:`. */
 export function parseNumbersByName(entries: readonly string[]): ReadonlyMap<string, number> {
   return new Map(
     entries.map((entry) => {
@@ -61,7 +61,7 @@ export const serviceOptions = millraceOnly({
   ),
   'service.memory.per.resource.percent': int(
     '80',
-    'Percentage that one counter namespace, delay topic, job queue, rate limit domain or rate limit may take of the service memory that is available to it.',
+    'Percentage that one counter namespace, delay topic, job queue, webhook, rate limit domain or rate limit may take of the service memory or disk space that is available to it.',
     { min: 1, max: 100, dynamic: true },
   ),
 })

@@ -29,6 +29,7 @@ import type { BrokerOptions } from '../options/broker-options.ts'
 import { enabledSourceOptions } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { createUserShareConfig } from '../service-host/service-memory-config.ts'
 import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
 
 /**
@@ -112,7 +113,11 @@ function createDataHandlers(
   const fetchOptions: FetchOptions = {
     registry,
     environment,
-    sessions: new FetchSessions(environment, options.get('max.incremental.fetch.session.cache.slots')),
+    sessions: new FetchSessions(
+      environment,
+      options.get('max.incremental.fetch.session.cache.slots'),
+      createUserShareConfig(options, metadata),
+    ),
     brokersFor: (connection) => reachableBrokers({ metadata, options }, connection),
     replicaSelector: createReplicaSelector(options, metadata),
     responseBytesMax: options.get('fetch.max.bytes'),

@@ -1,5 +1,5 @@
-import { ByteAccount } from '../../base/byte-account.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
+import { fixedLimits, MemoryPool } from '../../base/memory-pool.ts'
 import type { Encryption } from '../../base/tls-termination-types.ts'
 import { openListenerTls } from '../auth/listener-tls.ts'
 import type { BrokerSettings } from '../broker-settings.ts'
@@ -13,6 +13,7 @@ import { KafkaListener } from '../net/kafka-listener.ts'
 import type { RequestDispatcher } from '../net/request-dispatcher.ts'
 import { UnreadResponseLimiter } from '../net/unread-response-limiter.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
+import { createUserShareConfig } from '../service-host/service-memory-config.ts'
 import type { BrokerComponents } from './broker-components.ts'
 
 /**
@@ -31,7 +32,8 @@ export async function openKafkaListeners(
   const { options, environment, logger, descriptors } = settings
   const budget = new ByteBudget(options.requestMemoryBytes)
   const unread = new UnreadResponseLimiter(options.get('queued.max.response.bytes'))
-  const waiting = new ByteAccount(options.get('queued.max.waiting.request.bytes'))
+  const { userPercent } = createUserShareConfig(options, metadata)
+  const waiting = new MemoryPool(fixedLimits(options.get('queued.max.waiting.request.bytes'), userPercent))
   const sender = new FileRegionSender()
   const memory = new FrameBufferPool({ recycling: true })
   const connectionsMax = dynamicOption('max.connections', options, metadata)

@@ -1,6 +1,8 @@
 import { addToSequence } from '../../protocol/record-batch.ts'
 import { type PendingRecord, ProducerBatch, type ProducerIdentity } from './producer-batch.ts'
 
+const EPOCH_MAX = 32_767
+
 /**
  * A producer's queue of batches for one partition. Only one batch is in flight at a time, so retries cannot
  * reorder records. New records accumulate in the next batch.
@@ -17,6 +19,11 @@ export class PartitionBatchQueue {
   constructor(topic: string, partition: number) {
     this.topic = topic
     this.partition = partition
+  }
+
+  /** The ID and epoch with which this partition's sequence numbers continue, if any. */
+  get identity(): ProducerIdentity | null {
+    return this.#identity
   }
 
   get first(): ProducerBatch | undefined {
@@ -74,6 +81,17 @@ export class PartitionBatchQueue {
       this.#nextSequence = addToSequence(this.#nextSequence, batch.records.length)
     }
     return batch
+  }
+
+  /**
+   * Restarts the sequence numbers, because a failed batch may have left a gap. The next epoch does so without
+   * adding a producer to the partition (KIP-360). If no epoch is usable, `identity` becomes null.
+   */
+  restartSequence(isFenced: boolean): void {
+    const { producerId, producerEpoch } = this.#identity!
+    this.#identity =
+      isFenced || producerEpoch === EPOCH_MAX ? null : { producerId, producerEpoch: producerEpoch + 1 }
+    this.#nextSequence = 0
   }
 
   /** Removes and returns the in-flight batch once it has succeeded or permanently failed. */

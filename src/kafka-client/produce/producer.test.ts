@@ -11,7 +11,12 @@ import {
   defaultProduceResponseResponsePartitionResponse,
 } from '../../protocol/generated/produce-fetch.ts'
 import { defaultInitProducerIdResponse } from '../../protocol/generated/transactions.ts'
-import { batchBaseSequence, batchProducerId, batchRecordCount } from '../../protocol/record-batch.ts'
+import {
+  batchBaseSequence,
+  batchProducerEpoch,
+  batchProducerId,
+  batchRecordCount,
+} from '../../protocol/record-batch.ts'
 import { decodeRecords } from '../../protocol/records.ts'
 import { InvalidOperationError } from '../client-error.ts'
 import { Cluster } from '../cluster.ts'
@@ -273,8 +278,12 @@ describe('idempotence', () => {
     expect(batchesOf(broker).map((batch) => batchBaseSequence(batch, 0))).toEqual([0, 0, 2, 4])
   })
 
-  it('gets a new producer ID after a batch fails permanently', async () => {
-    const { producer, settle, validator, broker } = await setUp({ t: [1] }, { idempotent: true })
+  it.each([
+    ['INVALID_RECORD', [100, 1, 0]],
+    ['OUT_OF_ORDER_SEQUENCE_NUMBER', [100, 1, 0]],
+    ['INVALID_PRODUCER_EPOCH', [101, 0, 0]],
+  ] as const)('restarts the sequence of only the partition that returned %s', async (name, restarted) => {
+    const { producer, settle, validator, broker } = await setUp({ t: [1], other: [1] }, { idempotent: true })
     let next = 100
     broker.handlers.InitProducerId = () => ({
       ...defaultInitProducerIdResponse(),
@@ -282,19 +291,17 @@ describe('idempotence', () => {
       producerEpoch: 0,
     })
     broker.dropConnections()
-    await settle(producer.send('t', record('a')))
-    validator.current = () => ERROR_CODES.OUT_OF_ORDER_SEQUENCE_NUMBER
-    await expect(settle(producer.send('t', record('b')))).rejects.toMatchObject({
-      name: 'OUT_OF_ORDER_SEQUENCE_NUMBER',
-    })
+    await settle(producer.send('other', record('a')))
+    validator.current = () => ERROR_CODES[name]
+    await expect(settle(producer.send('t', record('b')))).rejects.toMatchObject({ name })
     validator.current = () => 0
-    await settle(producer.send('t', record('c')))
-    expect(
-      batchesOf(broker).map((batch) => [batchProducerId(batch, 0), batchBaseSequence(batch, 0)]),
-    ).toEqual([
-      [100, 0],
-      [100, 1],
-      [101, 0],
+    for (const topic of ['t', 'other']) await settle(producer.send(topic, record('c')))
+    const fields = [batchProducerId, batchProducerEpoch, batchBaseSequence]
+    expect(batchesOf(broker).map((batch) => fields.map((field) => field(batch, 0)))).toEqual([
+      [100, 0, 0],
+      [100, 0, 0],
+      restarted,
+      [100, 0, 1],
     ])
   })
 })

@@ -9,6 +9,7 @@ import { encodeBatch } from '../../protocol/records.ts'
 import {
   ClientError,
   InvalidOperationError,
+  isKafkaError,
   KafkaError,
   missingEntryError,
   throwOnError,
@@ -250,7 +251,9 @@ export class Producer {
     }
     const byNode = new Map<number, PartitionBatchQueue[]>()
     for (const queue of queues) {
-      const batch = queue.beginSend(identity)
+      const batch = queue.beginSend(
+        this.#options.transactions === null ? (queue.identity ?? identity) : identity,
+      )
       this.#stickyPartitioner.onBatchClosed(queue.topic, queue.partition)
       try {
         const nodeId = await this.#cluster.leader(queue.topic, queue.partition)
@@ -347,8 +350,11 @@ export class Producer {
       })
       return
     }
-    // The failed batch may leave a gap in the sequence numbers, so later batches need a new producer ID.
-    if (batch.sequence !== null) this.#identity = null
+    if (batch.sequence !== null && this.#options.transactions === null) {
+      queue.restartSequence(isKafkaError(error, 'INVALID_PRODUCER_EPOCH'))
+      // The other partitions keep the old ID.
+      if (queue.identity === null) this.#identity = null
+    }
     this.#cluster.stalls.clear(queue)
     queue.finishSend().fail(error)
     this.#dispatch()

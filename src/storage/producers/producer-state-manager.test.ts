@@ -467,3 +467,14 @@ describe('snapshots, expiry and eviction', () => {
     expect(states.count).toBe(0)
   })
 })
+
+it("evicts the producers of the user that has the most, so that other users' retries are still detected", () => {
+  const driver = new Driver(new ProducerStateManager({ producersMax: 50 }))
+  for (let producerId = 0; producerId < 200; producerId++) {
+    driver.produce({ producerId, sequence: 0, isTransactional: producerId === 30 })
+    driver.states.chargeTo(producerId, producerId === 0 || producerId === 20 ? 'ann' : 'mallory')
+  }
+  expect([driver.states.count, driver.states.hasOpenTransaction(30)]).toEqual([50, true])
+  for (const producerId of [0, 20])
+    expect(driver.produce({ producerId, sequence: 0 })).toEqual({ duplicateOf: producerId })
+})

@@ -23,6 +23,7 @@ import type { PendingProducerSnapshot } from './pending-producer-snapshot.ts'
 import type { DuplicateBatch, ProducerSlab } from './producer-slab.ts'
 import { type ProducerSnapshotEntry, visitProducerSnapshot } from './producer-snapshot.ts'
 import { ProducerTable, slabRowOf } from './producer-table.ts'
+import { ProducerUsers } from './producer-users.ts'
 
 /**
  * The result of validating a batch against its producer's state.
@@ -57,6 +58,8 @@ const IN_TRANSACTION: ProducerCheckResult = { kind: 'in-transaction' }
 
 const NONE = -1
 const PRODUCERS_MAX = 100_000
+/** The users of producers are tracked only above this part of the limit, which few partitions reach. */
+const CROWDED_SHARE = 1 / 10
 
 /**
  * A completed transaction whose marker may not be below the high watermark yet, so it still limits the last
@@ -83,6 +86,7 @@ export class ProducerStateManager {
    */
   #unreplicated: UnreplicatedTransaction[] = []
   #logStartOffset = 0
+  #users: ProducerUsers | null = null
 
   /**
    * Creates the empty producer state of a partition. Above `producersMax`, the least recently active
@@ -195,6 +199,15 @@ export class ProducerStateManager {
     if (batchIsTransactional(batch, position)) this.#table.setTransaction(slot, baseOffset)
     else this.#table.touch(slot)
     return null
+  }
+
+  /** Records the user whose batch was appended, so that a flood of producers evicts only that user's own. */
+  chargeTo(producerId: number, user: string): void {
+    if (this.count < this.#producersMax * CROWDED_SHARE) this.#users = null
+    else if (producerId >= 0 && this.#table.find(producerId) !== NONE) {
+      this.#users ??= new ProducerUsers()
+      this.#users.touch(producerId, user)
+    }
   }
 
   #appendMarker(producerId: number, batch: Buffer, position: number): CompletedTransaction | null {
@@ -337,7 +350,7 @@ export class ProducerStateManager {
       const row = slabRowOf(slot)
       if (slab.transactionFirstOffset(row) !== NONE || isPinned(slab, row)) continue
       if (nowMs - slab.lastTimestampMs(row) < expirationMs) continue
-      table.remove(slot)
+      this.#remove(slot)
       expired++
     }
     return expired
@@ -355,6 +368,7 @@ export class ProducerStateManager {
   /** Discards all producer state, for when the log is reset. */
   clear(): void {
     this.#table.clear()
+    this.#users = null
     this.#unreplicated = []
     this.#logStartOffset = 0
   }
@@ -367,21 +381,32 @@ export class ProducerStateManager {
   }
 
   /**
-   * Evicts the least recently active producer. Returns false if every producer has an open transaction or is
-   * an internal state machine.
+   * Evicts the least recently active producer, if possible of the user that has the most. Returns false if every
+   * producer has an open transaction or is an internal state machine.
    */
   #evict(): boolean {
     const table = this.#table
+    for (const producerId of this.#users?.ofLargestUser(table.count) ?? []) {
+      this.#users!.delete(producerId)
+      if (producerId >= MACHINE_PRODUCER_ID_MIN || this.hasOpenTransaction(producerId)) continue
+      table.remove(table.find(producerId))
+      return true
+    }
     for (let remaining = table.count; remaining > 0; remaining--) {
       const slot = table.oldestIdleSlot()
       if (slot === NONE) return false
       if (!isPinned(table.slab(slot), slabRowOf(slot))) {
-        table.remove(slot)
+        this.#remove(slot)
         return true
       }
       table.touch(slot)
     }
     return false
+  }
+
+  #remove(slot: number): void {
+    this.#users?.delete(this.#table.slab(slot).producerId(slabRowOf(slot)))
+    this.#table.remove(slot)
   }
 
   #firstOpenOffset(): number | null {

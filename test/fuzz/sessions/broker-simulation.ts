@@ -1,7 +1,7 @@
+import { fixedLimits, MemoryPool } from '../../../src/base/memory-pool.ts'
 import '../../support/brokers/preload-group-protocols.ts'
 import crypto, { type pbkdf2, pbkdf2Sync } from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
-import { ByteAccount } from '../../../src/base/byte-account.ts'
 import { ByteBudget } from '../../../src/base/byte-budget.ts'
 import { readByteSource } from '../../../src/base/byte-source.ts'
 import { DescriptorBudget } from '../../../src/base/descriptor-budget.ts'
@@ -215,7 +215,7 @@ function sharedParts(
     environment,
     budget: new ByteBudget(MEMORY_BYTES),
     unauthenticatedBudget: new ByteBudget(MEMORY_BYTES),
-    waiting: new ByteAccount(MEMORY_BYTES),
+    waiting: new MemoryPool(fixedLimits(MEMORY_BYTES)),
     unread: new UnreadResponseLimiter(MEMORY_BYTES),
     memory: new FrameBufferPool({ recycling: true, poisonByte: 0xee }),
     traffic: new TrafficCounters(),

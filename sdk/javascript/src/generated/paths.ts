@@ -2815,8 +2815,8 @@ export type JobReports = {
 
 /** The outcome of one report on a job. */
 export type JobReportResult = {
-  /** `ok`: the report was accepted. `stopping`: the lease was renewed, but the job is being cancelled. `lease-lost`: the report was rejected, because the token is stale. `result-too-large`: the report was rejected and you still hold the lease. */
-  "status": "ok" | "stopping" | "lease-lost" | "result-too-large"
+  /** `ok`: the report was accepted. `stopping`: the lease was renewed, but the job is being cancelled. `lease-lost`: the report was rejected, because the token is stale. `result-too-large`: the report was rejected and you still hold the lease. `result-dropped`: the job is completed, but the queue had no disk space for its result. */
+  "status": "ok" | "stopping" | "lease-lost" | "result-too-large" | "result-dropped"
 }
 
 /** The outcome of each report, and the newly leased jobs. */

@@ -108,6 +108,9 @@ export function validateQuotaOps(
   entity: QuotaEntity,
   ops: readonly AlterClientQuotasRequestEntryOp[],
 ): ApiError | null {
+  const user = entity.get('user')
+  if (user?.startsWith('User:') && ops.some(({ remove }) => !remove))
+    return invalidRequest(`A quota for ${truncateForMessage(user)} would never apply: omit the User: prefix`)
   const quotas = entity.has('ip') ? IP_QUOTA_TYPES : CLIENT_QUOTA_TYPES
   for (const { key, value, remove } of ops) {
     const error = remove ? null : validateValue(key, value, quotas.get(key))

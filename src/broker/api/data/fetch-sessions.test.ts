@@ -102,7 +102,7 @@ describe('FetchSessions', () => {
 
   it('E8: opens no session if the cache is full, unless it can evict an idle one', () => {
     const environment = new ManualEnvironment()
-    const sessions = new FetchSessions(environment, 1, 120_000)
+    const sessions = new FetchSessions(environment, 1, { evictionMs: 120_000 })
     const first = planned(sessions.plan(request(0, 0, [0]), 11)).session!
     expect(planned(sessions.plan(request(0, 0, [0]), 11)).session).toBeNull()
     environment.advance(120_000)
@@ -125,7 +125,7 @@ describe('FetchSessions', () => {
   })
 
   it('falls back to a sessionless fetch at the memory limit', () => {
-    const sessions = new FetchSessions(new ManualEnvironment(), 1000, 120_000, 4_000)
+    const sessions = new FetchSessions(new ManualEnvironment(), 1000, { memoryBytesMax: 4_000 })
     expect(planned(sessions.plan(request(0, 0, [0, 1, 2, 3]), 11)).session).not.toBeNull()
     const bytesBefore = sessions.memoryBytes
     const overLimit = planned(sessions.plan(request(0, 0, [0, 1, 2, 3, 4, 5, 6, 7]), 11))
@@ -135,7 +135,7 @@ describe('FetchSessions', () => {
   })
 
   it('closes a session that outgrows the memory limit and releases its memory', () => {
-    const sessions = new FetchSessions(new ManualEnvironment(), 1000, 120_000, 4_000)
+    const sessions = new FetchSessions(new ManualEnvironment(), 1000, { memoryBytesMax: 4_000 })
     const { session } = planned(sessions.plan(request(0, 0, [0]), 11))
     const many = Array.from({ length: 20 }, (_, index) => index)
     const rejected = sessions.plan(request(session!.id, 1, many), 11)
@@ -155,7 +155,7 @@ describe('FetchSessions', () => {
 
   it('evicts idle sessions at the memory limit', () => {
     const environment = new ManualEnvironment()
-    const sessions = new FetchSessions(environment, 1000, 120_000, 2_000)
+    const sessions = new FetchSessions(environment, 1000, { memoryBytesMax: 2_000 })
     sessions.plan(request(0, 0, [0]), 11)
     sessions.plan(request(0, 0, [1]), 11)
     environment.advance(120_000)

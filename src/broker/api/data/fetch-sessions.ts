@@ -1,5 +1,5 @@
-import { ByteAccount } from '../../../base/byte-account.ts'
 import type { Environment } from '../../../base/environment.ts'
+import { fixedLimits, MemoryPool, type PoolLimits } from '../../../base/memory-pool.ts'
 import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
 import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
@@ -70,6 +70,12 @@ const SESSION_BYTES = 512
 /** The estimated memory use of one partition of a fetch session, without the topic name. */
 const TARGET_BYTES = 320
 
+interface SessionLimits {
+  readonly evictionMs?: number
+  readonly memoryBytesMax?: number
+  readonly userPercent?: PoolLimits['userPercent']
+}
+
 /**
  * The broker's cache of incremental fetch sessions, bounded by count (`slotsMax`) and by memory.
  *
@@ -81,19 +87,18 @@ const TARGET_BYTES = 320
 export class FetchSessions {
   readonly #sessions = new Map<number, FetchSession>()
   readonly #environment: Environment
-  readonly #slotsMax: number
+  readonly #slots: MemoryPool
   readonly #evictionMs: number
-  readonly #memory: ByteAccount
+  readonly #memory: MemoryPool
 
   constructor(
     environment: Environment,
     slotsMax = 1000,
-    evictionMs = 120_000,
-    memoryBytesMax = MEMORY_BYTES_MAX,
+    { evictionMs = 120_000, memoryBytesMax = MEMORY_BYTES_MAX, userPercent }: SessionLimits = {},
   ) {
     this.#environment = environment
-    this.#memory = new ByteAccount(memoryBytesMax)
-    this.#slotsMax = slotsMax
+    this.#memory = new MemoryPool(fixedLimits(memoryBytesMax, userPercent))
+    this.#slots = new MemoryPool(fixedLimits(slotsMax, userPercent))
     this.#evictionMs = evictionMs
   }
 
@@ -125,12 +130,12 @@ export class FetchSessions {
     session.lastUsedMs = this.#environment.monotonicMs()
     const forgottenBytes = removeForgottenTargets(session.targets, request)
     const growthBytes = mergeTopics(session.targets, request.topics) - forgottenBytes
-    if (!this.#memory.fits(growthBytes)) {
+    if (!this.#memory.of(user).fits(growthBytes)) {
       this.#close(session)
       return { errorCode: ERROR_CODES.FETCH_SESSION_ID_NOT_FOUND }
     }
     session.memoryBytes += growthBytes
-    this.#memory.add(growthBytes)
+    this.#memory.of(user).add(growthBytes)
     if (session.targets.size > 0)
       return { errorCode: 0, targets: session.targets, session, isIncremental: true }
     this.#close(session)
@@ -160,33 +165,36 @@ export class FetchSessions {
     memoryBytes: number,
   ): FetchSession | null {
     const nowMs = this.#environment.monotonicMs()
-    if (!this.#evictToFit(memoryBytes, nowMs)) return null
+    if (!this.#evictToFit(user, memoryBytes, nowMs)) return null
     let id = 0
     while (id === 0 || this.#sessions.has(id))
       id = 1 + Math.floor(this.#environment.random() * (EPOCH_MAX - 1))
     const session = { id, user, epoch: 1, usesTopicIds, targets, lastUsedMs: nowMs, memoryBytes }
     this.#sessions.set(id, session)
-    this.#memory.add(memoryBytes)
+    this.#slots.of(user).add(1)
+    this.#memory.of(user).add(memoryBytes)
     return session
   }
 
   #close(session: FetchSession | undefined): void {
-    if (session !== undefined && this.#sessions.delete(session.id)) this.#memory.add(-session.memoryBytes)
+    if (session === undefined || !this.#sessions.delete(session.id)) return
+    this.#slots.of(session.user).add(-1)
+    this.#memory.of(session.user).add(-session.memoryBytes)
   }
 
-  #evictToFit(memoryBytes: number, nowMs: number): boolean {
-    if (this.#hasCapacity(memoryBytes)) return true
+  #evictToFit(user: string, memoryBytes: number, nowMs: number): boolean {
+    if (this.#hasCapacity(user, memoryBytes)) return true
     const longestIdleFirst = [...this.#sessions.values()].sort((a, b) => a.lastUsedMs - b.lastUsedMs)
     for (const session of longestIdleFirst) {
       if (nowMs - session.lastUsedMs < this.#evictionMs) return false
       this.#close(session)
-      if (this.#hasCapacity(memoryBytes)) return true
+      if (this.#hasCapacity(user, memoryBytes)) return true
     }
     return false
   }
 
-  #hasCapacity(memoryBytes: number): boolean {
-    return this.#sessions.size < this.#slotsMax && this.#memory.fits(memoryBytes)
+  #hasCapacity(user: string, memoryBytes: number): boolean {
+    return this.#slots.of(user).fits(1) && this.#memory.of(user).fits(memoryBytes)
   }
 }
 

@@ -21,6 +21,7 @@ import {
   readVersionPrefix,
 } from '../../../protocol/version-prefix.ts'
 import type { EventCodec } from '../../../state-machine/state-machine.ts'
+import { withUserHeader } from '../charged-user.ts'
 import { groupTypeOfRecord } from './group-type-registry.ts'
 import type { CommittedOffset, GroupEvent, GroupRecord } from './group-types.ts'
 
@@ -43,7 +44,7 @@ const TOPIC_ID_HEADER = 'topic-id'
  * GroupMetadata (key type 2). Consumer, share and streams groups have their own codecs, which load on first
  * use. Unknown key types are skipped.
  */
-export const groupCodec: EventCodec<GroupEvent> = {
+export const groupCodec: EventCodec<GroupEvent> = withUserHeader({
   encode(event) {
     if (event.kind === 'record') return groupTypeOfRecord(event.type)!.encode(event)
     if (event.kind === 'group') {
@@ -81,7 +82,7 @@ export const groupCodec: EventCodec<GroupEvent> = {
         return groupTypeOfRecord(readVersionPrefix(key))?.decode(key, value) ?? null
     }
   },
-}
+})
 
 function encodeOffset(committed: CommittedOffset): Buffer {
   const hasExpiry = committed.expireTimestampMs !== -1

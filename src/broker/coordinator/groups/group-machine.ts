@@ -2,6 +2,7 @@ import { unreachable } from '../../../base/assert.ts'
 import { getOrCreate } from '../../../base/collections.ts'
 import type { HostedDecision, HostedMachine } from '../../../state-machine/hosted-machine.ts'
 import type { Decision, DecisionContext } from '../../../state-machine/state-machine.ts'
+import { withUser } from '../charged-user.ts'
 import { EMPTY_CATALOG, type TopicCatalog } from '../known-topics.ts'
 import { joinGroup, validateJoin } from './classic/join-group.ts'
 import { NO_BYTES, protocolMetadata } from './classic/member.ts'
@@ -121,11 +122,11 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     const decision = new GroupDecisionBuilder(this.#config, context, this.#catalog, this.mayHoldNewerTopics)
     const reply = this.#decide(command, requestId, decision)
     if (reply !== null && requestId >= 0) decision.reply(requestId, reply)
-    return decision.build()
+    return this.#build(decision)
   }
 
   apply(event: GroupEvent): void {
-    const group = this.#getOrCreateGroup(event.groupId)
+    const group = this.#groupOf(event)
     if (event.kind === 'record') {
       // After the replay, `HeartbeatGroup.write` applies these events, so that a decision reads its own writes.
       if (this.#isReplaying) LOADED_GROUP_TYPES.get(event.type)!.replay(group, event)
@@ -149,7 +150,7 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
   applyInTransaction(event: GroupEvent, producerId: number): void {
     if (event.kind !== 'offset' || event.committed === null) return
     const stored = { ...event.committed, sequence: this.#sequence++ }
-    this.#getOrCreateGroup(event.groupId).offsets.putPending(producerId, event.topic, event.partition, stored)
+    this.#groupOf(event).offsets.putPending(producerId, event.topic, event.partition, stored)
     getOrCreate(this.#groupIdsByProducer, producerId, () => new Set()).add(event.groupId)
   }
 
@@ -176,6 +177,13 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     }
     this.#isReplaying = false
     this.#setRetentionTimer(decision)
+    return this.#build(decision)
+  }
+
+  #build(decision: GroupDecisionBuilder): HostedDecision<GroupCommand, GroupEvent, GroupReply> {
+    const { events } = decision
+    for (const [index, event] of events.entries())
+      events[index] = withUser(event, this.#groups.get(event.groupId)?.user, this.#memory.total)
     return decision.build()
   }
 
@@ -335,6 +343,12 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
 
   #setRetentionTimer(decision: GroupDecisionBuilder, delayMs = this.#config.offsetsRetentionCheckMs): void {
     decision.setTimer(RETENTION_TIMER, delayMs, { kind: 'retention-due' })
+  }
+
+  #groupOf({ groupId, user }: GroupEvent): Group {
+    const group = this.#getOrCreateGroup(groupId)
+    if (user !== undefined) group.chargeTo(user)
+    return group
   }
 
   #getOrCreateGroup(groupId: string): Group {

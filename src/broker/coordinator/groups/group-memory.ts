@@ -1,4 +1,4 @@
-import { ByteAccount } from '../../../base/byte-account.ts'
+import type { ByteAccount } from '../../../base/byte-account.ts'
 import { ClaimableAccount, fixedLimits, MemoryPool, type PoolLimits } from '../../../base/memory-pool.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import type { Member } from './classic/member.ts'
@@ -39,20 +39,25 @@ const CHARACTER_BYTES = 2
  */
 export class GroupMemory {
   readonly total: MemoryPool
-  /** The account for committed offsets, which also count towards the broker's total. */
-  readonly offsets: ByteAccount
+  /** The pool for committed offsets, which also count towards the broker's total. */
+  readonly offsets: MemoryPool
 
   constructor(bytesMax: number, userPercent?: PoolLimits['userPercent']) {
     this.total = new MemoryPool(fixedLimits(bytesMax, userPercent))
-    this.offsets = new ByteAccount(bytesMax * OFFSETS_SHARE)
+    this.offsets = new MemoryPool(fixedLimits(bytesMax * OFFSETS_SHARE, userPercent))
   }
 
   /** Creates the memory accounts of one group: for its members, its committed offsets, and everything else. */
-  createGroupAccounts(): Readonly<Record<'members' | 'offsets' | 'overhead', ClaimableAccount>> {
+  createGroupAccounts(): Readonly<
+    Record<'members' | 'offsets' | 'offsetsShare' | 'overhead', ClaimableAccount>
+  > {
     const { capacityBytes } = this.total
+    // The parent of `offsets`, which charges the same bytes to the second pool.
+    const offsetsShare = new ClaimableAccount(this.offsets)
     return {
       members: new ClaimableAccount(this.total, capacityBytes * GROUP_MEMBERS_SHARE),
-      offsets: new ClaimableAccount(this.total, capacityBytes * GROUP_OFFSETS_SHARE, this.offsets),
+      offsets: new ClaimableAccount(this.total, capacityBytes * GROUP_OFFSETS_SHARE, offsetsShare),
+      offsetsShare,
       overhead: new ClaimableAccount(this.total),
     }
   }

@@ -1,6 +1,7 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import type { TopicCheck } from '../../../model/security/permissions.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
+import type { Charged } from '../charged-user.ts'
 
 /**
  * The commands, events and replies of the group state machine, independent of Kafka API versions. The state
@@ -82,7 +83,9 @@ export interface CommittedOffset {
  * An event of the group state machine, stored as one record in `__consumer_offsets`. A null value is a
  * tombstone.
  */
-export type GroupEvent =
+export type GroupEvent = Charged & GroupChange
+
+type GroupChange =
   | HeartbeatGroupEvent
   | { readonly kind: 'group'; readonly groupId: string; readonly record: GroupRecord | null }
   | {

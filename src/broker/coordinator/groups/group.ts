@@ -104,8 +104,8 @@ export class Group {
 
   constructor(id: string, memory: GroupMemory) {
     this.id = id
-    const { members, offsets, overhead } = memory.createGroupAccounts()
-    this.#accounts = [members, offsets, overhead]
+    const { members, offsets, offsetsShare, overhead } = memory.createGroupAccounts()
+    this.#accounts = [members, offsets, offsetsShare, overhead]
     this.memberMemory = members
     this.pendingMembers = new PendingMembers(this.memberMemory)
     this.offsets = new GroupOffsetStore(offsets)
@@ -155,10 +155,12 @@ export class Group {
     for (const account of this.#accounts) account.clear()
   }
 
-  /**
-   * Counts the group's memory towards the share of the first user that joins it or commits to it. Kafka's records
-   * have no field for the user, so a new coordinator learns it from the next request.
-   */
+  /** The user that is charged for the group. */
+  get user(): string | undefined {
+    return this.#accounts[0]!.user
+  }
+
+  /** Counts the group's memory towards the share of the first user that joins it or commits to it. */
   chargeTo(user: string): void {
     for (const account of this.#accounts) account.chargeTo(user)
   }

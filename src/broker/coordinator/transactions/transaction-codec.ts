@@ -15,13 +15,14 @@ import {
   readVersionPrefix,
 } from '../../../protocol/version-prefix.ts'
 import type { EventCodec } from '../../../state-machine/state-machine.ts'
+import { withUserHeader } from '../charged-user.ts'
 import { TRANSACTION_STATES, type TransactionEvent, type TransactionRecord } from './transaction-types.ts'
 
 /** The record version that Kafka writes if `transaction.version` is 1 or 2. */
 const VALUE_VERSION = 1
 
 /** Encodes and decodes Kafka's `__transaction_state` records. */
-export const transactionCodec: EventCodec<TransactionEvent> = {
+export const transactionCodec: EventCodec<TransactionEvent> = withUserHeader({
   encode({ transactionalId, record }) {
     return {
       key: encodeRecordKey(writeTransactionLogKey, TRANSACTION_LOG_KEY_TYPE, { transactionalId }),
@@ -34,7 +35,7 @@ export const transactionCodec: EventCodec<TransactionEvent> = {
     const { transactionalId } = decodeRecordKey(readTransactionLogKey, key)
     return { transactionalId, record: value === null ? null : decodeRecord(value) }
   },
-}
+})
 
 function encodeRecord(record: TransactionRecord): Buffer {
   return encodeVersioned(writeTransactionLogValue, VALUE_VERSION, {

@@ -5,6 +5,7 @@ import type { Uuid } from '../../../base/uuid.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import type { HostedDecision, HostedMachine } from '../../../state-machine/hosted-machine.ts'
 import type { DecisionContext, RequestReply, TimerChange } from '../../../state-machine/state-machine.ts'
+import { withUser } from '../charged-user.ts'
 import type { TransactionConfig } from './transaction-config.ts'
 import { transactionBytes } from './transaction-memory.ts'
 import type {
@@ -108,7 +109,7 @@ export class TransactionMachine
   readonly #epochChanges = new Map<string, EpochChange>()
   readonly #waiters = new Map<string, Waiter[]>()
   readonly #memory: MemoryPool
-  /** The memory of each transactional ID. Its user is not stored, so is unknown after a coordinator change. */
+  /** The memory of each transactional ID. */
   readonly #accounts = new Map<string, ClaimableAccount>()
   readonly #isKnownTopic: (topicId: Uuid) => boolean
   /**
@@ -148,7 +149,8 @@ export class TransactionMachine
     return decision
   }
 
-  apply({ transactionalId, record }: TransactionEvent): void {
+  apply({ transactionalId, record, user }: TransactionEvent): void {
+    this.#assignUser(transactionalId, user)
     const growthBytes = this.#growthBytes(transactionalId, record ?? undefined)
     this.#accountOf(transactionalId).add(growthBytes)
     if (record === null) {
@@ -368,7 +370,8 @@ export class TransactionMachine
   #write(transactionalId: string, record: TransactionRecord, decision: TransactionDecisionBuilder): void {
     this.#trackEpochBump(transactionalId, this.#recordOf(transactionalId, decision), record)
     decision.records.set(transactionalId, record)
-    decision.events.push({ transactionalId, record })
+    const { user } = this.#accountOf(transactionalId)
+    decision.events.push(withUser<TransactionEvent>({ transactionalId, record }, user, this.#memory))
     if (isPrepared(record)) decision.effects.push(completionEffectOf(transactionalId, record))
   }
 

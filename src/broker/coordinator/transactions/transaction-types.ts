@@ -1,5 +1,6 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
+import type { Charged } from '../charged-user.ts'
 import type { TopicPartitions } from '../groups/group-types.ts'
 
 /**
@@ -69,7 +70,7 @@ export interface TransactionRecord extends ProducerIdAndEpoch {
 }
 
 /** An update of one transactional ID. A null record is a tombstone. */
-export interface TransactionEvent {
+export interface TransactionEvent extends Charged {
   readonly transactionalId: string
   readonly record: TransactionRecord | null
 }

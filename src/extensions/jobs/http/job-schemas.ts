@@ -222,8 +222,8 @@ const REPORT_RESULT = object('JobReportResult', {
   description: 'The outcome of one report on a job.',
   properties: {
     status: enumOf(
-      ['ok', 'stopping', 'lease-lost', 'result-too-large'],
-      '`ok`: the report was accepted. `stopping`: the lease was renewed, but the job is being cancelled. `lease-lost`: the report was rejected, because the token is stale. `result-too-large`: the report was rejected and you still hold the lease.',
+      ['ok', 'stopping', 'lease-lost', 'result-too-large', 'result-dropped'],
+      '`ok`: the report was accepted. `stopping`: the lease was renewed, but the job is being cancelled. `lease-lost`: the report was rejected, because the token is stale. `result-too-large`: the report was rejected and you still hold the lease. `result-dropped`: the job is completed, but the queue had no disk space for its result.',
     ),
   },
 })

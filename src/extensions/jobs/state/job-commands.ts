@@ -43,10 +43,10 @@ export interface JobReport {
 }
 
 /**
- * The outcome of a worker's report. `stopping` is a renewal of work that is being cancelled. `result-too-large`
- * means that the queue's owner has no disk space for the result.
+ * The outcome of a worker's report. `stopping` is a renewal of work that is being cancelled. `result-dropped`
+ * means that the job is completed, but its queue had no disk space for the result.
  */
-export type ReportStatus = 'ok' | 'stopping' | 'lease-lost' | 'result-too-large'
+export type ReportStatus = 'ok' | 'stopping' | 'lease-lost' | 'result-dropped'
 
 /** A client's command for one job queue. */
 export type JobCommand = { readonly queue: string } & (

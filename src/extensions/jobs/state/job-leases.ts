@@ -23,8 +23,6 @@ import { jobEvents, LEASE_BYTES, type Queue, type QueueStore } from './queue-sto
 
 /** The maximum number of running jobs per queue. It bounds the time that deleting the queue takes. */
 const RUNNING_JOBS_MAX = 10_000
-/** A result up to this size is stored even if the owner's disk space is used up, so that the queue drains. */
-const SMALL_RESULT_BYTES = 1_024
 const EXPIRED_ERROR = 'the lease expired because the worker did not renew it while processing the job'
 
 /** The changes that a batch of reports makes to one queue. */
@@ -50,7 +48,7 @@ export class JobLeases implements WorkSource {
   readonly #queues: QueueStore
   readonly #index: LeaseIndex
   /** The outcomes of attempts since this broker became the leader. */
-  readonly counts = { completedJobs: 0, failedJobs: 0, retriedJobs: 0, expiredJobs: 0 }
+  readonly counts = { completedJobs: 0, failedJobs: 0, retriedJobs: 0, expiredJobs: 0, droppedResults: 0 }
 
   constructor(queues: QueueStore, index: LeaseIndex) {
     this.#queues = queues
@@ -125,6 +123,7 @@ export class JobLeases implements WorkSource {
     const { id, token, action, result = '' } = report
     const job = changes.jobs.get(id) ?? queue.jobs.find(id)
     if (job === undefined) return 'lease-lost'
+    if (job.isResultDropped && action === 'complete' && token === job.reportedToken) return 'result-dropped'
     const lease = queue.leases.get(id)
     if (!isRunning(job) || lease === undefined || !isHeldBy(lease, user, token))
       return repeatedReportStatus(report, job.stage === 'completed', job.reportedToken)
@@ -141,27 +140,32 @@ export class JobLeases implements WorkSource {
         changes.endLease(id, { ...job, stage, attempt: job.attempt - 1, atMs: wallMs })
         return 'ok'
       }
-      case 'complete':
-        if (!this.#canStore(queue, result)) return 'result-too-large'
+      case 'complete': {
+        // The work is done. Rejecting the report would repeat it, and keep the queue from freeing any space.
+        const isResultDropped = !this.#queues.canStore(queue, result)
         this.counts.completedJobs++
-        changes.endLease(id, { ...job, stage: 'completed', atMs: wallMs, reportedToken: token }, result)
-        return 'ok'
+        if (isResultDropped) this.counts.droppedResults++
+        const completed: Job = {
+          ...job,
+          stage: 'completed',
+          atMs: wallMs,
+          reportedToken: token,
+          isResultDropped,
+        }
+        changes.endLease(id, completed, isResultDropped ? '' : result)
+        return isResultDropped ? 'result-dropped' : 'ok'
+      }
       case 'fail': {
         const error = truncateError(report.error)
         const failed = this.#failAttempt(queue, { ...job, reportedToken: token }, wallMs, report.isRetryable)
         changes.endLease(
           id,
           failed,
-          this.#canStore(queue, error) ? error : truncateError(error, SHORT_ERROR_LENGTH),
+          this.#queues.canStore(queue, error) ? error : truncateError(error, SHORT_ERROR_LENGTH),
         )
         return 'ok'
       }
     }
-  }
-
-  #canStore({ stored }: Queue, outcome: string): boolean {
-    const bytes = Buffer.byteLength(outcome)
-    return bytes <= SMALL_RESULT_BYTES || this.#queues.diskOf(stored).canGrow(bytes)
   }
 
   expire(name: string, id: string, token: number, { wallMs }: ServiceContext): JobDecision {

@@ -38,6 +38,8 @@ import { topicEffect } from './topic-effects.ts'
 
 /** The jobs of further queues are reported as one sum, which bounds the time of a scrape. */
 const METRIC_QUEUES_MAX = 100
+const RESULT_DROPPED_ERROR =
+  "the job completed, but its result was dropped because the queue had no disk space: shorten the queue's retention, add disk space or raise service.storage.bytes"
 
 /** Handles the commands and queries with which clients manage queues, and add and inspect jobs. */
 export class JobQueues {
@@ -97,7 +99,7 @@ export class JobQueues {
       job: summarize(queue, job),
       payload: context.readValue(payloadKey(job)),
       result,
-      error,
+      error: job.isResultDropped ? { text: RESULT_DROPPED_ERROR } : error,
     }
   }
 
@@ -232,6 +234,7 @@ function createJob(
     payloadBytes: Buffer.byteLength(payload),
     outcomeOffset: 0,
     outcomeBytes: 0,
+    isResultDropped: false,
     reportedToken: 0,
     hash,
   }

@@ -44,6 +44,8 @@ export interface Job {
   /** The outcome is the result of a completed job, and otherwise the last error. It has 0 bytes if absent. */
   readonly outcomeOffset: number
   readonly outcomeBytes: number
+  /** Whether the job completed while there was no disk space for its result. */
+  readonly isResultDropped: boolean
   /** The token of the last accepted `complete` or `fail`, or 0. */
   readonly reportedToken: number
   readonly hash: DeduplicationHash | null
@@ -66,6 +68,8 @@ const AT = {
   hash: 50,
 } as const
 export const ROW_BYTES = 62
+/** The bit of the `priority` byte that stores `isResultDropped`. */
+const RESULT_DROPPED = 0x80
 export const TAG_COUNT = 2 ** 24
 
 /** Decodes the row at the position `at`. The result does not refer to `rows`. */
@@ -75,7 +79,8 @@ export function decodeJob(rows: Buffer, at: number): Job {
     number: rows.readUIntBE(at + AT.number, 6),
     tag: rows.readUIntBE(at + AT.tag, 3),
     stage: STAGES[rows[at + AT.stage]!]!,
-    priority: rows[at + AT.priority]!,
+    priority: rows[at + AT.priority]! & ~RESULT_DROPPED,
+    isResultDropped: rows[at + AT.priority]! >= RESULT_DROPPED,
     attempt: rows[at + AT.attempt]!,
     enqueuedMs: rows.readUIntBE(at + AT.enqueuedMs, 6),
     atMs: rows.readUIntBE(at + AT.atMs, 6),
@@ -96,7 +101,7 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
     rows.writeUIntBE(job.number, at + AT.number, 6)
     rows.writeUIntBE(job.tag, at + AT.tag, 3)
     rows[at + AT.stage] = STAGES.indexOf(job.stage)
-    rows[at + AT.priority] = job.priority
+    rows[at + AT.priority] = job.priority | (job.isResultDropped ? RESULT_DROPPED : 0)
     rows[at + AT.attempt] = job.attempt
     rows.writeUIntBE(Math.floor(job.enqueuedMs), at + AT.enqueuedMs, 6)
     rows.writeUIntBE(Math.floor(job.atMs), at + AT.atMs, 6)

@@ -259,8 +259,7 @@ describe('a queue', () => {
     expect(fixture.replies.at(-1)).toMatchObject({ reason: 'too-many-jobs' })
     expect(fixture.put('daily', {}).kind).toBe('put')
     for (let jobs = take(); jobs.length > 0; jobs = take()) {
-      expect(report('complete', jobs, { result: '1'.repeat(20_000) })).toContain('result-too-large')
-      report('complete', jobs, { result: '1' })
+      expect(report('complete', jobs, { result: '1'.repeat(20_000) })).toContain('result-dropped')
     }
     expect([memory.backlog.usedBytes, memory.disk.usedBytes]).toEqual([emptyBytes, 0])
   })
@@ -477,3 +476,34 @@ describe('a checkpoint', () => {
     expect(observe(replayed) === observe(original)).toBe(true)
   })
 })
+
+it('completes a job whose result has no disk space, and reports the dropped result', () => {
+  fixture = new SchedulerFixture(NOON, limitedMemory(20_000))
+  put()
+  const [id] = enqueue({ priority: 3 })
+  const jobs = take()
+  for (let round = 0; round < 2; round++) {
+    expect(report('complete', jobs, { result: '1'.repeat(20_000) })).toEqual(['result-dropped'])
+    expect(show(id)).toMatchObject({
+      job: { state: 'completed', attempt: 1, priority: 3 },
+      error: { text: expect.stringContaining('no disk space') },
+    })
+    fixture.restart()
+  }
+})
+
+it.each(['renew', 'release', 'complete', 'fail'] as const)(
+  'lets only the user that took a job or run %s it',
+  (action) => {
+    enqueue({})
+    fixture.put('daily', { target: { worker: queue } })
+    fixture.execute({ kind: 'trigger', id: 'daily' })
+    fixture.context = { principal: 'ann' }
+    const jobs = take()
+    fixture.restart()
+    fixture.context = { principal: 'mallory' }
+    expect(report(action, jobs)).toEqual(['lease-lost', 'lease-lost'])
+    fixture.context = { principal: 'ann' }
+    expect(report(action, jobs)).toEqual(['ok', 'ok'])
+  },
+)

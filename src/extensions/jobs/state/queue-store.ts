@@ -21,6 +21,10 @@ const QUEUE_BYTES = 5_000
 /** Job numbers are given to queues in ranges of this size, so that a number alone identifies the queue. */
 const RANGE_SIZE = 2 ** 16
 const CHECKPOINT_EVENT_JOBS = 500
+/** A result or error up to this size is always stored. It adds no more to the log than the job's rows. */
+const TINY_OUTCOME_BYTES = 128
+/** A result or error up to this size is stored while the disk has no space for any queue. */
+const SMALL_OUTCOME_BYTES = 1_024
 /** Replaces a lease that a log repair has discarded. No worker has its token, so it expires. */
 const LOST_LEASE: Lease = { token: 0, owner: '', leaseMs: 30_000 }
 
@@ -121,8 +125,17 @@ export class QueueStore implements ValueCapability {
     return this.#memory.backlog.of(owner?.name).resource(`queue ${name}`)
   }
 
-  diskOf({ owner }: StoredQueue): MemoryAccount {
-    return this.#memory.disk.of(owner?.name)
+  diskOf({ name, owner }: StoredQueue): MemoryAccount {
+    return this.#memory.disk.of(owner?.name).resource(`queue ${name}`)
+  }
+
+  /** Returns whether a queue has the disk space for a job's result or error. */
+  canStore({ stored }: Queue, outcome: string): boolean {
+    const bytes = Buffer.byteLength(outcome)
+    const isLowOnSpace = !this.#memory.disk.fitsLocally(1)
+    return (
+      bytes <= (isLowOnSpace ? SMALL_OUTCOME_BYTES : TINY_OUTCOME_BYTES) || this.diskOf(stored).canGrow(bytes)
+    )
   }
 
   /** Returns why the owner of `stored` cannot be charged for an existing queue, or null if it can. */

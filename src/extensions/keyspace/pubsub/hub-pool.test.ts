@@ -11,7 +11,7 @@ it('frees the hub of a user who has unsubscribed, so that active users need not 
     const hub = hubs.hubOf(`${user}`)
     expect(hub).not.toBe(busy)
     hub.add(`${user}`, ['cnews'])
-    hub.remove('cnews')
+    hub.remove(`${user}`, 'cnews')
     await cluster.until(new Promise((resolve) => hub.sync(resolve)))
   }
 })

@@ -10,7 +10,7 @@ function setUp() {
       sequence,
     )
   const publish = (channel: string, message: string) =>
-    mailboxes.send([mailboxes.address(channel, message, { spend() {} })])
+    mailboxes.send([mailboxes.address(channel, message, new Map())])
   poll(1, {
     isFirst: true,
     mayWait: false,

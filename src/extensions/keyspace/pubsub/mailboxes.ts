@@ -1,9 +1,7 @@
-import { addTo, sumBy } from '../../../base/collections.ts'
+import { addTo, getOrCreate, sumBy } from '../../../base/collections.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { NO_CHANGE, replyWith, type ServiceDecision } from '../../../state-machine/service/service-machine.ts'
 import type { RequestReply } from '../../../state-machine/state-machine.ts'
-import { matchesGlob } from '../commands/glob.ts'
-import type { WorkMeter } from '../limit-error.ts'
 import {
   type Delivery,
   POLL_WAIT_MS,
@@ -12,6 +10,7 @@ import {
   type PubSubReply,
   type Selector,
 } from './messages.ts'
+import { BoundedMatcher, PatternIndex } from './patterns.ts'
 
 /** A hub that has not polled for this long loses its mailbox. */
 const EXPIRY_MS = 5_000
@@ -21,13 +20,20 @@ const FREED_BYTES_MIN = 512 * 1024
 const DELIVERY_OVERHEAD_BYTES = 128
 /** Limits the number of pushes that one poll can cause. */
 const BYTES_PER_RECEIVER = 4
+/** The pattern matching that the leader does for one request. Each mailbox gets an equal part. */
+const MATCH_WORK_MAX = 8_000
 const NONE = { kind: 'pubsub-none' } as const
 
 type Decision = ServiceDecision<PubSubCommand, never, PubSubReply>
 
+/** The pattern matching that one request has caused, by mailbox. */
+export type Matchers = Map<Mailbox, BoundedMatcher>
+
 /** A message with its receivers. It has no effect until it is passed to `Mailboxes.send`. */
 export interface Publication {
   readonly receiverCount: number
+  /** The publisher's part of the work: one unit per target, but at most one per mailbox. */
+  readonly work: number
   readonly targets: readonly {
     readonly mailbox: Mailbox
     readonly delivery: Delivery
@@ -44,19 +50,34 @@ export class Mailboxes {
     return sumBy([...this.#mailboxes.values()], (mailbox) => mailbox.subscriptionCount)
   }
 
-  /** Finds the receivers of a message. `meter` is charged for the pattern matching, and may throw. */
-  address(channel: ByteString, message: ByteString, meter: WorkMeter): Publication {
+  /**
+   * Finds the receivers of a message. Subscribers choose their patterns, so matching must not fail a publisher.
+   * If a mailbox has used its part of the work, its hub does the matching, and those receivers are not counted.
+   */
+  address(channel: ByteString, message: ByteString, matchers: Matchers): Publication {
     const targets: Publication['targets'][number][] = []
     for (const mailbox of this.#mailboxes.values()) {
       const count = mailbox.channels.get(channel)
       if (count !== undefined) targets.push({ mailbox, count, delivery: [`c${channel}`, channel, message] })
-      meter.spend(Math.floor(mailbox.patterns.size / 4))
-      for (const [pattern, count] of mailbox.patterns)
-        if (matchesGlob(pattern, channel, meter))
-          targets.push({ mailbox, count, delivery: [`p${pattern}`, channel, message] })
+      const group = mailbox.patternIndex.groupOf(channel)
+      if (group === undefined) continue
+      const matcher = getOrCreate(
+        matchers,
+        mailbox,
+        () => new BoundedMatcher(MATCH_WORK_MAX / this.#mailboxes.size),
+      )
+      const patterns = matcher.match(group.patterns, channel)
+      if (patterns === null)
+        targets.push({ mailbox, count: 0, delivery: [`u${group.prefix}`, channel, message] })
+      for (const pattern of patterns ?? [])
+        targets.push({
+          mailbox,
+          count: mailbox.patterns.get(pattern)!,
+          delivery: [`p${pattern}`, channel, message],
+        })
     }
-    meter.spend(targets.length)
-    return { targets, receiverCount: sumBy(targets, ({ count }) => count) }
+    const work = Math.min(targets.length, this.#mailboxes.size)
+    return { targets, work, receiverCount: sumBy(targets, ({ count }) => count) }
   }
 
   /** Queues messages. Returns the replies to waiting polls, which must be part of the publishing decision. */
@@ -118,6 +139,7 @@ class Mailbox {
   wokenSequence = 0
   /** The poll that has no reply yet. */
   requestId: number | null = null
+  #patternIndex: PatternIndex | null = null
   #deliveries: Delivery[] = []
   #bytes = 0
   readonly #selectorBytes = new Map<Selector, number>()
@@ -127,8 +149,14 @@ class Mailbox {
     return this.#deliveries.length === 0 && this.#overflowed.size === 0
   }
 
+  get patternIndex(): PatternIndex {
+    this.#patternIndex ??= new PatternIndex(this.patterns.keys())
+    return this.#patternIndex
+  }
+
   setCount(selector: Selector, count: number): void {
     const counts = selector[0] === 'p' ? this.patterns : this.channels
+    if (counts === this.patterns) this.#patternIndex = null
     const name = selector.slice(1)
     this.subscriptionCount += count - (counts.get(name) ?? 0)
     if (count === 0) counts.delete(name)

@@ -4,6 +4,10 @@ import type { ByteString } from '../../../endpoint/resp-reply.ts'
 export type Selector = ByteString
 export type SelectorKind = 'c' | 'p'
 
+/**
+ * A message for the subscribers of a selector. The selector can also be `u` followed by a prefix: the hub must
+ * then match the channel against its patterns with that prefix.
+ */
 export type Delivery = readonly [selector: Selector, channel: ByteString, message: ByteString]
 
 /** Takes all messages from a hub's mailbox, and then changes the hub's subscriptions. */

@@ -102,7 +102,7 @@ export class Subscriber implements Receiver {
 
   #remove(selector: Selector): boolean {
     if (!this.#selectors.delete(selector)) return false
-    this.#hub.remove(selector)
+    this.#hub.remove(this.#user, selector)
     this.#peer.release(bytesOf(selector))
     return true
   }

@@ -1,9 +1,10 @@
-import { getOrCreate, sumBy } from '../../../base/collections.ts'
+import { addTo, getOrCreate, sumBy } from '../../../base/collections.ts'
 import type { MemoryPool } from '../../../base/memory-pool.ts'
 import { sleep, withTimeout } from '../../../base/timing.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import { type KeyspacePort, MACHINE_KEY } from '../state/keyspace-command.ts'
 import { type Delivery, POLL_WAIT_MS, type PollResult, type Selector } from './messages.ts'
+import { BoundedMatcher } from './patterns.ts'
 
 /** A leader behind a network partition never responds. */
 const POLL_TIMEOUT_MS = POLL_WAIT_MS + 2_000
@@ -11,27 +12,24 @@ const RETRY_MS = 20
 /** How long a change may wait for a leader. */
 const HOLD_MS = 10_000
 const POLL_CHANGES_MAX = 512
-const CHANNEL_OVERHEAD_BYTES = 256
+const CHANNEL_OVERHEAD_BYTES = 400
 /**
- * Every PUBLISH of every user is matched against every pattern. A pattern is therefore charged this much for
+ * A pattern costs work for every PUBLISH below its prefix. It is therefore charged this much for
  * each `*` and `?`, and for each byte from the first `[` on.
  */
 const WILDCARD_BYTES = 16 * 1024
 const WILDCARDS = /[*?]|\[.*/gs
 /** Delivery yields to the event loop after this much work. A push costs 1, plus 1 for each 4 KiB. */
 const SLICE_WORK_MAX = 128
+/** Limits on the hub's own pattern matching, in µs. The subscribers of a pattern that exceeds one are dropped. */
+const MATCH_WORK_MAX = 5_000
+const POLL_MATCH_WORK_MAX = 1_000_000
+const MATCH_WORK_PER_PUSH = 16
 
 export interface Receiver {
   receive(delivery: Delivery): void
   /** Called if messages of a selector were dropped. */
   onOverflow(): void
-}
-
-interface Entry {
-  /** The first subscriber, which is charged for the entry. */
-  readonly user: string
-  /** The number of subscriptions, including changes that the leader has not confirmed. */
-  count: number
 }
 
 interface Waiter {
@@ -50,8 +48,11 @@ export class SubscriptionHub {
   readonly users = new Set<string>()
   readonly #port: KeyspacePort
   readonly #memory: MemoryPool
-  readonly #entries = new Map<Selector, Entry>()
+  /** The number of subscriptions of each user, including changes that the leader has not confirmed. */
+  readonly #entries = new Map<Selector, Map<string, number>>()
   readonly #receivers = new Map<Selector, Set<Receiver>>()
+  /** The keys of `#receivers` that are patterns. */
+  readonly #patterns = new Set<Selector>()
   /** The selectors whose count must be sent, oldest first. */
   #changed = new Set<Selector>()
   readonly #waiters = new Set<Waiter>()
@@ -68,25 +69,28 @@ export class SubscriptionHub {
 
   /** Counts one subscription for each of the distinct selectors. Returns an error instead if it cannot. */
   add(user: string, selectors: readonly Selector[]): string | null {
-    const bytes = sumBy(selectors, (selector) => (this.#entries.has(selector) ? 0 : bytesOf(selector)))
+    const bytes = sumBy(selectors, (selector) =>
+      this.#entries.get(selector)?.has(user) ? 0 : bytesOf(selector),
+    )
     const account = this.#memory.of(user)
-    if (!account.canGrow(bytes))
+    if (!account.fits(bytes))
       return 'OOM too many different channels and patterns are subscribed on this broker: unsubscribe from some, or use fewer wildcards'
     account.add(bytes)
     this.users.add(user)
     for (const selector of selectors) {
-      getOrCreate(this.#entries, selector, () => ({ user, count: 0 })).count++
+      const counts = getOrCreate(this.#entries, selector, () => new Map())
+      addTo(counts, user, 1)
       this.#changed.add(selector)
     }
     return null
   }
 
-  remove(selector: Selector): void {
-    const entry = this.#entries.get(selector)!
+  remove(user: string, selector: Selector): void {
+    const counts = this.#entries.get(selector)!
     this.#changed.add(selector)
-    if (--entry.count > 0) return
-    this.#entries.delete(selector)
-    this.#memory.of(entry.user).add(-bytesOf(selector))
+    addTo(counts, user, -1)
+    if (!counts.has(user)) this.#memory.of(user).add(-bytesOf(selector))
+    if (counts.size === 0) this.#entries.delete(selector)
   }
 
   /** Starts or stops the delivery of a selector's messages to a receiver. */
@@ -94,7 +98,10 @@ export class SubscriptionHub {
     const receivers = getOrCreate(this.#receivers, selector, () => new Set())
     if (isReceiving) receivers.add(receiver)
     else receivers.delete(receiver)
-    if (receivers.size === 0) this.#receivers.delete(selector)
+    if (selector[0] === 'p') this.#patterns.add(selector)
+    if (receivers.size > 0) return
+    this.#receivers.delete(selector)
+    this.#patterns.delete(selector)
   }
 
   /**
@@ -137,7 +144,8 @@ export class SubscriptionHub {
     const counts: [Selector, number][] = []
     for (const selector of this.#changed) {
       this.#changed.delete(selector)
-      if (counts.push([selector, this.#entries.get(selector)?.count ?? 0]) === POLL_CHANGES_MAX) break
+      const count = sumBy([...(this.#entries.get(selector)?.values() ?? [])], (each) => each)
+      if (counts.push([selector, count]) === POLL_CHANGES_MAX) break
     }
     const waiters = [...this.#waiters]
     const mayWait = counts.length === 0 && waiters.length === 0
@@ -171,18 +179,55 @@ export class SubscriptionHub {
     waiter.done(isConfirmed)
   }
 
-  async #deliver({ deliveries, overflowed }: PollResult): Promise<void> {
-    for (const selector of overflowed)
-      for (const receiver of this.#receivers.get(selector) ?? []) receiver.onOverflow()
+  async #deliver(result: PollResult): Promise<void> {
     let work = 0
+    for (const stepWork of this.#deliverySteps(result)) {
+      work += stepWork
+      if (work < SLICE_WORK_MAX) continue
+      work = 0
+      await new Promise<void>((resolve) => this.#port.environment!.defer(resolve))
+    }
+  }
+
+  /** Yields the work of each step. */
+  *#deliverySteps({ deliveries, overflowed }: PollResult): Generator<number> {
+    for (const selector of overflowed)
+      for (const each of selector[0] === 'u' ? this.#patternsBelow(selector) : [selector]) this.#drop(each)
+    let matchWorkLeft = POLL_MATCH_WORK_MAX
     for (const delivery of deliveries)
-      for (const receiver of this.#receivers.get(delivery[0]) ?? []) {
-        receiver.receive(delivery)
-        work += 1 + delivery[2].length / 4_096
-        if (work < SLICE_WORK_MAX) continue
-        work = 0
-        await new Promise<void>((resolve) => this.#port.environment!.defer(resolve))
-      }
+      if (delivery[0][0] === 'u') matchWorkLeft -= yield* this.#match(delivery, matchWorkLeft)
+      else yield* this.#push(delivery)
+  }
+
+  /** Delivers a message that the leader has not matched. Returns the work of matching it. */
+  *#match([selector, channel, message]: Delivery, workMax: number): Generator<number, number> {
+    let work = 0
+    yield 1
+    for (const pattern of this.#patternsBelow(selector)) {
+      const matcher = new BoundedMatcher(Math.min(MATCH_WORK_MAX, workMax - work))
+      const matches = matcher.match([pattern.slice(1)], channel)
+      if (matches === null) this.#drop(pattern)
+      else if (matches.length > 0) yield* this.#push([pattern, channel, message])
+      work += matcher.work
+      yield matcher.work / MATCH_WORK_PER_PUSH
+    }
+    return work
+  }
+
+  #patternsBelow(unmatched: Selector): Selector[] {
+    const start = `p${unmatched.slice(1)}`
+    return [...this.#patterns].filter((selector) => selector.startsWith(start))
+  }
+
+  *#push(delivery: Delivery): Generator<number> {
+    for (const receiver of this.#receivers.get(delivery[0]) ?? []) {
+      receiver.receive(delivery)
+      yield 1 + delivery[2].length / 4_096
+    }
+  }
+
+  #drop(selector: Selector): void {
+    for (const receiver of this.#receivers.get(selector) ?? []) receiver.onOverflow()
   }
 }
 

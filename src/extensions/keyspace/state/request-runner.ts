@@ -13,7 +13,7 @@ import { checkAccess, execute, hasValidArity } from '../commands/execute.ts'
 import { LimitError } from '../limit-error.ts'
 import { findScriptCommand, type ScriptContext } from '../lua/script-commands.ts'
 import type { Scripting } from '../lua/scripting.ts'
-import type { Mailboxes, Publication } from '../pubsub/mailboxes.ts'
+import type { Mailboxes, Matchers, Publication } from '../pubsub/mailboxes.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import { checkLimit, KEY_BYTES_MAX } from '../store/limits.ts'
 import { accessCheck, aclState } from './caller.ts'
@@ -54,6 +54,7 @@ export class RequestRunner implements ScriptContext {
   #isAllowed: PermissionCheck = () => false
   #checkWork = 0
   #workMax = 0
+  #matchers: Matchers | null = null
   // The last command that ran. Most commands have the name of the previous one.
   #commandName = ''
   #command: Command<ScriptContext> | undefined
@@ -95,7 +96,16 @@ export class RequestRunner implements ScriptContext {
       // The charge that exceeded the limit was for work that was not done.
       this.work = Math.min(this.work, this.#workMax)
       return encode({ error: error.message })
+    } finally {
+      this.#endMatching()
     }
+  }
+
+  /** Counts a request's pattern matching towards the batch. It is exempt from the request's own work limit. */
+  #endMatching(): void {
+    if (this.#matchers === null) return
+    for (const { work } of this.#matchers.values()) this.work += work
+    this.#matchers = null
   }
 
   denial(operation: Operation, type: ResourceType, name: ByteString): string | undefined {
@@ -119,7 +129,9 @@ export class RequestRunner implements ScriptContext {
 
   publish(channel: ByteString, message: ByteString): number {
     checkLimit('the channel name', channel.length, 'bytes', KEY_BYTES_MAX)
-    const publication = this.#state.mailboxes.address(channel, message, this)
+    this.#matchers ??= new Map()
+    const publication = this.#state.mailboxes.address(channel, message, this.#matchers)
+    this.spend(publication.work)
     this.published.push(publication)
     return publication.receiverCount
   }

@@ -341,15 +341,27 @@ describe('limits', () => {
     expect(store.run(() => store.delete('window'), { user: 'bob' })).toBeNull()
   })
 
-  it('charges a key to the user who enlarges it', () => {
+  it('charges a key to the user who replaces or renames it', () => {
     const memory = new MemoryPool()
     const store = new LoggedStore(memory)
-    store.run(() => [store.setString('a', ''), store.setString('b', ''), store.setField('c', 'f', '')])
-    store.run(
-      () => [store.setString('a', large), store.rename('b', 'longer'), store.setField('c', 'g', '')],
-      { user: 'bob' },
-    )
+    store.run(() => [store.setString('a', ''), store.setString('b', '')])
+    store.run(() => [store.setString('a', large), store.rename('b', 'c')], { user: 'bob' })
     expect([...memory.users.keys()]).toEqual(['bob'])
+  })
+
+  it('keeps the owner of a key that another user extends, and leaves room for that owner', () => {
+    const memory = limitedMemory(20_000, 50, 80).state
+    const store = new LoggedStore(memory)
+    const text = 'x'.repeat(1_000)
+    store.run(() => [store.setString('a', text), store.setField('b', 'f', text)], { user: 'ann' })
+    store.run(() => store.setString('a', `${text} and more`), { user: 'bob' })
+    for (
+      let field = 0;
+      store.run(() => store.setField('b', `${field}`, 'v'), { user: 'bob' }) === null;
+      field++
+    );
+    expect([...memory.users.keys()]).toEqual(['ann'])
+    expect(store.run(() => store.setString('c', text), { user: 'ann' })).toBeNull()
   })
 })
 

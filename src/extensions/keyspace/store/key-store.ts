@@ -1,4 +1,5 @@
 import { assert } from '../../../base/assert.ts'
+import { getOrCreate } from '../../../base/collections.ts'
 import { MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { HashSecret } from '../../../base/rate/key-hash.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
@@ -85,6 +86,8 @@ export class KeyStore {
   #meter: WorkMeter | undefined
   #changes: Change[] = []
   #userBytesBefore = 0
+  /** The usage of the other users whose keys the transaction has changed, before it did so. */
+  #ownerBytesBefore: Map<string, number> | null = null
   #committedBytes = 0
   #uncommittedExpiries = 0
 
@@ -126,12 +129,13 @@ export class KeyStore {
     this.#table = new EntryTable(this.#memory, { low: bytes.readInt32BE(0), high: bytes.readInt32BE(4) })
   }
 
-  /** Starts a transaction at the keyspace time `nowMs`. `user` is charged for the keys that it enlarges. */
+  /** Starts a transaction at the keyspace time `nowMs`. `user` is charged for the keys that it creates. */
   begin(user: string, nowMs: number, meter?: WorkMeter): void {
     assert(this.#changes.length === 0, 'the previous keyspace transaction is still open')
     const account = this.#memory.users.get(user)
     this.#user = account?.user ?? user
     this.#userBytesBefore = account?.usedBytes ?? 0
+    this.#ownerBytesBefore = null
     this.#clockMs = Math.max(this.#clockMs, nowMs)
     this.#meter = meter
   }
@@ -140,6 +144,7 @@ export class KeyStore {
   commit(): void {
     const changes = this.#changes
     if (changes.length > 0) this.#checkMemory()
+    if (this.#ownerBytesBefore !== null) this.#checkOwners(this.#ownerBytesBefore)
     this.#expiredCount += this.#uncommittedExpiries
     this.#end()
     for (let index = 0; index < changes.length; index++) {
@@ -205,11 +210,14 @@ export class KeyStore {
   setString(key: ByteString, value: ByteString, deadlineMs = NO_DEADLINE): void {
     checkLimit('the string', value.length, 'bytes', VALUE_BYTES_MAX)
     const previous = this.#find(key)
+    // A string that more than doubles is mostly the writer's data, and counts as a new key.
     const keepsOwner =
       previous !== undefined &&
       previous.owner !== this.#user &&
-      memoryBytesOf(key, value) <= memoryBytesOf(key, previous.value)
-    this.#put(key, { value, deadlineMs, owner: keepsOwner ? previous.owner : this.#user })
+      memoryBytesOf(key, value) <= 2 * memoryBytesOf(key, previous.value)
+    const owner = keepsOwner ? previous.owner : this.#user
+    this.#trackOwner(owner)
+    this.#put(key, { value, deadlineMs, owner })
   }
 
   /** Does nothing if the key is missing. */
@@ -230,7 +238,8 @@ export class KeyStore {
     const entry = this.#find(from)
     if (entry === undefined || from === to) return
     this.#remove(from)
-    this.#put(to, to.length > from.length ? { ...entry, owner: this.#user } : entry)
+    // The previous owner may have no permission to delete the new key.
+    this.#put(to, { ...entry, owner: this.#user })
   }
 
   /** Deletes all keys, in time that does not depend on their number. */
@@ -503,6 +512,7 @@ export class KeyStore {
   ): void {
     const { value, owner } = entry
     const addedBytes = value.memoryBytes - bytesBefore
+    this.#trackOwner(owner)
     this.#table.charge(owner, addedBytes)
     if (work >= PADDED_WORK_MIN) this.#event.pad(Math.floor(work * PADDING_BYTES_PER_WORK))
     this.#record(key, workOf(key) + work, () => {
@@ -512,7 +522,26 @@ export class KeyStore {
     checkLimit('the collection', value.size, 'elements', ELEMENTS_MAX)
     checkLimit('the collection', value.dataBytes, 'bytes', VALUE_BYTES_MAX)
     if (value.size === 0) this.#remove(key)
-    else if (addedBytes > 0 && owner !== this.#user) this.#setAttributes(key, { ...entry, owner: this.#user })
+  }
+
+  /** Call this before a key of `owner` changes in size. */
+  #trackOwner(owner: string): void {
+    if (owner === this.#user) return
+    this.#ownerBytesBefore ??= new Map()
+    getOrCreate(this.#ownerBytesBefore, owner, () => this.#memory.of(owner).usedBytes)
+  }
+
+  /** Lets a user enlarge the keys of others only as far as one resource may fill their share. */
+  #checkOwners(bytesBefore: ReadonlyMap<string, number>): void {
+    for (const [owner, bytes] of bytesBefore) {
+      const { usedBytes, freeBytes } = this.#memory.of(owner)
+      const { limits } = this.#memory
+      if (usedBytes <= Math.max(bytes, ((usedBytes + freeBytes) * limits.resourcePercent()) / 100)) continue
+      throw new LimitError(
+        `OOM ${limits.reject('resource', owner, "another user's key")}: delete unused keys`,
+        'memory',
+      )
+    }
   }
 
   /** Adds a change to the undo log. Nothing may throw between the change and this call. */

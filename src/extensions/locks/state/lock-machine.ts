@@ -168,10 +168,9 @@ export class LockMachine implements ServiceMachine<LockCommand, LockEvent, LockR
         holders.length < Math.min(request.limit, holderLimit(holders))
       if (!isFree && waitMs === 0)
         return this.#replyAfterCommit(requestId, { kind: 'busy', lock: this.#state(name, context) })
-      const detail =
-        this.#waitQueues.waitersOf(name).length >= LOCK_WAITERS_MAX
-          ? `the maximum of ${LOCK_WAITERS_MAX} requests are already waiting for it`
-          : this.#memory.of(request.user).rejection(lockRequestBytes(request))
+      const detail = this.#waitQueues.hasSlotFor(request, LOCK_WAITERS_MAX)
+        ? this.#memory.of(request.user).rejection(lockRequestBytes(request))
+        : `your share of the maximum of ${LOCK_WAITERS_MAX} requests is already waiting for it`
       if (detail !== null) return replyWith(requestId, { kind: 'too-many', detail })
     }
     this.#waitQueues.put({

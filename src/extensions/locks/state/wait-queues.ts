@@ -1,5 +1,5 @@
 import { getOrCreate } from '../../../base/collections.ts'
-import type { MemoryPool } from '../../../base/memory-pool.ts'
+import { type MemoryPool, SlotPool } from '../../../base/memory-pool.ts'
 import { type AcquireRequest, isSameAcquisition, lockRequestBytes } from './lock-command.ts'
 
 /** A request that waits for a lock. */
@@ -37,6 +37,15 @@ export class LockWaitQueues {
 
   waitersOf(name: string): readonly LockWaiter[] {
     return this.#queues.get(name) ?? []
+  }
+
+  /** Returns whether a request's user is within its share of the `slotCount` places in the lock's queue. */
+  hasSlotFor({ name, user }: AcquireRequest, slotCount: number): boolean {
+    const queue = this.#queues.get(name)
+    if (queue === undefined) return true
+    const slots = new SlotPool(slotCount, this.#memory.limits.userPercent)
+    for (const { request } of queue) slots.of(request.user).add(1)
+    return slots.hasSlotFor(user)
   }
 
   find(name: string, id: string): LockWaiter | undefined {

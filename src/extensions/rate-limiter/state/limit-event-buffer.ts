@@ -1,3 +1,4 @@
+import { fixedLimits, MemoryPool } from '../../../base/memory-pool.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { Effect, EffectRecord, ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import { keyReadPermissions } from '../rules/limit-rule.ts'
@@ -17,12 +18,9 @@ interface EventSubject {
   readonly key: string
 }
 
-/**
- * Caps on what rate limits publish to their events topics per second: keys per owner, keys in total, and
- * bytes.
- */
-const OWNER_KEYS_MAX = 1_000
-const KEYS_MAX = 10_000
+/** The keys that get an event in one second: 10,000 in total, of which one limit can take 1,000. */
+const KEY_LIMITS = { ...fixedLimits(10_000, () => 12.5), resourcePercent: () => 80 }
+/** The total size of one second's events. */
 const BYTES_MAX = 1024 * 1024
 
 /**
@@ -31,7 +29,7 @@ const BYTES_MAX = 1024 * 1024
  */
 export class LimitEventBuffer {
   readonly #counts = new Map<string, EventSubject & Record<NotableOutcome, number>>()
-  readonly #keyCountsByOwner = new Map<string | undefined, number>()
+  #keys = new MemoryPool(KEY_LIMITS)
 
   get isEmpty(): boolean {
     return this.#counts.size === 0
@@ -42,9 +40,9 @@ export class LimitEventBuffer {
     const id = `${topic} ${domain} ${limit} ${key}`
     let counts = this.#counts.get(id)
     if (counts === undefined) {
-      const keyCount = this.#keyCountOf(subject)
-      if (keyCount >= OWNER_KEYS_MAX || this.#counts.size >= KEYS_MAX) return
-      this.#keyCountsByOwner.set(subject.owner?.name, keyCount + 1)
+      const share = this.#keys.of(subject.owner?.name).resource(`${domain} ${limit}`)
+      if (!share.fits(1)) return
+      share.add(1)
       counts = { ...subject, near: 0, rejected: 0, shadow: 0 }
       this.#counts.set(id, counts)
     }
@@ -52,7 +50,7 @@ export class LimitEventBuffer {
   }
 
   #keyCountOf({ owner }: EventSubject): number {
-    return this.#keyCountsByOwner.get(owner?.name) ?? 0
+    return this.#keys.of(owner?.name).usedBytes
   }
 
   /**
@@ -62,7 +60,7 @@ export class LimitEventBuffer {
   drain(context: ServiceContext): readonly Effect[] {
     // Owners with few events come first, so that one owner's flood drops only that owner's events.
     const sorted = [...this.#counts.values()].sort((a, b) => this.#keyCountOf(a) - this.#keyCountOf(b))
-    this.#keyCountsByOwner.clear()
+    this.#keys = new MemoryPool(KEY_LIMITS)
     this.#counts.clear()
     const effects: Effect[] = []
     let byteLength = 0

@@ -56,7 +56,8 @@ export class LimitMemory extends ByteAccount {
   rejection(rule: LimitRule, owner: Owner | undefined): string | null {
     const isSameUser = this.#share.user === (owner?.name ?? NO_USER)
     const bytes = limitBytes(rule, owner) - (isSameUser ? this.#definitionBytes : 0)
-    return this.#domainAccount(owner).rejection(bytes)
+    const account = this.#domainAccount(owner)
+    return account.rejection(bytes) ?? account.transferRejection(isSameUser ? 0 : this.usedBytes)
   }
 
   /** Charges the memory of a rate limit's definition and tracked keys to `owner`. */
@@ -71,7 +72,9 @@ export class LimitMemory extends ByteAccount {
     const totalBytes = this.usedBytes + bytes
     if (totalBytes <= PREPAID_BYTES) return true
     if (this.restoredBytes !== undefined) return totalBytes <= this.restoredBytes
-    return this.isConverting() ? this.#share.canGrow(bytes) : this.#share.rejection(bytes) === null
+    // A conversion briefly holds two copies of the keys, which can exceed the share of one limit.
+    if (this.isConverting()) return this.#pool.of(this.#share.user).canGrow(bytes)
+    return this.#share.rejection(bytes) === null
   }
 
   override add(bytes: number): void {

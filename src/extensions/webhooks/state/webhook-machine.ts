@@ -116,7 +116,7 @@ export class WebhookMachine
           return replyWith(requestId, { kind: 'too-many-replays' })
         const listedCount = sumBy(command.replays, ({ offsets }) => offsets.length)
         const bytes = CURSOR_BYTES * command.replays.length + UNFINISHED_DELIVERY_BYTES * listedCount
-        const limit = this.store.memory.state.of(stored.webhook.owner?.name).rejection(bytes)
+        const limit = this.store.memoryOf(stored.webhook).rejection(bytes)
         if (limit !== null) return replyWith(requestId, { kind: 'too-many', limit })
         const updates = command.replays.map((replay) => replayCursorUpdate(id, replay, context.uniqueId()))
         const events = updates.map((update): WebhookEvent => ({ kind: 'cursor-updated', update }))
@@ -214,7 +214,9 @@ export class WebhookMachine
       .filter(({ source }) => stored?.cursors.has(partitionKey(source)) !== true)
       .map((start): WebhookEvent => ({ kind: 'cursor-updated', update: initialCursorUpdate(id, start) }))
     const addedBytes = webhookBytes({ definition, owner }) - replacedBytes + CURSOR_BYTES * updates.length
-    const limit = this.store.memory.state.of(owner?.name).rejection(addedBytes)
+    const movedBytes = replacedBytes === 0 ? (stored?.cursorBytes ?? 0) : 0
+    const account = this.store.memory.state.of(owner?.name)
+    const limit = account.rejection(addedBytes) ?? account.transferRejection(movedBytes)
     if (limit !== null) return replyWith(requestId, { kind: 'too-many', limit })
     const previous = stored?.webhook.secrets ?? []
     const next = secret ?? (previous.length === 0 ? (fallbackSecret ?? null) : null)

@@ -1,4 +1,5 @@
 import { textBytes } from '../../../base/byte-account.ts'
+import type { MemoryAccount } from '../../../base/memory-pool.ts'
 import { type PartitionMemory, unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import { partitionKey } from '../../../state-machine/service/outbox/outbox.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
@@ -31,6 +32,8 @@ const OVERHEAD_BYTES = 4_000
 export const CURSOR_BYTES = 1_000
 /** The memory of an unfinished delivery, in the cursor and in the worker. */
 export const UNFINISHED_DELIVERY_BYTES = 300
+/** This many of a webhook's unfinished deliveries may use the reserve, so that a few retries do not stop it. */
+const RESERVED_DELIVERIES_MAX = 100
 
 /** Returns the estimated memory use of a webhook, excluding its cursors. */
 export function webhookBytes({ definition, owner }: Pick<Webhook, 'definition' | 'owner'>): number {
@@ -159,8 +162,20 @@ export class WebhookStore {
     this.#charge(stored.webhook, bytes)
   }
 
-  #charge({ owner }: Webhook, bytes: number): void {
-    this.memory.state.of(owner?.name).add(bytes)
+  #charge(webhook: Webhook, bytes: number): void {
+    this.memoryOf(webhook).add(bytes)
+  }
+
+  memoryOf({ id, owner }: Webhook): MemoryAccount {
+    return this.memory.state.of(owner?.name).resource(`webhook ${id}`)
+  }
+
+  /** Returns whether a webhook that has `count` unfinished deliveries has the memory for another. */
+  canGrow(webhook: Webhook, count: number): boolean {
+    const account = this.memoryOf(webhook)
+    return count < RESERVED_DELIVERIES_MAX
+      ? account.canGrow(UNFINISHED_DELIVERY_BYTES)
+      : account.rejection(UNFINISHED_DELIVERY_BYTES) === null
   }
 
   #releaseMemory(id: string): void {

@@ -28,6 +28,8 @@ export interface WebhookDelivery {
   orderingKey: string | null
   /** The record, or null if it must be reloaded from its partition before it is sent. */
   record: SourceRecord | null
+  /** The user that is charged for `record`. The webhook's owner can change meanwhile. */
+  chargedUser?: string
 }
 
 /** Creates a delivery that has had no attempt. Its record is not in memory yet. */

@@ -1,4 +1,5 @@
-import type { MemoryPool } from '../../../base/memory-pool.ts'
+import { addTo, getOrCreate } from '../../../base/collections.ts'
+import { type MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import { contentBytes } from '../../../protocol/record-fields.ts'
 import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import type { Webhook } from '../state/commands.ts'
@@ -11,10 +12,11 @@ type Owned = Pick<Webhook, 'owner'>
 
 /**
  * Accounts for the records that webhook deliveries keep in memory. A record that several webhooks share is
- * charged once, to the owner of the first.
+ * charged once to each of their owners.
  */
 export class DeliveryRecordCache {
-  readonly #references = new Map<SourceRecord, { count: number; readonly user: string | undefined }>()
+  /** For each user, the number of deliveries that refer to each record. */
+  readonly #references = new Map<string, Map<SourceRecord, number>>()
   readonly #memory: MemoryPool
 
   constructor(memory: MemoryPool) {
@@ -31,7 +33,9 @@ export class DeliveryRecordCache {
   }
 
   canRetain(webhook: Owned, record: SourceRecord): boolean {
-    return this.hasCapacity(webhook) || this.#references.has(record)
+    return (
+      this.hasCapacity(webhook) || this.#references.get(webhook.owner?.name ?? NO_USER)?.has(record) === true
+    )
   }
 
   /**
@@ -44,24 +48,21 @@ export class DeliveryRecordCache {
 
   retain(delivery: WebhookDelivery, record: SourceRecord): void {
     delivery.record = record
-    const references = this.#references.get(record)
-    if (references !== undefined) {
-      references.count++
-      return
-    }
-    const user = delivery.progress.dispatcher.webhook.owner?.name
-    this.#references.set(record, { count: 1, user })
-    this.#memory.of(user).add(bytesOf(record))
+    const user = delivery.progress.dispatcher.webhook.owner?.name ?? NO_USER
+    delivery.chargedUser = user
+    const counts = getOrCreate(this.#references, user, () => new Map())
+    if (!counts.has(record)) this.#memory.of(user).add(bytesOf(record))
+    addTo(counts, record, 1)
   }
 
   release(delivery: WebhookDelivery): void {
-    const { record } = delivery
+    const { record, chargedUser: user = NO_USER } = delivery
     if (record === null) return
     delivery.record = null
-    const references = this.#references.get(record)!
-    if (--references.count > 0) return
-    this.#references.delete(record)
-    this.#memory.of(references.user).add(-bytesOf(record))
+    const counts = this.#references.get(user)!
+    addTo(counts, record, -1)
+    if (!counts.has(record)) this.#memory.of(user).add(-bytesOf(record))
+    if (counts.size === 0) this.#references.delete(user)
   }
 }
 

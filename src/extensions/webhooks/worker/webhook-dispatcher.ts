@@ -41,8 +41,8 @@ interface DispatcherDependencies {
   readonly loader: RecordLoader
   readonly committer: ProgressCommitter
   readonly records: DeliveryRecordCache
-  /** Returns whether the memory limit of the webhook's owner allows another unfinished delivery. */
-  canGrow(webhook: Webhook): boolean
+  /** Returns whether a webhook that has `count` unfinished deliveries has the memory for another. */
+  canGrow(webhook: Webhook, count: number): boolean
   /** Shares the event loop between webhooks, because one record can go to thousands of them. */
   readonly sends: RoundRobin
   /** Returns whether the webhook's owner is currently missing a required permission. */
@@ -146,11 +146,12 @@ export class WebhookDispatcher {
    * it can.
    */
   get isFull(): boolean {
+    const count = this.#ready.length + this.#parkedCount
     const isFull =
       this.#restoring > 0 ||
       this.#ready.length >= READY_MAX ||
       this.#parkedCount >= this.#parkedMax ||
-      (this.#ready.length + this.#parkedCount > 0 && !this.#dependencies.canGrow(this.#webhook))
+      (count > 0 && !this.#dependencies.canGrow(this.#webhook, count))
     this.#wasFull ||= isFull
     return isFull
   }

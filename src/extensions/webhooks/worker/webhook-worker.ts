@@ -12,7 +12,7 @@ import { redactingSender } from '../credentials.ts'
 import { subscribedTopics } from '../definition.ts'
 import { webhookDenialReason } from '../permissions.ts'
 import type { Webhook, WebhookCommand, WebhookReply } from '../state/commands.ts'
-import { type StoredWebhook, UNFINISHED_DELIVERY_BYTES, type WebhookStore } from '../state/webhook-store.ts'
+import type { StoredWebhook, WebhookStore } from '../state/webhook-store.ts'
 import { unsupportedSetting } from '../validate-webhook.ts'
 import { WebhookCipher } from '../webhook-cipher.ts'
 import { PartitionProgress } from './partition-progress.ts'
@@ -362,7 +362,7 @@ export class WebhookWorker implements ServiceWorker {
       loader: this.#loader,
       committer: this.#committer,
       records: this.#records,
-      canGrow: ({ owner }) => this.#store.memory.state.of(owner?.name).canGrow(UNFINISHED_DELIVERY_BYTES),
+      canGrow: (webhook, count) => this.#store.canGrow(webhook, count),
       sends: this.#sends,
       isDenied: this.#isDenied,
     })

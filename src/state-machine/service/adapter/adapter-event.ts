@@ -49,6 +49,15 @@ interface ReplyEvent extends IdempotencyKey {
   readonly reply: Buffer | null
 }
 
+/** Stores a user's idempotency slots that no longer have replies. Written by checkpoints. */
+export interface RetiredSlotsEvent {
+  readonly kind: 'retired-slots'
+  readonly user: string
+  /** When the slots were last used, in ms since the Unix epoch. */
+  readonly atMs: number
+  readonly slots: readonly (readonly [hash: number, sequence: number])[]
+}
+
 /**
  * Records the fencing token of an accepted command. `evictedLock` is a lock whose entry is removed to free
  * memory.
@@ -67,6 +76,7 @@ export interface FencingTokenEvent extends Fence {
 export type InternalEvent =
   | EffectsEvent
   | ReplyEvent
+  | RetiredSlotsEvent
   | ValueBlock
   | FencingTokenEvent
   /**
@@ -168,6 +178,8 @@ function encodeFields(event: InternalEvent): unknown[] {
       return [5, ...encodePartitionId(event.source), event.offset, event.missed]
     case 'reply':
       return [6, event.key, event.requestHash, event.atMs, event.reply, event.user]
+    case 'retired-slots':
+      return [12, event.user, event.atMs, event.slots]
     case 'token':
       return [7, event.lock, event.token, event.evictedLock, event.user]
     case 'values':
@@ -218,6 +230,10 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
     }
     case 8:
       return { kind: 'limit', source: id(), untilOffset: fields[3] as number | null }
+    case 12: {
+      const [, user, atMs, slots] = fields as [number, string, number, RetiredSlotsEvent['slots']]
+      return { kind: 'retired-slots', user, atMs, slots }
+    }
     case VALUE_BLOCK_TYPE: {
       const [, keys, ends, bytes] = fields as [number, number[], number[], Buffer]
       return { kind: 'values', keys, ends, bytes }

@@ -4,9 +4,11 @@ import { fakeServiceContext } from '../../../../test/support/fakes/service-conte
 import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
 import { silentLogger } from '../../../base/logger.ts'
 import type { AdapterEvent } from '../adapter/adapter-event.ts'
+import { adapterCodec } from '../adapter/adapter-event.ts'
 import { PoisonPills } from '../adapter/poison-pills.ts'
 import { ServiceAdapter } from '../adapter/service-adapter.ts'
 import { DEFAULT_SERVICE_SIZES } from '../host/service-size-limits.ts'
+import { messagePackCodec } from '../message-pack-codec.ts'
 import type { ServiceMachine } from '../service-machine.ts'
 import { IdempotencyStore } from './idempotency-store.ts'
 
@@ -218,4 +220,25 @@ test('frees expired replies in bounded steps', () => {
   expect([...store.checkpoint()]).toHaveLength(500)
   store.removeExpired(DAY_MS)
   expect(responses.usedBytes).toBe(0)
+})
+
+test("rejects a retry in an evicted slot, also after a checkpoint, and evicts no other user's slot", () => {
+  const { submit, adapter } = createFixture([], limitedMemory(50_000, 50))
+  submit('millrace-slot:0:1', 'now', 0, 'bob')
+  for (let slot = 0; typeof submit(`millrace-slot:${slot}:1`) === 'number'; slot++);
+  submit('millrace-slot:new:1', 'now', 120_000)
+  const codec = adapterCodec<never>(messagePackCodec())
+  const records = [...adapter.checkpoint()].flatMap((event) => (event?.internal ? codec.encode(event) : []))
+  const memory = limitedMemory(50_000)
+  const restarted = createFixture(
+    records.map(({ key, value, headers }) => codec.decode(key, value, headers)!),
+    memory,
+  )
+  for (const retry of [submit, restarted.submit]) {
+    expect(retry('millrace-slot:0:1', 'now', 120_000, 'bob')).toBe(1)
+    expect(retry('millrace-slot:0:1', 'now', 120_000)).toEqual({ idempotencyError: 'response-lost' })
+    expect(retry('millrace-slot:0:2', 'now', 120_000)).toBeTypeOf('number')
+  }
+  restarted.submit('plain', 'now', 2 * DAY_MS, 'bob')
+  expect(memory.responses.of('ann').usedBytes).toBe(0)
 })

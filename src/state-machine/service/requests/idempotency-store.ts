@@ -7,12 +7,13 @@ import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
 import type { RequestReply } from '../../state-machine.ts'
 import { StateMap } from '../../state-map.ts'
 import type { AdapterEvent, InternalEvent } from '../adapter/adapter-event.ts'
+import { RetiredSlots } from './retired-slots.ts'
 
 /**
  * Why a command with an Idempotency-Key was rejected.
  * - `reused`: the key was used for a different request.
  * - `in-progress`: the first request has not finished.
- * - `response-lost`: the first request changed the state, but the broker failed before it replied.
+ * - `response-lost`: the first request ran, but the broker failed before it replied, or evicted the reply.
  * - `superseded`: the key's slot was already used with a higher sequence number.
  * - `too-many`: there is no memory to store the reply.
  */
@@ -56,9 +57,8 @@ const EXPIRY_INTERVAL_MS = 60_000
 const EXPIRY_CHECKS_MAX = 1_000
 /** How long the reply in a slot is stored even if memory is short. */
 const SLOT_RETENTION_MS_MIN = 120_000
-/** These bound the time that is spent on evicting idle slots. */
-const EVICTION_INTERVAL_MS = 1_000
-const EVICTIONS_MAX = 1_000
+/** The number of idle slots that one request retires. */
+const RETIREMENTS_MAX = 500
 /** How far a user may exceed the memory limit and still reuse slots, whose replies vary in size. */
 const REPLACEMENT_SLACK_BYTES = 65_536
 /** The estimated additional memory of a reply in a slot. */
@@ -83,8 +83,9 @@ const packr = new Packr({ useRecords: false, structuredClone: true })
 export class IdempotencyStore<Reply> {
   readonly #memory: MemoryPool
   readonly #stored = new StateMap<string, StoredReply>()
-  readonly #slots = new Map<string, Slot>()
-  #lastEvictionMs = Number.NEGATIVE_INFINITY
+  /** The slots of each user, least recently used first. */
+  readonly #slots = new Map<string, Map<string, Slot>>()
+  readonly #retired: RetiredSlots
   #lastExpiryMs = Number.NEGATIVE_INFINITY
   /** The rest of the scan for expired replies, if one is in progress. */
   #expiryScan: Iterator<[string, StoredReply], void> | null = null
@@ -94,6 +95,7 @@ export class IdempotencyStore<Reply> {
 
   constructor(memory: MemoryPool) {
     this.#memory = memory
+    this.#retired = new RetiredSlots(memory)
   }
 
   /** True if any command with an Idempotency-Key is waiting for its reply. */
@@ -131,7 +133,10 @@ export class IdempotencyStore<Reply> {
       return packr.unpack(Buffer.from(stored!.reply, 'latin1')) as Reply
     }
     this.removeExpired(nowMs)
-    const advance = this.#sequenceAdvance(parseSlotKey(userKey))
+    const slotKey = parseSlotKey(userKey)
+    const retiredError = slotKey && this.#checkRetired(slotKey)
+    if (retiredError !== null) return { idempotencyError: retiredError }
+    const advance = this.#sequenceAdvance(slotKey)
     if (advance < 0) return { idempotencyError: 'superseded' }
     const isReplacement = advance > 0 && this.#memory.of(userKey.user).freeBytes > -REPLACEMENT_SLACK_BYTES
     const limit = isReplacement ? null : this.#checkMemory(userKey.user, nowMs)
@@ -144,25 +149,34 @@ export class IdempotencyStore<Reply> {
   /** Returns how far a key's sequence number is ahead of its slot's, or 0 if there is no such slot. */
   #sequenceAdvance(slotKey: SlotKey | null): number {
     if (slotKey === null) return 0
-    return slotKey.sequence - (this.#slots.get(slotKey.slotId) ?? slotKey).sequence
+    return slotKey.sequence - (this.#slotOf(slotKey) ?? slotKey).sequence
   }
 
-  /** Returns null if another reply fits, if necessary after evicting idle slots. Otherwise returns the limit. */
+  #slotOf({ user, slotId }: SlotKey): Slot | undefined {
+    return this.#slots.get(user)?.get(slotId)
+  }
+
+  #checkRetired({ user, slotId, sequence }: SlotKey): IdempotencyErrorCode | null {
+    const retiredSequence = this.#retired.sequenceOf(user, slotId)
+    if (sequence > retiredSequence) return null
+    return sequence === retiredSequence ? 'response-lost' : 'superseded'
+  }
+
+  /** Returns null if another reply fits, if necessary after retiring idle slots. Otherwise returns the limit. */
   #checkMemory(user: string, nowMs: number): string | null {
-    if (!this.#memory.of(user).fits(OVERHEAD_BYTES)) this.#evictIdleSlots(nowMs)
+    if (!this.#memory.of(user).fits(OVERHEAD_BYTES)) this.#retireIdleSlots(user, nowMs)
     return this.#memory.of(user).rejection(OVERHEAD_BYTES)
   }
 
-  #evictIdleSlots(nowMs: number): void {
-    if (Math.abs(nowMs - this.#lastEvictionMs) < EVICTION_INTERVAL_MS) return
-    this.#lastEvictionMs = nowMs
+  #retireIdleSlots(user: string, nowMs: number): void {
     let count = 0
-    for (const { replyIds } of this.#slots.values())
-      for (const id of replyIds) {
-        if (nowMs - this.#stored.get(id)!.atMs < SLOT_RETENTION_MS_MIN) continue
-        this.#remove(id)
-        if (++count === EVICTIONS_MAX) return
-      }
+    for (const [slotId, { sequence, replyIds }] of this.#slots.get(user) ?? []) {
+      if (count++ === RETIREMENTS_MAX) return
+      const { atMs } = this.#stored.get([...replyIds].at(-1)!)!
+      if (Math.abs(nowMs - atMs) < SLOT_RETENTION_MS_MIN) return
+      for (const id of replyIds) this.#remove(id)
+      this.#retired.add(user, slotId, sequence, atMs)
+    }
   }
 
   /**
@@ -200,6 +214,7 @@ export class IdempotencyStore<Reply> {
   }
 
   apply(event: InternalEvent): void {
+    if (event.kind === 'retired-slots') this.#retired.apply(event)
     if (event.kind !== 'reply') return
     const { user, key, requestHash, atMs } = event
     const stored = { user, key, requestHash, atMs, reply: event.reply?.toString('latin1') ?? null }
@@ -210,8 +225,9 @@ export class IdempotencyStore<Reply> {
       const { slotId, sequence } = slotKey
       const advance = this.#sequenceAdvance(slotKey)
       if (advance < 0) return
-      if (advance > 0) for (const replaced of this.#slots.get(slotId)!.replyIds) this.#remove(replaced)
-      getOrCreate(this.#slots, slotId, () => ({ sequence, replyIds: new Set<string>() })).replyIds.add(id)
+      if (advance > 0) for (const replaced of this.#slotOf(slotKey)!.replyIds) this.#remove(replaced)
+      const slots = getOrCreate(this.#slots, user, () => new Map())
+      getOrCreate(slots, slotId, () => ({ sequence, replyIds: new Set<string>() })).replyIds.add(id)
     }
     this.#stored.set(id, stored)
     this.#memory.of(user).add(bytesOf(stored))
@@ -220,6 +236,8 @@ export class IdempotencyStore<Reply> {
   *checkpoint(): Generator<InternalEvent, void, undefined> {
     for (const [, { reply, ...stored }] of this.#stored.checkpointEntries())
       yield { kind: 'reply', ...stored, reply: reply === null ? null : Buffer.from(reply, 'latin1') }
+    // These come last, to include the slots that were retired during the checkpoint.
+    yield* this.#retired.checkpoint()
   }
 
   /**
@@ -230,6 +248,7 @@ export class IdempotencyStore<Reply> {
     if (this.#expiryScan === null) {
       if (Math.abs(nowMs - this.#lastExpiryMs) < EXPIRY_INTERVAL_MS) return
       this.#lastExpiryMs = nowMs
+      this.#retired.removeExpired((atMs) => isExpired({ atMs }, nowMs))
       this.#expiryScan = this.#stored.checkpointEntries()
     }
     for (let count = 0; count < EXPIRY_CHECKS_MAX; count++) {
@@ -250,28 +269,31 @@ export class IdempotencyStore<Reply> {
     this.#memory.of(stored.user).add(-bytesOf(stored))
     const slotId = parseSlotKey(stored)?.slotId
     if (slotId === undefined) return
-    const { replyIds } = this.#slots.get(slotId)!
+    const slots = this.#slots.get(stored.user)!
+    const { replyIds } = slots.get(slotId)!
     replyIds.delete(key)
-    if (replyIds.size === 0) this.#slots.delete(slotId)
+    if (replyIds.size === 0) slots.delete(slotId)
+    if (slots.size === 0) this.#slots.delete(stored.user)
   }
 }
 
-/** The parts of an Idempotency-Key that names a slot. `slotId` includes the user. */
+/** The parts of an Idempotency-Key that names a slot. */
 interface SlotKey {
+  readonly user: string
   readonly slotId: string
   readonly sequence: number
 }
 
 function parseSlotKey({ user, key }: UserIdempotencyKey): SlotKey | null {
   const match = SLOT_KEY.exec(key)
-  return match && { slotId: `${match[1]} ${user}`, sequence: Number(match[2]) }
+  return match && { user, slotId: match[1]!, sequence: Number(match[2]) }
 }
 
 /**
  * Returns true if a stored reply has expired. A timestamp far in the future also counts, because it came from
  * a wrong clock.
  */
-function isExpired({ atMs }: StoredReply, nowMs: number): boolean {
+function isExpired({ atMs }: Pick<StoredReply, 'atMs'>, nowMs: number): boolean {
   return Math.abs(nowMs - atMs) >= RETENTION_MS
 }
 
@@ -307,7 +329,7 @@ const PROBLEMS: Readonly<Record<IdempotencyRejection['idempotencyError'], Idempo
     status: 409,
     title: 'Response for this Idempotency-Key lost',
     detail:
-      'the broker failed after applying some or all of the first request with this Idempotency-Key: check the current state, then send any remaining changes with a new Idempotency-Key',
+      'the broker applied some or all of the first request with this Idempotency-Key, but no longer has the response: check the current state, then send any remaining changes with a new Idempotency-Key',
   },
   superseded: {
     status: 409,

@@ -61,6 +61,11 @@ export class ProduceResponseBuilder {
     this.timeoutMs = Math.min(TIMEOUT_MS_MAX, Math.max(0, timeoutMs))
   }
 
+  /** The user that sent the request. */
+  get user(): string {
+    return this.#context.connection.principal.name
+  }
+
   get hasValidAcks(): boolean {
     return this.#acks === 0 || this.#acks === 1 || this.#acks === ACKS_ALL
   }

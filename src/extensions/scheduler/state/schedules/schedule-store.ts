@@ -278,13 +278,15 @@ export class ScheduleStore {
   capacityError(schedules: readonly NamedSchedule[]): string | null {
     const user = schedules[0]?.owner?.name
     let bytes = 0
+    let movedBytes = 0
     for (const named of schedules) {
       const existing = this.#entries.get(named.id)
-      bytes +=
-        scheduleBytes(named) -
-        (existing !== undefined && existing.schedule.owner?.name === user ? existing.byteLength : 0)
+      bytes += scheduleBytes(named)
+      if (existing !== undefined && existing.schedule.owner?.name === user) bytes -= existing.byteLength
+      else movedBytes += this.#runBytes.get(named.id) ?? 0
     }
-    const reason = this.#memory.of(user).rejection(bytes)
+    const account = this.#memory.of(user)
+    const reason = account.rejection(bytes) ?? account.transferRejection(movedBytes)
     return reason === null ? null : `cannot save the schedule: ${reason}: delete unused schedules`
   }
 
