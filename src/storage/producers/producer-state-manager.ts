@@ -201,13 +201,16 @@ export class ProducerStateManager {
     return null
   }
 
+  /** Whether there are so many producers that the leader must call `chargeTo`. */
+  get isCrowded(): boolean {
+    return this.count >= this.#producersMax * CROWDED_SHARE
+  }
+
   /** Records the user whose batch was appended, so that a flood of producers evicts only that user's own. */
   chargeTo(producerId: number, user: string): void {
-    if (this.count < this.#producersMax * CROWDED_SHARE) this.#users = null
-    else if (producerId >= 0 && this.#table.find(producerId) !== NONE) {
-      this.#users ??= new ProducerUsers()
-      this.#users.touch(producerId, user)
-    }
+    if (producerId < 0 || this.#table.find(producerId) === NONE) return
+    this.#users ??= new ProducerUsers()
+    this.#users.touch(producerId, user)
   }
 
   #appendMarker(producerId: number, batch: Buffer, position: number): CompletedTransaction | null {

@@ -117,7 +117,8 @@ export class PartitionWrite implements OffsetWaiter {
       if (PRODUCER_STATE_ERRORS.has(appended.errorCode)) this.#confirmRejection()
       return null
     }
-    partition.producers.chargeTo(batchProducerId(this.batch, 0), this.#responseBuilder.user)
+    if (partition.producers.isCrowded)
+      partition.producers.chargeTo(batchProducerId(this.batch, 0), this.#responseBuilder.user)
     response.baseOffset = appended.baseOffset
     response.logAppendTimeMs = appended.logAppendTimeMs
     this.#endOffset = appended.endOffset
