@@ -152,7 +152,7 @@ groups:
           summary: "{{ $value }} partitions on {{ $labels.instance }} are rejecting writes (reason: {{ $labels.reason }})"
           description: "The broker log names the partitions and the cause. To check for corruption, stop the broker and run millrace log check on its data directory."
       - alert: MillraceCorruptionDetected
-        expr: increase(millrace_scrub_corruptions_total[1h]) > 0
+        expr: increase(millrace_scrub_corruptions_total[1h]) > 0 or millrace_partitions_corrupt > 0
         labels: { severity: critical }
         annotations:
           summary: "Corrupt data was found on the disk of {{ $labels.instance }}"
@@ -166,6 +166,12 @@ groups:
         annotations:
           summary: "{{ $value }} records on {{ $labels.instance }} are uncommitted and nothing is being written to disk"
           description: "The disk may be full, stalled or failed, or a partition may have lost its quorum. Run millrace cluster health."
+      - alert: MillraceRetentionHeld
+        expr: millrace_retention_held_partitions > 0 and on (job, instance) millrace_disk_space_low > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is low on disk space, but keeps expired records for a built-in service"
+          description: "The broker log names the partitions. Restore the service, add disk space, or delete the records."
       - alert: MillraceLogCleanupFailing
         expr: |
           increase(millrace_compaction_failures_total[1h]) > 0 or increase(millrace_retention_failures_total[1h]) > 0

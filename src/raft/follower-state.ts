@@ -1,5 +1,6 @@
 import {
   entriesAfter,
+  entriesByteLength,
   isValidContinuation,
   leadingMarks,
   matchEntries,
@@ -110,6 +111,7 @@ export class FollowerState {
     if (this.#log.isTruncating || (this.#log.isRejecting && append.entries.length > 0)) {
       this.#hasDroppedEntries = true
       // A new leader must commit its term before it can delete records, which is what frees a full disk.
+      if (this.#takeFailoverSpace(append)) return this.#accept(append, committed)
       const marks = this.#log.isTruncating || !this.#log.acceptsMarks ? [] : leadingMarks(append.entries)
       if (marks.length > 0) return this.#accept({ ...append, entries: marks }, committed)
       // Record the match, so that the leader later resends only the dropped entries.
@@ -119,6 +121,12 @@ export class FollowerState {
       return null
     }
     return this.#accept(append, committed)
+  }
+
+  /** Returns whether the leader needs these entries stored to commit its term, and the log has space for them. */
+  #takeFailoverSpace({ commit, previous, entries }: AppendEntries): boolean {
+    if (this.#log.isTruncating || commit.term === this.#term || previous.term === this.#term) return false
+    return this.#log.takeFailoverSpace?.(entriesByteLength(entries)) ?? false
   }
 
   #accept(append: AppendEntries, committed: LogPosition): LogChange | AppendReject | null {

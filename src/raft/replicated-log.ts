@@ -30,6 +30,8 @@ export interface ReplicatedLog {
    * batches.
    */
   readonly acceptsMarks?: boolean
+  /** Returns whether the log accepts `bytes` of batches to complete a failover, although it rejects others. */
+  takeFailoverSpace?(bytes: number): boolean
   /** Whether another replica should lead because the local disk is unreliable. */
   readonly isYieldingLeadership: boolean
   /**

@@ -24,6 +24,8 @@ interface BrokerHealthDependencies extends Omit<ClusterContext, 'peers' | 'logge
   readonly member: ClusterMember | null
   readonly claims: AddressClaimReceiver | null
   readonly services: ServiceHooks
+  /** Returns the partitions that keep expired records for a built-in service. */
+  readonly heldPartitions: () => readonly Partition[]
   readonly secretsKey: { readonly problem: string | null }
 }
 
@@ -66,6 +68,7 @@ export class BrokerHealth {
         "hanging transactions that block read_committed consumers (see 'millrace transaction abort')",
         hanging.map(({ partition, firstOffset }) => `${nameOf(partition)} at offset ${firstOffset}`),
       ),
+      ...(await this.#diskSpaceProblems()),
       ...this.#dependencies.services.healthProblems(),
       ...problemIfAny('clock', clock.problem),
       ...problemIfAny('secrets-key', this.#dependencies.secretsKey.problem),
@@ -73,6 +76,27 @@ export class BrokerHealth {
       ...(isController ? [...(await this.#replicaCountProblems()), ...this.#quorumProblems()] : []),
     ]
     return { isController, problems }
+  }
+
+  /** Reports what keeps retention from freeing a full disk. */
+  async #diskSpaceProblems(): Promise<HealthProblem[]> {
+    const { registry, environment, heldPartitions } = this.#dependencies
+    const isBlocked = ({ log, replica: { consensus } }: Partition): boolean =>
+      log.isLowOnSpace && log.replica.isRejecting && (consensus.leaderCommit?.term ?? -1) < consensus.term
+    const blocked = await filterInBackground(environment, registry.partitions(), isBlocked)
+    const held = heldPartitions().filter(({ log }) => log.isLowOnSpace)
+    return [
+      ...problemListing(
+        'failover-blocked',
+        'failovers that wait for disk space (add space or delete a topic)',
+        blocked.map(nameOf),
+      ),
+      ...problemListing(
+        'retention-held',
+        "partitions that keep expired records for a built-in service (see 'millrace records delete')",
+        held.map(nameOf),
+      ),
+    ]
   }
 
   /**

@@ -1,3 +1,4 @@
+import { rethrowAssertion } from '../../base/assert.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import { anyValue } from '../../base/peer-schemas.ts'
 import { withTimeout } from '../../base/timing.ts'
@@ -201,6 +202,7 @@ export class ClusterMember {
         metadata
           .becomeController(new StateMachinePartition(partition, registry.trimmer))
           .catch((error: unknown) => {
+            rethrowAssertion(error)
             logger.error('failed to load cluster metadata', { reason: String(error) })
           })
       } else {
@@ -213,6 +215,7 @@ export class ClusterMember {
     const unsubscribe = registry.onLeadership((changedPartition, isLeader) => {
       if (changedPartition === partition) onLeadershipChange(isLeader)
     })
+    this.#rangeReader = new ReplicaRangeReader(peers, registry)
     controllerClient.serve(metadata)
     serveJoinRequests(context, this.address)
     serveMembership(peers, metadata)
@@ -282,7 +285,6 @@ export class ClusterMember {
     this.#own(startLeadershipDrainer(context, this.#canLead))
     this.#own(new DiskHealthReconciler(context, health))
     this.#own(startDiskSpaceReporter(context, health))
-    this.#rangeReader = new ReplicaRangeReader(this.peers, context.registry)
   }
 
   /** Returns the replicas on other brokers from which a corrupt local replica can be repaired. */

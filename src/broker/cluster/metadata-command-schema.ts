@@ -122,6 +122,10 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
   }),
   'fence-broker': objectOf<Fields<'fence-broker'>>(BROKER_FIELDS),
   'unfence-broker': objectOf<Fields<'unfence-broker'>>(BROKER_FIELDS),
+  'mark-drained': objectOf<Fields<'mark-drained'>>({
+    topicId: isUuid,
+    removal: objectOf({ name: boundedString(TEXT_LENGTH_MAX), sequence: integerInRange(1) }),
+  }),
   'finalize-features': objectOf<Fields<'finalize-features'>>({
     levels: listOf(tupleOf(isFeatureName, isFeatureLevel), FEATURES_MAX),
     validateOnly: booleanValue,

@@ -21,8 +21,9 @@ import {
 } from '../options/resolved-option.ts'
 import {
   enabledSourceOptions,
-  isOwnerConfig,
+  isHiddenTopicConfig,
   ownerChanges,
+  removalChanges,
   sourceValueOf,
 } from '../options/service-topic-configs.ts'
 import { validateTopicDefaults } from '../options/topic-config.ts'
@@ -74,7 +75,7 @@ export function validateTopicConfigs(
   const sizeError = validateSize(overrides, 'topic')
   if (sizeError !== null) return sizeError
   for (const [name, text] of overrides) {
-    if (isOwnerConfig(name)) continue
+    if (isHiddenTopicConfig(name)) continue
     if (!isTopicOption(name)) return unknownOptionMessage(name, Object.keys(topicOptions))
     const parsed = parseOption(name, topicOptions[name], text)
     if ('error' in parsed) return parsed.error
@@ -188,7 +189,10 @@ export function planConfigChanges(
     planned.set(name, text)
   }
   if (alteration.replace) for (const name of current.keys()) if (!seenNames.has(name)) planned.set(name, null)
-  if (resource === 'topic') planOwners(planned, alteration.owner)
+  if (resource === 'topic') {
+    planOwners(planned, alteration.owner)
+    for (const [name, value] of removalChanges(current, planned)) planned.set(name, value)
+  }
   if (resource === 'group') planDeadLetterOwner(planned, current, alteration.owner)
   const changes = [...planned].filter(([name, value]) => (current.get(name) ?? null) !== value)
   return { changes }
@@ -196,12 +200,12 @@ export function planConfigChanges(
 
 /**
  * Records the client in `planned` as the owner of the topic configs that it sets for built-in services. Drops
- * the client's direct changes to owner configs, so that it cannot delete an owner.
+ * the client's direct changes to hidden configs, so that it cannot delete an owner.
  */
 function planOwners(planned: Map<string, string | null>, owner: string | undefined): void {
   const newValues = new Map<string, string>()
   for (const [name, value] of planned)
-    if (isOwnerConfig(name)) planned.delete(name)
+    if (isHiddenTopicConfig(name)) planned.delete(name)
     else if (value !== null) newValues.set(name, value)
   for (const [name, value] of ownerChanges(newValues, owner)) planned.set(name, value)
 }

@@ -2,6 +2,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import type { StoredCredential } from '../../model/security/access-control.ts'
 import { ERROR_CODES, type ErrorName } from '../../protocol/error-codes.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
+import type { SourceRemoval } from '../options/service-topic-configs.ts'
 import type { BrokerEndpoint, PeerAddress } from './broker-image.ts'
 import type { FeatureRange } from './features.ts'
 import type { ConfigResource } from './metadata-event.ts'
@@ -143,6 +144,8 @@ export type MetadataCommand =
   | { readonly kind: 'fence-broker'; readonly brokerId: number; readonly brokerEpoch: number }
   | { readonly kind: 'unfence-broker'; readonly brokerId: number; readonly brokerEpoch: number }
   | { readonly kind: 'unregister-broker'; readonly brokerId: number }
+  /** Records that a built-in service needs no more records of a topic from which its config was removed. */
+  | { readonly kind: 'mark-drained'; readonly topicId: Uuid; readonly removal: SourceRemoval }
   /** Irreversibly raises features to the given levels. */
   | {
       readonly kind: 'finalize-features'
@@ -203,6 +206,7 @@ export type SingleItemCommandKind =
   | 'fence-broker'
   | 'unfence-broker'
   | 'unregister-broker'
+  | 'mark-drained'
   | 'finalize-features'
   | 'report-partitions'
   | 'change-replicas'

@@ -12,7 +12,7 @@ import {
   type StateMachine,
 } from '../../state-machine/state-machine.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
-import { sourceValueOf } from '../options/service-topic-configs.ts'
+import { drainedConfigOf, sourceValueOf, undrainedRemovalsOf } from '../options/service-topic-configs.ts'
 import { requiresFence } from '../options/topic-config.ts'
 import { planFencing, planRegistration, planUnregistration } from './broker-registration.ts'
 import { planBrokerStateRemoval } from './broker-states.ts'
@@ -171,6 +171,8 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
         return singleItemResult(command.kind, planFencing(command, false, this.state))
       case 'unregister-broker':
         return this.#unregister(command)
+      case 'mark-drained':
+        return singleItemResult(command.kind, planDrainedMark(command, this.state))
       case 'finalize-features':
         return singleItemResult(command.kind, planFeatureUpgrade(command, this.state))
       case 'report-partitions':
@@ -425,6 +427,19 @@ function singleItemResult<Kind extends SingleItemCommandKind>(
   const isRejected = planned !== null && 'errorCode' in planned
   const { errorCode, message } = isRejected ? planned : SUCCESS
   return { outcome: { kind, errorCode, message }, events: planned === null || isRejected ? [] : [planned] }
+}
+
+/** Returns null for a command that is repeated, or that a later removal of the config has made obsolete. */
+function planDrainedMark(
+  { topicId, removal }: CommandOf<'mark-drained'>,
+  image: MetadataImage,
+): MetadataEvent | null {
+  const topic = image.topicsById.get(topicId)
+  if (topic === undefined) return null
+  const latest = undrainedRemovalsOf(topic.configs).find(({ name }) => name === removal.name)
+  if (latest?.sequence !== removal.sequence) return null
+  const change = [drainedConfigOf(removal.name), String(removal.sequence)] as const
+  return { kind: 'configs-changed', resource: 'topic', name: topic.name, changes: [change] }
 }
 
 function duplicateTopicError(label: string): ItemRejection {

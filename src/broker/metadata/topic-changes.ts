@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts'
 import { uuidFromString } from '../../base/uuid.ts'
 import type { DecisionContext } from '../../state-machine/state-machine.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
-import { isOwnerConfig, ownerChanges } from '../options/service-topic-configs.ts'
+import { isHiddenTopicConfig, ownerChanges } from '../options/service-topic-configs.ts'
 import { unfencedBrokers } from './broker-image.ts'
 import { brokerStatesOf, isBeingDrained, placeableBrokers } from './broker-states.ts'
 import { validateTopicConfigs } from './config-validation.ts'
@@ -64,7 +64,7 @@ export function planTopicCreation(
   const configs = new Map<string, string>()
   for (const [option, value] of creation.configs) {
     if (value === null) return reject('INVALID_CONFIG', `Topic config ${option} must have a value`)
-    if (isOwnerConfig(option)) return reject('INVALID_CONFIG', `Only brokers can set ${option}`)
+    if (isHiddenTopicConfig(option)) return reject('INVALID_CONFIG', `Only brokers can set ${option}`)
     configs.set(option, value.trim())
   }
   for (const [option, value] of ownerChanges(configs, creation.owner)) configs.set(option, value)

@@ -177,6 +177,11 @@ export function logMaintenanceMetrics(
       'Number of times that applying retention to a log failed.',
       () => logMaintenance.failures,
     ),
+    gauge(
+      'millrace_retention_held_partitions',
+      'Number of partitions that keep expired records because a built-in service needs them or is unavailable.',
+      () => logMaintenance.heldPartitions.length,
+    ),
     counter(
       'millrace_scrub_checked_bytes_total',
       'Bytes that the background scrubber has read to verify checksums.',

@@ -1,4 +1,5 @@
 import { countBy, getOrCreate, sumBy } from '../../base/collections.ts'
+import { isCorrupt } from '../cluster/replica-health.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { gauge, gaugeBy, type MetricFamily, type MetricSource, metricsPer } from './metric-family.ts'
@@ -156,6 +157,11 @@ function queueFamilies(registry: PartitionRegistry): readonly MetricFamily[] {
       'millrace_log_queued_partitions',
       'Number of partitions with record batches that are waiting to be written to disk.',
       () => sum(({ log }) => (log.queuedBytes > 0 ? 1 : 0)),
+    ),
+    gauge(
+      'millrace_partitions_corrupt',
+      'Number of local replicas with corrupt or lost records that have not been repaired yet.',
+      () => [...registry.partitions()].filter(isCorrupt).length,
     ),
     gaugeBy(
       ['reason'],

@@ -72,12 +72,51 @@ export function hasBeenSource(configs: ReadonlyMap<string, string>): boolean {
   return SOURCE_OPTIONS.some((option) => configs.has(ownerConfigOf(option)))
 }
 
+/** Returns the hidden topic config that counts how often a service's config `name` was removed (ADR 79). */
+function removalsConfigOf(name: string): string {
+  return `${name}.removals`
+}
+
+/** Returns the hidden topic config that stores the last removal of `name` after which its service finished. */
+export function drainedConfigOf(name: string): string {
+  return `${name}.drained`
+}
+
+/** The removal of a config, such as `delayed.target`, that made a built-in service consume a topic. */
+export interface SourceRemoval {
+  readonly name: string
+  /** Numbers the removals of this config from this topic, starting at 1. */
+  readonly sequence: number
+}
+
+/** Returns the removed configs whose services may still need the topic's records. */
+export function undrainedRemovalsOf(configs: ReadonlyMap<string, string>): readonly SourceRemoval[] {
+  return SOURCE_CONFIG_NAMES.flatMap((name) => {
+    const removals = configs.get(removalsConfigOf(name))
+    return removals === configs.get(drainedConfigOf(name)) ? [] : { name, sequence: Number(removals) }
+  })
+}
+
+/** Returns the config changes that count each service's config that `changes` removes or disables. */
+export function removalChanges(
+  current: ReadonlyMap<string, string>,
+  changes: ReadonlyMap<string, string | null>,
+): readonly (readonly [name: string, value: string])[] {
+  const newValues = new Map(Array.from(changes, ([name, value]) => [name, value ?? '']))
+  return enabledSourceOptions(current)
+    .filter((option) => changes.has(option.name) && sourceValueOf(option, newValues) === undefined)
+    .map(({ name }) => removalsConfigOf(name))
+    .map((name) => [name, String(Number(current.get(name) ?? 0) + 1)])
+}
+
 /**
- * Returns whether `name` is a hidden topic config that records which client enabled a service on the topic.
- * Clients cannot read, set or delete these configs.
+ * Returns whether `name` is a topic config in which the controller tracks a service's use of the topic. Clients
+ * cannot read, set or delete these configs.
  */
-export function isOwnerConfig(name: string): boolean {
-  return SOURCE_OPTIONS.some((option) => name === ownerConfigOf(option))
+export function isHiddenTopicConfig(name: string): boolean {
+  return SOURCE_OPTIONS.some((option) =>
+    [ownerConfigOf(option), removalsConfigOf(option.name), drainedConfigOf(option.name)].includes(name),
+  )
 }
 
 /**

@@ -11,7 +11,12 @@ import {
   type TopicOptionName,
 } from './resolved-option.ts'
 import { recordRulesFor } from './service-record-rules.ts'
-import { enabledSourceOptions, hasBeenSource, sourceValuesOf } from './service-topic-configs.ts'
+import {
+  enabledSourceOptions,
+  type SourceRemoval,
+  sourceValuesOf,
+  undrainedRemovalsOf,
+} from './service-topic-configs.ts'
 import { type TopicOption, type TopicOptionFields, topicOptions } from './topic-options.ts'
 
 /**
@@ -37,8 +42,8 @@ export interface TopicConfig extends TopicOptionFields, SourceConfig {
   readonly isCompacted: boolean
   /** Whether retention deletes old segments, that is, cleanup.policy includes `delete`. */
   readonly hasDeletePolicy: boolean
-  /** Whether a built-in service consumes the topic or ever did. It may then still need the records. */
-  readonly hasBeenSource: boolean
+  /** The removed configs of built-in services that may still need the topic's records. */
+  readonly undrainedRemovals: readonly SourceRemoval[]
   /**
    * The codec that produced batches are recompressed with if theirs differs, or null to keep the producer's
    * codec.
@@ -78,7 +83,7 @@ export function topicConfigOf(
     decompressesBatches: isCompacted || checksFencingTokens,
     isCompacted,
     hasDeletePolicy: policies.includes('delete'),
-    hasBeenSource: hasBeenSource(overrides),
+    undrainedRemovals: undrainedRemovalsOf(overrides),
     codec: codecOf(value('compression.type') as CompressionType),
     compressionLevels: { gzip: value('compression.gzip.level'), zstd: value('compression.zstd.level') },
   }

@@ -10,12 +10,16 @@ import type { PartitionTaskContext } from './partition-registry.ts'
  * election, because a leader is the usual source of a repair.
  */
 const RETRY_MS = 2000
+/** The number of failed attempts after which the operator is asked to intervene. The attempts continue. */
+const QUIET_ATTEMPTS_MAX = 5
 
 interface LeaderlessRepairOptions extends PartitionTaskContext {
   /** Returns the other replicas of a partition, as sources of batches that may be uncommitted. */
   sourcesOf(partition: Partition): readonly ReplicaBatchSource[]
+  /** Stops the replica, runs `patch` on its files and replaces it. Resolves to false if that is not possible now. */
+  rebuild(partition: Partition, patch: () => Promise<void>): Promise<boolean>
   /** Called with the partition that replaces a repaired one. Its other segments may still need a repair. */
-  onReopened(partition: Partition): void
+  onReopened?(partition: Partition): void
 }
 
 /**
@@ -24,7 +28,8 @@ interface LeaderlessRepairOptions extends PartitionTaskContext {
  */
 export class LeaderlessRepair {
   readonly #options: LeaderlessRepairOptions
-  readonly #patches = new Map<Partition, SegmentPatcher>()
+  readonly #patches = new Map<Partition, SegmentPatcher | null>()
+  readonly #failureCounts = new WeakMap<Partition, number>()
   readonly #task: PeriodicTask
   #currentRun: Promise<void> | null = null
 
@@ -47,7 +52,7 @@ export class LeaderlessRepair {
   #add(partition: Partition): void {
     if (partition.log.damage === null || partition.replica.isDamagedSoleReplica) return
     const patch = SegmentPatcher.forLog(partition.log, () => this.#task.isClosed)
-    if (patch !== null) this.#patches.set(partition, patch)
+    this.#patches.set(partition, patch)
   }
 
   async #repairAll(): Promise<void> {
@@ -55,7 +60,8 @@ export class LeaderlessRepair {
     for (const [partition, patch] of this.#patches) {
       const { topic, index, log } = partition
       if (this.#task.isClosed) return
-      if (log.damage === null || registry.get(topic, index) !== partition) this.#patches.delete(partition)
+      if (log.damage === null || registry.replicaOf(log.topicId, index) !== partition)
+        this.#patches.delete(partition)
       else
         await this.#repair(partition, patch).catch((error: unknown) => {
           if (error instanceof AssertionError) throw error
@@ -66,20 +72,36 @@ export class LeaderlessRepair {
     if (this.#patches.size === 0) this.#task.stop()
   }
 
-  async #repair(partition: Partition, patch: SegmentPatcher): Promise<void> {
+  async #repair(partition: Partition, patch: SegmentPatcher | null): Promise<void> {
     const { registry, logger } = this.#options
     const { topic, index, log, replica } = partition
     const sources = this.#options.sourcesOf(partition)
     const { path } = log.damage!
     // DamageGuard starts to truncate the log as soon as there is a leader.
     const isWaiting = (): boolean => replica.consensus.leader === null && log.damage?.path === path
-    if (!isWaiting() || !(await patch.canPatch(sources)) || !isWaiting()) return
-    if (!(await registry.rebuildReplica(partition, () => patch.apply(sources)))) return
+    const canPatch = patch !== null && isWaiting() && (await patch.canPatch(sources))
+    if (!isWaiting() || log.replica.isTruncating) return
+    if (!canPatch) return this.#countFailure(partition, path)
+    if (!(await this.#options.rebuild(partition, () => patch.apply(sources)))) return
     logger.info('repaired corrupt records from another replica', { topic, partition: index, path })
     this.#patches.delete(partition)
     const reopened = registry.get(topic, index)
     if (reopened === undefined) return
     this.#add(reopened)
-    this.#options.onReopened(reopened)
+    this.#options.onReopened?.(reopened)
+  }
+
+  #countFailure(partition: Partition, path: string): void {
+    const count = (this.#failureCounts.get(partition) ?? 0) + 1
+    this.#failureCounts.set(partition, count)
+    if (count !== QUIET_ATTEMPTS_MAX) return
+    this.#options.logger.error(
+      'failed to repair a corrupt log that has no leader: no reachable replica has the damaged batch',
+      {
+        ...{ topic: partition.topic, partition: partition.index, path },
+        action:
+          "start all brokers; if that does not help, restore a backup, or accept a loss with 'millrace log repair --accept-loss' here or 'millrace unsafe-recover' on an intact replica",
+      },
+    )
   }
 }

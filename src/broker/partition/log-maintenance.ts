@@ -1,11 +1,14 @@
+import { rethrowAssertion } from '../../base/assert.ts'
 import { expiryMs } from '../../base/environment.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import { PeriodicTask } from '../../base/timing.ts'
+import { PeriodicTask, withTimeout } from '../../base/timing.ts'
 import type { Partition } from './partition.ts'
 import type { PartitionTaskContext } from './partition-registry.ts'
 
 /** The interval between retention checks while disk space is low. */
 const LOW_DISK_INTERVAL_MS = 10_000
+/** How long a partition that waits for a built-in service may delay the retention of the next partition. */
+const SERVICE_WAIT_MS_MAX = 100
 
 /** The dependencies of retention and compaction, which both remove records. */
 export interface CleanupOptions extends PartitionTaskContext {
@@ -32,6 +35,10 @@ export class LogMaintenance {
   failures = 0
   readonly #options: LogMaintenanceOptions
   readonly #task: PeriodicTask
+  /** The partitions whose retention is waiting for a service's response. */
+  readonly #waiting = new Set<Partition>()
+  /** The partitions that keep expired records for a service, and the level at which that was logged. */
+  readonly #holds = new Map<Partition, 'info' | 'warn'>()
   /**
    * The time until the next regular retention check. It passes in steps of at most `LOW_DISK_INTERVAL_MS`.
    */
@@ -47,6 +54,11 @@ export class LogMaintenance {
       this.#remainingMs -= stepMs()
       return this.#remainingMs <= 0 || options.isDiskSpaceLow?.() ? this.#runIfMetadataCurrent() : null
     })
+  }
+
+  /** The partitions in which the last retention check kept expired records for a built-in service. */
+  get heldPartitions(): readonly Partition[] {
+    return [...this.#holds.keys()]
   }
 
   start(): void {
@@ -72,22 +84,39 @@ export class LogMaintenance {
     const timeSlice = new TimeSlice(this.#options.environment)
     for (const partition of [...this.#options.registry.partitions()]) {
       if (this.#task.isClosed) return
-      if (!isEmpty(partition)) await this.#maintain(partition)
+      if (!isEmpty(partition) && !this.#waiting.has(partition)) await this.#maintain(partition)
       if (timeSlice.isExpired) await timeSlice.next()
     }
+    for (const partition of this.#holds.keys())
+      if (isEmpty(partition) || this.#options.registry.get(partition.topic, partition.index) !== partition)
+        this.#holds.delete(partition)
   }
 
   async #maintain(partition: Partition): Promise<void> {
+    const { environment, producerExpirationMs, firstNeededOffset } = this.#options
+    const nowMs = expiryMs(environment)
+    partition.producers.expire(nowMs, producerExpirationMs())
+    // Only a leader moves the log start offset. A follower deletes the segments below the start that it has
+    // adopted.
+    const limit = partition.replica.isReadyLeader ? firstNeededOffset(partition) : partition.log.startOffset
+    const applied = this.#applyRetention(partition, nowMs, limit)
+    if (!(limit instanceof Promise)) return applied
+    this.#waiting.add(partition)
+    // Unlike the timeout, this lets a late AssertionError stop the process.
+    void applied.then(() => this.#waiting.delete(partition))
+    await withTimeout(environment, SERVICE_WAIT_MS_MAX, applied, undefined)
+  }
+
+  async #applyRetention(
+    partition: Partition,
+    nowMs: number,
+    limit: Promise<number> | number | null,
+  ): Promise<void> {
     const { topic, index, log } = partition
     const { logger } = this.#options
-    const nowMs = expiryMs(this.#options.environment)
-    partition.producers.expire(nowMs, this.#options.producerExpirationMs())
     try {
-      // Only a leader moves the log start offset. A follower deletes the segments below the start that it has
-      // adopted.
-      const firstNeededOffset = partition.replica.isReadyLeader
-        ? await this.#options.firstNeededOffset(partition)
-        : log.startOffset
+      const firstNeededOffset = await limit
+      this.#trackHold(partition, nowMs, firstNeededOffset)
       const { startOffset } = log
       const deleted = await log.applyRetention(nowMs, firstNeededOffset ?? undefined)
       if (deleted === 0 && log.startOffset === startOffset) return
@@ -96,9 +125,28 @@ export class LogMaintenance {
       const fields = { topic, partition: index, deleted, logStartOffset: log.startOffset }
       logger.info('retention deleted segments', fields)
     } catch (error) {
+      rethrowAssertion(error)
       this.failures++
       logger.error('failed to apply log retention', { topic, partition: index, reason: String(error) })
     }
+  }
+
+  #trackHold(partition: Partition, nowMs: number, firstNeededOffset: number | null): void {
+    const { topic, index, log, replica } = partition
+    const isHeld =
+      replica.isReadyLeader &&
+      firstNeededOffset !== null &&
+      Math.max(firstNeededOffset, log.startOffset) < log.startOffsetAfterRetention(nowMs)
+    const level = this.#options.isDiskSpaceLow?.() ? 'warn' : 'info'
+    if (!isHeld) this.#holds.delete(partition)
+    if (!isHeld || this.#holds.get(partition) === level) return
+    this.#holds.set(partition, level)
+    this.#options.logger[level]('retention kept expired records that a built-in service may still need', {
+      topic,
+      partition: index,
+      action:
+        "if 'millrace cluster health' lists a service's partition, restore it; to give up the records, run 'millrace records delete' or delete the topic",
+    })
   }
 }
 

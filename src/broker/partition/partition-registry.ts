@@ -492,9 +492,7 @@ export class PartitionRegistry {
     // The caller may be inside a call into the Raft group.
     await Promise.resolve()
     if (!canRebuild()) return false
-    replica.resign()
-    this.#network.unregister(consensus)
-    log.onProgress = null
+    this.detach(partition)
     if (repair === undefined) await log.replica.discardForResync()
     const newLog = repair === undefined ? log : await this.#directory!.reopenPartition(log, repair)
     if (topic!.isDeleted || topic!.partitions[index] !== partition) return true
@@ -503,6 +501,13 @@ export class PartitionRegistry {
     topic!.partitions[index] = rebuilt
     this.#network.register(rebuilt.replica.consensus, false)
     return true
+  }
+
+  /** Permanently disconnects a replica from its Raft group, so that its files can be changed. */
+  detach({ log, replica }: Partition): void {
+    replica.resign()
+    this.#network.unregister(replica.consensus)
+    log.onProgress = null
   }
 
   /**

@@ -22,3 +22,20 @@ it('followers that use their reserved disk space let a new leader commit its ter
   await group.settle()
   expect(group.replicas.map(({ partition }) => partition!.log.endOffset)).toEqual([2, 2, 2])
 })
+
+it.each([
+  [1000, true],
+  [10, false],
+])(
+  'a full follower stores the records that a new leader must commit, within %i reserved bytes',
+  async (failoverBytes, isReady) => {
+    const [group, first, second] = await ReplicaGroup.withLeader(['1', '2', '3'])
+    const third = group.replicas[2]!
+    Object.assign(third.directory.health, { isReserveReleased: true, failoverBytes })
+    group.produce(first, 'committed')
+    await group.settle()
+    expect(third.partition!.log.endOffset).toBe(0)
+    await group.electWithout(second, first)
+    expect(second.partition!.replica.isReadyLeader).toBe(isReady)
+  },
+)

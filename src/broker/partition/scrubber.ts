@@ -1,10 +1,11 @@
 import { setMaxListeners } from 'node:events'
+import { rethrowAssertion } from '../../base/assert.ts'
 import { messageOf } from '../../base/errors.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
 import type { Log } from '../../storage/log/log.ts'
 import type { Segment } from '../../storage/log/segment.ts'
-import { LogScrubber, type SegmentCorruption } from '../../storage/recovery/log-scrubber.ts'
+import { hasWrongBatches, LogScrubber, type SegmentCorruption } from '../../storage/recovery/log-scrubber.ts'
 import type { Partition } from './partition.ts'
 import type { PartitionTaskContext } from './partition-registry.ts'
 import type { SegmentRepairer } from './segment-repairer.ts'
@@ -133,13 +134,15 @@ export class Scrubber {
         // Damage that was known before is included, because the partition may have gained replicas.
         if (isCorrupt || log.corruptRanges.readableEndOffset(segment.baseOffset) < segment.endOffset)
           this.#options.repairer.add(partition, segment)
-        if (stepBytes === 0) return
+        if (stepBytes === 0) break
         this.checkedBytes += stepBytes
         // After the first corrupt batch, the rest of the segment is checked without the weekly rate limit.
         const pauseMs = isCorrupt ? 0 : (stepBytes / roundBytes) * this.#options.intervalMs
         await this.#pause(Math.max(PAUSE_MS_MIN, pauseMs))
       }
+      if (hasWrongBatches(cursor)) this.#reportWrongBatches(log, segment)
     } catch (error) {
+      rethrowAssertion(error)
       const reason = messageOf(error)
       this.#options.logger.error('failed to check a segment for corruption', { path: segment.path, reason })
       await this.#pause(IDLE_MS)
@@ -147,7 +150,7 @@ export class Scrubber {
   }
 
   #reportCorruption(
-    { topic, partition }: Log,
+    { topic, partition, path: directory }: Log,
     { path, position, error, baseOffset, endOffset }: SegmentCorruption,
   ): void {
     this.corruptionCount++
@@ -155,7 +158,21 @@ export class Scrubber {
       ...{ topic, partition, path, position, reason: error },
       firstOffset: baseOffset,
       lastOffset: endOffset - 1,
+      action: `none if another replica has the records; otherwise built-in services also stop at them until you restore the file, or stop the broker and run 'millrace log repair ${directory} --accept-loss'`,
     })
+  }
+
+  /** The segment stays readable: it is unknown which batch is wrong, and every record passed its CRC check. */
+  #reportWrongBatches({ topic, partition }: Log, { logPath: path }: Segment): void {
+    this.corruptionCount++
+    this.#options.logger.error(
+      'found a segment that has a corrupt offset or was replaced with another file',
+      {
+        ...{ topic, partition, path },
+        action:
+          "if another replica is intact, stop this broker and move the partition's directory away, so that it is copied again; otherwise restore a backup",
+      },
+    )
   }
 
   #pause(delayMs: number): Promise<void> {

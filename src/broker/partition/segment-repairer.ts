@@ -87,6 +87,7 @@ export class SegmentRepairer {
     this.#leaderlessRepair = new LeaderlessRepair({
       ...options,
       sourcesOf: (partition) => options.remoteReplicas.sourcesOf(partition, false).map(({ read }) => read),
+      rebuild: (partition, patch) => options.registry.rebuildReplica(partition, patch),
       onReopened: (partition) => this.addCorruptSegments(partition),
     })
     options.registry.onLeadership((partition, isLeader) => {

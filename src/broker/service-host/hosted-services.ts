@@ -121,15 +121,8 @@ export class HostedServices implements ServiceHooks {
    * of source topics has been started. Retention, compaction and client listeners must not start earlier.
    */
   async start(): Promise<void> {
-    const { options, metadata, registry } = this.#dependencies
+    const { options, metadata } = this.#dependencies
     metadata.subscribe((change) => {
-      if (change.kind === 'snapshot-loaded') for (const guard of this.#sourceRetentionGuards) guard.reset()
-      if (change.kind === 'topic-configs-changed')
-        for (const { index } of change.topic.partitions) {
-          const partition = registry.getById(change.topic.id, index)
-          if (partition !== undefined)
-            for (const guard of this.#sourceRetentionGuards) guard.onConfigChanged(partition)
-        }
       if (change.kind !== 'topic-deleted') return
       for (const host of this.hosts.values()) host.topicDeleted(change.topic.id)
     })
@@ -183,7 +176,7 @@ export class HostedServices implements ServiceHooks {
     this.#readers.push(readers)
     this.removalGuard.add({ input: host.input, topic, sources: service.sources })
     this.#sourceRetentionGuards.push(
-      new SourceRetentionGuard(host.input, service.sources, readers, environment),
+      new SourceRetentionGuard(host.input, service.sources, readers, metadata, environment),
     )
     readers.start()
   }

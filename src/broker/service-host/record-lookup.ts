@@ -1,3 +1,4 @@
+import { rethrowAssertion } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { type Infer, integerInRange, listOf, objectOf, optional } from '../../base/peer-schemas.ts'
@@ -124,7 +125,8 @@ export class RecordLookup {
     const search = new OffsetSearch(source, offsets, bytesMax)
     try {
       await search.run(bytesPerRecord(partition))
-    } catch {
+    } catch (error) {
+      rethrowAssertion(error)
       return null
     }
     this.#readers.release(partition, source)

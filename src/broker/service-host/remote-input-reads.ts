@@ -1,3 +1,4 @@
+import { rethrowAssertion } from '../../base/assert.ts'
 import { readByteSource } from '../../base/byte-source.ts'
 import type { Environment } from '../../base/environment.ts'
 import { integerInRange } from '../../base/peer-schemas.ts'
@@ -97,8 +98,8 @@ async function readPage(
     records.push(cloneRecord(readRecord(cursor)))
     return true
   }
-  const endOffset = await source.visit(fromOffset, addRecord).catch(() => null)
-  if (endOffset === null) return null
+  const endOffset = await source.visit(fromOffset, addRecord).catch(rethrowAssertion)
+  if (endOffset === undefined) return null
   if (endOffset < lastStableOffset) readers.release(partition, source)
   return { startOffset, endOffset, records }
 }
@@ -129,6 +130,6 @@ async function localOffsetForTimestamp(
   const isLeader = replica.confirmLeadership()
   if (isLeader !== null && !(await isLeader)) return null
   const endOffset = replica.highWatermark
-  const found = await log.offsetForTimestamp(timestampMs, endOffset).catch(() => undefined)
+  const found = await log.offsetForTimestamp(timestampMs, endOffset).catch(rethrowAssertion)
   return found === undefined ? null : (found?.offset ?? endOffset)
 }

@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest'
+import { settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
+import { SOURCE_OPTIONS } from '../../extensions/service-topics-and-configs.ts'
 import type { SourceStart } from '../../state-machine/service/adapter/adapter-command.ts'
 import { planConfigChanges } from '../metadata/config-validation.ts'
 import { topicConfigOf } from '../options/topic-config.ts'
@@ -8,8 +10,8 @@ import { SourceRetentionGuard } from './source-retention-guard.ts'
 
 const HOUR_MS = 3_600_000
 
-/** Stubs a partition that has expired records and is not currently a source of the service. */
-function createFixture(responses: (number | null)[]) {
+/** Stubs a partition that has expired records and was a source of the service until `name` was removed. */
+function createFixture(responses: (number | null)[], name = 'delayed.target') {
   const environment = new ManualEnvironment()
   const queries: SourceStart[] = []
   const service = {
@@ -23,7 +25,7 @@ function createFixture(responses: (number | null)[]) {
     },
   }
   const sources = {
-    reads: (_topic: string, config: object) => 'delayedTarget' in config,
+    reads: (_topic: string, config: { sourceValues: object }) => name in config.sourceValues,
     definitionOf: null!,
     ownerOf: () => 'a',
     createDigest: null!,
@@ -34,9 +36,26 @@ function createFixture(responses: (number | null)[]) {
     isUnchecked: () => false,
     firstUnreadOffset: () => null,
   }
-  const guard = new SourceRetentionGuard(service, sources, readers, environment)
+  const submitted: unknown[] = []
+  const metadata = {
+    image: { topicsById: { get: () => ({ partitions: [{ index: 0 }, { index: 1 }] }) } },
+    submit: async (command: unknown) => submitted.push(command),
+  }
+  const guard = new SourceRetentionGuard(service, sources, readers, metadata as never, environment)
   const log = { startOffset: 0, wantedStart: 9, startOffsetAfterRetention: () => log.wantedStart }
-  const partition = { config: {}, log, replica: { isReadyLeader: true } }
+  const partition = { index: 1, config: {}, log, replica: { isReadyLeader: true } }
+  const configs = new Map<string, string>()
+  function setAndRemove(name: string): void {
+    for (const operation of ['set', 'delete'] as const) {
+      const changes = [{ name, operation, value: 'true' }]
+      const planned = planConfigChanges({ resource: 'topic', name: 'in', replace: false, changes }, configs)
+      for (const [key, text] of 'changes' in planned ? planned.changes : [])
+        if (text === null) configs.delete(key)
+        else configs.set(key, text)
+    }
+    partition.config = topicConfigOf(configs, { configuredText: () => null })
+  }
+  setAndRemove(name)
   return {
     environment,
     queries,
@@ -44,44 +63,41 @@ function createFixture(responses: (number | null)[]) {
     partition,
     log,
     readers,
-    configure: (config: object) => {
-      partition.config = config
-      guard.onConfigChanged(partition as unknown as Partition)
-    },
+    configs,
+    submitted,
+    setAndRemove,
     from: () => guard.firstNeededOffset(partition as unknown as Partition),
     compactedTo: () => guard.compactionLimit(partition as unknown as Partition),
   }
 }
 
 it('queries a service about a former source until it needs no more records', async () => {
-  const { queries, partition, from } = createFixture([7, Number.POSITIVE_INFINITY, 3])
+  const { queries, setAndRemove, from } = createFixture([7, Number.POSITIVE_INFINITY, 3])
   expect([await from(), await from()]).toEqual([7, Number.POSITIVE_INFINITY])
   expect(from()).toBeNull()
   expect(queries).toMatchObject([{ isFormer: true, desiredStartOffset: 9 }, {}])
-  // A config change may have made the topic a source in the meantime.
-  partition.config = {}
+  setAndRemove('delayed.target')
   expect(await from()).toBe(3)
 })
 
-it('an unavailable service delays retention of non-source topics for an hour', async () => {
-  const unavailable = createFixture([])
-  expect([await unavailable.from(), await unavailable.from()]).toEqual([0, 0])
-  expect(unavailable.queries).toHaveLength(1)
-  unavailable.environment.advance(HOUR_MS)
-  expect(unavailable.from()).toBeNull()
-  const holding = createFixture([7])
-  await holding.from()
-  holding.environment.advance(HOUR_MS)
-  expect(await holding.from()).toBe(0)
+it('an unavailable service does not delay the cleanup of a topic that only another service has read', () => {
+  const { configs, setAndRemove, from, compactedTo } = createFixture([])
+  configs.clear()
+  setAndRemove('counter.enable')
+  expect([from(), compactedTo()]).toEqual([null, null])
 })
 
-it('queries the service again when records expire long after a failed query', async () => {
-  const { environment, log, from } = createFixture([null, 7])
+it.each([
+  [null, 0],
+  [7, 0],
+  [Number.POSITIVE_INFINITY, 1],
+])('marks a topic as drained only if no partition is needed (last response: %s)', async (response, count) => {
+  const { partition, log, from, submitted } = createFixture([Number.POSITIVE_INFINITY, response])
+  partition.index = 0
   log.wantedStart = 0
-  expect(await from()).toBe(0)
-  environment.advance(2 * HOUR_MS)
-  log.wantedStart = 9
-  expect(await from()).toBe(7)
+  await from()
+  await settled()
+  expect(submitted).toHaveLength(count)
 })
 
 it('compaction queries the service on followers too, without proposing a new start offset', async () => {
@@ -108,48 +124,37 @@ it('keeps records written before a source was disabled until they are read', asy
 })
 
 it.each(['after', 'during'])('a config that is set and removed %s a query is not missed', async (when) => {
-  const { configure, from } = createFixture([Number.POSITIVE_INFINITY, 7])
+  const { setAndRemove, from } = createFixture([Number.POSITIVE_INFINITY, 7])
   const first = from()
   if (when === 'after') await first
-  configure({ delayedTarget: 'target' })
-  configure({})
+  setAndRemove('delayed.target')
   await first
-  configure({})
   expect(await from()).toBe(7)
 })
 
 it('a failed early query does not delay retention', async () => {
-  const { log, from } = createFixture([null, Number.POSITIVE_INFINITY])
+  const { partition, log, from } = createFixture([null, Number.POSITIVE_INFINITY])
+  partition.index = 0
   log.wantedStart = 0
   await from()
+  await settled()
+  partition.index = 1
   log.wantedStart = 9
   expect(await from()).toBe(Number.POSITIVE_INFINITY)
 })
 
-it.each([
-  ['delayed.target', 'out'],
-  ['counter.enable', 'true'],
-])('retention never gives up on an unavailable service after %s was removed', async (name, value) => {
-  const configs = new Map<string, string>()
-  for (const operation of ['set', 'delete'] as const) {
-    const changes = [{ name, operation, value }]
-    const planned = planConfigChanges({ resource: 'topic', name: 'in', replace: false, changes }, configs)
-    for (const [key, text] of 'changes' in planned ? planned.changes : [])
-      if (text === null) configs.delete(key)
-      else configs.set(key, text)
-  }
-  const config = topicConfigOf(configs, { configuredText: () => null })
-  const { configure, environment, from, compactedTo } = createFixture([
-    null,
-    null,
-    null,
-    Number.POSITIVE_INFINITY,
-  ])
-  configure(config)
-  for (const neededFrom of [from, from, compactedTo]) {
-    expect(await neededFrom()).toBe(0)
-    environment.advance(2 * HOUR_MS)
-  }
-  await from()
-  expect(from()).toBeNull()
-})
+it.each(SOURCE_OPTIONS)(
+  'retention never gives up on an unavailable service after $name was removed',
+  async ({ name }) => {
+    const { environment, from, compactedTo } = createFixture(
+      [null, null, null, Number.POSITIVE_INFINITY],
+      name,
+    )
+    for (const neededFrom of [from, from, compactedTo]) {
+      expect(await neededFrom()).toBe(0)
+      environment.advance(2 * HOUR_MS)
+    }
+    await from()
+    expect(from()).toBeNull()
+  },
+)

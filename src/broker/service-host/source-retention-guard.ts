@@ -2,30 +2,16 @@ import { calendarMs, type Environment } from '../../base/environment.ts'
 import type { SourceStart } from '../../state-machine/service/adapter/adapter-command.ts'
 import type { ServiceSources } from '../../state-machine/service/define-service.ts'
 import type { InputClient } from '../../state-machine/service/input/input-client.ts'
-import type { TopicConfig } from '../options/topic-config.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import type { SourceRemoval } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { SourceReaderManager } from './source-reader-manager.ts'
 
-/**
- * How long retention waits for an unavailable service before it deletes records anyway. If the topic is known
- * to have been a service's input, retention waits indefinitely.
- */
-const UNAVAILABLE_WAIT_MS_MAX = 3_600_000
 /**
  * How long a state machine that failed to respond is not queried about other partitions. Each failed query
  * can take 30 seconds.
  */
 const QUERY_BACKOFF_MS = 60_000
-
-/**
- * The monotonic time from which retention may proceed without consulting the service, for a partition that
- * the service does not read. Valid only for `config`, because the service may have read the partition under
- * another topic config.
- */
-interface RetentionRelease {
-  readonly config: TopicConfig
-  readonly releaseAtMs: number
-}
 
 type QueriedService = Pick<
   InputClient,
@@ -36,23 +22,29 @@ type Readers = Pick<SourceReaderManager, 'isReading' | 'isUnchecked' | 'firstUnr
 
 /**
  * Keeps retention and compaction from removing records that a service has not processed yet or will read
- * again.
+ * again. The metadata shows which topics that applies to, so no other topic depends on the service (ADR 79).
  */
 export class SourceRetentionGuard {
   readonly #service: QueriedService
   readonly #sources: ServiceSources
   readonly #readers: Readers
   readonly #environment: Environment
-  #releases = new WeakMap<Partition, RetentionRelease>()
+  readonly #metadata: Pick<MetadataNode, 'image' | 'submit'>
+  /** For each former source partition, the `sequence` of the config removal after which the service finished. */
+  readonly #drained = new WeakMap<Partition, number>()
   /** The monotonic time until which each unresponsive state machine is not queried. */
   readonly #backoffUntilMs = new Map<number | null, number>()
-  /**
-   * Backoff deadlines for querying which records a built-in service needs before retention is due. They are
-   * kept separately, because these failures must not delay retention.
-   */
-  readonly #earlyBackoffUntilMs = new Map<number | null, number>()
+  /** The topics for which `#markIfDrained` is running. */
+  readonly #checkedTopics = new Set<string>()
 
-  constructor(service: QueriedService, sources: ServiceSources, readers: Readers, environment: Environment) {
+  constructor(
+    service: QueriedService,
+    sources: ServiceSources,
+    readers: Readers,
+    metadata: Pick<MetadataNode, 'image' | 'submit'>,
+    environment: Environment,
+  ) {
+    this.#metadata = metadata
     this.#service = service
     this.#sources = sources
     this.#readers = readers
@@ -69,28 +61,39 @@ export class SourceRetentionGuard {
   firstNeededOffset(partition: Partition): Promise<number> | null {
     const { config, log, replica } = partition
     const isFormer = this.#isNotCurrentSource(partition)
-    // If the service's internal topic does not exist, the service has never read anything.
-    if (isFormer && this.#service.partitionCount === 0) return null
+    if (isFormer && partition.index === 0 && replica.isReadyLeader) void this.#markIfDrained(partition)
+    if (isFormer && this.#isReleased(partition)) return null
     if (this.#sources.ownerOf === undefined) return this.#firstUnreadOffset(partition, isFormer)
     // Compaction can remove records anywhere in the log.
     const desiredStartOffset = config.isCompacted
       ? replica.lastStableOffset
       : log.startOffsetAfterRetention(calendarMs(this.#environment))
-    if (isFormer && desiredStartOffset === log.startOffset) return this.#queryEarly(partition)
-    if (isFormer && this.#isReleased(partition)) return null
+    if (isFormer && desiredStartOffset === log.startOffset) return Promise.resolve(log.startOffset)
     return replica.isReadyLeader
       ? this.#queryWithBackoff(partition, desiredStartOffset, isFormer)
       : Promise.resolve(0)
   }
 
   /**
-   * Queries the service before retention has anything to delete. By then, a full disk may have made it
-   * unavailable.
+   * Records in the metadata that the service has finished with all partitions of a former source. This does not
+   * wait until records expire, because a full disk may have made the service unavailable by then.
    */
-  #queryEarly(partition: Partition): Promise<number> | null {
-    const isCached = this.#releases.get(partition)?.config === partition.config
-    if (isCached || !partition.replica.isReadyLeader) return null
-    return this.#queryWithBackoff(partition, partition.log.startOffset, true, this.#earlyBackoffUntilMs)
+  async #markIfDrained(partition: Partition): Promise<void> {
+    const { topic, topicId } = partition
+    const removal = this.#undrainedRemovalOf(partition)
+    if (removal === undefined || this.#checkedTopics.has(topic)) return
+    this.#checkedTopics.add(topic)
+    try {
+      for (const { index } of this.#metadata.image.topicsById.get(topicId)?.partitions ?? []) {
+        const source = { topicId, partition: index }
+        const query = { source, startOffset: 0, desiredStartOffset: 0, isFormer: true }
+        const neededOffset = await this.#query(this.#sources.ownerOf?.(source, topic) ?? null, query)
+        if (neededOffset !== Number.POSITIVE_INFINITY) return
+      }
+      await this.#metadata.submit({ kind: 'mark-drained', topicId, removal })
+    } finally {
+      this.#checkedTopics.delete(topic)
+    }
   }
 
   /**
@@ -99,27 +102,7 @@ export class SourceRetentionGuard {
    */
   #firstUnreadOffset(partition: Partition, isFormer: boolean): Promise<number> | null {
     if (!isFormer) return Promise.resolve(this.#readers.firstUnreadOffset(partition) ?? 0)
-    return this.#readers.isUnchecked(partition) && !this.#isReleased(partition) ? Promise.resolve(0) : null
-  }
-
-  /**
-   * Clears the cache of partitions that the service does not need. Call this if changes of topic configs may
-   * have been missed.
-   */
-  reset(): void {
-    this.#releases = new WeakMap()
-  }
-
-  /**
-   * Must be called after every change of a partition's topic config. A partition that the service did not
-   * need stays that way unless it has become a source, so lowering `retention.ms` frees a full disk without
-   * the service.
-   */
-  onConfigChanged(partition: Partition): void {
-    const { topic, config } = partition
-    if (this.#releases.get(partition)?.releaseAtMs === 0 && !this.#sources.reads(topic, config))
-      this.#releases.set(partition, { config, releaseAtMs: 0 })
-    else this.#releases.delete(partition)
+    return this.#readers.isUnchecked(partition) ? Promise.resolve(0) : null
   }
 
   /**
@@ -128,8 +111,8 @@ export class SourceRetentionGuard {
    */
   compactionLimit(partition: Partition): Promise<number> | null {
     const isFormer = this.#isNotCurrentSource(partition)
-    if (this.#service.partitionCount === 0) return isFormer ? null : Promise.resolve(0)
     if (isFormer && this.#isReleased(partition)) return null
+    if (this.#service.partitionCount === 0) return Promise.resolve(0)
     return this.#queryWithBackoff(partition, partition.log.startOffset, isFormer)
   }
 
@@ -152,40 +135,42 @@ export class SourceRetentionGuard {
     return (await this.#service.neededFrom(this.#sources.ownerOf(source, topic), query)) !== null
   }
 
+  /** Returns whether the service is known to need nothing from a partition that it does not read now. */
   #isReleased(partition: Partition): boolean {
-    const { config } = partition
-    const nowMs = this.#environment.monotonicMs()
-    const release = this.#releases.get(partition)
-    if (release?.config === config) return nowMs >= release.releaseAtMs
-    if (!config.hasBeenSource)
-      this.#releases.set(partition, { config, releaseAtMs: nowMs + UNAVAILABLE_WAIT_MS_MAX })
-    return false
+    const removal = this.#undrainedRemovalOf(partition)
+    return removal === undefined || removal.sequence === this.#drained.get(partition)
+  }
+
+  #undrainedRemovalOf({ topic, config }: Partition): SourceRemoval | undefined {
+    // If the service's internal topic does not exist, the service has never read anything.
+    if (this.#service.partitionCount === 0) return undefined
+    return config.undrainedRemovals.find(({ name }) =>
+      this.#sources.reads(topic, { sourceValues: { [name]: '' } }),
+    )
   }
 
   async #queryWithBackoff(
     partition: Partition,
     desiredStartOffset: number,
     isFormer: boolean,
-    backoffs = this.#backoffUntilMs,
   ): Promise<number> {
-    const { topic, topicId, index, config, log } = partition
+    const { topic, topicId, index, log } = partition
     const source = { topicId, partition: index }
     const query = { source, startOffset: log.startOffset, desiredStartOffset, isFormer }
     const routingKey = this.#sources.ownerOf?.(source, topic) ?? null
     const machine = routingKey === null ? null : this.#service.partitionOf(routingKey)
-    const backoffUntilMs = backoffs.get(machine) ?? 0
+    const backoffUntilMs = this.#backoffUntilMs.get(machine) ?? 0
     if (isFormer && this.#environment.monotonicMs() < backoffUntilMs) return 0
-    const releases = this.#releases
+    const removal = isFormer ? this.#undrainedRemovalOf(partition) : undefined
     const neededOffset = await this.#query(routingKey, query)
     if (neededOffset === null) {
-      backoffs.set(machine, this.#environment.monotonicMs() + QUERY_BACKOFF_MS)
+      this.#backoffUntilMs.set(machine, this.#environment.monotonicMs() + QUERY_BACKOFF_MS)
       return 0
     }
     // The service cannot come to need more of a partition that it no longer reads. Records that it still
     // needs are kept however long it is unavailable.
-    const releaseAtMs = neededOffset === Number.POSITIVE_INFINITY ? 0 : Number.POSITIVE_INFINITY
-    // Do not cache the result if the config may have changed during the query.
-    if (isFormer && partition.config === config) releases.set(partition, { config, releaseAtMs })
+    if (removal !== undefined && neededOffset === Number.POSITIVE_INFINITY)
+      this.#drained.set(partition, removal.sequence)
     return neededOffset
   }
 

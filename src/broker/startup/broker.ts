@@ -54,7 +54,7 @@ import { GatewayListeners } from './gateway-listeners.ts'
 import { openKafkaListeners } from './kafka-listeners.ts'
 import { createLogFileSlots } from './log-file-descriptor-budget.ts'
 import { startMaintenanceTasks } from './maintenance-tasks.ts'
-import { openMetadata, reconcileLogs } from './metadata-log.ts'
+import { MetadataLogRepairedError, openMetadata, reconcileLogs } from './metadata-log.ts'
 import { openQuotas } from './quotas.ts'
 import { createReplicationThrottleRules } from './replication-throttle-rules.ts'
 import { reportUnsafeRecoveries } from './report-unsafe-recoveries.ts'
@@ -128,6 +128,7 @@ export class Broker {
       return broker
     } catch (error) {
       await closeComponents(opened)
+      if (error instanceof MetadataLogRepairedError) return Broker.start(input)
       throw error
     } finally {
       onSettled()
@@ -275,7 +276,8 @@ async function openComponents(
   add(opened, { services: new HostedServices(settings.services, hosting) })
   add(opened, { shareState: new LazyShareState({ ...settings, ...opened }) })
   add(opened, { shareDelivery: new LazyShareDelivery({ ...settings, ...opened }) })
-  add(opened, { health: new BrokerHealth({ ...settings, ...opened, secretsKey }) })
+  const heldPartitions = () => opened.logMaintenance?.heldPartitions ?? []
+  add(opened, { health: new BrokerHealth({ ...settings, ...opened, secretsKey, heldPartitions }) })
   await opened.services.start()
   await opened.shareState.start()
   return startServing(settings, opened)

@@ -14,6 +14,7 @@ import { KAFKA_METADATA_TOPIC, METADATA_TOPIC, METADATA_TOPIC_ID } from '../meta
 import type { DiscoveredTopic } from '../metadata/metadata-command.ts'
 import { MetadataNode } from '../metadata/metadata-node.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
+import { LeaderlessRepair } from '../partition/leaderless-repair.ts'
 import { isDamagedSoleReplica } from '../partition/replica.ts'
 import { StateMachinePartition } from '../partition/state-machine-partition.ts'
 import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
@@ -23,6 +24,14 @@ import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
  * snapshot.
  */
 const SEGMENT_BYTES = 64 * 1024
+
+/**
+ * Thrown after the files of the metadata log were repaired during startup. The caller must start the broker
+ * again, because that log cannot be reopened by itself.
+ */
+export class MetadataLogRepairedError extends Error {
+  override readonly name = 'MetadataLogRepairedError'
+}
 
 /**
  * Opens the metadata log, an ordinary partition that is hidden from clients, and registers this broker in the
@@ -72,7 +81,9 @@ export async function openMetadata(
       member!.attachMetadata(partition, metadata, controllerClient)
     }
     const registered = metadata.register({ endpoints: [], peerAddress: member?.address ?? null })
-    await (member === null ? registered : Promise.race([registered, member.membershipEnded]))
+    await (member === null
+      ? registered
+      : repairWhileWaiting(settings, components, Promise.race([registered, member.membershipEnded])))
     const otherBrokerIds = () => [...metadata.image.brokers.keys()].filter((id) => id !== options.nodeId)
     const isFenced = (id: number) => metadata.image.brokers.get(id)?.isFenced === true
     const holdMsMax = dynamicOption('clock.hold.ms', options, metadata)
@@ -94,6 +105,32 @@ export async function openMetadata(
   })
   metadata.onClose(() => reconciler.close())
   return metadata
+}
+
+/**
+ * Waits for this broker's registration, and meanwhile repairs a damaged metadata log from the other voters. If
+ * a majority is damaged, there may be no controller to register with until then.
+ * @throws MetadataLogRepairedError
+ */
+function repairWhileWaiting(
+  { environment, logger }: ResolvedSettings,
+  { registry, member }: Pick<BrokerComponents, 'registry' | 'member'>,
+  registered: Promise<void>,
+): Promise<void> {
+  let repair: LeaderlessRepair
+  const repaired = new Promise<never>((_resolve, reject) => {
+    repair = new LeaderlessRepair({
+      ...{ environment, logger, registry },
+      sourcesOf: (partition) => member!.repairSourcesOf(partition, false).map(({ read }) => read),
+      rebuild(partition, patch) {
+        registry.detach(partition)
+        const patched = patch()
+        patched.then(() => reject(new MetadataLogRepairedError()), reject)
+        return patched.then(() => true)
+      },
+    })
+  })
+  return Promise.race([registered, repaired]).finally(() => repair.close())
 }
 
 /**

@@ -181,6 +181,7 @@ function snapshotEntries(bytes: Buffer): object[] {
     marks: marks.list(),
     segments: Object.fromEntries(rest.segments),
     txnIndexCrcs: Object.fromEntries(rest.txnIndexCrcs),
+    snapshotCrcs: Object.fromEntries(rest.snapshotCrcs ?? []),
   }))
 }
 

@@ -77,6 +77,8 @@ export interface ValueWrite {
 /** A stored value in a reply. `text` is null if the key has no value. */
 export interface StoredValue {
   readonly text: string | null
+  /** Set if an optional value exists, but its batch cannot be read now. */
+  readonly isUnreadable?: true
 }
 
 /** Reads the values that earlier decisions stored on disk with `ServiceDecision.values`. */
@@ -84,8 +86,9 @@ export interface ValueReader {
   /**
    * Returns a placeholder to put in a reply of the current decision. The host fills it in before it sends the
    * reply, or rejects the request as 'unavailable'. Do not use it in a reply for which `storesReply` is true.
+   * With `isOptional`, an unreadable value is flagged, and the reply is still sent.
    */
-  readValue(key: number): StoredValue
+  readValue(key: number, isOptional?: boolean): StoredValue
   /**
    * Returns the values of `keys`, with null for a key that has none. Returns undefined if they must be read
    * from disk; the host then loads them and calls `due` with `timerId`.

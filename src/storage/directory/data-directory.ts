@@ -1,4 +1,4 @@
-import { assert } from '../../base/assert.ts'
+import { assert, rethrowAssertion } from '../../base/assert.ts'
 import type { Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { coalesce } from '../../base/serial-queue.ts'
@@ -37,7 +37,12 @@ import { SegmentSummaryStore } from '../log/segment-summary-store.ts'
 import type { TailCache } from '../log/tail-cache.ts'
 import type { RecoveryReport } from '../recovery/log-loader.ts'
 import { checkDirectoryFormat, ensureFormatFile } from './directory-format.ts'
-import { type DirectoryIdentity, type IdentityOptions, loadOrCreateIdentity } from './directory-identity.ts'
+import {
+  checkJournalOwner,
+  type DirectoryIdentity,
+  type IdentityOptions,
+  loadOrCreateIdentity,
+} from './directory-identity.ts'
 import { KafkaCheckpointWriter } from './kafka-checkpoint-writer.ts'
 import { type OpenLogsOptions, openLogs, reopenLog } from './open-logs.ts'
 import { createPartitionDirectory } from './partition-directories.ts'
@@ -115,6 +120,7 @@ export class DataDirectory {
     meta: DirectoryIdentity,
     context: LogContext,
     lock: FileLock,
+    spaceMonitor: DiskSpaceMonitor,
     opened: { logs: Map<string, Log>; recoveryReports: RecoveryReport[] },
   ) {
     this.path = options.path
@@ -141,7 +147,7 @@ export class DataDirectory {
       this.onFailure?.(failure)
     })
     this.#stallMonitor = new DiskStallMonitor(context, context.busyLogs, createJournalStallAdapter(context))
-    this.#spaceMonitor = new DiskSpaceMonitor(context, this.path, options.diskSpaceLimits)
+    this.#spaceMonitor = spaceMonitor
     const { environment, checkpointMs = CHECKPOINT_INTERVAL_MS } = options
     this.#checkpointTask = new PeriodicTask(environment, checkpointMs, () => this.checkpoint()).start()
   }
@@ -161,6 +167,7 @@ export class DataDirectory {
     await fileSystem.syncDirectory(parentDirectory(path))
     const holder = `process ${options.processId ?? 'unknown'}`
     const lock = await fileSystem.lock(`${path}/${LOCK_NAME}`, `${holder}\n`)
+    let spaceMonitor: DiskSpaceMonitor | undefined
     try {
       if (options.isRestore !== true) await throwIfRestoreUnfinished(fileSystem, path)
       const meta = await loadOrCreateIdentity(options)
@@ -169,10 +176,14 @@ export class DataDirectory {
       health.onExhaustionChange = (exhaustion, log) => {
         if (exhaustion === null) logger.info('disk space is available again; accepting writes', { path })
         else if (exhaustion === 'no-space')
-          logger.error('disk is full; rejecting writes until space is freed', { path: log })
+          logger.error('disk is full; rejecting writes until space is freed', {
+            path: log,
+            action: 'add disk space or delete a topic; failovers and restarts can wait for that too',
+          })
         else logger.error('out of file descriptors; rejecting writes (raise ulimit -n)', { path: log })
       }
       const journal = await Journal.open({ fileSystem, environment, health, directory: path })
+      await checkJournalOwner(journal, meta)
       const context: LogContext = {
         fileSystem,
         environment,
@@ -188,10 +199,13 @@ export class DataDirectory {
         ),
         busyLogs: new Set(),
       }
+      // Recovery writes to the journal, so it may need the reserved space.
+      spaceMonitor = new DiskSpaceMonitor(context, path, options.diskSpaceLimits)
       const opened = await fileSystem.withBlockingIo(() => openLogs(options, context))
       if (health.failure !== null) throw health.failure
-      return new DataDirectory(options, meta, context, lock, opened)
+      return new DataDirectory(options, meta, context, lock, spaceMonitor, opened)
     } catch (error) {
+      await spaceMonitor?.close()
       lock.release()
       throw error
     }
@@ -337,7 +351,7 @@ export class DataDirectory {
     })
     await journal.durable(lsn)
     // A full disk must not prevent the deletion.
-    if (log.cleanedEnd !== null) await this.persistCleanedEnds().catch(() => {})
+    if (log.cleanedEnd !== null) await this.persistCleanedEnds().catch(rethrowAssertion)
     if (this.#operations.isClosing) return
     const removal = environment.setTimer(health.deleteDelayMs(log.config.fileDeleteDelayMs), () => {
       this.#removalTimers.delete(removal)

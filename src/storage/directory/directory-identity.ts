@@ -4,6 +4,7 @@ import { directoryOfReplica, nodeOfReplica } from '../../raft/model/replica-id.t
 import { hasOtherVoters } from '../../raft/model/term-marks.ts'
 import { type FileSystem, replaceFileAtomically } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
+import type { Journal } from '../journal/journal.ts'
 import { loadJournal } from '../journal/journal-loader.ts'
 import { formatMetaProperties, type MetaProperties, parseMetaProperties } from './checkpoint-files.ts'
 import { parseFileIfExists } from './kafka-file-reader.ts'
@@ -62,6 +63,23 @@ export async function loadOrCreateIdentity(options: IdentityOptions): Promise<Di
   )
   await replaceFileAtomically(fileSystem, path, META_NAME, Buffer.from(text))
   return { clusterId, directoryId }
+}
+
+/**
+ * Checks that the Raft journal and `meta.properties` come from the same data directory. Otherwise the broker
+ * would delete every log as the leftover of an earlier replica.
+ * @throws StorageError `mismatch`, after closing the journal
+ */
+export async function checkJournalOwner(journal: Journal, { directoryId }: DirectoryIdentity): Promise<void> {
+  let owner: Uuid | null = null
+  for (const { replicaId } of journal.groups.values()) {
+    owner = directoryOfReplica(replicaId) ?? owner
+    if (owner === directoryId) return
+  }
+  if (owner === null) return
+  await journal.abandon()
+  const reason = `the journal belongs to data directory ${uuidToString(owner)}, but ${META_NAME} to ${uuidToString(directoryId)}`
+  throw new StorageError('mismatch', journal.path, `${reason}: put back the file that was replaced`)
 }
 
 /**

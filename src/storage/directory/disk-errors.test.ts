@@ -34,3 +34,22 @@ it('fails a timestamp lookup in a truncated batch instead of parsing uninitializ
   await file.truncate(BATCH_HEADER_BYTES + 10)
   await expect(log.offsetForTimestamp(0, log.endOffset)).rejects.toMatchObject({ kind: 'corrupt' })
 })
+
+it('releases the reserve file if only the journal is out of disk space', async () => {
+  const environment = new ManualEnvironment()
+  const {
+    fileSystem,
+    directory: { journal },
+    log,
+  } = await openTestLog({ environment })
+  fileSystem.capacityBytes = 100_000_000
+  environment.advance(1000)
+  await settled()
+  fileSystem.foreignBytes = fileSystem.capacityBytes - fileSystem.usedBytes()
+  const lsn = log.replica.setHardState({ term: 9, votedFor: 'x'.repeat(300_000) })
+  for (let second = 0; second < 4; second++) {
+    environment.advance(1000)
+    await settled()
+  }
+  expect(journal.durableLsn).toBe(lsn)
+})

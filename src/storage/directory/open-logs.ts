@@ -154,7 +154,12 @@ function logRecovery({ logger }: LogContext, log: Log, report: RecoveryReport): 
   else if (error !== null)
     logger.error('partition log is corrupt', { ...fields, error: error.message, action })
   else if (outcome === 'truncated')
-    logger.warn('truncated an incomplete log write', { ...fields, truncatedBytes })
+    logger.warn('truncated an incomplete log write', {
+      ...fields,
+      truncatedBytes,
+      action:
+        'none after a crash; if the disk is faulty or files were replaced, check for lost records from endOffset on',
+    })
   else logger.debug('log opened', { ...fields, outcome })
 }
 

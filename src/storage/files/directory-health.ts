@@ -42,6 +42,8 @@ export class DirectoryHealth {
    * appending.
    */
   isReserveReleased = false
+  /** The part of the released space that those followers may still use to let new leaders commit their terms. */
+  failoverBytes = 0
   /**
    * Called when the first log is blocked by ENOSPC or EMFILE, and with null when the last blocked log
    * recovers.

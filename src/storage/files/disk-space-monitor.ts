@@ -1,10 +1,11 @@
+import { rethrowAssertion } from '../../base/assert.ts'
 import { LOW_SPACE_BYTES_MAX } from '../../base/disk-space.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import type { DirectoryHealth } from './directory-health.ts'
 import { RESERVE_FILE_NAME } from './file-names.ts'
-import { type FileSystem, type OpenFile, writeFileAndSync, writeFully } from './file-system.ts'
+import { type FileSystem, withFile, writeFully } from './file-system.ts'
 
 const POLL_INTERVAL_MS = 1000
 /**
@@ -17,9 +18,11 @@ const HYSTERESIS_FACTOR = 1.1
 const GIB = 1024 ** 3
 const CRITICAL_SPACE_BYTES_MAX = 10 * GIB
 const RESERVE_BYTES_MAX = 64 * 1024 * 1024
+/** The size of the reserve file while space is not low. Another process can fill a disk between two polls. */
+const STANDING_RESERVE_BYTES = 1024 * 1024
 /** The size of the reserve file as a fraction of the file system. */
 const RESERVE_FRACTION = 0.01
-const CHUNK_BYTES = 1024 * 1024
+const CHUNK_BYTES = 256 * 1024
 
 /** The levels below which free disk space counts as low or critical, in percent of the file system's size. */
 export interface DiskSpaceLimits {
@@ -44,8 +47,8 @@ interface DiskSpace {
 
 /**
  * Polls free disk space and updates `DirectoryHealth`, so that producers cannot use up the space needed for
- * metadata, offset commits and deletions. While space is low, it keeps a reserve file, which it deletes when
- * a log hits ENOSPC.
+ * metadata, offset commits and deletions. It keeps a reserve file, which it enlarges while space is low, and
+ * deletes when a log or the Raft journal hits ENOSPC.
  */
 export class DiskSpaceMonitor {
   readonly #context: DiskContext
@@ -62,7 +65,7 @@ export class DiskSpaceMonitor {
     this.#limits = limits
     this.#task = new PeriodicTask(context.environment, POLL_INTERVAL_MS, () => {
       // Ignore disk errors: other operations detect them, and the next poll retries.
-      this.#currentPoll = this.#poll().catch(() => {})
+      this.#currentPoll = this.#poll().catch(rethrowAssertion)
       return this.#currentPoll
     }).start()
   }
@@ -121,33 +124,32 @@ export class DiskSpaceMonitor {
 
   async #updateReserve({ freeBytes, totalBytes }: DiskSpace): Promise<void> {
     const { health, logger, fileSystem } = this.#context
-    const bytes = Math.floor(Math.min(totalBytes * RESERVE_FRACTION, RESERVE_BYTES_MAX))
-    if (this.#reservedBytes > 0 && (health.isFull || health.spaceLevel === 'normal')) {
+    if (this.#reservedBytes > 0 && health.isFull) {
       await fileSystem.unlink(this.#reservePath)
-      if (!health.isFull) return
       health.isReserveReleased = true
+      health.failoverBytes = this.#reservedBytes / 2
       logger.warn(
         'disk is full; released the reserved space so that metadata changes, offset commits and deletions can continue',
         { path: this.#directory },
       )
-    } else if (
-      this.#reservedBytes === 0 &&
-      health.spaceLevel !== 'normal' &&
-      !health.isReserveReleased &&
-      freeBytes > 2 * bytes
-    )
-      await this.#createReserve(bytes)
+      return
+    }
+    const bytesMax = health.spaceLevel === 'normal' ? STANDING_RESERVE_BYTES : RESERVE_BYTES_MAX
+    const bytes = Math.floor(Math.min(totalBytes * RESERVE_FRACTION, bytesMax))
+    // Some file systems, such as ZFS, report a size that changes slightly all the time.
+    const isRightSize = bytes <= this.#reservedBytes * HYSTERESIS_FACTOR && this.#reservedBytes <= bytesMax
+    const hasSpace = !health.isFull && !health.isReserveReleased && freeBytes > 2 * bytes
+    if (!isRightSize && hasSpace) await this.#resizeReserve(bytes)
   }
 
-  async #createReserve(byteLength: number): Promise<void> {
-    const zeros = Buffer.alloc(Math.min(byteLength, CHUNK_BYTES))
-    const write = async (file: OpenFile): Promise<void> => {
-      for (let at = 0; at < byteLength; at += zeros.length)
+  /** If the disk fills up meanwhile, the file keeps the space that it has got. */
+  #resizeReserve(byteLength: number): Promise<void> {
+    return withFile(this.#context.fileSystem, this.#reservePath, 'append-or-create', async (file) => {
+      if (byteLength < this.#reservedBytes) return file.truncate(byteLength)
+      const zeros = Buffer.alloc(Math.min(byteLength, CHUNK_BYTES))
+      for (let at = this.#reservedBytes; at < byteLength; at += zeros.length)
         await writeFully(file, [zeros.subarray(0, byteLength - at)], at)
-    }
-    const { fileSystem } = this.#context
-    await writeFileAndSync(fileSystem, this.#reservePath, write).catch(() =>
-      fileSystem.unlink(this.#reservePath),
-    )
+      await file.sync()
+    })
   }
 }

@@ -15,7 +15,7 @@ export const TIMER_SPILL_FILE_NAME = '.timer-spill'
 /** The file that stores the last time that the broker knew. See `ClockFile`. */
 export const CLOCK_FILE_NAME = '.clock'
 
-/** The placeholder file that reserves emergency disk space while space is low. See `DiskSpaceMonitor`. */
+/** The placeholder file that reserves emergency disk space. See `DiskSpaceMonitor`. */
 export const RESERVE_FILE_NAME = '.reserve'
 
 export const DELETED_SUFFIX = '.deleted'

@@ -4,6 +4,7 @@ import { type FileSystem, readFileIfExists } from '../files/file-system.ts'
 import { nullIfDamaged } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { parseSnapshotOffsets, readSnapshotFile } from '../log/log-snapshots.ts'
+import { isOwnSnapshot } from '../log/segment-summary-store.ts'
 import {
   type AbortedTransaction,
   decodeAbortedTransactions,
@@ -53,7 +54,7 @@ export async function resolveTransactionOutcomes(
   if (parts.length === 0) return []
   const names = await fileSystem.list(path)
   const evidence = {
-    snapshots: await readSnapshots(fileSystem, path, names),
+    snapshots: await readSnapshots(fileSystem, path, names, group),
     ...(await readIndexes(fileSystem, path, names, group)),
   }
   return parts.flatMap((part) => {
@@ -89,11 +90,13 @@ async function readSnapshots(
   fileSystem: FileSystem,
   path: string,
   names: readonly string[],
+  group: JournalGroup,
 ): Promise<Evidence['snapshots']> {
   const snapshots = []
   for (const offset of parseSnapshotOffsets(names)) {
     const bytes = await readSnapshotFile(fileSystem, path, offset)
-    const entries = bytes === null ? null : readProducerSnapshot(bytes, offset)
+    const entries =
+      bytes === null || !isOwnSnapshot(group, offset, bytes) ? null : readProducerSnapshot(bytes, offset)
     if (!Array.isArray(entries)) continue
     const open = entries.filter(({ transactionFirstOffset }) => transactionFirstOffset >= 0)
     snapshots.push({

@@ -55,6 +55,8 @@ export interface JournalGroup {
   readonly segments: Map<number, SegmentSummary>
   /** The CRC-32C of each `.txnindex` file that has entries, by base offset. */
   readonly txnIndexCrcs: Map<number, number>
+  /** The checksum of each producer snapshot, by offset. Null until the log has a snapshot. */
+  snapshotCrcs: Map<number, number> | null
   /** The offset up to which the log has been compacted; null if no compaction is recorded. */
   cleanedEnd: number | null
 }
@@ -138,6 +140,8 @@ export type JournalRecord =
     }
   /** The `.txnindex` file of a segment was written. A missing or empty file has the CRC 0. */
   | { readonly type: 'txn-index'; readonly ref: number; readonly baseOffset: number; readonly crc: number }
+  /** A producer snapshot was written, or was deleted if `crc` is null. */
+  | { readonly type: 'snapshot'; readonly ref: number; readonly offset: number; readonly crc: number | null }
   | { readonly type: 'cleaned'; readonly ref: number; readonly endOffset: number }
   | { readonly type: 'delete'; readonly ref: number }
   /** Marks a clean shutdown: the process wrote nothing after this record. */
@@ -175,6 +179,7 @@ const RECORD_TYPES = [
   'txn-index',
   'cleaned',
   'replica-id',
+  'snapshot',
 ] as const
 
 /** The MessagePack codec for Raft journal records and snapshots. */
@@ -230,6 +235,8 @@ function encodeBody(record: JournalRecord): unknown[] {
       return [record.baseOffset, ...(record.summary === null ? [] : encodeSegmentSummary(record.summary))]
     case 'txn-index':
       return [record.baseOffset, record.crc]
+    case 'snapshot':
+      return [record.offset, record.crc]
     case 'gaps':
     case 'delete':
     case 'clean':
@@ -329,6 +336,8 @@ function decodeBody(type: JournalRecord['type'], ref: number, body: unknown[]): 
       }
     case 'txn-index':
       return { type, ref, baseOffset: numbers[0]!, crc: numbers[1]! }
+    case 'snapshot':
+      return { type, ref, offset: numbers[0]!, crc: body[1] as number | null }
     case 'gaps':
     case 'delete':
       return { type, ref }
@@ -359,6 +368,7 @@ export function applyJournalRecord(groups: Map<number, JournalGroup>, record: Jo
       damagedFrom: null,
       segments: new Map(),
       txnIndexCrcs: new Map(),
+      snapshotCrcs: null,
       cleanedEnd: null,
     })
     return
@@ -419,6 +429,16 @@ function applyToGroup(groups: Map<number, JournalGroup>, group: JournalGroup, re
       group.damagedFrom = record.from
       raiseClaim(group, record.claim)
       return
+    case 'delete':
+      groups.delete(group.ref)
+      return
+    default:
+      applyFileChange(group, record)
+  }
+}
+
+function applyFileChange(group: JournalGroup, record: JournalRecord): void {
+  switch (record.type) {
     case 'segment':
       if (record.summary === null) group.segments.delete(record.baseOffset)
       else group.segments.set(record.baseOffset, record.summary)
@@ -430,8 +450,10 @@ function applyToGroup(groups: Map<number, JournalGroup>, group: JournalGroup, re
     case 'cleaned':
       group.cleanedEnd = record.endOffset
       return
-    case 'delete':
-      groups.delete(group.ref)
+    case 'snapshot':
+      group.snapshotCrcs ??= new Map()
+      if (record.crc === null) group.snapshotCrcs.delete(record.offset)
+      else group.snapshotCrcs.set(record.offset, record.crc)
       return
   }
 }

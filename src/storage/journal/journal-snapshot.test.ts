@@ -9,7 +9,7 @@ import { decodeSegmentSummary } from './segment-summary.ts'
 
 const TOPIC = 't'.repeat(16) as Uuid
 const REPLICA = 'r'.repeat(16) as Uuid
-const SUMMARY = decodeSegmentSummary([1, 2, 3, 4, 5, 6, 7, 8])
+const SUMMARY = decodeSegmentSummary([1, 2, 3, 4, 5, 6, 7, 8, 9])
 
 function mark(term: number, startOffset: number): Mark {
   return { term, minor: 0, startOffset, voters: ['1'], oldVoters: null }
@@ -36,6 +36,7 @@ function createGroups(count: number): Map<number, JournalGroup> {
     if (ref % 5 === 0)
       applyJournalRecord(groups, { type: 'claim', ref, position: { term: 9, minor: 0, offset: ref } })
     if (ref % 13 === 0) applyJournalRecord(groups, { type: 'segment', ref, baseOffset: 9, summary: SUMMARY })
+    if (ref % 14 === 0) applyJournalRecord(groups, { type: 'snapshot', ref, offset: 9, crc: ref })
     if (ref % 11 === 0)
       applyJournalRecord(groups, { type: 'damage', ref, from: 3, claim: { term: 9, minor: 0, offset: ref } })
   }

@@ -137,6 +137,7 @@ function groupToRow(group: JournalGroup): unknown[] {
     Array.from(group.segments, ([baseOffset, summary]) => [baseOffset, ...encodeSegmentSummary(summary)]),
     [...group.txnIndexCrcs],
     group.cleanedEnd,
+    group.snapshotCrcs && [...group.snapshotCrcs],
   ]
 }
 
@@ -178,6 +179,7 @@ export function decodeJournalSnapshot(bytes: Buffer): JournalSnapshot | null {
       segments: new Map(segments.map((fields) => [fields[0]!, decodeSegmentSummary(fields.slice(1))])),
       txnIndexCrcs: new Map(row[16] as [number, number][]),
       cleanedEnd: row[17] as number | null,
+      snapshotCrcs: row[18] === null ? null : new Map(row[18] as [number, number][]),
     })
   }
   return { lsn: readInt64(bytes, 4), nextRef: readInt32(bytes, 20) >>> 0, groups }

@@ -46,7 +46,7 @@ const CLAIM_FLUSH_BYTES = 67108864
  * How long the file `raft.lsn`, which stores the Raft journal's last durable sequence number, may lag behind.
  * Startup cannot detect the loss of newer records.
  */
-const CHECKPOINT_MS = 250
+const CHECKPOINT_MS = 10
 
 interface JournalOptions {
   readonly fileSystem: FileSystem
@@ -403,8 +403,11 @@ export class Journal {
     try {
       await write()
       this.#exhaustionError = null
+      this.#options.health.clearExhaustion(this.path)
     } catch (error) {
       if (isResourceExhaustion(error)) {
+        if (this.#exhaustionError?.kind !== error.kind)
+          this.#options.health.reportExhaustion(this.path, error.kind)
         this.#exhaustionError = error
         for (const waiter of this.#waiters) if (waiter.rejectsIfFull) waiter.reject(error)
         this.#waiters = this.#waiters.filter((waiter) => !waiter.rejectsIfFull)

@@ -20,16 +20,39 @@ export interface ClosedSegment {
   readonly endOffset: number
   readonly maxTimestamp: number
   readonly maxTimestampOffset: number
+  /** See `extendFingerprint`. */
+  readonly fingerprint: number
+}
+
+const FNV_PRIME = 16777619
+
+/** The fingerprint of a segment that was reopened or truncated without reading all of its batch headers. */
+export const NO_FINGERPRINT = -1
+
+/**
+ * Adds a batch to a segment's fingerprint, which starts at 0. It reveals what batch CRCs cannot: a batch that
+ * has moved within an offset gap, or the file of another partition. 30 bits need no heap allocation in V8.
+ */
+export function extendFingerprint(fingerprint: number, baseOffset: number, maxTimestamp: number): number {
+  if (fingerprint === NO_FINGERPRINT) return fingerprint
+  return (Math.imul(fingerprint ^ baseOffset, FNV_PRIME) ^ maxTimestamp) & 0x3fffffff
 }
 
 /**
- * Encodes a summary for the journal: four numbers for the indexes, and four more if the segment is closed.
+ * Encodes a summary for the journal: four numbers for the indexes, and five more if the segment is closed.
  */
 export function encodeSegmentSummary(summary: SegmentSummary): number[] {
   const { indexBytes, indexCrc, timeIndexBytes, timeIndexCrc, closed } = summary
   const fields = [indexBytes, indexCrc, timeIndexBytes, timeIndexCrc]
   if (closed === null) return fields
-  return [...fields, closed.byteLength, closed.endOffset, closed.maxTimestamp, closed.maxTimestampOffset]
+  return [
+    ...fields,
+    closed.byteLength,
+    closed.endOffset,
+    closed.maxTimestamp,
+    closed.maxTimestampOffset,
+    closed.fingerprint,
+  ]
 }
 
 /** Decodes the result of `encodeSegmentSummary`. */
@@ -37,7 +60,13 @@ export function decodeSegmentSummary(fields: readonly number[]): SegmentSummary 
   const field = (index: number): number => fields[index]!
   const closed =
     fields.length > 4
-      ? { byteLength: field(4), endOffset: field(5), maxTimestamp: field(6), maxTimestampOffset: field(7) }
+      ? {
+          byteLength: field(4),
+          endOffset: field(5),
+          maxTimestamp: field(6),
+          maxTimestampOffset: field(7),
+          fingerprint: field(8),
+        }
       : null
   return {
     indexBytes: field(0),

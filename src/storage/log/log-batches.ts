@@ -83,7 +83,7 @@ export class LogBatches {
     this.summaries = opened.summaries
     this.segments = new LogSegments(context, path, opened.segments, opened.summaries)
     this.transactionIndex = new TransactionIndex(context.fileSystem, path, opened.summaries)
-    this.snapshots = new LogSnapshots(context, path, opened.hooks, (offset) =>
+    this.snapshots = new LogSnapshots(context, path, opened.summaries, opened.hooks, (offset) =>
       this.transactionIndex.persist(this.segments.baseOffsets(), offset),
     )
     this.tailCache = context.tailCache.createLogCache(

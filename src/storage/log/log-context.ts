@@ -18,8 +18,8 @@ import type { AbortedTransaction } from './transaction-index.ts'
  * affect it.
  */
 export interface PendingSnapshot {
-  /** Writes the snapshot to an empty file, in chunks so that the event loop is not blocked for long. */
-  writeTo(file: OpenFile): Promise<void>
+  /** Writes the snapshot to an empty file, in chunks that keep the event loop free. Resolves to its header. */
+  writeTo(file: OpenFile): Promise<Buffer>
   /**
    * Allows the producer state that this snapshot captured to be modified again. Call it after the snapshot is
    * written or discarded.

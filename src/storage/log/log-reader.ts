@@ -12,6 +12,7 @@ import {
   batchNextOffset,
   batchProducerId,
   batchRecordCount,
+  isBatchCrcValid,
 } from '../../protocol/record-batch.ts'
 import { firstRecordAtOrAfter, maxTimestampRecord, type OffsetAndTimestamp } from '../../protocol/records.ts'
 import { decompressBatchAsync, needsAsyncDecompression } from '../../protocol/records-body.ts'
@@ -434,6 +435,9 @@ export class LogReader {
       const at = await walkHeaders(shared.file, segment.logPath, from, fileEnd, isTooEarly)
       if (at >= fileEnd) return null
       const batch = await readSegmentBatch(segment, shared, at)
+      // The CRC does not cover the base offset. A lookup by offset checks it against the neighbouring batches.
+      if ((await this.#findBatch(segment, shared, batchBaseOffset(batch, 0), fileEnd))?.position !== at)
+        throw new StorageError('corrupt', segment.logPath, 'the batch has a wrong offset', { position: at })
       const readableBatch = await decompressIfExpensive(batch)
       const record =
         readableBatch === null
@@ -530,11 +534,13 @@ export const isGapFillerBatch: BatchSkipPredicate = (buffer, at, offset) =>
 
 /**
  * Reads the complete batch at file position `at` and loads its compression codec.
- * @throws StorageError `corrupt` if no batch starts there
+ * @throws StorageError `corrupt` if no valid batch starts there
  */
 async function readSegmentBatch(segment: Segment, { file }: RefCountedFile, at: number): Promise<Buffer> {
   const header = await readHeaderAt(file, segment.logPath, at, segment.byteLength)
   const batch = await readExactly(file, segment.logPath, at, at + batchBytes(header, 0))
+  if (!isBatchCrcValid(batch, 0))
+    throw new StorageError('corrupt', segment.logPath, 'the batch fails its CRC check', { position: at })
   await loadCodecIfNeeded(batchCompression(batch, 0))
   return batch
 }

@@ -157,7 +157,8 @@ describe('terms and truncation', () => {
     const ends: number[] = []
     log.onProgress = () => ends.push(log.durableEndOffset)
     const blocked: (() => void)[] = []
-    fileSystem.delay = () => new Promise((resolve) => blocked.push(resolve))
+    fileSystem.delay = ({ path }) =>
+      path.endsWith('raft.lsn') ? Promise.resolve() : new Promise((resolve) => blocked.push(resolve))
     append(log)
     await settled()
     environment.advance(100)

@@ -162,6 +162,14 @@ export class LogReplica {
     return appender.exhaustion === null && !context.health.isStalled
   }
 
+  /** Takes `bytes` from the disk space that is reserved for failovers. Returns false if they are not available. */
+  takeFailoverSpace(bytes: number): boolean {
+    const { health } = this.#batches.context
+    if (!this.acceptsMarks || bytes > health.failoverBytes) return false
+    health.failoverBytes -= bytes
+    return true
+  }
+
   /**
    * Whether this replica should give up leadership, because the data directory has failed or the log's owner
    * requested it.

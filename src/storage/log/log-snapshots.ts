@@ -1,15 +1,11 @@
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { formatFileOffset, parseFileOffset, SNAPSHOT_SUFFIX } from '../files/file-names.ts'
-import {
-  type FileSystem,
-  type OpenFile,
-  readFileIfExists,
-  replaceFileAtomically,
-} from '../files/file-system.ts'
+import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../files/file-system.ts'
 import { isResourceExhaustion, nullIfDamaged } from '../files/storage-error.ts'
 import type { LogContext, LogHooks, PendingSnapshot } from './log-context.ts'
 import type { Segment } from './segment.ts'
+import type { SegmentSummaryStore } from './segment-summary-store.ts'
 
 /**
  * The bytes to append before a checkpoint takes another producer snapshot within a segment. A restart replays
@@ -38,6 +34,7 @@ export class LogSnapshots {
   bytesSinceSnapshot = 0
   readonly #context: LogContext
   readonly #directory: string
+  readonly #summaries: SegmentSummaryStore
   readonly #beforeWrite: (offset: number) => Promise<void>
   #pending: { offset: number; snapshot: PendingSnapshot }[] = []
   /** Runs file changes one at a time, because a roll, a checkpoint and retention may touch the same files. */
@@ -50,11 +47,13 @@ export class LogSnapshots {
   constructor(
     context: LogContext,
     directory: string,
+    summaries: SegmentSummaryStore,
     hooks: LogHooks,
     beforeWrite: (offset: number) => Promise<void>,
   ) {
     this.#context = context
     this.#directory = directory
+    this.#summaries = summaries
     this.hooks = hooks
     this.#beforeWrite = beforeWrite
   }
@@ -87,8 +86,7 @@ export class LogSnapshots {
       const next = this.#pending[0]!
       try {
         await this.#beforeWrite(next.offset)
-        const write = (file: OpenFile) => next.snapshot.writeTo(file)
-        await replaceFileAtomically(this.#fileSystem, this.#directory, snapshotFileName(next.offset), write)
+        await this.#write(next.offset, next.snapshot)
       } catch (error) {
         if (!isResourceExhaustion(error)) throw error
         if (this.#pending.length > PENDING_SNAPSHOTS_MAX) this.#retainPending((pending) => pending !== next)
@@ -96,6 +94,14 @@ export class LogSnapshots {
       }
       this.#retainPending((pending) => pending !== next)
     }
+  }
+
+  async #write(offset: number, snapshot: PendingSnapshot): Promise<void> {
+    let header!: Buffer
+    await replaceFileAtomically(this.#fileSystem, this.#directory, snapshotFileName(offset), async (file) => {
+      header = await snapshot.writeTo(file)
+    })
+    await this.#summaries.addSnapshot(offset, header)
   }
 
   /**
@@ -122,7 +128,9 @@ export class LogSnapshots {
     const offsets = new Set(segments.map((segment) => segment.baseOffset))
     return this.#fileChanges.run(async () => {
       const stored = parseSnapshotOffsets(await this.#fileSystem.list(this.#directory))
-      for (const offset of stored.slice(0, -RETAINED_SNAPSHOTS))
+      for (const offset of stored.slice(-RETAINED_SNAPSHOTS)) offsets.add(offset)
+      this.#summaries.retainSnapshots((offset) => offsets.has(offset))
+      for (const offset of stored)
         if (!offsets.has(offset))
           await this.#fileSystem.unlink(`${this.#directory}/${snapshotFileName(offset)}`)
     })
@@ -145,12 +153,19 @@ export class LogSnapshots {
     this.discardPendingAfter(endOffset)
     const offsets = parseSnapshotOffsets(names)
     await removeSnapshotsAfter(this.#fileSystem, this.#directory, endOffset, offsets)
+    this.#summaries.retainSnapshots((offset) => offset <= endOffset)
     const timeSlice = new TimeSlice(this.#context.environment)
     for (const offset of offsets.reverse()) {
       if (offset < firstOffset || offset > endOffset) continue
       if (offset < usableRange.offsetMin || offset > usableRange.offsetMax) continue
       const snapshot = await readSnapshotFile(this.#fileSystem, this.#directory, offset)
-      if (snapshot !== null && (await this.hooks.restore(snapshot, offset, timeSlice))) return offset
+      if (snapshot === null) continue
+      if (!this.#summaries.hasSnapshot(offset, snapshot))
+        this.#context.logger.info('ignored a producer snapshot that the journal does not list', {
+          path: this.#directory,
+          offset,
+        })
+      else if (await this.hooks.restore(snapshot, offset, timeSlice)) return offset
     }
     await this.hooks.restore(null, firstOffset, timeSlice)
     return firstOffset

@@ -462,7 +462,8 @@ export class Log {
     const { endOffset } = this
     // If the disk is too full for a new segment, the last one stays, and deleting the others frees space.
     if (expiredCount === segmentCount && (await this.rollSegment())) startOffset = endOffset
-    return this.#isClosed ? 0 : this.advanceStartTo(startOffset)
+    // The log may have been closed or discarded during the roll.
+    return this.#isClosed || startOffset > this.highWatermark ? 0 : this.advanceStartTo(startOffset)
   }
 
   /**

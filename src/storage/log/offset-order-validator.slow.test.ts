@@ -6,7 +6,12 @@ import {
   persistProgress,
 } from '../../../test/support/fixtures/compacted-log.ts'
 import { appendKeyed, compact, readCommitted } from '../../../test/support/fixtures/compaction.ts'
-import { openDirectory, readBytes } from '../../../test/support/fixtures/storage.ts'
+import {
+  appendFlushed,
+  openDirectory,
+  openTestLog,
+  readBytes,
+} from '../../../test/support/fixtures/storage.ts'
 import { batchBaseOffset, batchBytes } from '../../protocol/record-batch.ts'
 import { planLossyRepairs } from '../inspection/lossy-repair.ts'
 import { LogScrubber, type SegmentCorruption } from '../recovery/log-scrubber.ts'
@@ -42,6 +47,19 @@ describe.each([0, 1, 2, 3, 4, 20, 55, 63])('a flip of bit %i in a base offset', 
   it('fails a replay', async () => {
     for await (const { log } of corruptLogs())
       await expect(log.forEachBatchFrom(0, () => {})).rejects.toMatchObject({ kind: 'corrupt' })
+  })
+
+  it('fails a lookup by timestamp', async () => {
+    for (const batch of [0, 1, 2]) {
+      const { log, fileSystem } = await openTestLog()
+      for (const timestamp of [0, 10, 20]) await appendFlushed(log, 1, { records: RECORDS, timestamp })
+      const bytes = fileSystem.peek(log.segmentPathOf(0))
+      const at = batch * batchBytes(bytes, 0) + 7 - (bit >> 3)
+      fileSystem.poke(log.segmentPathOf(0), at, Buffer.of(bytes[at]! ^ (1 << (bit & 7))))
+      await expect(log.offsetForTimestamp(10 * batch, log.endOffset)).rejects.toMatchObject({
+        kind: 'corrupt',
+      })
+    }
   })
 
   it('fails a compaction', async () => {

@@ -1,3 +1,4 @@
+import { rethrowAssertion } from '../../base/assert.ts'
 import { hasInternalTopicPrefix } from '../files/file-names.ts'
 import type { StorageError } from '../files/storage-error.ts'
 import type { LogBatches } from './log-batches.ts'
@@ -31,7 +32,7 @@ export async function releaseActiveSegment(log: ReleasableLog, startOffset: numb
   // Written batches cannot be deleted before they are synced and committed. The directory reports a failed
   // sync.
   if (appender.exhaustion === 'no-space' && appender.durableEnd < appender.writtenEnd)
-    log.flushTo(appender.writtenEnd).catch(() => {})
+    log.flushTo(appender.writtenEnd).catch(rethrowAssertion)
   if (startOffset <= segment.baseOffset || appender.writtenBytes(segment) === 0 || log.damage !== null) return
   if (startOffset < appender.writtenEnd) {
     if (

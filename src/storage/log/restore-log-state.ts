@@ -51,7 +51,7 @@ export async function rebuildAbortedTransactions(batches: LogBatches, hooks: Log
   if (incompleteEnd <= batches.startOffset || lastGapEnd(batches) > 0) return
   const names = await context.fileSystem.list(path)
   const usableRange = { offsetMin: batches.purgedEnd, offsetMax: incompleteFrom }
-  const snapshots = new LogSnapshots(context, path, hooks, async () => {})
+  const snapshots = new LogSnapshots(context, path, batches.summaries, hooks, async () => {})
   const from = await snapshots.restore(
     segments.list[0]!.baseOffset,
     Number.POSITIVE_INFINITY,

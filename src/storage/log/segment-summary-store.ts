@@ -1,3 +1,4 @@
+import { crc32c } from '../../protocol/crc32c.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { encodeSegmentSummary, type SegmentSummary } from '../journal/segment-summary.ts'
@@ -7,6 +8,9 @@ import { encodeSegmentSummary, type SegmentSummary } from '../journal/segment-su
  * rebuilt.
  */
 const UNKNOWN_CRC = 1
+/** Stands in for the checksum of a producer snapshot that was imported with its log. */
+const IMPORTED_CRC = -1
+const SNAPSHOT_HEADER_BYTES = 10
 
 /**
  * The sizes and checksums of one log's files, stored in the Raft journal (ADR 39). An index file is used only
@@ -90,6 +94,33 @@ export class SegmentSummaryStore {
     return this.#journal.durableUnlessFull(this.#txnIndexLsn)
   }
 
+  /** Returns whether this log wrote or imported `bytes` as its producer snapshot at `offset`. */
+  hasSnapshot(offset: number, bytes: Buffer): boolean {
+    return isOwnSnapshot(this.#group!, offset, bytes)
+  }
+
+  /** Trusts the producer snapshots that came with an imported log. */
+  importSnapshots(offsets: readonly number[]): void {
+    for (const offset of offsets) this.#setSnapshotCrc(offset, IMPORTED_CRC)
+  }
+
+  /** Durably stores the checksum of a new producer snapshot. Rejects if the journal is out of disk space. */
+  addSnapshot(offset: number, header: Buffer): Promise<void> {
+    this.#setSnapshotCrc(offset, snapshotCrcOf(header))
+    return this.#journal.durableUnlessFull(this.#journal.lastLsn)
+  }
+
+  /** Removes the checksums of the producer snapshots that do not match `shouldRetain`. */
+  retainSnapshots(shouldRetain: (offset: number) => boolean): void {
+    for (const offset of this.#group!.snapshotCrcs?.keys() ?? [])
+      if (!shouldRetain(offset)) this.#setSnapshotCrc(offset, null)
+  }
+
+  #setSnapshotCrc(offset: number, crc: number | null): void {
+    if (!this.#journal.isClosing)
+      this.#journal.append({ type: 'snapshot', ref: this.#group!.ref, offset, crc })
+  }
+
   /** Removes the stored file sizes and checksums of all segments other than those at `baseOffsets`. */
   retain(baseOffsets: readonly number[]): void {
     const { ref, segments, txnIndexCrcs } = this.#group!
@@ -100,4 +131,15 @@ export class SegmentSummaryStore {
     for (const baseOffset of txnIndexCrcs.keys())
       if (!retained.has(baseOffset)) this.setTxnIndexCrc(baseOffset, 0)
   }
+}
+
+/** Returns whether the journal lists a producer snapshot. The file itself does not name its partition. */
+export function isOwnSnapshot({ snapshotCrcs }: JournalGroup, offset: number, bytes: Buffer): boolean {
+  const crc = snapshotCrcs?.get(offset)
+  return crc === IMPORTED_CRC || crc === snapshotCrcOf(bytes)
+}
+
+/** Covers only the header, which contains the CRC of the rest. */
+function snapshotCrcOf(bytes: Buffer): number {
+  return crc32c(bytes, 0, Math.min(bytes.length, SNAPSHOT_HEADER_BYTES))
 }

@@ -21,6 +21,7 @@ import {
   isStorageError,
   StorageError,
 } from '../files/storage-error.ts'
+import { extendFingerprint, NO_FINGERPRINT } from '../journal/segment-summary.ts'
 import { readHeaderAt, walkHeaders } from './batch-header-scan.ts'
 import { IndexFiles } from './index-files.ts'
 import type { LogConfig } from './log-config.ts'
@@ -86,6 +87,8 @@ export class Segment {
   maxTimestampOffset = NO_TIMESTAMP
   /** The largest timestamp of the first batch, from which `segment.ms` is measured. */
   firstTimestamp = NO_TIMESTAMP
+  /** A hash of the batches' offsets and timestamps, which the scrubber verifies. */
+  fingerprint = NO_FINGERPRINT
   #offsetIndex: OffsetIndex | null
   #timeIndex: TimeIndex | null
   #loading: Promise<void> | null = null
@@ -193,6 +196,7 @@ export class Segment {
       this.#bytesSinceIndexEntry = 0
     }
     this.#bytesSinceIndexEntry += bytes
+    this.fingerprint = extendFingerprint(position === 0 ? 0 : this.fingerprint, baseOffset, timestamp)
     this.byteLength = position + bytes
     this.endOffset = lastOffset + 1
     return position
@@ -256,6 +260,7 @@ export class Segment {
     const scanned = await this.#scanFile(byteLength, indexIntervalBytes)
     this.byteLength = scanned.byteLength
     this.endOffset = scanned.endOffset
+    this.fingerprint = scanned.fingerprint
     this.#adoptIndexes(scanned)
     if (this.hasDirtyIndexes) await this.#replaceIndexFiles(false)
   }
@@ -363,8 +368,9 @@ export class Segment {
     this.endOffset = nextOffset
     this.maxTimestamp = closed?.maxTimestamp ?? NO_TIMESTAMP
     this.maxTimestampOffset = closed?.maxTimestampOffset ?? NO_TIMESTAMP
-    if (closed?.byteLength === byteLength && closed.endOffset === nextOffset) return
-    await this.#rebuildIndexes(indexIntervalBytes, true)
+    if (closed?.byteLength === byteLength && closed.endOffset === nextOffset)
+      this.fingerprint = closed.fingerprint
+    else await this.#rebuildIndexes(indexIntervalBytes, true)
   }
 
   /** Checks whether a batch starts at file `position` and has the last offset `baseOffset + relativeLast`. */
@@ -400,6 +406,7 @@ export class Segment {
     const from = entry < 0 ? 0 : offsetIndex.positionAt(entry)
     this.firstTimestamp =
       from > 0 ? batchMaxTimestamp(await readHeaderAt(file, this.logPath, 0, position), 0) : NO_TIMESTAMP
+    this.fingerprint = NO_FINGERPRINT
     this.byteLength = from
     this.endOffset = entry < 0 ? this.baseOffset : -1
     this.#bytesSinceIndexEntry = 0
@@ -458,9 +465,11 @@ export class Segment {
   ): Promise<void> {
     return this.#indexWrites.run(async () => {
       if (this.#offsetIndex === null || this.#timeIndex === null) return
-      const { byteLength, endOffset, maxTimestamp, maxTimestampOffset } = this
+      const { byteLength, endOffset, maxTimestamp, maxTimestampOffset, fingerprint } = this
       if ((await write(this.#offsetIndex, this.#timeIndex)) === false) return
-      const closed = isClosed ? { byteLength, endOffset, maxTimestamp, maxTimestampOffset } : null
+      const closed = isClosed
+        ? { byteLength, endOffset, maxTimestamp, maxTimestampOffset, fingerprint }
+        : null
       this.#directory.summaries?.set(this.baseOffset, this.#indexFiles.summary(closed))
     })
   }

@@ -37,7 +37,7 @@ export class PendingProducerSnapshot implements PendingSnapshot {
     for (const slab of slabs) slab.snapshotRefCount++
   }
 
-  async writeTo(file: OpenFile): Promise<void> {
+  async writeTo(file: OpenFile): Promise<Buffer> {
     const slabs = this.#slabs
     const count = slabs.reduce((sum, slab) => sum + slab.entryCount, 0)
     const header = createProducerSnapshotHeader(count)
@@ -58,9 +58,12 @@ export class PendingProducerSnapshot implements PendingSnapshot {
     }
     setProducerSnapshotCrc(header, crc)
     const last = chunk.subarray(0, length)
-    if (position === PRODUCER_HEADER_BYTES) return writeFully(file, [header, last], 0)
-    await writeFully(file, [last], position)
-    await writeFully(file, [header], 0)
+    if (position === PRODUCER_HEADER_BYTES) await writeFully(file, [header, last], 0)
+    else {
+      await writeFully(file, [last], position)
+      await writeFully(file, [header], 0)
+    }
+    return header
   }
 
   release(): void {

@@ -12,6 +12,7 @@ import { walkHeadersAndMarkers } from '../log/batch-header-scan.ts'
 import { Log } from '../log/log.ts'
 import type { LogConfig } from '../log/log-config.ts'
 import type { LogContext, LogHooks } from '../log/log-context.ts'
+import { parseSnapshotOffsets } from '../log/log-snapshots.ts'
 import type { Segment } from '../log/segment.ts'
 import { SegmentSummaryStore } from '../log/segment-summary-store.ts'
 import { decideRecovery, type RecoveryDecision, type ScanErrorKind } from './recovery-decision.ts'
@@ -137,6 +138,7 @@ export class LogLoader {
     if (group !== null && (group.isResetting || group.pendingTruncationOffset !== null))
       journal.append({ type: 'log-start', ref: group.ref, startOffset: group.startOffset })
     this.#summaries.attach(journalGroup)
+    if (group === null) this.#summaries.importSnapshots(parseSnapshotOffsets(names))
     if (this.#damage === null) this.#summaries.retain(this.#segments.map(({ baseOffset }) => baseOffset))
     return this.#finish(journalGroup, outcome)
   }

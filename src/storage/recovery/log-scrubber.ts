@@ -1,7 +1,8 @@
-import { batchNextOffset } from '../../protocol/record-batch.ts'
+import { batchBaseOffset, batchMaxTimestamp, batchNextOffset } from '../../protocol/record-batch.ts'
 import type { OpenFile } from '../files/file-system.ts'
 import type { RefCountedFile } from '../files/ref-counted-file.ts'
 import { isStorageError } from '../files/storage-error.ts'
+import { extendFingerprint, NO_FINGERPRINT } from '../journal/segment-summary.ts'
 import type { CorruptRange } from '../log/corrupt-ranges.ts'
 import type { Log } from '../log/log.ts'
 import type { LogSegments } from '../log/log-segments.ts'
@@ -25,6 +26,22 @@ interface ScrubCursor {
   position: number
   /** The lowest valid base offset for the batch at `position`. */
   expectedOffset: number
+  /** The fingerprint of the batches before `position`, unless one of them is corrupt. */
+  fingerprint: number
+  readonly expectedFingerprint: number
+}
+
+/** Returns whether a completed scrub found only valid batches, but not those that were written to the segment. */
+export function hasWrongBatches({
+  segment,
+  position,
+  fingerprint,
+  expectedFingerprint,
+}: ScrubCursor): boolean {
+  const isComplete =
+    position > 0 && position === segment.byteLength && segment.fingerprint === expectedFingerprint
+  const isKnown = fingerprint !== NO_FINGERPRINT && expectedFingerprint !== NO_FINGERPRINT
+  return isComplete && isKnown && fingerprint !== expectedFingerprint
 }
 
 /**
@@ -48,7 +65,13 @@ export class LogScrubber {
   }
 
   createCursor(segment: Segment): ScrubCursor {
-    return { segment, position: 0, expectedOffset: segment.baseOffset }
+    return {
+      segment,
+      position: 0,
+      expectedOffset: segment.baseOffset,
+      fingerprint: 0,
+      expectedFingerprint: segment.fingerprint,
+    }
   }
 
   /**
@@ -74,6 +97,11 @@ export class LogScrubber {
         stopPosition: end,
         onValidBatch: (buffer, at) => {
           cursor.expectedOffset = batchNextOffset(buffer, at)
+          cursor.fingerprint = extendFingerprint(
+            cursor.fingerprint,
+            batchBaseOffset(buffer, at),
+            batchMaxTimestamp(buffer, at),
+          )
         },
       })
       cursor.position = scan.position
@@ -110,6 +138,7 @@ export class LogScrubber {
   ): Promise<void> {
     const { segment, position, expectedOffset } = cursor
     const next = await findValidBatches(file, position + 1, segment.byteLength, expectedOffset, true)
+    cursor.fingerprint = NO_FINGERPRINT
     cursor.position = next.firstPosition ?? segment.byteLength
     cursor.expectedOffset = next.firstOffset ?? segment.endOffset
     const corruption: SegmentCorruption = {

@@ -1,4 +1,12 @@
-import { batchBaseOffset, batchNextOffset } from '../../protocol/record-batch.ts'
+import {
+  BATCH_HEADER_BYTES,
+  batchBaseOffset,
+  batchBytes,
+  batchCrc,
+  batchLeaderEpoch,
+  batchNextOffset,
+} from '../../protocol/record-batch.ts'
+import { findValidBatchPrefix } from '../../protocol/record-batch-prefix.ts'
 import { baseName, parseFileOffset } from '../files/file-names.ts'
 import { type OpenFile, withFile, writeFully } from '../files/file-system.ts'
 import type { Log } from '../log/log.ts'
@@ -36,16 +44,11 @@ export class SegmentPatcher {
     this.#isStopped = isStopped
   }
 
-  /**
-   * Creates a patcher for a damaged log. Returns null if the damage is not in a segment file, or is in a
-   * compacted segment, which differs between replicas.
-   */
+  /** Creates a patcher for a damaged log. Returns null if the damage is not in a segment file. */
   static forLog(log: Log, isStopped: () => boolean): SegmentPatcher | null {
     const path = log.damage?.path ?? ''
     const baseOffset = parseFileOffset(baseName(path), '.log')
     if (baseOffset === null) return null
-    const compactedEnd = Math.max(log.compactedTo, log.batches.purgedEnd)
-    if (compactedEnd > Math.max(baseOffset, log.startOffset)) return null
     return new SegmentPatcher(log, path, baseOffset, isStopped)
   }
 
@@ -87,12 +90,55 @@ export class SegmentPatcher {
       this.#damagedRange = await this.#findDamagedRange(file)
     const range = this.#damagedRange
     if (range === null) return null
+    if (this.#isCompacted) return this.#fetchIdentical(file, sources, range)
     for (const source of sources) {
       const bytes = this.#isStopped() ? null : await source(this.#offset, range.endOffset)
       if (bytes === null) continue
       const fitting = bytes.subarray(0, range.endPosition - this.#position)
       const prefix = intactBatchPrefix(fitting, this.#log.marks, range.endOffset)
       if (prefix.bytes.length > 0 && batchBaseOffset(bytes, 0) === this.#offset) return prefix
+    }
+    return null
+  }
+
+  /** Whether compaction may have changed the batches at the cursor, so that they can differ between replicas. */
+  get #isCompacted(): boolean {
+    const { compactedTo, batches, startOffset } = this.#log
+    return Math.max(compactedTo, batches.purgedEnd) > Math.max(this.#offset, startOffset)
+  }
+
+  /**
+   * Fetches one batch of a compacted range, if the damaged bytes prove that this replica had the same batch:
+   * they have its offset, and its CRC or its records. Any other batch could bring back a deleted key.
+   */
+  async #fetchIdentical(
+    file: OpenFile,
+    sources: readonly ReplicaBatchSource[],
+    { endOffset: to, endPosition }: DamagedRange,
+  ): Promise<{ bytes: Buffer; endOffset: number } | null> {
+    const header = Buffer.alloc(BATCH_HEADER_BYTES)
+    await file.read(header, this.#position)
+    const from = batchBaseOffset(header, 0)
+    if (!(from >= this.#offset && from < to)) return null
+    for (const source of sources) {
+      const read = this.#isStopped() ? null : await source(from, to)
+      const fitting = read?.subarray(0, endPosition - this.#position)
+      if (
+        !fitting ||
+        findValidBatchPrefix(fitting, 0, fitting.length, { from, to, epoch: null }).position === 0
+      )
+        continue
+      const bytes = fitting.subarray(0, batchBytes(fitting, 0))
+      if (
+        batchBaseOffset(bytes, 0) !== from ||
+        !this.#log.marks.isValidEpochAt(batchLeaderEpoch(bytes, 0), from)
+      )
+        continue
+      const records = Buffer.alloc(bytes.length - BATCH_HEADER_BYTES)
+      await file.read(records, this.#position + BATCH_HEADER_BYTES)
+      const hasSameRecords = records.length > 0 && records.equals(bytes.subarray(BATCH_HEADER_BYTES))
+      if (hasSameRecords || batchCrc(bytes, 0) === batchCrc(header, 0))
+        return { bytes, endOffset: batchNextOffset(bytes, 0) }
     }
     return null
   }
@@ -105,7 +151,7 @@ export class SegmentPatcher {
       if (this.#isStopped()) return null
       const { position, error } = await scanSegment(file, this.#position, fileBytes, {
         expectedOffset: this.#offset,
-        allowsGaps: false,
+        allowsGaps: this.#isCompacted,
         isEpochValid: (baseOffset, epoch) => marks.isValidEpochAt(epoch, baseOffset),
         stopPosition: Math.min(fileBytes, this.#position + SLICE_BYTES),
         onValidBatch: (buffer, at) => {

@@ -72,6 +72,25 @@ test('a corrupt metadata log stays on disk until the metadata quorum has a leade
   await cluster.listsRunning(2)
 }, 30_000)
 
+test.each([
+  ['header', MAGIC_POSITION],
+  ['records', 70],
+])(
+  'metadata voters with corrupt %s are repaired from an intact voter that is behind',
+  async (_part, position) => {
+    await cluster.stop(3)
+    await cluster.listsRunning(1)
+    await cluster.createAndWrite(1, 'later', 1, 2)
+    await cluster.stop(1, 2)
+    for (const id of [1, 2])
+      cluster.disks.get(id)!.poke(`/data/${METADATA_TOPIC}-0/${FIRST_SEGMENT}`, position, Buffer.of(0xff))
+    await start(...BROKERS)
+    await cluster.write(3, 'later')
+    expect(cluster.failures).toEqual([])
+  },
+  30_000,
+)
+
 test('a follower that finds a corrupt batch during a truncation keeps running and is repaired', async () => {
   const others = BROKERS.filter((id) => id !== leader)
   const client = cluster.clientOf(leader)

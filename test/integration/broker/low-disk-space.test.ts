@@ -104,6 +104,20 @@ describe('low disk space', () => {
     expect((await produceTo(single!)).errorCode).toBe(NONE)
   })
 
+  it('lets a cluster restart and delete a topic after all disks filled up without warning', async () => {
+    await startCluster(3)
+    for (const member of cluster.members) setFreeBytes(member, 50 * MIB)
+    await cluster.pass(1500)
+    await cluster.done(
+      Promise.all(
+        cluster.members.map((member) => member.broker.restartInPlace(async () => setFreeBytes(member, 0))),
+      ),
+    )
+    const first = cluster.members[0]!
+    const { responses } = await deleteLarge({ ...first, client: await first.broker.connect() })
+    expect(responses[0]!.errorCode).toBe(NONE)
+  })
+
   it('on one or two of three brokers moves leadership to the others', async () => {
     await startCluster(3)
     for (let count = 0; count < 2; count++) {

@@ -208,10 +208,10 @@ async function poll(
   aborted?.addEventListener('abort', withdraw)
   try {
     // A long poll reserves no memory for its reply, so it starts only if no job is available.
-    let reply = await queues.submit({ kind: 'poll', queue, reports, take }, 'polled', request)
+    let reply = await queues.take({ kind: 'poll', queue, reports, take }, request)
     if (reply.jobs.length === 0 && waitMs > 0 && !request.aborted.aborted) {
       const longPoll = { kind: 'poll', queue, reports: [], take: { ...take, waitMs } } as const
-      reply = await queues.submit(longPoll, 'polled', request)
+      reply = await queues.take(longPoll, request)
     }
     const denial = recheckAccess(request, { operation: 'read', type: 'queue', name: queue })
     // The listener does not run if the worker had disconnected before the request started.

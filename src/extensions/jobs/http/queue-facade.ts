@@ -3,10 +3,15 @@ import { failWith } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
-import type { JobCommand, JobQuery, JobReply } from '../state/job-commands.ts'
+import type { JobCommand, JobQuery, JobReply, JobReport, TakeRequest } from '../state/job-commands.ts'
 import { queueNotFound } from '../state/job-queues.ts'
 import { jobProblem, jobsUnavailableProblem } from './problems.ts'
 import { withReplyMemory } from './reply-memory.ts'
+
+/** How long a job whose payload is unreadable stays delayed. Another replica may repair it meanwhile. */
+const UNREADABLE_DELAY_MS = 30_000
+/** How often one request takes other jobs after it got only unreadable ones. */
+const RETAKES_MAX = 100
 
 /** The port of the service that hosts the queues. It has more kinds of replies than `JobReply`. */
 type Port = RoutePort<JobCommand, unknown, JobQuery>
@@ -36,6 +41,28 @@ export class QueueFacade {
       return expectReply(emptyReply(command), expected)
     const send = () => this.port.submit(this.#key, command, request)
     return expectReply(await withReplyMemory(command, request, send), expected)
+  }
+
+  /**
+   * Submits a poll that leases jobs. Jobs whose payloads are unreadable are left out and delayed, so that they
+   * use no attempt and do not block the queue.
+   */
+  async take(
+    poll: Extract<JobCommand, { kind: 'poll' }> & { readonly take: TakeRequest },
+    request: HttpRequest,
+  ): Promise<ReplyOf<'polled'>> {
+    const reply = await this.submit(poll, 'polled', request)
+    let { jobs } = reply
+    for (let count = 0; jobs.some(({ payload }) => payload.isUnreadable); count++) {
+      const reports = jobs
+        .filter(({ payload }) => payload.isUnreadable)
+        .map(({ id, token }): JobReport => ({ id, token, action: 'release', delayMs: UNREADABLE_DELAY_MS }))
+      jobs = jobs.filter(({ payload }) => !payload.isUnreadable)
+      const take = jobs.length === 0 && count < RETAKES_MAX ? { ...poll.take, waitMs: 0 } : undefined
+      const next = await this.submit({ ...poll, reports, take }, 'polled', request)
+      if (take !== undefined) jobs = next.jobs
+    }
+    return { ...reply, jobs }
   }
 
   /** Withdraws a worker's `take`. With the same principal, a forwarded command cannot overtake that `take`. */

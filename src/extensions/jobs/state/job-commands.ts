@@ -40,6 +40,8 @@ export interface JobReport {
   readonly error?: string | undefined
   /** If false, `fail` is permanent even if attempts remain. */
   readonly isRetryable?: boolean | undefined
+  /** How long a job stays delayed after `release`. Default: 0. */
+  readonly delayMs?: number
 }
 
 /**

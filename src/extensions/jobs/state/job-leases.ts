@@ -136,8 +136,9 @@ export class JobLeases implements WorkSource {
         changes.timers.push(leaseTimer(queue.stored.name, id, lease))
         return isStopping ? 'stopping' : 'ok'
       case 'release': {
-        const stage = isStopping ? 'cancelled' : 'waiting'
-        changes.endLease(id, { ...job, stage, attempt: job.attempt - 1, atMs: wallMs })
+        const delayMs = isStopping ? 0 : (report.delayMs ?? 0)
+        const stage = isStopping ? 'cancelled' : delayMs > 0 ? 'delayed' : 'waiting'
+        changes.endLease(id, { ...job, stage, attempt: job.attempt - 1, atMs: wallMs + delayMs })
         return 'ok'
       }
       case 'complete': {
@@ -190,5 +191,5 @@ export class JobLeases implements WorkSource {
 }
 
 function leasedJob(job: Job, { token }: Lease, context: ServiceContext): LeasedJob {
-  return { id: jobIdOf(job), token, attempt: job.attempt, payload: context.readValue(payloadKey(job)) }
+  return { id: jobIdOf(job), token, attempt: job.attempt, payload: context.readValue(payloadKey(job), true) }
 }

@@ -62,6 +62,8 @@ const ADVICE: Readonly<Record<string, readonly [Finding['severity'], string]>> =
   'replicas-pending': ['warning', CATCH_UP],
   'quorum-incomplete': ['warning', CATCH_UP],
   'replica-corrupt': ['warning', CHECK_DISK],
+  'failover-blocked': ['error', 'Add disk space, or delete a topic.'],
+  'retention-held': ['warning', 'Restore the service, add disk space, or delete the records.'],
   'transaction-hanging': ['warning', 'Abort each hanging transaction by its partition and offset.'],
   clock: ['warning', 'Synchronize the clocks of the brokers with NTP.'],
   unchecked: [

@@ -1,3 +1,4 @@
+import { groupBy } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
 import type { MemoryPool } from '../../../base/memory-pool.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
@@ -32,7 +33,8 @@ interface ValueStoreOptions {
 interface CacheMiss {
   readonly key: number
   readonly offset: number
-  readonly value: { text: string | null }
+  readonly isOptional?: boolean
+  readonly value: { text: string | null; isUnreadable?: true }
 }
 
 interface LocatedValue extends ValueWrite {
@@ -102,7 +104,8 @@ export class ValueStore implements ValueReader {
     return this.#misses.length > 0 || this.#commandLoads.length > 0
   }
 
-  readonly readValue = (key: number): StoredValue => this.#lookUp(key, this.#misses)
+  readonly readValue = (key: number, isOptional?: boolean): StoredValue =>
+    this.#lookUp(key, this.#misses, isOptional)
 
   readonly tryReadValues = (keys: readonly number[], timerId: number) => {
     const misses: CacheMiss[] = []
@@ -132,7 +135,7 @@ export class ValueStore implements ValueReader {
     this.#isClosed = true
   }
 
-  #lookUp(key: number, misses: CacheMiss[]): StoredValue {
+  #lookUp(key: number, misses: CacheMiss[], isOptional = false): StoredValue {
     const offset = this.#options.offsetOf(key)
     if (offset === undefined) return { text: null }
     const block = this.#cache.get(offset)
@@ -140,11 +143,11 @@ export class ValueStore implements ValueReader {
     const loaded = this.#timerValues.find((miss) => miss.key === key && miss.offset === offset)
     if (loaded !== undefined) return loaded.value
     const value = { text: null }
-    misses.push({ key, offset, value })
+    misses.push({ key, offset, isOptional, value })
     return value
   }
 
-  /** Fills in values. Resolves to false if the log is unreadable. */
+  /** Fills in values. Resolves to false if a required value is unreadable. */
   #load(misses: CacheMiss[]): Promise<boolean> {
     const load = this.#fill(misses).finally(() => this.#loads.delete(load))
     this.#loads.add(load)
@@ -152,10 +155,14 @@ export class ValueStore implements ValueReader {
   }
 
   async #fill(misses: CacheMiss[]): Promise<boolean> {
-    for (const { key, offset, value } of misses.sort((a, b) => a.offset - b.offset)) {
+    misses.sort((a, b) => a.offset - b.offset)
+    for (const [offset, inBlock] of groupBy(misses, (miss) => miss.offset)) {
       const block = this.#cache.get(offset) ?? (await this.#reads.run(() => this.#fetch(offset)))
-      if (block === 'unreadable') return false
-      if (block !== 'lost') value.text = textOf(block, key)
+      if (block === 'lost') continue
+      for (const { key, isOptional, value } of inBlock)
+        if (block !== 'unreadable') value.text = textOf(block, key)
+        else if (isOptional && !this.#isClosed) value.isUnreadable = true
+        else return false
     }
     return true
   }
