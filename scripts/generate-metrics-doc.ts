@@ -64,7 +64,9 @@ restarts. For scraping, alerts and the dashboard, see [Monitoring](../operations
   `The number of series is limited, because clients can create topics and groups freely.`,
   `- \`metrics.topics.max\` limits the topics that have their own series. The rest are summed under \`__other\`.
 - \`metrics.partitions.max\` limits the partitions that have their own series, and the number of lag series.
+  The remaining lag of each group is summed under the topic \`__other\`.
 - \`metrics.groups.max\` limits the groups that have their own series. The remaining lag is summed under \`__other\`.
-- Each quota and service metric has at most 100 series. The rest are summed under \`__other\`.`,
+- \`millrace_jobs\` has series for 500 queues. The rest are summed by state under \`__other\`.
+- Each other service metric and each quota metric has at most 100 series. The rest are summed under \`__other\`.`,
   ...SECTIONS.flatMap(paragraphsOf),
 ])

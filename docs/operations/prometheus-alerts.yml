@@ -232,13 +232,29 @@ groups:
           description: "The broker deletes nothing by age. Run millrace cluster health for details, and check NTP."
       - alert: MillraceConsumerLagGrowing
         expr: |
-          sum by (job, instance, group) (millrace_group_lag_records) > 10000
-            and sum by (job, instance, group) (deriv(millrace_group_lag_records[30m])) > 0
+          sum by (job, group) (millrace_group_lag_records) > 10000
+            and sum by (job, group) (deriv(millrace_group_lag_records[30m])) > 0
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: "The lag of consumer group {{ $labels.group }} keeps growing"
           description: "The group is {{ $value }} records behind. Run millrace group describe to see the lag per partition."
+      - alert: MillraceConsumerLagUnknown
+        expr: sum by (job, group) (millrace_group_lag_unknown_partitions) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The lag of consumer group {{ $labels.group }} is incomplete"
+          description: "The lag omits {{ $value }} partitions. Run millrace cluster health to find partitions without a leader."
+      - alert: MillraceJobBacklogGrowing
+        expr: |
+          sum by (job, queue) (millrace_jobs{state="waiting"}) > 1000
+            and sum by (job, queue) (deriv(millrace_jobs{state="waiting"}[30m])) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The backlog of job queue {{ $labels.queue }} keeps growing"
+          description: "{{ $value }} jobs are waiting. Check that the queue is not paused, and add workers."
       - alert: MillraceCoordinatorUnavailable
         expr: sum by (job, instance, coordinator, state) (millrace_coordinator_partitions{state!="serving"}) > 0
         for: 5m

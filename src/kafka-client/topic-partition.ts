@@ -85,3 +85,8 @@ export function isSamePartition(a: TopicPartition, b: TopicPartition): boolean {
 export function topicsOf(partitions: readonly TopicPartition[]): string[] {
   return [...new Set(partitions.map(({ topic }) => topic))]
 }
+
+/** Orders partitions by topic name, and then by index. */
+export function comparePartitions(a: TopicPartition, b: TopicPartition): number {
+  return a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1
+}

@@ -16,6 +16,7 @@ class FakeControllerClient implements ControllerClient {
   readonly voters = []
   leader: TestBroker | null = null
 
+  readonly canReachQuorum = true
   async waitUntilAppliedBy() {}
 
   async submit(command: MetadataCommand) {

@@ -45,6 +45,16 @@ export class PeerControllerClient implements ControllerClient {
     return old === null ? current : [...current, ...old]
   }
 
+  get canReachQuorum(): boolean {
+    const { self, leader, voters } = this.#replica
+    const isConnected = (replica: ReplicaId) => this.#peers.isConnected(nodeOfReplica(replica))
+    if (leader !== null && isConnected(leader)) return true
+    return (
+      2 * voters.current.filter((voter) => voter === self || isConnected(voter)).length >
+      voters.current.length
+    )
+  }
+
   /** Serves other brokers' forwarded metadata commands, and their requests to wait for a metadata offset. */
   serve(metadata: MetadataNode): void {
     this.#peers.serve(REQUEST, isMetadataCommand, async (command) => {

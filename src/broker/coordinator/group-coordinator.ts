@@ -149,7 +149,7 @@ export class GroupCoordinator {
    */
   async commitByName(command: CommitCommand | TransactionalCommitCommand): Promise<CommitReply | Rejected> {
     const committed = this.submit(command)
-    const isCurrent = this.host.isLeaderFor(command.groupId) && this.passBarrier()
+    const isCurrent = this.host.isLeaderFor(command.groupId) && this.#confirmTopicIds()
     const reply = await committed
     if ('rejected' in reply || reply.error !== 'NONE') return reply
     const isConfirmed =
@@ -172,6 +172,12 @@ export class GroupCoordinator {
     return isFailing ? false : passed
   }
 
+  /** Passes the read barrier. Without a metadata quorum, offsets are served from the local image, as in Kafka. */
+  async #confirmTopicIds(): Promise<boolean> {
+    const isQuorumLost = () => this.#topics.isQuorumLost?.() === true
+    return isQuorumLost() || (await this.passBarrier()) || isQuorumLost()
+  }
+
   /**
    * Returns a group's committed offsets, without those of deleted topics. A consumer that resumed from the
    * offset of a topic's predecessor would skip records, so a request that finds a stored offset waits for a
@@ -184,7 +190,7 @@ export class GroupCoordinator {
     // The state machine decides synchronously, so `usedIds` is complete after this call.
     const fetched = this.submit({ ...command, topicIdOf })
     if (usedIds.size === 0) return fetched
-    if (!(await this.passBarrier())) return { rejected: 'loading' }
+    if (!(await this.#confirmTopicIds())) return { rejected: 'loading' }
     if ([...usedIds].every(([topic, id]) => idOf(topic) === id)) return fetched
     return this.submit({ ...command, topicIdOf: idOf })
   }

@@ -9,6 +9,8 @@ export interface KnownTopics {
    * See `ReadBarrier.pass`.
    */
   passBarrier(): Promise<boolean>
+  /** See `ReadBarrier.isQuorumLost`. Default: false. */
+  isQuorumLost?(): boolean
 }
 
 /** The part of a topic's metadata that determines assignments. Immutable. */

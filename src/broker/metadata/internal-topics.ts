@@ -23,10 +23,13 @@ export const OFFSETS_TOPIC = '__consumer_offsets'
 
 export const TRANSACTION_TOPIC = '__transaction_state'
 
+/** The topic in which Kafka stores the state of share groups. It exists only in a directory copied from Kafka. */
+export const KAFKA_SHARE_STATE_TOPIC = '__share_group_state'
+
 const KAFKA_INTERNAL_TOPICS: ReadonlySet<string> = new Set([
   OFFSETS_TOPIC,
   TRANSACTION_TOPIC,
-  '__share_group_state',
+  KAFKA_SHARE_STATE_TOPIC,
 ])
 
 /** Returns the name of the internal topic that stores a built-in service's state. */

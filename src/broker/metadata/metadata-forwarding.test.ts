@@ -19,7 +19,7 @@ import { type ControllerClient, MetadataNode } from './metadata-node.ts'
 
 /** Creates a metadata node that forwards its commands to a remote controller. */
 function createFollower(leader: Pick<ControllerClient, 'submit'>) {
-  const controller = { waitUntilAppliedBy: async () => {}, ...leader, voters: [] }
+  const controller = { waitUntilAppliedBy: async () => {}, ...leader, voters: [], canReachQuorum: true }
   const environment = new ManualEnvironment()
   const options = BrokerOptions.from({})
   const logger = silentLogger

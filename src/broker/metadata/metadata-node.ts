@@ -73,6 +73,8 @@ export interface ControllerClient {
   submit(command: MetadataCommand): Promise<ControllerResult | CommandRejected | null>
   /** The voters of the metadata quorum. */
   readonly voters: readonly ReplicaId[]
+  /** Whether this broker is connected to the controller or a majority of the voters, directly or through a relay. */
+  readonly canReachQuorum: boolean
   /**
    * Waits until the given brokers have applied the metadata log up to `endOffset`. Skips brokers that are
    * disconnected or slow to respond.
@@ -141,7 +143,12 @@ export class MetadataNode {
     this.#image = new MetadataState(options.clusterId, options.options.nodeId)
     this.#incarnation = uuidFromRandom(options.environment.randomBytes(16))
     const catchUp = async () => !('rejected' in (await this.submit(NO_OP_COMMAND)))
-    this.barrier = new ReadBarrier(this.#image, options.environment, options.controllerClient && catchUp)
+    this.barrier = new ReadBarrier(
+      this.#image,
+      options.environment,
+      options.controllerClient && catchUp,
+      () => options.controllerClient?.canReachQuorum ?? true,
+    )
   }
 
   get image(): MetadataImage {

@@ -17,6 +17,8 @@ export class ReadBarrier {
   readonly #image: MetadataImage
   readonly #environment: Environment
   readonly #catchUp: (() => Promise<boolean>) | null
+  readonly #canReachQuorum: () => boolean
+  #hasFailedWithoutQuorum = false
   #running: Promise<boolean> | null = null
   #queued: Promise<boolean> | null = null
 
@@ -25,7 +27,13 @@ export class ReadBarrier {
    * has reached it (ReadIndex, Ongaro 2014, section 6.4). It is null on a standalone broker, whose image is
    * always current.
    */
-  constructor(image: MetadataImage, environment: Environment, catchUp: (() => Promise<boolean>) | null) {
+  constructor(
+    image: MetadataImage,
+    environment: Environment,
+    catchUp: (() => Promise<boolean>) | null,
+    canReachQuorum = () => true,
+  ) {
+    this.#canReachQuorum = canReachQuorum
     this.#image = image
     this.#environment = environment
     this.#catchUp = catchUp
@@ -43,6 +51,20 @@ export class ReadBarrier {
     return this.#queued
   }
 
+  /** Whether a majority of the metadata voters was unreachable during the last attempt, and still is. */
+  get isQuorumLost(): boolean {
+    this.#hasFailedWithoutQuorum &&= !this.#canReachQuorum()
+    return this.#hasFailedWithoutQuorum
+  }
+
+  /**
+   * Like `pass`, but accepts the local image while the metadata quorum is lost. Use it for work that consumers
+   * wait for, never to delete records.
+   */
+  async passOrUseLocal(): Promise<boolean> {
+    return this.isQuorumLost || (await this.pass()) || this.isQuorumLost
+  }
+
   /**
    * Resolves to true if `lookup` finds nothing in a current image, to false if it finds the entry, and to
    * null if the controller is unavailable. After null, keep the state and try again. An entry that is present
@@ -57,8 +79,10 @@ export class ReadBarrier {
 
   #start(catchUp: () => Promise<boolean>): Promise<boolean> {
     this.#queued = null
+    const hadQuorum = this.#canReachQuorum()
     this.#running = withTimeout(this.#environment, ATTEMPT_MS_MAX, catchUp(), false).finally(() => {
       this.#running = null
+      this.#hasFailedWithoutQuorum = !hadQuorum && !this.#canReachQuorum()
     })
     return this.#running
   }

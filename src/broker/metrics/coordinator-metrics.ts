@@ -2,13 +2,10 @@ import { countBy, groupBy } from '../../base/collections.ts'
 import type { OverloadCounts } from '../../state-machine/pending-requests.ts'
 import type { Rejection } from '../../state-machine/state-machine.ts'
 import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
-import type { Group } from '../coordinator/groups/group.ts'
 import type { TransactionCoordinator } from '../coordinator/transaction-coordinator.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import type { LazyShareState } from '../share/state/lazy-share-state.ts'
 import type { Series } from './metric-family.ts'
 import { counterBy, gauge, gaugeBy, type MetricFamily, prefixed } from './metric-family.ts'
-import { OVERFLOW_LABEL, type SeriesLimits } from './topic-metrics.ts'
+import type { SeriesLimits } from './topic-metrics.ts'
 
 /** The partition states and overload counters that a coordinator or built-in service exposes for metrics. */
 interface HostStats {
@@ -22,27 +19,16 @@ interface HostStats {
  */
 export function coordinatorMetrics(
   groups: GroupCoordinator,
-  shareState: LazyShareState,
   transactions: TransactionCoordinator,
-  registry: PartitionRegistry,
   limits: SeriesLimits,
   services: ReadonlyMap<string, { readonly partitions: HostStats }>,
 ): MetricFamily[] {
   const hosts = new Map<string, HostStats>().set('group', groups.host).set('transaction', transactions.host)
   for (const [name, { partitions }] of services) hosts.set(name, partitions)
-  return [
-    ...groupFamilies(groups, shareState, registry, limits),
-    ...transactionFamilies(transactions),
-    ...hostFamilies(hosts),
-  ]
+  return [...groupFamilies(groups, limits), ...transactionFamilies(transactions), ...hostFamilies(hosts)]
 }
 
-function groupFamilies(
-  coordinator: GroupCoordinator,
-  shareState: LazyShareState,
-  registry: PartitionRegistry,
-  limits: SeriesLimits,
-): readonly MetricFamily[] {
+function groupFamilies(coordinator: GroupCoordinator, limits: SeriesLimits): readonly MetricFamily[] {
   return [
     gaugeBy(
       ['type', 'state'],
@@ -66,53 +52,7 @@ function groupFamilies(
     gaugeBy(['group'], 'millrace_group_members', 'Number of members in the group.', () =>
       [...coordinator.groups()].slice(0, limits.groupsMax).map(({ id, memberCount }) => [id, memberCount]),
     ),
-    gaugeBy(
-      ['group', 'topic', 'partition'],
-      'millrace_group_lag_records',
-      'Consumer lag: the high watermark minus the committed offset of the group. For a share group, the number of offsets that are not finished (the queue depth).',
-      () => lagSeries(groupLags(coordinator, shareState, registry), limits),
-    ),
   ]
-}
-
-type PartitionLags = Iterable<[topic: string, partition: number, lag: number]>
-type GroupLags = Iterable<[groupId: string, lags: PartitionLags]>
-
-/** Yields the groups whose committed offsets or share state this broker leads, oldest first. */
-function* groupLags(
-  coordinator: GroupCoordinator,
-  shareState: LazyShareState,
-  registry: PartitionRegistry,
-): GroupLags {
-  for (const group of coordinator.groups())
-    if (group.type !== 'share') yield [group.id, committedLags(group, registry)]
-  for (const table of shareState.localTables())
-    for (const [groupId] of table.groups.entries()) yield [groupId, table.lags(groupId, registry)]
-}
-
-function* committedLags(group: Group, registry: PartitionRegistry): PartitionLags {
-  for (const [topic, offsets] of group.offsets.committed)
-    for (const [partition, { offset }] of offsets) {
-      const highWatermark = registry.get(topic, partition)?.replica.highWatermark
-      if (highWatermark !== undefined) yield [topic, partition, Math.max(0, highWatermark - offset)]
-    }
-}
-
-/** Yields the lag per group and partition. Lag beyond the series limits is summed into one `__other` series. */
-function* lagSeries(groups: GroupLags, { groupsMax, partitionsMax }: SeriesLimits): Iterable<Series> {
-  let groupCount = 0
-  let seriesCount = 0
-  let overflowSum: number | null = null
-  for (const [groupId, lags] of groups) {
-    const hasOwnSeries = groupCount++ < groupsMax
-    for (const [topic, partition, value] of lags) {
-      if (hasOwnSeries && seriesCount < partitionsMax) {
-        seriesCount++
-        yield [groupId, topic, partition, value]
-      } else overflowSum = (overflowSum ?? 0) + value
-    }
-  }
-  if (overflowSum !== null) yield [OVERFLOW_LABEL, OVERFLOW_LABEL, OVERFLOW_LABEL, overflowSum]
 }
 
 function transactionFamilies(transactions: TransactionCoordinator): readonly MetricFamily[] {

@@ -27,7 +27,7 @@ export function serviceMetrics(services: Iterable<ServiceMetricProvider>): Metri
  */
 function createBoundedReader(
   service: ServiceMetricProvider,
-  { name, labels }: ServiceMetric,
+  { name, labels, isBounded }: ServiceMetric,
 ): MetricFamily['read'] {
   let reportedIds = new Set<string>()
   const overflowLabels = Object.fromEntries(labels.map((label) => [label, OVERFLOW_LABEL]))
@@ -43,7 +43,7 @@ function createBoundedReader(
     for (const [id, sum] of sums)
       if (
         labels.every((label) => label in sum.labels) &&
-        (reportedIds.has(id) || reportedIds.size < SERIES_MAX)
+        (isBounded || reportedIds.has(id) || reportedIds.size < SERIES_MAX)
       ) {
         reportedIds.add(id)
         samples.push(sum)

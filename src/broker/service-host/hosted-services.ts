@@ -250,7 +250,8 @@ function validateServiceRules(metadata: MetadataNode, name: string, record: Effe
   return recordsRejection(validation, metadata.topicConfig(topic))?.message ?? null
 }
 
-function lowestOffset(results: readonly (Promise<number> | null)[]): Promise<number> | null {
+/** Combines limits on retention or compaction. Null means that there is no limit. */
+export function lowestOffset(results: readonly (Promise<number> | null)[]): Promise<number> | null {
   const offsets = results.filter((offset) => offset !== null)
   return offsets.length === 0 ? null : Promise.all(offsets).then((values) => Math.min(...values))
 }

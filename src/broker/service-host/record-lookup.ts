@@ -79,7 +79,7 @@ export class RecordLookup {
         const topic = this.#metadata.image.topicsById.get(topicId)
         return topic === undefined ? null : sourceConfigOf(topic.configs)
       },
-      passBarrier: () => this.#metadata.barrier.pass(),
+      passBarrier: () => this.#metadata.barrier.passOrUseLocal(),
       createTopic: (name) => {
         const nextMs = this.#nextCreateAttemptMs.get(name) ?? 0
         if (this.#environment.monotonicMs() < nextMs || this.#metadata.image.topics.has(name)) return

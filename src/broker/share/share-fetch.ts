@@ -96,6 +96,7 @@ export class PendingShareFetch {
   /** Looks up or loads the session's share-partitions. The first one rotates with the session epoch. */
   async #resolveTargets(): Promise<FetchResult[]> {
     const { session, state, options, timeSlice } = this.#request
+    const stateError = await state.partitions.validate(session)
     await options.registry.whenLeadershipFresh()
     const results = Array.from(session.targets.values(), emptyResult)
     results.push(...results.splice(0, (session.nextEpoch - 1) % results.length))
@@ -105,6 +106,10 @@ export class PendingShareFetch {
       const partition = this.#request.resolve(result.target)
       if (typeof partition === 'number') {
         result.outcome = outcomeOf(partition)
+        continue
+      }
+      if (stateError !== null) {
+        result.outcome = stateError
         continue
       }
       result.partition = partition

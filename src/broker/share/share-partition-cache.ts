@@ -1,10 +1,10 @@
 import { textBytes } from '../../base/byte-account.ts'
-import { getOrCreate } from '../../base/collections.ts'
+import { chunksOf, getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { MemoryAccount, MemoryPool } from '../../base/memory-pool.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import { PeriodicTask, sleep } from '../../base/timing.ts'
+import { PeriodicTask, sleep, withTimeout } from '../../base/timing.ts'
 import { type ApiError, apiError } from '../../protocol/error-codes.ts'
 import type { GroupSettingsLookup } from '../options/group-settings.ts'
 import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
@@ -12,9 +12,9 @@ import type { Partition } from '../partition/partition.ts'
 import { PartitionShareLog, ShareReadContext } from './partition-share-log.ts'
 import type { ShareCounters } from './share-counters.ts'
 import { SharePartition, type SharePartitionOptions } from './share-partition.ts'
-import { partitionKey } from './share-sessions.ts'
+import { partitionKey, type ShareSession } from './share-sessions.ts'
 import type { ShareStateClient } from './state/share-state-client.ts'
-import type { ShareStateWrite } from './state/share-state-store.ts'
+import type { SharePartitionId, ShareStateWrite } from './state/share-state-store.ts'
 
 /** The dependencies of all share-partitions of a broker. */
 export interface SharePartitionCacheOptions {
@@ -28,6 +28,7 @@ export interface SharePartitionCacheOptions {
 }
 
 interface Entry {
+  readonly id: SharePartitionId
   /** The account of the user whose fetch loaded the share-partition. */
   readonly memory: MemoryAccount
   /** Null while the state is loading. */
@@ -36,6 +37,8 @@ interface Entry {
   /** Whether a request has used the share-partition since the last sweep. */
   isUsed: boolean
   isInvalidated: boolean
+  /** The latest version of the group's state at which the share-partition was found to be current. */
+  validVersion: number
 }
 
 /** The estimated memory use of a share-partition without its window. */
@@ -43,6 +46,9 @@ const ENTRY_BYTES = 2048
 const SWEEP_INTERVAL_MS = 60_000
 /** The delay before a failed load is reported. Clients retry immediately. */
 const LOAD_FAILURE_DELAY_MS = 100
+const VALIDATION_INTERVAL_MS = 1_000
+const VALIDATION_MS_MAX = 2_000
+const VALIDATION_CONCURRENCY = 100
 
 const UNINITIALIZED = apiError(
   'UNKNOWN_TOPIC_OR_PARTITION',
@@ -60,6 +66,9 @@ export class SharePartitionCache {
   readonly #readContext: ShareReadContext
   /** The entries by group ID and `partitionKey`. */
   readonly #groups = new Map<string, Map<string, Entry>>()
+  /** The monotonic time at which each value of `#groups` needs its next validation. */
+  readonly #validationDueMs = new WeakMap<object, number>()
+  readonly #validatedSessions = new WeakSet<ShareSession>()
   readonly #timers: SharePartitionOptions['environment']
   readonly #sweeper: PeriodicTask
 
@@ -94,18 +103,74 @@ export class SharePartitionCache {
     return error
   }
 
+  /**
+   * Unloads a group's share-partitions whose state was reset or deleted, because the notification may have been
+   * lost (ADR 77). Queries the state for each new session, and otherwise once per interval. Resolves to null,
+   * or to an error that clients retry.
+   */
+  async validate(session: ShareSession): Promise<ApiError | null> {
+    const { environment } = this.#options
+    const entries = this.#groups.get(session.groupId)
+    if (entries !== undefined) {
+      const nowMs = environment.monotonicMs()
+      if (this.#validatedSessions.has(session) && nowMs < this.#validationDueMs.get(entries)!) return null
+      this.#validationDueMs.set(entries, nowMs + VALIDATION_INTERVAL_MS)
+      const unloaded = this.#unloadStale(session.groupId, [...entries.values()])
+      if (!(await withTimeout(environment, VALIDATION_MS_MAX, unloaded, false))) {
+        this.#validationDueMs.set(entries, 0)
+        await sleep(environment, LOAD_FAILURE_DELAY_MS)
+        return UNAVAILABLE
+      }
+    }
+    this.#validatedSessions.add(session)
+    return null
+  }
+
+  /** Resolves to false if the state is unavailable. Needs one query unless the group's version has changed. */
+  async #unloadStale(groupId: string, entries: readonly Entry[]): Promise<boolean> {
+    const { store, environment } = this.#options
+    for (const { share, loaded } of entries) if (share === null) await loaded
+    const group = await store.query({ kind: 'version', groupId })
+    if ('error' in group) return group.error === 'uninitialized'
+    const check = async (entry: Entry): Promise<boolean> => {
+      const stored = await store.query({ kind: 'header', ...entry.id })
+      if ('error' in stored && stored.error !== 'uninitialized') return false
+      if ('error' in stored || stored.stateEpoch !== entry.share?.stateEpoch) entry.share?.close()
+      entry.validVersion = group.version
+      return true
+    }
+    const timeSlice = new TimeSlice(environment)
+    const suspects = entries.filter(({ validVersion }) => validVersion !== group.version)
+    for (const chunk of chunksOf(suspects, VALIDATION_CONCURRENCY)) {
+      if ((await Promise.all(chunk.map(check))).includes(false)) return false
+      if (timeSlice.isExpired) await timeSlice.next()
+    }
+    return true
+  }
+
   close(): void {
     this.#sweeper.close()
     for (const entries of this.#groups.values()) for (const { share } of entries.values()) share?.close()
   }
 
   #add(groupId: string, partition: Partition, memory: MemoryAccount): Promise<ApiError | null> | ApiError {
-    const { counters } = this.#options
+    const { counters, environment } = this.#options
     const bytes = ENTRY_BYTES + textBytes(groupId)
     if (!memory.fits(bytes)) return NO_MEMORY
     const key = partitionKey(partition.topicId, partition.index)
     const entries = getOrCreate(this.#groups, groupId, () => new Map())
-    const entry: Entry = { memory, share: null, loaded: null, isUsed: true, isInvalidated: false }
+    if (entries.size === 0)
+      this.#validationDueMs.set(entries, environment.monotonicMs() + VALIDATION_INTERVAL_MS)
+    const id = { groupId, topicId: partition.topicId, partition: partition.index }
+    const entry: Entry = {
+      id,
+      memory,
+      share: null,
+      loaded: null,
+      isUsed: true,
+      isInvalidated: false,
+      validVersion: -1,
+    }
     entries.set(key, entry)
     memory.add(bytes)
     counters.partitions++
@@ -128,8 +193,7 @@ export class SharePartitionCache {
     const state = await store.load(groupId, partition, () => log.chooseStartOffset())
     if (state === 'uninitialized') return UNINITIALIZED
     if (typeof state === 'string' || entry.isInvalidated || this.#sweeper.isClosed) return UNAVAILABLE
-    const id = { groupId, topicId: partition.topicId, partition: partition.index }
-    const write = (change: ShareStateWrite) => store.write(id, change)
+    const write = (change: ShareStateWrite) => store.write(entry.id, change)
     entry.share = new SharePartition(
       { ...this.#options, environment: this.#timers, memory: entry.memory, log, settings, write, onClosed },
       state,

@@ -1,7 +1,6 @@
 import { ByteBudget } from '../../base/byte-budget.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { AdminBackend, LocalGroups } from '../../gateway/admin/admin-backend.ts'
-import { assignmentOrEmpty } from '../../kafka-client/admin/group-membership.ts'
 import type { Placement } from '../../kafka-client/reassignment/partition-placement.ts'
 import type { ActivityQuery, BrokerActivity } from '../../model/broker/broker-activity.ts'
 import type { Authorizer, Caller } from '../../model/security/access-control.ts'
@@ -12,11 +11,12 @@ import { AuditedAuthorizer } from '../../security/audit/audited-authorizer.ts'
 import type { AdminPorts } from '../api/admin/handler-dependencies.ts'
 import { partitionLeaderOf, replicaStatesOf } from '../api/admin/reachable-brokers.ts'
 import { ACTIVITY_REQUEST, BROKER_ACTIVITY } from '../cluster/activity-schema.ts'
-import { belongsToCurrentTopic } from '../coordinator/groups/deleted-topic-offsets.ts'
+import { localLogBounds } from '../cluster/log-ranges.ts'
 import type { Group } from '../coordinator/groups/group.ts'
 import { dispatchAs } from '../envelope/dispatch-as.ts'
 import { EnvelopeReceiver, forwardEnvelope } from '../envelope/envelope-transfer.ts'
 import { listClients } from '../metrics/connected-clients.ts'
+import { committedProgress } from '../metrics/group-lag.ts'
 import { RateMeter } from '../metrics/rate-meter.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
 import type { RequestDispatcher } from '../net/request-dispatcher.ts'
@@ -186,20 +186,16 @@ function readLocalGroups(components: BrokerComponents): LocalGroups {
 }
 
 function readLags({ registry, metadata }: BrokerComponents, group: Group) {
-  // Share state and broker-side assignments are read with Kafka requests.
-  if (group.type === 'share' || group.heartbeatGroup?.members.size) return null
-  const topicIdOf = (topic: string) => metadata.image.topics.get(topic)?.id ?? null
+  // Share state and the logs of other leaders are read with Kafka requests.
+  if (group.type === 'share') return null
+  const boundsOf = localLogBounds(registry)
+  const { topics, lagIn } = committedProgress(group, metadata.image)
   const lags: { topic: string; lag: number }[] = []
-  for (const [topic, offsets] of group.offsets.committed)
-    for (const [index, committed] of offsets) {
-      if (committed.offset < 0 || !belongsToCurrentTopic(topic, committed, topicIdOf)) continue
-      const replica = registry.get(topic, index)?.replica
-      if (replica?.isHighWatermarkCurrent !== true) return null
-      lags.push({ topic, lag: Math.max(0, replica.highWatermark - committed.offset) })
+  for (const topic of topics)
+    for (const { index } of topic.partitions) {
+      const lag = lagIn(topic, index, boundsOf(topic.id, index))
+      if (lag === null) return null
+      lags.push({ topic: topic.name, lag })
     }
-  if (group.isConsumerGroup)
-    for (const { assignment } of group.members.values())
-      for (const { topic, partition } of assignmentOrEmpty(assignment))
-        if (!group.offsets.committed.get(topic)?.has(partition)) lags.push({ topic, lag: 0 })
   return lags
 }

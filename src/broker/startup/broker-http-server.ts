@@ -17,6 +17,7 @@ import { authMetrics } from '../metrics/auth-metrics.ts'
 import { BrokerMetrics } from '../metrics/broker-metrics.ts'
 import { clockMetrics, replicationMetrics } from '../metrics/cluster-metrics.ts'
 import { coordinatorMetrics } from '../metrics/coordinator-metrics.ts'
+import { groupLagMetrics } from '../metrics/group-lag.ts'
 import { gauge } from '../metrics/metric-family.ts'
 import { endpointMetrics, networkMetrics, peerMetrics, quotaMetrics } from '../metrics/network-metrics.ts'
 import { EventLoopDelayMonitor, processMetrics } from '../metrics/process-metrics.ts'
@@ -169,7 +170,8 @@ export class BrokerHttpServer {
       authMetrics(components.security.counters),
       topicMetrics(registry, limits),
       replicationMetrics(registry, assignedCount),
-      coordinatorMetrics(coordinator, components.shareState, transactions, registry, limits, services),
+      groupLagMetrics(this.#settings, components, limits),
+      coordinatorMetrics(coordinator, transactions, limits, services),
       logMaintenanceMetrics(components.compactor.counters, components.logMaintenance, components.scrubber),
       shareMetrics(components.shareDelivery.counters, components.shareDelivery.memory),
       clockMetrics(clock),

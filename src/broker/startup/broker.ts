@@ -19,6 +19,7 @@ import { ACTIVITY_QUERY, ACTIVITY_REQUEST } from '../cluster/activity-schema.ts'
 import { BrokerHealth } from '../cluster/broker-health.ts'
 import { ClusterClock } from '../cluster/cluster-clock.ts'
 import type { ClusterSnapshotCoordinator } from '../cluster/cluster-snapshot-coordinator.ts'
+import { serveLogRanges } from '../cluster/log-ranges.ts'
 import { MetadataQuorumMonitor } from '../cluster/metadata-quorum-monitor.ts'
 import { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import { ReplicationTransport } from '../cluster/replication-transport.ts'
@@ -280,6 +281,8 @@ async function openComponents(
   add(opened, { health: new BrokerHealth({ ...settings, ...opened, secretsKey, heldPartitions }) })
   await opened.services.start()
   await opened.shareState.start()
+  await opened.shareState.importFromKafka()
+  serveLogRanges(opened)
   return startServing(settings, opened)
 }
 

@@ -80,6 +80,7 @@ function knownTopicsOf({ image, barrier }: MetadataNode) {
     idOf: (name: string) => image.topics.get(name)?.id ?? null,
     hasId: (topicId: Uuid) => image.topicsById.has(topicId),
     passBarrier: () => barrier.pass(),
+    isQuorumLost: () => barrier.isQuorumLost,
   }
 }
 

@@ -5,6 +5,7 @@ import { Compactor, compactorSettingsOf } from '../partition/compactor.ts'
 import { LogMaintenance } from '../partition/log-maintenance.ts'
 import { Scrubber } from '../partition/scrubber.ts'
 import { type RemoteReplicas, SegmentRepairer } from '../partition/segment-repairer.ts'
+import { lowestOffset } from '../service-host/hosted-services.ts'
 import type { BrokerComponents, ServingComponents } from './broker-components.ts'
 
 /**
@@ -13,14 +14,15 @@ import type { BrokerComponents, ServingComponents } from './broker-components.ts
  */
 export function startMaintenanceTasks(
   { options, environment, logger }: BrokerSettings,
-  { directory, registry, metadata, services, member }: BrokerComponents,
+  { directory, registry, metadata, services, shareState, member }: BrokerComponents,
 ): Pick<ServingComponents, 'logMaintenance' | 'compactor' | 'scrubber' | 'clusterSnapshots'> {
   const context = { registry, environment, logger, passBarrier: () => metadata.barrier.pass() }
   const logMaintenance = new LogMaintenance({
     ...context,
     intervalMs: options.get('log.retention.check.interval.ms'),
     producerExpirationMs: dynamicOption('producer.id.expiration.ms', options, metadata),
-    firstNeededOffset: (partition) => services.firstNeededOffset(partition),
+    firstNeededOffset: (partition) =>
+      lowestOffset([services.firstNeededOffset(partition), shareState.firstNeededOffset(partition)]),
     isDiskSpaceLow: () => directory.health.spaceLevel !== 'normal',
   })
   logMaintenance.start()
@@ -31,7 +33,9 @@ export function startMaintenanceTasks(
     persistCleanedEnds: () => directory.persistCleanedEnds(),
     // Only state machines write to internal topics.
     firstNeededOffset: (partition) =>
-      registry.isInternal(partition.topic) ? null : services.compactionLimit(partition),
+      registry.isInternal(partition.topic)
+        ? null
+        : lowestOffset([services.compactionLimit(partition), shareState.firstNeededOffset(partition)]),
   })
   if (options.get('log.cleaner.enable')) compactor.start()
 

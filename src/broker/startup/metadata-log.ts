@@ -10,7 +10,12 @@ import { readStoredPeerAddresses } from '../cluster/address-book.ts'
 import { PeerControllerClient } from '../cluster/peer-controller-client.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { FeatureLevelReconciler } from '../metadata/feature-level-reconciler.ts'
-import { KAFKA_METADATA_TOPIC, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
+import {
+  KAFKA_METADATA_TOPIC,
+  METADATA_TOPIC,
+  METADATA_TOPIC_ID,
+  OFFSETS_TOPIC,
+} from '../metadata/internal-topics.ts'
 import type { DiscoveredTopic } from '../metadata/metadata-command.ts'
 import { MetadataNode } from '../metadata/metadata-node.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
@@ -215,6 +220,10 @@ async function importTopics(
 ): Promise<void> {
   if (topics.length === 0) return
   const outcomes = await metadata.adoptTopics(topics)
+  if (topics.some(({ name }) => name === OFFSETS_TOPIC))
+    logger.warn(
+      'imported topics and groups without their configs, ACLs and quotas; set these again before you start the clients',
+    )
   for (const [index, { name, partitionCount }] of topics.entries())
     logger.info('importing a topic found in the data directory', {
       topic: name,

@@ -1,5 +1,6 @@
-import { type GroupDescription, totalLag } from '../../kafka-client/admin/group-admin.ts'
+import type { GroupDescription } from '../../kafka-client/admin/group-lag.ts'
 import { indexesByTopic, type TopicPartition } from '../../kafka-client/topic-partition.ts'
+import { type Lagging, totalLag, unknownLagCount } from '../../model/broker/lag.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 
 /** Formats the default view of `group describe`: a summary line, then the members, topology and partitions. */
@@ -12,7 +13,7 @@ export function formatGroup(session: CliSession, group: GroupDescription): strin
     group.type,
     group.assignor && `assignor ${group.assignor}`,
     epoch !== undefined && members.length > 0 && `epoch ${epoch}, assignment epoch ${assignmentEpoch}`,
-    `members ${members.length}, lag ${totalLag(progress)}`,
+    `members ${members.length}, lag ${formatTotalLag(progress)}`,
   ]
   const sections = [
     `${output.bold(group.groupId)}  ${facts.filter(Boolean).join(', ')}\n`,
@@ -35,6 +36,13 @@ export function formatGroup(session: CliSession, group: GroupDescription): strin
       ]),
   ]
   return sections.filter(Boolean).join('\n')
+}
+
+/** Formats the sum of lags, so that a partial sum cannot be mistaken for the total. */
+export function formatTotalLag(partitions: readonly Lagging[]): string {
+  const lag = totalLag(partitions)
+  if (lag === null) return 'unknown'
+  return unknownLagCount(partitions) > 0 ? `>=${lag}` : `${lag}`
 }
 
 function formatMembers({ output }: CliSession, { type, state, members }: GroupDescription): string {

@@ -1,18 +1,15 @@
-import {
-  describeGroup,
-  type GroupDescription,
-  listGroups,
-  totalLag,
-} from '../../kafka-client/admin/group-admin.ts'
+import { describeGroup, fetchGroupOffsets, listGroups } from '../../kafka-client/admin/group-admin.ts'
+import type { GroupDescription } from '../../kafka-client/admin/group-lag.ts'
 import { GROUP_TYPES, type GroupType } from '../../kafka-client/admin/group-membership.ts'
-import { groupByTopic } from '../../kafka-client/topic-partition.ts'
+import { copyWarnings } from '../../kafka-client/admin/offset-reset.ts'
+import { comparePartitions, groupByTopic } from '../../kafka-client/topic-partition.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { forEachName, REGEX_HELP } from '../common/names/name-arguments.ts'
 import { matchingNames } from '../common/names/name-selection.ts'
 import { collectStrings } from '../common/option-parsers.ts'
-import { formatGroup } from './format-group.ts'
+import { formatGroup, formatTotalLag } from './format-group.ts'
 import { formatOffsetFile } from './offset-file.ts'
 import { addGroupChangeCommands } from './reset-and-delete-commands.ts'
 
@@ -89,7 +86,7 @@ async function groupDescribe(
     const group = await describeGroup(cluster, name)
     groups.push(group)
     if (json) await output.json(groupToJson(group))
-    else if (options.commits === true) await io.out(formatCommittedOffsets(group))
+    else if (options.commits === true) await printCommittedOffsets(session, group)
     else if (viewCount === 0) await io.out(`${groups.length === 1 ? '' : '\n'}${formatGroup(session, group)}`)
   })
   if (names.length === 0) output.info('no groups')
@@ -109,12 +106,10 @@ async function resolveGroupNames(
   return args.length === 0 ? existing : matchingNames(args, existing, 'group')
 }
 
-function formatCommittedOffsets({ progress }: GroupDescription): string {
-  return formatOffsetFile(
-    progress.flatMap(({ topic, partition, committed }) =>
-      committed === null ? [] : [{ topic, partition, offset: committed }],
-    ),
-  )
+async function printCommittedOffsets({ cluster, io }: CliSession, group: GroupDescription): Promise<void> {
+  const offsets = await fetchGroupOffsets(cluster, group)
+  for (const warning of copyWarnings(group.type, offsets, 'file')) io.log(`warning: ${warning}`)
+  await io.out(formatOffsetFile(offsets.sort(comparePartitions)))
 }
 
 function formatSummaryTable({ output }: CliSession, groups: readonly GroupDescription[]): string {
@@ -128,7 +123,7 @@ function formatSummaryTable({ output }: CliSession, groups: readonly GroupDescri
       numeric: true,
       value: (group) => new Set(group.progress.map(({ topic }) => topic)).size,
     },
-    { title: 'LAG', numeric: true, value: (group) => totalLag(group.progress) },
+    { title: 'LAG', numeric: true, value: (group) => formatTotalLag(group.progress) },
   ])
 }
 
@@ -140,7 +135,7 @@ function formatTopicTable({ output }: CliSession, groups: readonly GroupDescript
     { title: 'GROUP', name: true, value: (row) => row.groupId },
     { title: 'TOPIC', name: true, value: (row) => row.topic },
     { title: 'PARTITIONS', numeric: true, value: (row) => row.partitions.length },
-    { title: 'LAG', numeric: true, value: (row) => totalLag(row.partitions) },
+    { title: 'LAG', numeric: true, value: (row) => formatTotalLag(row.partitions) },
   ])
 }
 
@@ -173,6 +168,7 @@ export function addGroupCommands(program: CliCommand): void {
     .option('-c, --commits', "print one group's committed offsets in the format of reset-offsets --to-file")
     .kafkaAction(groupDescribe)
     .details(
+      'Without a committed offset, all records of a partition count as lag. A total that starts with >= omits unavailable partitions.',
       "For a share group, START is the first unfinished offset, and LAG omits acknowledged records after it. TARGET is a member's assignment after the current rebalance. Use 'millrace config get group NAME' to show a group's configs.",
     )
     .examples(

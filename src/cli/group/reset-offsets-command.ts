@@ -50,6 +50,7 @@ async function groupResetOffsets(session: CliSession, groupId: string, options: 
       `group ${groupId} has no committed offsets: specify topics with --topic`,
       EXIT_NOT_FOUND,
     )
+  for (const warning of plan.warnings) io.log(`warning: ${warning}`)
   if (executed) await applyOffsetReset(cluster, plan)
   const rows = resets.map((reset) => ({ group: groupId, ...reset, lag: reset.end - reset.after, executed }))
   if (json) for (const row of rows) await output.json(row)
@@ -97,7 +98,7 @@ export function addGroupResetCommand(group: CliCommand): void {
       'move the committed offsets by this amount; negative values move back',
       parseInteger,
     )
-    .option('--to-group <name>', 'copy the committed offsets of another group')
+    .option('--to-group <name>', 'copy the committed offsets of another group, but not its configs')
     .option('--to-file <path>', 'read offsets from a file with one TOPIC PARTITION OFFSET per line')
     .option(
       '-t, --topic <name>',

@@ -4,6 +4,7 @@ export const JOBS_METRIC: ServiceMetric = {
   name: 'millrace_jobs',
   type: 'gauge',
   labels: ['queue', 'state'],
+  isBounded: true,
   help: 'Number of jobs in each queue and state. Finished jobs count until retention removes them.',
 }
 

@@ -119,7 +119,7 @@ export async function requestMemberships(connection: Connection, type: GroupType
 }
 
 /** Decodes a consumer's assignment. The group leader supplies the bytes, so they may be malformed. */
-export function assignmentOrEmpty(bytes: Buffer): TopicPartition[] {
+function assignmentOrEmpty(bytes: Buffer): TopicPartition[] {
   try {
     return decodeAssignment(bytes)
   } catch (error) {

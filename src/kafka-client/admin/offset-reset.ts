@@ -14,7 +14,7 @@ import {
 } from '../topic-partition.ts'
 import { fetchGroupOffsets } from './group-admin.ts'
 import { describeMembership, type GroupType } from './group-membership.ts'
-import { alterShareOffsets } from './share-offsets.ts'
+import { alterShareOffsets, type GroupOffset } from './share-offsets.ts'
 import { findTopic } from './topic-admin.ts'
 
 /** The new offsets of a group: a log position, its own offsets shifted, another group's offsets, or a list. */
@@ -40,6 +40,8 @@ interface OffsetReset extends TopicPartition {
   readonly before: number | null
   readonly after: number
   readonly end: number
+  /** The commit metadata of the source group, if it has any. */
+  readonly metadata?: string
 }
 
 /** The group that an offset reset changes, and its new offsets. The reset fails unless `memberCount` is 0. */
@@ -48,6 +50,8 @@ interface ResetPlan {
   readonly type: GroupType
   readonly memberCount: number
   readonly resets: readonly OffsetReset[]
+  /** Describes the state of the source group that is not copied. */
+  readonly warnings: string[]
 }
 
 /** Looks up a group. A missing group counts as an empty one of `missingType`, or is an error if that is null. */
@@ -76,34 +80,63 @@ export async function planOffsetReset(cluster: Cluster, request: ResetRequest): 
     )
   const committed = await fetchGroupOffsets(cluster, group)
   const before = new Map(committed.map((entry) => [keyOf(entry), entry.offset]))
-  const targets = await resolveTarget(cluster, request, committed)
+  const source = target.kind === 'group' ? await findGroup(cluster, target.groupId, 'classic') : null
+  const targets = await resolveTarget(
+    cluster,
+    request,
+    source ? await fetchGroupOffsets(cluster, source) : committed,
+  )
   const [starts, ends] = await resolveOffsetRanges(cluster, targets)
-  const resets = targets.map(({ topic, partition, offset }) => {
+  const resets = targets.map(({ topic, partition, offset, metadata }) => {
     const key = partitionKey(topic, partition)
     const end = ends.get(key)!
     const after = Math.min(end, Math.max(starts.get(key)!, offset))
-    return { topic, partition, before: before.get(key) ?? null, after, end }
+    return {
+      topic,
+      partition,
+      before: before.get(key) ?? null,
+      after,
+      end,
+      ...(source && metadata && { metadata }),
+    }
   })
-  return { ...group, resets }
+  return { ...group, resets, warnings: source ? copyWarnings(source.type, targets, group.type) : [] }
+}
+
+/** Describes the state that is lost if a group's offsets are copied to another group or to a file. */
+export function copyWarnings(
+  source: GroupType,
+  offsets: readonly GroupOffset[],
+  destination: GroupType | 'file',
+): string[] {
+  if (source === 'share')
+    return [
+      'only the start offsets of the share group are copied, without later acknowledgements, delivery counts, pending dead letters or group configs',
+      ...(destination === 'share' || destination === 'file'
+        ? []
+        : [`the destination is a ${destination} group, which share consumers cannot join`]),
+    ]
+  const keepsMetadata = destination !== 'share' && destination !== 'file'
+  return keepsMetadata || offsets.every(({ metadata }) => !metadata)
+    ? []
+    : ['the metadata of the committed offsets is not copied']
 }
 
 /** Commits the result of `planOffsetReset`. */
 export function applyOffsetReset(cluster: Cluster, { groupId, type, resets }: ResetPlan): Promise<void> {
-  const offsets = resets.map(({ topic, partition, after }) => ({ topic, partition, offset: after }))
+  const offsets = resets.map((reset) => ({ ...reset, offset: reset.after }))
   return (type === 'share' ? alterShareOffsets : commitOffsets)(cluster, groupId, offsets)
 }
 
+/** @param committed the offsets of the source group of a copy, and otherwise those of the group itself */
 async function resolveTarget(
   cluster: Cluster,
   { target, selections }: ResetRequest,
-  committed: readonly PartitionOffset[],
-): Promise<PartitionOffset[]> {
+  committed: readonly GroupOffset[],
+): Promise<GroupOffset[]> {
   const isSelected = ({ topic, partition }: TopicPartition) =>
     isPartitionSelected(selections, topic, partition)
-  if (target.kind === 'group')
-    return (await fetchGroupOffsets(cluster, await findGroup(cluster, target.groupId, 'classic'))).filter(
-      isSelected,
-    )
+  if (target.kind === 'group') return committed.filter(isSelected)
   if (target.kind === 'offsets') {
     const offsets = target.offsets.filter(isSelected)
     // An offset lookup would retry an unknown partition until its timeout.

@@ -15,9 +15,10 @@ import {
  */
 export interface GroupOffset extends PartitionOffset {
   readonly lag?: number
+  readonly metadata?: string
 }
 
-/** Fetches a share group's start offsets and lags. Omits partitions that are unavailable or were never read. */
+/** Fetches a share group's start offsets and lags. The offset is -1 in a partition that was never read. */
 export function fetchShareOffsets(cluster: Cluster, groupId: string): Promise<GroupOffset[]> {
   return cluster.withRetries({ groupId }, async () => {
     const body = { groups: [{ groupId, topics: null }] }
@@ -28,17 +29,15 @@ export function fetchShareOffsets(cluster: Cluster, groupId: string): Promise<Gr
   })
 }
 
-/** Returns the known start offsets in an entry of a DescribeShareGroupOffsets response. */
+/** Returns the start offsets in an entry of a DescribeShareGroupOffsets response. */
 export function toShareOffsets({ topics }: DescribeShareGroupOffsetsResponseGroup): GroupOffset[] {
   return topics.flatMap(({ topicName: topic, partitions }) =>
-    partitions
-      .filter(({ startOffset }) => startOffset >= 0)
-      .map(({ partitionIndex, startOffset, lag }) => ({
-        topic,
-        partition: partitionIndex,
-        offset: startOffset,
-        ...(lag >= 0 && { lag }),
-      })),
+    partitions.map(({ partitionIndex, startOffset, lag }) => ({
+      topic,
+      partition: partitionIndex,
+      offset: startOffset,
+      ...(lag >= 0 && { lag }),
+    })),
   )
 }
 
@@ -82,7 +81,11 @@ export async function deleteShareOffsets(
   const selections = indexesByTopic(partitions)
   const stored = groupByTopic(await fetchShareOffsets(cluster, groupId))
   for (const { topic } of selections)
-    if (stored.get(topic)?.some(({ partition }) => !isPartitionSelected(selections, topic, partition)))
+    if (
+      stored
+        .get(topic)
+        ?.some(({ partition, offset }) => offset >= 0 && !isPartitionSelected(selections, topic, partition))
+    )
       throw new InvalidOperationError(`cannot ${operation} in part of ${topic}: select all of its partitions`)
   const body = { groupId, topics: selections.map(({ topic }) => ({ topicName: topic })) }
   const { responses } = await cluster.withRetries({ groupId }, async () => {

@@ -1,9 +1,14 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
+import type { Uuid } from '../../../src/base/uuid.ts'
 import { TopicDeletions } from '../../../src/broker/metadata/topic-deletions.ts'
+import { encodeBatch } from '../../../src/protocol/records.ts'
+import { encodeVersioned } from '../../../src/protocol/version-prefix.ts'
+import type { Writer } from '../../../src/protocol/writer.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { settled } from '../../support/runtime/wait.ts'
+import { ShareStateFixture } from './share-state-fixture.ts'
 
 /** Builds a data directory like one copied from Kafka: the logs of topic `a`, without cluster metadata. */
 async function copiedDirectory(partitions: number): Promise<MemoryFileSystem> {
@@ -38,4 +43,65 @@ it('a copied data directory is imported even if the broker was killed during its
   for (const partition of [0, 1])
     expect((await fetchOne(client, 'a', { fetchOffset: 0 }, { index: partition })).highWatermark).toBe(1)
   await broker.stop()
+})
+
+type KafkaRange = readonly [first: number, last: number, state: number, deliveryCount: number]
+
+/** Encodes a record of Kafka's `__share_group_state`. Without `startOffset`, it is a tombstone. */
+function shareRecord(
+  type: 'snapshot' | 'update',
+  groupId: string,
+  topicId: Uuid,
+  startOffset?: number,
+  ...ranges: KafkaRange[]
+) {
+  const isSnapshot = type === 'snapshot'
+  const encode = (prefix: number, write: (writer: Writer) => void) =>
+    Buffer.from(encodeVersioned(write, prefix, null))
+  const key = encode(isSnapshot ? 0 : 1, (writer) => {
+    writer.string(groupId, false)
+    writer.uuid(topicId)
+    writer.int32(0)
+  })
+  if (startOffset === undefined) return { timestamp: 0, key, value: null }
+  const value = encode(0, (writer) => {
+    writer.int32Array(isSnapshot ? [0, 1, 0] : [0, 0])
+    writer.int64Array(isSnapshot ? [startOffset, 0, 0] : [startOffset])
+    writer.arrayCount(ranges.length, true)
+    for (const [first, last, state, count] of ranges) {
+      writer.int64Array([first, last])
+      writer.int8(state)
+      writer.int16(count)
+      writer.unsignedVarint(0)
+    }
+    writer.unsignedVarint(0)
+  })
+  return { timestamp: 0, key, value }
+}
+
+it("imports the acknowledgements and delivery counts of Kafka's share groups, only once", async () => {
+  let queue = await ShareStateFixture.start()
+  await queue.produce([...'abcdefgh'])
+  const { topicId } = queue
+  const records = [
+    shareRecord('update', 'g', topicId, 0, [7, 7, 2, 1]),
+    shareRecord('snapshot', 'g', topicId, 1, [1, 3, 0, 2]),
+    shareRecord('update', 'g', topicId, -1, [4, 5, 4, 1], [1, 2, 2, 3]),
+    shareRecord('snapshot', 'g', 'a-topic-not-here' as Uuid, 1),
+    shareRecord('snapshot', 'deleted', topicId, 1),
+    shareRecord('snapshot', 'deleted', topicId),
+    { timestamp: 0, key: Buffer.from([0, 9]), value: null },
+  ]
+  const disk = await queue.stop()
+  const folder = '/data/__share_group_state-0'
+  disk.poke(`${folder}/partition.metadata`, 0, Buffer.from('version: 0\ntopic_id: c2hhcmUtc3RhdGUtdG9waQ'))
+  disk.poke(`${folder}/00000000000000000000.log`, 0, encodeBatch({ records, leaderEpoch: 0 }))
+  queue = await ShareStateFixture.start(disk)
+  const log = queue.cluster.members[0]!.lines.join()
+  expect(log).toMatch(/skipped unreadable records.*dropped the offsets/s)
+  expect(log.match(/imported a share group/g)).toHaveLength(1)
+  expect([await queue.offsets(), await queue.fetch()]).toEqual([[[3, 3]], ['3-3#3', '6-7#1']])
+  await queue.reset(0)
+  await queue.call('DeleteGroups', 2, { groupsNames: ['g'] })
+  expect(await (await queue.crash()).offsets()).toEqual([])
 })

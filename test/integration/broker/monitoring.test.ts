@@ -47,7 +47,7 @@ const LABEL_VALUES: Readonly<Record<string, readonly string[]>> = {
   file: ['log', 'journal', 'other'],
   api: Object.keys(API_TABLE),
   error: Object.keys(ERROR_CODES),
-  state: ['serving', ...ATTEMPT_STATES],
+  state: ['serving', 'waiting', ...ATTEMPT_STATES],
   status: ['active', 'paused', 'disabled'],
   job: ['millrace'],
 }

@@ -1,5 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
+import { offsetAt } from '../../support/clients/kafka-request-helpers.ts'
 import { connectAs } from '../authorization/connect-as.ts'
 import { OwnerFixture } from '../authorization/owner-permissions-fixture.ts'
 import { ACCEPT, REJECT, RELEASE, ShareStateFixture, TOPIC_RESOURCE } from './share-state-fixture.ts'
@@ -70,6 +71,30 @@ it('writes a waiting dead letter after a failover, without a consumer', async ()
   await queue.configure(ENABLED, TOPIC_RESOURCE, 'dlq.jobs')
   expect(await queue.deadLetters(1)).toMatchObject([{ value: 'bad' }])
 })
+
+it.each([
+  ['until it is copied', 0, { value: 'bad' }],
+  ['for at most 7 days', 7 * 86_400_000, { 'record.omitted': 'deleted' }],
+])(
+  'keeps the expired record of a waiting dead letter %s, also after a restart',
+  async (_, waitMs, letter) => {
+    let queue = await ShareStateFixture.start()
+    await queue.configure(COPYING)
+    await rejectOne(queue)
+    await queue.configure({ 'retention.ms': '1' }, TOPIC_RESOURCE, 'jobs')
+    queue = await ShareStateFixture.start(await queue.stop(), { 'log.retention.check.interval.ms': '200' })
+    const { cluster, clients } = queue
+    await cluster.pass(3000)
+    const { system } = cluster.members[0]!
+    vi.spyOn(system, 'monotonicMs').mockImplementation(() => cluster.environment.monotonicMs() + waitMs)
+    if (waitMs > 0) await queue.untilLogged('retention deleted')
+    clients[0] = await cluster.members[0]!.broker.connect()
+    await queue.createTopic('dlq.jobs', ENABLED)
+    expect(await queue.deadLetters(1)).toMatchObject([letter])
+    await queue.untilLogged('retention deleted')
+    expect((await cluster.done(offsetAt(clients[0], 'jobs', -2))).offset).toBe(1)
+  },
+)
 
 it('writes a marked dead letter for a record that was deleted while it waited', async () => {
   const queue = await ShareStateFixture.start()

@@ -34,7 +34,7 @@ type Settings = Readonly<Record<string, string>>
 export class ShareStateFixture {
   readonly cluster: MemoryCluster
   clients: WireClient[]
-  #topicId = ZERO_UUID
+  topicId = ZERO_UUID
   #sessionEpoch = 0
   #clientIndex = 0
 
@@ -64,7 +64,7 @@ export class ShareStateFixture {
   async prepare(): Promise<void> {
     await this.createTopic('jobs')
     const request = { ...defaultMetadataRequest(), topics: [{ name: 'jobs', topicId: ZERO_UUID }] }
-    this.#topicId = (await this.call('Metadata', 12, request)).topics[0]!.topicId
+    this.topicId = (await this.call('Metadata', 12, request)).topics[0]!.topicId
     await this.call('FindCoordinator', 3, { key: 'g', keyType: 0, coordinatorKeys: [] })
   }
 
@@ -112,13 +112,19 @@ export class ShareStateFixture {
     })
   }
 
-  /** Opens a new session, and resolves to the acquired ranges as `first-last#count`. */
-  async fetch(partitionIndex = 0): Promise<string[]> {
-    this.#sessionEpoch = 0
+  /** Opens a new session by default, and resolves to the acquired ranges as `first-last#count`. */
+  async fetch(partitionIndex = 0, { keepsSession = false, maxWaitMs = 2000 } = {}): Promise<string[]> {
+    this.#sessionEpoch = keepsSession ? this.#sessionEpoch + 1 : 0
     const { responses } = await this.call('ShareFetch', 1, {
-      ...{ ...IDS, shareSessionEpoch: 0, shareAcquireMode: 0, isRenewAck: false, forgottenTopicsData: [] },
-      ...{ maxWaitMs: 2000, minBytes: 1, maxBytes: 1_000_000, maxRecords: 100, batchSize: 100 },
-      topics: [{ topicId: this.#topicId, partitions: [{ partitionIndex, acknowledgementBatches: [] }] }],
+      ...{
+        ...IDS,
+        shareSessionEpoch: this.#sessionEpoch,
+        shareAcquireMode: 0,
+        isRenewAck: false,
+        forgottenTopicsData: [],
+      },
+      ...{ maxWaitMs, minBytes: 1, maxBytes: 1_000_000, maxRecords: 100, batchSize: 100 },
+      topics: [{ topicId: this.topicId, partitions: [{ partitionIndex, acknowledgementBatches: [] }] }],
     })
     const { errorCode, acquiredRecords } = responses[0]!.partitions[0]!
     if (errorCode !== 0) return [`error ${errorCode}`]
@@ -132,7 +138,7 @@ export class ShareStateFixture {
     ]
     const { responses } = await this.call('ShareAcknowledge', 1, {
       ...{ ...IDS, shareSessionEpoch: ++this.#sessionEpoch, isRenewAck: false },
-      topics: [{ topicId: this.#topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
+      topics: [{ topicId: this.topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
     })
     assert.equal(responses[0]?.partitions[0]?.errorCode, 0)
   }

@@ -1,3 +1,5 @@
+import { getOrCreate } from '../../../src/base/collections.ts'
+import { losePeerRequests, restorePeerRequests } from '../../support/brokers/lost-peer-requests.ts'
 import {
   deleteRecords,
   electPreferred,
@@ -73,6 +75,7 @@ const FAULTS: readonly Fault[] = [
   { name: 'one-way partition', weight: 4, inject: partitionOneWay },
   { name: 'two-broker partition', weight: 3, inject: partitionPair },
   { name: 'reset', weight: 3, inject: resetConnections },
+  { name: 'lost notices', weight: 4, inject: loseNotices },
   { name: 'slow network', weight: 3, inject: slowNetwork },
   { name: 'slow disk', weight: 3, inject: slowDisk },
   {
@@ -242,6 +245,17 @@ function resetConnections(simulation: ClusterSimulation): () => void {
   for (const name of simulation.names)
     if (simulation.random() < 0.6) simulation.network.reset(host!.name, name)
   return NO_UNDO
+}
+
+/** Drops some kinds of inter-broker request. The kinds are drawn as they occur, so new ones are covered too. */
+function loseNotices(simulation: ClusterSimulation): () => void {
+  const lost = new Map<string, boolean>()
+  losePeerRequests((name) => {
+    const isLost = getOrCreate(lost, name, () => simulation.random() < 0.4)
+    if (isLost) simulation.countEvent(`a request is lost: ${name}`)
+    return isLost
+  })
+  return restorePeerRequests
 }
 
 function slowNetwork(simulation: ClusterSimulation): () => void {

@@ -241,6 +241,15 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
     ),
   ),
   mutant(
+    'groups: a leader relies on the notice that a share group was reset',
+    {
+      seed: 1,
+      symptom: /was reset to/,
+      options: { workloads: 'share-group', only: 'lost notices', minutes: 0.5 },
+    },
+    edit('src/broker/share/share-fetch.js', 'await state.partitions.validate(session)', 'null'),
+  ),
+  mutant(
     'groups: a deposed leader delivers records to share consumers',
     {
       seed: 18,

@@ -1,4 +1,5 @@
 import { loadAllGroupTypes } from '../../../src/broker/coordinator/groups/group-type-registry.ts'
+import { restorePeerRequests } from '../../support/brokers/lost-peer-requests.ts'
 import { ClusterSimulation } from './cluster-simulation.ts'
 import { CompactedTopicClients } from './compacted-topic.ts'
 import { COMMITTED, consume, readPartition, UNCOMMITTED, watchOffsets } from './consumers.ts'
@@ -9,6 +10,7 @@ import { drawFaults, injectFault } from './faults.ts'
 import { startGroupMembers } from './group-members.ts'
 import { ConsumerGroupWorkload } from './group-protocols/consumer-group-workload.ts'
 import { ShareGroupWorkload } from './group-protocols/share-group-workload.ts'
+import { ShareResetWorkload } from './group-protocols/share-reset-workload.ts'
 import type { GroupWorkload, WorkloadContext } from './group-protocols/workload.ts'
 import { JobClients } from './job-workload.ts'
 import { LockClients } from './lock-workload.ts'
@@ -99,6 +101,7 @@ export async function simulate(
     for (const line of monitor.describe()) simulation.events.add('replica', line)
     throw error
   } finally {
+    restorePeerRequests()
     process.off('unhandledRejection', onRejection)
     replicas.close()
     snapshots?.close()
@@ -189,6 +192,7 @@ function startGroupWorkloads(simulation: ClusterSimulation): readonly GroupWorkl
   return [
     workloads.includes('consumer-group') && new ConsumerGroupWorkload(context),
     workloads.includes('share-group') && new ShareGroupWorkload(context, { hasDeadLetters: false }),
+    workloads.includes('share-group') && new ShareResetWorkload(context),
     workloads.includes('dead-letters') && new ShareGroupWorkload(context, { hasDeadLetters: true }),
   ].filter((workload) => workload !== false)
 }

@@ -591,14 +591,16 @@ export type GroupSummary = {
   "state": string
   /** The number of members. */
   "member_count"?: number
-  /** The number of partitions that are assigned or have a committed offset. */
+  /** The number of partitions in the topics that the group consumes. */
   "partition_count"?: number
   /** The first 20 topics of those partitions. */
   "topics"?: (string)[]
-  /** The number of unprocessed records after the committed offsets, in available partitions. Omitted if unknown. */
+  /** The number of unprocessed records in available partitions. Without a committed offset, all records of a partition count. Omitted if unknown. */
   "lag"?: number
   /** The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown. */
   "lag_ms"?: number
+  /** The number of partitions whose lag is unknown. If present, `lag` is a lower bound. */
+  "unknown_lag_count"?: number
 }
 
 /** One page of consumer groups. */
@@ -641,8 +643,8 @@ export type GroupMember = {
   "host": string
   /** The assigned partitions, by topic. */
   "assignment": (AssignedTopic)[]
-  /** The total lag of the assigned partitions. */
-  "lag": number
+  /** The total lag of the assigned partitions. Omitted if unknown. */
+  "lag"?: number
   /** The member epoch, or -2 for a static member that has left temporarily. Omitted in a classic group. */
   "epoch"?: number
   /** In a group of type `consumer`, the partitions after the current rebalance. */
@@ -669,7 +671,7 @@ export type GroupPartition = {
   "end_offset"?: number
   /** The member that consumes the partition, or one of them in a share group. Omitted if there is none. */
   "member_id"?: string
-  /** The number of unprocessed records after the committed offsets, in available partitions. Omitted if unknown. */
+  /** The number of unprocessed records in available partitions. Without a committed offset, all records of a partition count. Omitted if unknown. */
   "lag"?: number
   /** The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown. */
   "lag_ms"?: number
@@ -699,7 +701,7 @@ export type Group = {
   "state": string
   /** The number of members. */
   "member_count": number
-  /** The number of partitions that are assigned or have a committed offset. */
+  /** The number of partitions in the topics that the group consumes. */
   "partition_count": number
   /** The first 20 topics of those partitions. */
   "topics": (string)[]
@@ -709,10 +711,12 @@ export type Group = {
   "members": (GroupMember)[]
   /** The partitions. If there are more than 1000, those that lag most. */
   "partitions": (GroupPartition)[]
-  /** The number of unprocessed records after the committed offsets, in available partitions. Omitted if unknown. */
+  /** The number of unprocessed records in available partitions. Without a committed offset, all records of a partition count. Omitted if unknown. */
   "lag"?: number
   /** The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown. */
   "lag_ms"?: number
+  /** The number of partitions whose lag is unknown. If present, `lag` is a lower bound. */
+  "unknown_lag_count"?: number
   /** The group epoch, which increases when members or topics change. Omitted for a classic group. */
   "epoch"?: number
   /** The group epoch for which the target assignment was computed. */
@@ -787,6 +791,8 @@ export type OffsetResetPlan = {
   "member_count": number
   /** The selected partitions. */
   "partitions": (PlannedOffset)[]
+  /** The state of the source group that is not copied. */
+  "warnings": (string)[]
 }
 
 /** The committed offsets to delete. */

@@ -46,6 +46,7 @@ interface HeartbeatMembership {
   readonly members: ReadonlyMap<string, HeartbeatMember>
   readonly memory: ByteAccount
   isSubscribedTo(topic: string): boolean
+  inputTopics(): Iterable<string>
   validateCommit(command: CommitCommand | TransactionalCommitCommand): ErrorName
   validateFetch(member: { readonly id: string; readonly epoch: number }): ErrorName
   handleClassic(command: ClassicCommand, requestId: number, decision: GroupDecisionBuilder): boolean

@@ -28,7 +28,7 @@ export class DeadLetterRouter {
   ): Promise<RoutedDeadLetters | null | string> {
     const { metadata, services } = this.#dependencies
     const hasPayloads = this.#settingsOf(id.groupId).share.deadLetter?.copiesRecord
-    if (!(await metadata.barrier.pass())) return 'the controller is unavailable'
+    if (!(await metadata.barrier.passOrUseLocal())) return 'the controller is unavailable'
     const settings = this.#settingsOf(id.groupId).share.deadLetter
     const source = metadata.image.topicsById.get(id.topicId)
     if (settings === null || source === undefined) return null

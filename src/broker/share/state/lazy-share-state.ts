@@ -9,6 +9,7 @@ import {
   type TypedService,
 } from '../../../state-machine/service/define-service.ts'
 import { dynamicOption } from '../../metadata/dynamic-option.ts'
+import { KAFKA_SHARE_STATE_TOPIC, serviceTopic } from '../../metadata/internal-topics.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { registerLeaderQuery } from '../../service-host/partition-leader-query.ts'
 import { createServiceMemoryConfig } from '../../service-host/service-memory-config.ts'
@@ -78,6 +79,8 @@ export class LazyShareState {
     })
     this.#links = {
       port: this.#service.port,
+      statePartitionOf: (groupId) =>
+        dependencies.services.hosts.get(MANIFEST.name)!.partitions.partitionOf(groupId),
       invalidationCallbacks: [],
       logRangeOf: registerLeaderQuery(dependencies, 'share-log-range', anyValue, async ({ log, replica }) =>
         (await replica.confirmLeadership()) === false
@@ -107,6 +110,27 @@ export class LazyShareState {
       ...createServiceMemoryConfig(MANIFEST.name, [MANIFEST.name], options, metadata),
       totalBytes: dynamicOption(MEMORY_CONFIG, options, metadata),
     })
+  }
+
+  /** Imports the share state of a data directory that was copied from Kafka. Call it before serving clients. */
+  async importFromKafka(): Promise<void> {
+    const { metadata, registry } = this.#dependencies
+    const sources = (metadata.image.topics.get(KAFKA_SHARE_STATE_TOPIC)?.partitions ?? [])
+      .flatMap(({ index }) => registry.get(KAFKA_SHARE_STATE_TOPIC, index) ?? [])
+      .filter(({ log, replica }) => replica.isReadyLeader && log.startOffset < log.endOffset)
+    if (sources.length === 0) return
+    const { importKafkaShareState } = await import('./kafka-import.ts')
+    await importKafkaShareState(sources, await this.open(), this.#dependencies)
+  }
+
+  /** Returns the first offset that pending dead letters need, or null if no record can be at risk. */
+  firstNeededOffset(partition: Partition): Promise<number> | null {
+    const { metadata, registry, environment } = this.#dependencies
+    const { topic, config, log } = partition
+    if (!metadata.image.topics.has(serviceTopic(MANIFEST.name)) || registry.isInternal(topic)) return null
+    if (!config.isCompacted && log.startOffsetAfterRetention(environment.wallMs()) === log.startOffset)
+      return null
+    return this.open().then(({ retention }) => retention.firstNeededOffset(partition))
   }
 
   close(): void {

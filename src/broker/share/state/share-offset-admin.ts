@@ -19,6 +19,8 @@ import {
 const CHUNK_SIZE = 100
 /** How long a request waits for a leader, so that clients rarely see the election of a new topic. */
 const LEADER_WAIT_MS = 2_000
+/** Shorter than the admin API's timeout, so that a hung leader hides only the lag of its own partitions. */
+const LEADER_QUERY_MS_MAX = 1_000
 const RETRY_MS = 50
 const UNKNOWN_RANGE: LogRange = { leaderEpoch: -1, startOffset: -1, endOffset: -1 }
 const UNAVAILABLE: ShareStateFailure = { error: 'unavailable' }
@@ -144,7 +146,7 @@ export class ShareOffsetAdmin {
     query: (id: PartitionId) => Promise<Result | null>,
   ): Promise<(Result | null)[]> {
     if (this.#timeSlice.isExpired) await this.#timeSlice.next()
-    return Promise.all(ids.map((id) => withTimeout(this.#environment, LEADER_WAIT_MS, query(id), null)))
+    return Promise.all(ids.map((id) => withTimeout(this.#environment, LEADER_QUERY_MS_MAX, query(id), null)))
   }
 
   async #withRetries<Reply extends object>(attempt: () => Promise<Reply>): Promise<Reply> {

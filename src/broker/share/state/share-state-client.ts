@@ -2,6 +2,7 @@ import { LogThrottle } from '../../../base/log-throttle.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { CommandOrigin } from '../../../state-machine/service/define-service.ts'
 import type { Partition } from '../../partition/partition.ts'
+import { DeadLetterRetention } from './dead-letter-retention.ts'
 import { DeadLetterRouter } from './dead-letter-router.ts'
 import {
   NO_START_OFFSET,
@@ -26,12 +27,14 @@ type ResultOf<Request extends ShareStateCommand | ShareStateQuery> =
 /** Reads and writes the durable state of share groups, on whichever broker leads it. */
 export class ShareStateClient {
   readonly links: ShareStateLinks
+  readonly retention: DeadLetterRetention
   readonly #dependencies: ShareStateDependencies
   readonly #deadLetters: DeadLetterRouter
   readonly #log: LogThrottle
 
   constructor(dependencies: ShareStateDependencies, links: ShareStateLinks) {
     this.links = links
+    this.retention = new DeadLetterRetention(dependencies, links)
     this.#dependencies = dependencies
     this.#log = new LogThrottle(dependencies.logger, dependencies.environment)
     this.#deadLetters = new DeadLetterRouter(dependencies)
@@ -124,7 +127,7 @@ export class ShareStateClient {
 
   /**
    * Registers a callback that runs on a partition's leader after its share state was reset or deleted. If the
-   * notification is lost, the next write is fenced.
+   * notification is lost, `SharePartitionCache.validate` detects the change.
    */
   onInvalidated(callback: (id: SharePartitionId) => void): void {
     this.links.invalidationCallbacks.push(callback)

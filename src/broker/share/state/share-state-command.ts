@@ -42,7 +42,9 @@ interface Commands {
   }
   reset: {
     readonly version: number
-    readonly partitions: readonly (PartitionId & Omit<SharePartitionHeader, 'stateEpoch'>)[]
+    readonly partitions: readonly (PartitionId &
+      Omit<SharePartitionHeader, 'stateEpoch'> &
+      Partial<ShareProgress>)[]
   }
   /** Deletes the state of some topics, or of the whole group if `topicIds` is null. */
   delete: { readonly version: number; readonly topicIds: readonly Uuid[] | null }
@@ -54,6 +56,9 @@ interface Commands {
 
 interface Queries {
   group: unknown
+  version: unknown
+  /** Covers all groups in the same partition of the share state topic. */
+  'dead-letters': PartitionId
   header: PartitionId
   lag: { readonly partitions: readonly (PartitionId & LogRange)[] }
 }
@@ -78,6 +83,9 @@ export interface ShareStateResults {
   load: LoadedShareState
   write: { readonly isStored: true }
   group: ShareGroupSummary
+  version: { readonly version: number }
+  /** The first record of each group that waits for its dead letter. */
+  'dead-letters': { readonly waiting: readonly { readonly groupId: string; readonly offset: number }[] }
   header: SharePartitionHeader
   lag: { readonly partitions: readonly { readonly startOffset: number; readonly lag: number }[] }
 }

@@ -18,6 +18,8 @@ export interface ShareStateDependencies extends LeaderRouting {
 /** The channels from one broker to the share state machines and to the leaders of consumed partitions. */
 export interface ShareStateLinks {
   readonly port: ServicePort<ShareStateCommand, ShareStateReply, ShareStateQuery>
+  /** Returns the partition of the share state topic that stores a group. */
+  readonly statePartitionOf: (groupId: string) => number | null
   readonly logRangeOf: PartitionLeaderQuery<unknown, LogRange>
   /** Runs `invalidationCallbacks` on a partition's leader. The body is the group ID. */
   readonly invalidate: PartitionLeaderQuery<string, true>

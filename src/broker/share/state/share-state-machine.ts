@@ -19,14 +19,7 @@ import {
   type ShareStateQuery,
   type ShareStateReply,
 } from './share-state-command.ts'
-import type { SharePartitionId } from './share-state-store.ts'
-import {
-  entryBytes,
-  RUN_BYTES,
-  type ShareStateEvent,
-  ShareStateTable,
-  type StoredSharePartition,
-} from './share-state-table.ts'
+import { entryBytes, RUN_BYTES, type ShareStateEvent, ShareStateTable } from './share-state-table.ts'
 import { lagOf, patchProgress, truncateProgress } from './state-runs.ts'
 
 export const shareStateCodec = messagePackCodec<ShareStateEvent>()
@@ -119,26 +112,16 @@ export class ShareStateMachine
   #reset({ groupId, partitions }: ShareStateCommand<'reset'>, user: string): Outcome {
     const added = partitions.filter((id) => this.table.get({ groupId, ...id }) === undefined)
     return this.#changeGroup(groupId, user, added.length, (stateEpoch) =>
-      partitions.map(({ topicId, partition, startOffset, leaderEpoch }) => {
-        const state = { stateEpoch, leaderEpoch, startOffset, runs: [] }
+      partitions.map(({ topicId, partition, startOffset, leaderEpoch, runs = [] }) => {
+        const state = { stateEpoch, leaderEpoch, startOffset, runs }
         return { kind: 'partition', groupId, topicId, partition, state }
       }),
     )
   }
 
-  /** Returns the stored or initial state of a share-partition, or null if the group does not consume it. */
-  #stateOf(id: SharePartitionId): StoredSharePartition | null {
-    const stored = this.table.get(id)
-    const initialCount = this.table.topicOf(id.groupId, id.topicId)?.initialPartitionCount ?? null
-    if (stored !== undefined || initialCount === null) return stored ?? null
-    // All records of an added partition are newer than the subscription (KAFKA-20742).
-    const startOffset = id.partition < initialCount ? NO_START_OFFSET : 0
-    return { stateEpoch: 0, leaderEpoch: -1, startOffset, runs: [] }
-  }
-
   #load(command: ShareStateCommand<'load'>, user: string): Outcome {
     const { groupId, topicId, partition, leaderEpoch, startOffset, endOffset } = command
-    const current = this.#stateOf(command)
+    const current = this.table.stateOf(command)
     if (current?.stateEpoch !== command.stateEpoch || leaderEpoch < current.leaderEpoch) return FENCED
     if (current.stateEpoch === 0 && !this.#memory.state.of(user).canGrow(entryBytes(groupId)))
       return OUT_OF_MEMORY
@@ -197,11 +180,15 @@ export class ShareStateMachine
     const { groupId } = query
     switch (query.kind) {
       case 'header': {
-        const state = this.#stateOf(query)
+        const state = this.table.stateOf(query)
         if (state === null) return { error: 'uninitialized' }
         const { runs: _, ...header } = state
         return header
       }
+      case 'version':
+        return { version: this.table.groups.get(groupId)?.version ?? 0 }
+      case 'dead-letters':
+        return { waiting: [...this.table.firstDeadLetters(query)] }
       case 'group': {
         const group = this.table.groups.get(groupId)
         const topics = Array.from(group?.topics ?? [], ([topicId, topic]) => ({
@@ -213,7 +200,7 @@ export class ShareStateMachine
       }
       case 'lag': {
         const partitions = query.partitions.map(({ topicId, partition, startOffset, endOffset }) => {
-          const state = this.#stateOf({ groupId, topicId, partition })
+          const state = this.table.stateOf({ groupId, topicId, partition })
           if (state === null || state.startOffset === NO_START_OFFSET)
             return { startOffset: NO_START_OFFSET, lag: -1 }
           const lag = endOffset < 0 ? -1 : lagOf(state, startOffset, endOffset)

@@ -1,14 +1,14 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import { type MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
+import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
-import type { PartitionRegistry } from '../../partition/partition-registry.ts'
-import type { SharePartitionHeader } from './share-state-command.ts'
+import { NO_START_OFFSET, type SharePartitionHeader } from './share-state-command.ts'
 import type { SharePartitionId, StateRun } from './share-state-store.ts'
-import { awaitsDeadLetter, lagOf, patchProgress, reopenProgress, type ShareProgress } from './state-runs.ts'
+import { awaitsDeadLetter, patchProgress, reopenProgress, type ShareProgress } from './state-runs.ts'
 
 /** The durable state of one share-partition. Immutable. */
-export type StoredSharePartition = SharePartitionHeader & ShareProgress
+type StoredSharePartition = SharePartitionHeader & ShareProgress
 
 /** A record of the share state topic. The field names are part of the disk format. */
 export type ShareStateEvent =
@@ -67,17 +67,21 @@ export class ShareStateTable {
     return this.topicOf(groupId, topicId)?.partitions.get(partition)
   }
 
-  /** Yields a share group's lag in the partitions that have a start offset and a replica on this broker. */
-  *lags(
-    groupId: string,
-    registry: PartitionRegistry,
-  ): Iterable<[topic: string, partition: number, lag: number]> {
-    for (const [topicId, { partitions }] of this.groups.get(groupId)?.topics ?? [])
-      for (const [index, state] of partitions) {
-        const local = registry.getById(topicId, index)
-        if (local !== undefined && state.startOffset >= 0)
-          yield [local.topic, index, lagOf(state, local.log.startOffset, local.replica.highWatermark)]
-      }
+  /** Returns the stored or initial state of a share-partition, or null if the group does not consume it. */
+  stateOf(id: SharePartitionId): StoredSharePartition | null {
+    const stored = this.get(id)
+    const initialCount = this.topicOf(id.groupId, id.topicId)?.initialPartitionCount ?? null
+    if (stored !== undefined || initialCount === null) return stored ?? null
+    // All records of an added partition are newer than the subscription (KAFKA-20742).
+    const startOffset = id.partition < initialCount ? NO_START_OFFSET : 0
+    return { stateEpoch: 0, leaderEpoch: -1, startOffset, runs: [] }
+  }
+
+  /** Yields each group's first record in a partition that waits for its dead letter. */
+  *firstDeadLetters({ topicId, partition }: PartitionId): Iterable<{ groupId: string; offset: number }> {
+    for (const [state, id] of this.awaitingDeadLetters)
+      if (id.topicId === topicId && id.partition === partition)
+        yield { groupId: id.groupId, offset: state!.runs.find((run) => awaitsDeadLetter(run[2]))![0] }
   }
 
   apply(event: ShareStateEvent): void {

@@ -11,9 +11,15 @@ import { Code } from '../../ui/values.tsx'
 import { DeleteGroups } from './group-actions.tsx'
 import { GROUP_TYPES, groupName } from './labels.ts'
 
+/** Formats a lag, as a lower bound if it omits unavailable partitions. */
+export function formatLag({ lag, unknown_lag_count }: Pick<GroupSummary, 'lag' | 'unknown_lag_count'>) {
+  if (!unknown_lag_count) return ifKnown(lag, formatNumber)
+  return lag === undefined ? 'Unknown' : `≥ ${formatNumber(lag)}`
+}
+
 /** The table columns for the lag of a group or of one of its partitions. */
-export const LAG_COLUMNS: readonly Column<Pick<GroupSummary, 'lag' | 'lag_ms'>>[] = [
-  { header: 'Lag', kind: 'number', cell: ({ lag }) => ifKnown(lag, formatNumber) },
+export const LAG_COLUMNS: readonly Column<Pick<GroupSummary, 'lag' | 'lag_ms' | 'unknown_lag_count'>>[] = [
+  { header: 'Lag', kind: 'number', cell: formatLag },
   { header: 'Behind by', kind: 'number', cell: ({ lag_ms }) => (lag_ms ? formatDuration(lag_ms) : null) },
 ]
 
@@ -81,7 +87,7 @@ export function GroupList({ topic = '' }) {
         bulkActions={(rows) => <DeleteGroups groups={rows} />}
         empty={
           sort === 'lag' ? (
-            <EmptyList title="No group lags" />
+            <EmptyList title={query.data?.complete ? 'No group lags' : 'The lag is unknown'} />
           ) : type ? (
             <EmptyList title={`No groups of type ${GROUP_TYPES[type]}`} />
           ) : (

@@ -1,5 +1,5 @@
 import type { Group, GroupMember, Subtopology } from '../../../../sdk/javascript/src/client.ts'
-import { formatNumber } from '../../lib/format.ts'
+import { formatNumber, ifKnown } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import { Properties } from '../../ui/layout.tsx'
 import { Badge, Empty } from '../../ui/status.tsx'
@@ -67,7 +67,11 @@ export function Members({ group }: { readonly group: Group }) {
                 targetOf(member) || 'none'
               ),
           },
-          group.type !== 'share' && { header: 'Lag', kind: 'number', cell: ({ lag }) => formatNumber(lag) },
+          group.type !== 'share' && {
+            header: 'Lag',
+            kind: 'number',
+            cell: ({ lag }) => ifKnown(lag, formatNumber),
+          },
         ]}
       />
     </>

@@ -9,7 +9,7 @@ import { Table } from '../../ui/table.tsx'
 import { ConfigEditor } from '../configs/config-editor.tsx'
 import { DeadLetterSetup } from './dead-letter-setup.tsx'
 import { DeleteGroups, DeleteOffsets } from './group-actions.tsx'
-import { GroupState, LAG_COLUMNS } from './group-list.tsx'
+import { formatLag, GroupState, LAG_COLUMNS } from './group-list.tsx'
 import { Members, Topology } from './group-members.tsx'
 import { GROUP_TYPES, groupName, offsetHeader, partitionName } from './labels.ts'
 import { LagDiagnosis, nextRecordUrl, trendOf } from './lag-diagnosis.tsx'
@@ -57,7 +57,7 @@ export function GroupPage({ groupKey }: { readonly groupKey: string }) {
           <>
             <LagDiagnosis group={group} trend={trend} />
             <Stats>
-              <Stat label="Lag in records" value={ifKnown(group.lag, formatNumber)} />
+              <Stat label="Lag in records" value={formatLag(group)} />
               <Stat label="Behind by" value={ifKnown(group.lag_ms, formatDuration)} />
               <Stat label="Produced" value={ifKnown(trend?.producedPerSecond, formatRate)} />
               <Stat

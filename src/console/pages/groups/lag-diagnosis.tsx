@@ -31,8 +31,12 @@ const TRANSITIONS: Readonly<Record<string, Diagnosis>> = {
 }
 
 /** Returns the URL of the first record of a partition that the group has not committed. */
-export function nextRecordUrl({ topic, partition, committed_offset = 0 }: GroupPartition): string {
-  return href(['topics', topic, 'records', partition, committed_offset])
+export function nextRecordUrl(row: GroupPartition): string {
+  return href(['topics', row.topic, 'records', row.partition, nextOffsetOf(row)])
+}
+
+function nextOffsetOf({ committed_offset, end_offset = 0, lag = 0 }: GroupPartition): number {
+  return committed_offset ?? end_offset - lag
 }
 
 /**
@@ -100,6 +104,8 @@ function diagnoseState({ state, partitions, lag, lag_ms }: Group): Diagnosis | n
       'Its lag is unknown. Check the brokers on the Cluster page.',
     ]
   if (state !== 'Stable' && state !== 'Empty') return TRANSITIONS[state] ?? REBALANCING
+  if (lag === undefined)
+    return ['info', 'No offsets are committed yet', 'The lag is unknown until a member commits.']
   if (state === 'Empty')
     return lag && lag_ms !== 0
       ? [
@@ -108,8 +114,6 @@ function diagnoseState({ state, partitions, lag, lag_ms }: Group): Diagnosis | n
           `The group has ${formatCount(lag, 'record')} to process. Start a consumer with this group ID, or reset the offsets to skip the backlog.`,
         ]
       : ['neutral', 'The group is idle', 'It has no members and no records to process.']
-  if (lag === undefined)
-    return ['info', 'No offsets are committed yet', 'The lag is unknown until a member commits.']
   if (lag === 0 || (lag_ms !== undefined && lag_ms <= COMMIT_DELAY_MS))
     return ['good', 'The group is keeping up', 'Records are processed as they arrive.']
   const orphan = partitions.find((row) => row.lag && row.member_id === undefined)
@@ -137,7 +141,7 @@ function diagnoseTrend({ type, lag = 0, members, partition_count }: Group, trend
       type === 'share'
         ? `The record has not been accepted or rejected for at least ${formatDuration(spanMs)}.${others} Later records are delivered until share.partition.max.record.locks is reached.`
         : `Its consumer has not advanced for at least ${formatDuration(spanMs)}, and may be failing on the next record.${others} Check the consumer's log, or stop it and reset the offset to skip the record.`
-    return ['warning', `${partitionName(worst)} is stuck at offset ${worst.committed_offset}`, advice, worst]
+    return ['warning', `${partitionName(worst)} is stuck at offset ${nextOffsetOf(worst)}`, advice, worst]
   }
   const gain = consumedPerSecond - producedPerSecond
   if (gain > 0)

@@ -120,6 +120,11 @@ function Preview({ group, plan }: { readonly group: Group; readonly plan: Offset
   const [member] = group.members
   return (
     <>
+      {plan.warnings.map((warning) => (
+        <Notice key={warning} tone="warning">
+          Note that {warning}.
+        </Notice>
+      ))}
       {plan.member_count > 0 && (
         <Notice tone="warning" title="Stop the consumers first">
           The group has {formatCount(plan.member_count, 'active member')}

@@ -23,7 +23,7 @@ export function LargestLags() {
         query={query}
         rows={({ groups }) => groups}
         rowKey={({ key }) => key}
-        empty={<Empty title="No lag found" />}
+        empty={<Empty title={query.data?.complete ? 'No lag found' : 'The lag is unknown'} />}
         columns={[
           { header: 'Group', cell: ({ id, key }) => <a href={href(['groups', key])}>{id || key}</a> },
           { header: 'State', cell: (group) => <GroupState group={group} /> },

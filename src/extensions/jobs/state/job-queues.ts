@@ -36,8 +36,8 @@ import type { QueueMaintenance } from './queue-maintenance.ts'
 import { JOB_BYTES, jobEvents, type Queue, type QueueStore, queueBytes } from './queue-store.ts'
 import { topicEffect } from './topic-effects.ts'
 
-/** The jobs of further queues are reported as one sum, which bounds the time of a scrape. */
-const METRIC_QUEUES_MAX = 100
+/** The jobs of further queues are reported as one sum per state, which bounds the time of a scrape. */
+const METRIC_QUEUES_MAX = 500
 const RESULT_DROPPED_ERROR =
   "the job completed, but its result was dropped because the queue had no disk space: shorten the queue's retention, add disk space or raise service.storage.bytes"
 
@@ -110,8 +110,9 @@ export class JobQueues {
     for (const { stored, jobs } of queues)
       for (const [state, value] of Object.entries(jobs.countsByState()))
         yield { labels: { queue: stored.name, state }, value }
-    if (others.length > 0)
-      yield { labels: {}, value: sumBy(others, ({ jobs }) => jobs.size - jobs.count('tombstone')) }
+    const counts = others.map(({ jobs }) => jobs.countsByState())
+    for (const state of Object.keys(counts[0] ?? {}) as (keyof (typeof counts)[number])[])
+      yield { labels: { queue: '__other', state }, value: sumBy(counts, (count) => count[state]) }
   }
 
   #list({ prefix, after, limit }: PageRequest, context: ServiceContext): JobReply {

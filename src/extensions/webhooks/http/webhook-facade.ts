@@ -111,11 +111,19 @@ export class WebhookFacade {
    */
   async fetchLag({ webhook, positions }: WebhookState): Promise<number | null> {
     const topics = this.port.sourceTopics
-    if (topics === null || positions.length > LAG_PARTITIONS_MAX) return null
-    const topicIds = new Set(webhook.definition.topics.map((name) => topics.find(name)?.topicId))
-    const queries = positions
-      .filter(({ source }) => topicIds.has(source.topicId))
-      .map(async ({ source, offset }) => {
+    if (topics === null) return null
+    const inputs = webhook.definition.topics.flatMap((name) => topics.find(name) ?? [])
+    if (sumBy(inputs, ({ partitionCount }) => partitionCount) > LAG_PARTITIONS_MAX) return null
+    const offsets = new Map(
+      positions.map(({ source, offset }) => [source.topicId + source.partition, offset]),
+    )
+    const queries = inputs
+      .flatMap(({ topicId, partitionCount: length }) =>
+        Array.from({ length }, (_, partition) => ({ topicId, partition })),
+      )
+      .map(async (source) => {
+        // A partition that was added later has no position until the webhook reads it.
+        const offset = offsets.get(source.topicId + source.partition) ?? 0
         const end = await topics.endOf(source, Number.MAX_SAFE_INTEGER)
         return end === null ? null : Math.max(0, end.endOffset - Math.max(offset, end.startOffset))
       })

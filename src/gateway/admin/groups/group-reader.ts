@@ -1,17 +1,18 @@
 import { createHash } from 'node:crypto'
 import { scanInBackground } from '../../../base/background-scan.ts'
-import { groupBy } from '../../../base/collections.ts'
+import { groupBy, sumBy } from '../../../base/collections.ts'
 import {
   type GroupDescription,
-  groupPartitions,
+  type GroupWithOffsets,
+  measureLags,
   type PartitionLag,
-  withLag,
-} from '../../../kafka-client/admin/group-admin.ts'
+} from '../../../kafka-client/admin/group-lag.ts'
 import {
   type GroupType,
   requestMemberships,
   toGroupType,
 } from '../../../kafka-client/admin/group-membership.ts'
+import { PartitionReader } from '../../../kafka-client/admin/partition-reader.ts'
 import { type GroupOffset, toShareOffsets } from '../../../kafka-client/admin/share-offsets.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import type { Connection } from '../../../kafka-client/connection/connection.ts'
@@ -27,7 +28,6 @@ import {
   batchNextOffset,
 } from '../../../protocol/record-batch.ts'
 import type { AdminBackend, ListedGroup } from '../admin-backend.ts'
-import { PartitionReader } from '../topics/partition-reader.ts'
 
 const GROUPS_PER_REQUEST = 50
 const OFFSETS_PER_REQUEST = 300
@@ -99,11 +99,11 @@ export async function* describeAvailableGroups(
       const ids = coordinated.splice(0, batchSize).map(({ groupId }) => groupId)
       const described =
         (await reader.tryBroker(nodeId, () => describeOnBroker(reader.cluster, nodeId, type, ids))) ?? []
-      const partitions = described.flatMap(({ progress }) => progress)
-      const ends = await reader.offsets(partitions, 'latest')
-      for (const group of described) yield { ...group, progress: withLag(group.progress, ends) }
+      const measured = await measureLags(reader, described)
+      yield* measured
+      const partitionCount = sumBy(measured, ({ progress }) => progress.length)
       // The size of a group is unknown until it is described, so the last batch serves as an estimate.
-      const fittingCount = Math.ceil((batchSize * OFFSETS_PER_REQUEST) / partitions.length)
+      const fittingCount = Math.ceil((batchSize * OFFSETS_PER_REQUEST) / partitionCount)
       batchSize = Math.min(fittingCount, batchSize * 8, GROUPS_PER_REQUEST)
     }
 }
@@ -113,7 +113,7 @@ async function describeOnBroker(
   nodeId: number,
   type: GroupType,
   ids: string[],
-): Promise<GroupDescription[]> {
+): Promise<GroupWithOffsets[]> {
   const connection = await cluster.connection(nodeId, 'main')
   const described = await requestMemberships(connection, type, ids)
   const offsetsById = await (type === 'share' ? requestStartOffsets : requestCommittedOffsets)(
@@ -122,7 +122,7 @@ async function describeOnBroker(
   )
   return described.flatMap(({ errorCode, group }) => {
     const offsets = offsetsById.get(group.groupId)
-    return errorCode === 0 && offsets ? { ...group, progress: groupPartitions(group, offsets) } : []
+    return errorCode === 0 && offsets ? { group, offsets } : []
   })
 }
 
@@ -179,7 +179,7 @@ export async function measureLagAges(
   let fetchedBytes = 0
   for (const entry of sample) {
     const { topic, partition } = entry
-    const offset = Math.max(entry.committed!, starts.get(partitionKey(topic, partition)) ?? 0)
+    const offset = Math.max(entry.committed ?? 0, starts.get(partitionKey(topic, partition)) ?? 0)
     const batch = await reader.batchAt({ topic, partition, offset })
     if (batch === null) continue
     const hasBaseTimestamp = !batchHasLogAppendTime(batch, 0) && !batchHasDeleteHorizon(batch, 0)

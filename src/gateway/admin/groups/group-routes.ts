@@ -92,7 +92,7 @@ export const GROUP_ROUTES = {
     example: {
       parameters,
       request: { to: 'latest', dry_run: true },
-      response: { member_count: 0, partitions: [{ ...PARTITION, new_offset: 42, lag: 0 }] },
+      response: { member_count: 0, partitions: [{ ...PARTITION, new_offset: 42, lag: 0 }], warnings: [] },
     },
     isReadOnly: ({ body }) => body.dry_run,
     ...OF_GROUP,
@@ -163,7 +163,7 @@ async function resetOffsets(cluster: Cluster, groupId: string, body: ResetBody, 
     new_offset: after,
     lag: end - after,
   }))
-  return { member_count: memberCount, partitions }
+  return { member_count: memberCount, partitions, warnings: plan.warnings }
 }
 
 function targetOf(body: ResetBody): ResetTarget {

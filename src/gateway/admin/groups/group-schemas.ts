@@ -54,15 +54,21 @@ const IDENTITY = {
 }
 const MEMBERSHIP = {
   member_count: integer('The number of members.'),
-  partition_count: integer('The number of partitions that are assigned or have a committed offset.'),
+  partition_count: integer('The number of partitions in the topics that the group consumes.'),
   topics: arrayOf({ type: 'string' }, `The first ${TOPICS_MAX} topics of those partitions.`),
 }
 const LAG = {
   lag: integer(
-    'The number of unprocessed records after the committed offsets, in available partitions. Omitted if unknown.',
+    'The number of unprocessed records in available partitions. Without a committed offset, all records of a partition count. Omitted if unknown.',
   ),
   lag_ms: integer(
     'The age of the oldest of those records, measured in the partitions that lag most. Requires `read` on the topic. Omitted if unknown.',
+  ),
+}
+const TOTAL_LAG = {
+  ...LAG,
+  unknown_lag_count: integer(
+    'The number of partitions whose lag is unknown. If present, `lag` is a lower bound.',
   ),
 }
 
@@ -72,7 +78,7 @@ export const GROUP_PAGE = object('GroupPage', {
     groups: arrayOf(
       object('GroupSummary', {
         description: 'A consumer group.',
-        ...withOptional({ ...MEMBERSHIP, ...LAG }, IDENTITY),
+        ...withOptional({ ...MEMBERSHIP, ...TOTAL_LAG }, IDENTITY),
       }),
       'The groups.',
     ),
@@ -111,7 +117,8 @@ const SUBTOPOLOGY = object('Subtopology', {
   },
 })
 
-const MEMBER_FIELDS_BY_TYPE = {
+const OPTIONAL_MEMBER_FIELDS = {
+  lag: integer('The total lag of the assigned partitions. Omitted if unknown.'),
   epoch: integer(
     'The member epoch, or -2 for a static member that has left temporarily. Omitted in a classic group.',
   ),
@@ -138,13 +145,12 @@ const GROUP_FIELDS_BY_TYPE = {
 
 const MEMBER = object('GroupMember', {
   description: 'A consumer in a group.',
-  ...withOptional(MEMBER_FIELDS_BY_TYPE, {
+  ...withOptional(OPTIONAL_MEMBER_FIELDS, {
     id: string('The member ID.'),
     instance_id: nullableString('The `group.instance.id` of a static member.'),
     client_id: string('The client ID.'),
     host: string('The IP address of the client.'),
     assignment: arrayOf(ASSIGNMENT, 'The assigned partitions, by topic.'),
-    lag: integer('The total lag of the assigned partitions.'),
   }),
 })
 
@@ -166,7 +172,7 @@ const PARTITION = object('GroupPartition', {
 export const GROUP = object('Group', {
   description: 'A consumer group with its members and lag.',
   ...withOptional(
-    { ...LAG, ...GROUP_FIELDS_BY_TYPE },
+    { ...TOTAL_LAG, ...GROUP_FIELDS_BY_TYPE },
     {
       ...IDENTITY,
       ...MEMBERSHIP,
@@ -230,6 +236,7 @@ export const OFFSET_RESET_PLAN = object('OffsetResetPlan', {
   properties: {
     member_count: integer('The number of members that must leave before the reset can succeed.'),
     partitions: arrayOf(PLANNED_OFFSET, 'The selected partitions.'),
+    warnings: names('The state of the source group that is not copied.'),
   },
 })
 

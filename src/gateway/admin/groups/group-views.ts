@@ -1,22 +1,17 @@
-import { partitionPoint, sumBy } from '../../../base/collections.ts'
+import { partitionPoint } from '../../../base/collections.ts'
 import type { NoParameters, RequestOf } from '../../../endpoint/define-route.ts'
-import {
-  fetchGroupOffsets,
-  type GroupDescription,
-  groupPartitions,
-  type PartitionLag,
-  totalLag,
-  withLag,
-} from '../../../kafka-client/admin/group-admin.ts'
-import { describeMembership, type MemberDescription } from '../../../kafka-client/admin/group-membership.ts'
+import { describeGroup } from '../../../kafka-client/admin/group-admin.ts'
+import type { GroupDescription, PartitionLag } from '../../../kafka-client/admin/group-lag.ts'
+import type { MemberDescription } from '../../../kafka-client/admin/group-membership.ts'
+import { PartitionReader } from '../../../kafka-client/admin/partition-reader.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import { indexesByTopic, partitionKey } from '../../../kafka-client/topic-partition.ts'
+import { totalLag, unknownLagCount } from '../../../model/broker/lag.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import type { PermissionCheck } from '../../../model/security/permissions.ts'
 import type { AdminBackend, ListedGroup } from '../admin-backend.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { selectPage } from '../name-page.ts'
-import { PartitionReader } from '../topics/partition-reader.ts'
 import { describeAvailableGroups, groupKey, listAvailableGroups, measureLagAges } from './group-reader.ts'
 import { type GROUP_LIST_QUERY, PARTITIONS_MAX, TOPICS_MAX } from './group-schemas.ts'
 import { surveyLags } from './lag-survey.ts'
@@ -77,7 +72,7 @@ async function selectSurveyed({ query, isVisible }: ListRequest, backend: AdminB
     )
     if (lags.length === 0 || !isVisible('describe', 'group', group.groupId)) return false
     if (query.sort === 'name') return true
-    const lag = totalLag(lags)
+    const lag = totalLag(lags) ?? 0
     const rank = partitionPoint(largest, (other) => other.lag >= lag)
     if (lag > 0 && rank < query.limit) largest.splice(rank, 0, { ...group, lag })
     if (largest.length > query.limit) largest.pop()
@@ -89,12 +84,10 @@ async function selectSurveyed({ query, isVisible }: ListRequest, backend: AdminB
 /** Returns a group's members and lag. Does not wait for open transactions or unavailable partitions. */
 export async function groupView(cluster: Cluster, groupId: string, isVisible: PermissionCheck) {
   const reader = new PartitionReader(cluster)
-  const group = await describeMembership(cluster, groupId)
-  const offsets = await fetchGroupOffsets(cluster, group, false)
-  const visible = groupPartitions(group, offsets).filter(({ topic }) => isVisible('describe', 'topic', topic))
-  const progress = withLag(visible, await reader.offsets(visible, 'latest'))
+  const group = await describeGroup(cluster, groupId, reader)
+  const progress = group.progress.filter(({ topic }) => isVisible('describe', 'topic', topic))
   const ages = await measureLagAges(reader, [progress], (topic) => isVisible('read', 'topic', topic))
-  const lags = new Map(progress.map(({ topic, partition, lag }) => [partitionKey(topic, partition), lag]))
+  const lags = new Map(progress.map((entry) => [partitionKey(entry.topic, entry.partition), entry]))
   const shown =
     progress.length > PARTITIONS_MAX ? progress.toSorted((a, b) => (b.lag ?? 0) - (a.lag ?? 0)) : progress
   return {
@@ -118,14 +111,17 @@ export async function groupView(cluster: Cluster, groupId: string, isVisible: Pe
   }
 }
 
-function memberView(member: MemberDescription, lags: ReadonlyMap<string, number | null>) {
+function memberView(member: MemberDescription, lags: ReadonlyMap<string, PartitionLag>) {
+  const assigned = member.assignment.flatMap(
+    ({ topic, partition }) => lags.get(partitionKey(topic, partition)) ?? [],
+  )
   return {
     id: member.memberId,
     instance_id: member.instanceId,
     client_id: member.clientId,
     host: member.clientHost.replace(/^\//, ''),
     assignment: indexesByTopic(member.assignment),
-    lag: sumBy(member.assignment, ({ topic, partition }) => lags.get(partitionKey(topic, partition)) ?? 0),
+    lag: member.assignment.length === 0 ? 0 : (totalLag(assigned) ?? undefined),
     epoch: member.epoch,
     target_assignment: member.targetAssignment && indexesByTopic(member.targetAssignment),
     subscribed_regex: member.subscribedRegex,
@@ -146,13 +142,14 @@ function summaryOf(group: GroupDescription, ages: Ages) {
     ...identityOf(group),
     member_count: members.length,
     partition_count: progress.length,
+    unknown_lag_count: unknownLagCount(progress) || undefined,
     topics: [...new Set(progress.map(({ topic }) => topic))].slice(0, TOPICS_MAX),
     ...lagOf(progress, ages),
   }
 }
 
 function lagOf(partitions: readonly PartitionLag[], ages: Ages) {
-  const lag = partitions.some((entry) => entry.lag !== null) ? totalLag(partitions) : undefined
+  const lag = totalLag(partitions) ?? undefined
   const measured = partitions.flatMap((entry) => ages.get(entry) ?? [])
   return { lag, lag_ms: lag === 0 || measured.length > 0 ? Math.max(0, ...measured) : undefined }
 }

@@ -1,11 +1,12 @@
 import { scanInBackground } from '../../../base/background-scan.ts'
 import { getOrCreate, groupBy } from '../../../base/collections.ts'
 import { withTimeout } from '../../../base/timing.ts'
-import { type PartitionLag, totalLag } from '../../../kafka-client/admin/group-admin.ts'
+import type { PartitionLag } from '../../../kafka-client/admin/group-lag.ts'
+import { PartitionReader } from '../../../kafka-client/admin/partition-reader.ts'
+import { totalLag, unknownLagCount } from '../../../model/broker/lag.ts'
 import { BROKER_PRINCIPAL } from '../../../model/security/access-control.ts'
 import type { AdminBackend, ListedGroup } from '../admin-backend.ts'
 import { openCallerCluster } from '../caller-cluster.ts'
-import { PartitionReader } from '../topics/partition-reader.ts'
 import { describeAvailableGroups, groupKey, listAvailableGroups } from './group-reader.ts'
 
 /**
@@ -27,7 +28,7 @@ export const SURVEY_WAIT_MS = 300
 interface TopicLag {
   readonly groupId: string
   readonly topic: string
-  readonly lag: number
+  readonly lag: number | null
 }
 
 type Survey = Awaited<ReturnType<typeof runSurvey>>
@@ -85,7 +86,7 @@ async function runSurvey(backend: AdminBackend, aborted: AbortSignal) {
   })
   for await (const { groupId, progress } of describeAvailableGroups(reader, remote)) {
     add(listed.groups.get(groupKey(groupId))!, progress)
-    if (progress.every(({ committed, lag }) => committed === null || lag !== null)) measuredCount++
+    if (unknownLagCount(progress) === 0) measuredCount++
   }
   const expiresAtMs =
     backend.environment.monotonicMs() + (entryCount - UNCACHED_ENTRIES_MAX) * LIFETIME_MS_PER_ENTRY

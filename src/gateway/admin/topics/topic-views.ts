@@ -3,17 +3,18 @@ import { TimeSlice } from '../../../base/time-slice.ts'
 import { withTimeout } from '../../../base/timing.ts'
 import { uuidToString } from '../../../base/uuid.ts'
 import type { NoParameters, RequestOf } from '../../../endpoint/define-route.ts'
+import { PartitionReader } from '../../../kafka-client/admin/partition-reader.ts'
 import { findTopic } from '../../../kafka-client/admin/topic-admin.ts'
 import { ignoreClientError } from '../../../kafka-client/client-error.ts'
 import type { TopicMetadata } from '../../../kafka-client/topic-metadata.ts'
 import { partitionKey } from '../../../kafka-client/topic-partition.ts'
+import { totalLag } from '../../../model/broker/lag.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import type { PermissionCheck } from '../../../model/security/permissions.ts'
 import type { TOPIC_PARAMETERS } from '../../http/record-schemas.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { SURVEY_WAIT_MS, surveyLags } from '../groups/lag-survey.ts'
 import { selectPage } from '../name-page.ts'
-import { PartitionReader } from './partition-reader.ts'
 import type { PARTITION_QUERY, TOPIC_LIST_QUERY } from './topic-schemas.ts'
 
 /** Returns one page of topics. Names come from the metadata image, since Metadata requests have no paging. */
@@ -46,7 +47,9 @@ export async function topicPage(
     topics.push({
       ...summaryOf(topic, partitionsOf(topic)),
       ...(survey && { group_count: lags.length }),
-      ...(lags.length > 0 && { largest_lag: lags.reduce((largest, { lag }) => Math.max(largest, lag), 0) }),
+      ...(totalLag(lags) !== null && {
+        largest_lag: lags.reduce((largest, { lag }) => Math.max(largest, lag ?? 0), 0),
+      }),
     })
     if (timeSlice.isExpired) await timeSlice.next()
   }

@@ -6,6 +6,8 @@ export interface ServiceMetric {
   readonly labels: readonly string[]
   /** A one-sentence description. It must match docs/reference/metrics.md. */
   readonly help: string
+  /** Whether the service limits the number of series itself. Default: the broker keeps 100. */
+  readonly isBounded?: boolean
 }
 
 /**

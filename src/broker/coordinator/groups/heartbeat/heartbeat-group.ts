@@ -73,6 +73,8 @@ export abstract class HeartbeatGroup<Metadata extends MemberMetadata = MemberMet
   abstract topicNames(): Iterable<string>
   /** Returns whether the group consumes a topic, which protects its offsets from deletion and expiry. */
   abstract isSubscribedTo(topic: string): boolean
+  /** The names of the topics that the members or the topology read. */
+  abstract inputTopics(): Iterable<string>
   /** Computes the targets of a snapshot of the members. The group can change between steps. */
   abstract assign(
     members: readonly HeartbeatMember<Metadata>[],

@@ -62,6 +62,10 @@ export abstract class SubscribingGroup<Metadata extends SubscriberMetadata> exte
     return this.#topicCounts.has(topic)
   }
 
+  inputTopics(): Iterable<string> {
+    return this.#topicCounts.keys()
+  }
+
   override mayOwn(
     member: HeartbeatMember<Metadata>,
     topicId: string,

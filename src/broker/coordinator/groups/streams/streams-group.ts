@@ -66,6 +66,10 @@ export class StreamsGroup extends HeartbeatGroup<StreamsMetadata> {
     return this.members.size > 0 && this.#activeKeysByTopic.has(topic)
   }
 
+  inputTopics(): Iterable<string> {
+    return this.#activeKeysByTopic.keys()
+  }
+
   protected override keyOfOffset({ topic }: OffsetToCommit): string {
     return this.#activeKeysByTopic.get(topic) ?? ''
   }

@@ -1,16 +1,16 @@
-import { chunksOf, groupBy } from '../../../base/collections.ts'
-import { sleep, withTimeout } from '../../../base/timing.ts'
-import { ignoreClientError } from '../../../kafka-client/client-error.ts'
-import type { Cluster } from '../../../kafka-client/cluster.ts'
-import { fetchOutcomes, fetchRequest } from '../../../kafka-client/consume/fetch-request.ts'
-import { listOffsetsOnBroker } from '../../../kafka-client/consume/offset-lookup.ts'
-import { type TopicMetadata, toTopicMetadata } from '../../../kafka-client/topic-metadata.ts'
+import { chunksOf, groupBy } from '../../base/collections.ts'
+import { sleep, withTimeout } from '../../base/timing.ts'
+import { ignoreClientError } from '../client-error.ts'
+import type { Cluster } from '../cluster.ts'
+import { fetchOutcomes, fetchRequest } from '../consume/fetch-request.ts'
+import { listOffsetsOnBroker } from '../consume/offset-lookup.ts'
+import { type TopicMetadata, toTopicMetadata } from '../topic-metadata.ts'
 import {
   indexesByTopic,
   type PartitionOffset,
   partitionKey,
   type TopicPartition,
-} from '../../../kafka-client/topic-partition.ts'
+} from '../topic-partition.ts'
 
 /** The number of topics or partitions per Kafka request, which bounds how long it blocks the event loop. */
 const CHUNK_SIZE = 200
@@ -27,10 +27,12 @@ const ONE_BATCH = { maxWaitMs: 0, minBytes: 0, maxBytes: 1, partitionBytesMax: 1
  */
 export class PartitionReader {
   readonly cluster: Cluster
+  readonly #timeoutMs: number
   readonly #topics = new Map<string, TopicMetadata>()
   readonly #failedNodeIds = new Set<number>()
 
-  constructor(cluster: Cluster, topics: readonly TopicMetadata[] = []) {
+  constructor(cluster: Cluster, topics: readonly TopicMetadata[] = [], timeoutMs = BROKER_TIMEOUT_MS) {
+    this.#timeoutMs = timeoutMs
     this.cluster = cluster
     for (const topic of topics) this.#topics.set(topic.name, topic)
   }
@@ -40,7 +42,7 @@ export class PartitionReader {
     if (nodeId < 0 || this.#failedNodeIds.has(nodeId)) return null
     const { environment } = this.cluster
     await sleep(environment, 0)
-    const result = await withTimeout(environment, BROKER_TIMEOUT_MS, send().catch(ignoreClientError), null)
+    const result = await withTimeout(environment, this.#timeoutMs, send().catch(ignoreClientError), null)
     if (result === null) this.#failedNodeIds.add(nodeId)
     return result
   }
