@@ -1,4 +1,5 @@
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { STATE_TOPIC_PREFIX } from '../../security/protected-topics.ts'
 import type { MetadataNode } from './metadata-node.ts'
 
 /**
@@ -18,13 +19,32 @@ export class ProducerIdAllocator {
   /** Returns the next producer id, or a Kafka error code if no block can be allocated now. */
   async next(): Promise<{ readonly producerId: number } | { readonly errorCode: number }> {
     while (this.#next === this.#end) {
-      this.#allocation ??= this.#allocate().finally(() => {
-        this.#allocation = null
-      })
-      const errorCode = await this.#allocation
+      const errorCode = await this.#refill()
       if (errorCode !== 0) return { errorCode }
     }
     return { producerId: this.#next++ }
+  }
+
+  /**
+   * Allocates a block as soon as a service is in use. Its outbox needs an id for its first record, which may
+   * become due while the controller is unavailable.
+   */
+  reserveForServices(): void {
+    const reserveFor = (topic: string): void => {
+      if (topic.startsWith(STATE_TOPIC_PREFIX) && this.#next === this.#end) void this.#refill()
+    }
+    for (const topic of this.#metadata.image.topics.keys()) reserveFor(topic)
+    this.#metadata.subscribe((change) => {
+      // A subscriber runs within the controller's commit, so it must not submit a command synchronously.
+      if (change.kind === 'topic-created') void Promise.resolve(change.topic.name).then(reserveFor)
+    })
+  }
+
+  #refill(): Promise<number> {
+    this.#allocation ??= this.#allocate().finally(() => {
+      this.#allocation = null
+    })
+    return this.#allocation
   }
 
   async #allocate(): Promise<number> {

@@ -44,6 +44,7 @@ export async function openCoordinators(
   })
   await offsetsTopic.attachHost(coordinator.host)
   const producerIds = new ProducerIdAllocator(metadata)
+  if (calls !== null) producerIds.reserveForServices()
   const markerWriter = new TransactionMarkerWriter(registry, coordinator, calls, metadata.barrier)
   const transactionTopic = new StateMachineTopic(TRANSACTION_TOPIC, components)
   const transactions = new TransactionCoordinator({

@@ -51,8 +51,8 @@ it('serves offsets, share groups and delayed records without a metadata quorum',
   const headers = [{ key: 'deliver-after', value: Buffer.from('100ms') }]
   const records = [{ timestamp: cluster.environment.wallMs(), key: null, value: null, headers }]
   expect((await cluster.done(produce(client, 'later', encodeBatch({ records })))).errorCode).toBe(0)
-  await cluster.pass(5000)
-  expect(await cluster.done(recordsOf(client, 'jobs')), cluster.members[0]!.lines.join('\n')).toHaveLength(1)
+  await cluster.pass(2000)
+  expect(await cluster.done(recordsOf(client, 'jobs'))).toHaveLength(1)
 
   await queue.fetch()
   await queue.acknowledge(0, REJECT)
