@@ -29,3 +29,9 @@ it('limits a metric to 100 series and sums the rest as __other', () => {
   samples.splice(1, 1)
   expect(read()[0]).toEqual(jobs('new', 1))
 })
+
+it('keeps all series of a metric that its service limits', () => {
+  const samples = Array.from({ length: 102 }, (_, index) => jobs(`q${index}`, 1))
+  const [family] = serviceMetrics([{ metrics: [{ ...metric, isBounded: true }], samples: () => samples }])
+  expect([...family!.read()]).toEqual(samples)
+})

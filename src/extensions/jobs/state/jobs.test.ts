@@ -507,3 +507,10 @@ it.each(['renew', 'release', 'complete', 'fail'] as const)(
     expect(report(action, jobs)).toEqual(['ok', 'ok'])
   },
 )
+
+it('keeps the states of the queues that have no metric series of their own', () => {
+  for (let index = 0; index < 500; index++) put({}, `earlier-${index}`)
+  enqueue({}, {})
+  const samples = [...fixture.machine.samples('millrace_jobs')].filter(({ value }) => value > 0)
+  expect(samples).toEqual([{ labels: { queue: '__other', state: 'waiting' }, value: 2 }])
+})
