@@ -40,6 +40,15 @@ const COMMANDS: Readonly<Record<string, Command>> = {
         await cluster.launch(broker)
       }),
   },
+  replace: {
+    usage: 'replace N',
+    description: 'restart broker N with an empty data directory, to simulate a disk replacement',
+    run: async (cluster, args) => {
+      if (args.length !== 1) throw new UsageError('specify one broker ID')
+      await cluster.replace(brokerOf(cluster, args[0]!))
+      return `broker ${args[0]} is ready`
+    },
+  },
   pause: {
     usage: 'pause N',
     description: 'freeze broker N with SIGSTOP, to simulate a hang',

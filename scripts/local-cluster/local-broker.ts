@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { builtFile } from '../../test/support/runtime/package-root.ts'
@@ -106,6 +106,16 @@ export class LocalBroker {
         if (isExpected) resolve()
         else reject(new ClusterError(`broker ${this.node} did not start: ${this.lastLogMessage()}`))
       })
+    })
+  }
+
+  /** Runs a `millrace` command against this broker. @throws ClusterError if the command fails */
+  runCli(...args: readonly string[]): Promise<void> {
+    const command = [builtFile('bin/millrace.cjs'), ...args, '--bootstrap', `127.0.0.1:${this.port}`]
+    return new Promise((resolve, reject) => {
+      execFile(process.execPath, command, (error, _stdout, stderr) =>
+        error === null ? resolve() : reject(new ClusterError(stderr.trim())),
+      )
     })
   }
 

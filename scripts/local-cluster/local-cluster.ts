@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { PeerLinks } from '../../test/support/brokers/peer-links.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
@@ -81,6 +82,16 @@ export class LocalCluster {
     return broker
   }
 
+  /** Restarts a broker with an empty data directory, as an operator does after a disk failure. */
+  async replace(broker: LocalBroker): Promise<void> {
+    const other = this.brokers.find((each) => each !== broker && each.state === 'running')
+    if (other === undefined) throw new ClusterError('a replacement needs another running broker')
+    await broker.stop()
+    await other.runCli('broker', 'replace', String(broker.node))
+    await rm(join(this.directory, `broker-${broker.node}`), { recursive: true, force: true })
+    await this.launch(broker)
+  }
+
   /** @throws ClusterError if no broker has this ID. */
   broker(node: number): LocalBroker {
     const broker = this.#brokers.get(node)
@@ -103,6 +114,8 @@ export class LocalCluster {
         '--set',
         `peer.join=${others.map((other) => this.#links.addressOf(other.node)).join(',')}`,
       )
+    // Otherwise the peer.join of a later restart would count as an operator's request to replace the disk.
+    else extraArgs.push('--peers', this.#links.addressOf(node))
     await broker.start(peerPort!, extraArgs)
   }
 

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { systemEnvironment } from '../base/environment.ts'
 import { type Logger, silentLogger } from '../base/logger.ts'
 import { OptionsError } from '../base/options.ts'
+import { memberMarkerOf } from '../broker/cluster/directory-records.ts'
 import { BrokerOptions } from '../broker/options/broker-options.ts'
 import { formatHostAndPort } from '../broker/options/host-and-port.ts'
 import { insecureListenersError } from '../broker/options/insecure-listeners.ts'
@@ -196,5 +197,6 @@ async function prepareDataLocation({
 }
 
 async function removeTemporaryDirectory(path: string | null): Promise<void> {
-  if (path !== null) await rm(path, { recursive: true, force: true })
+  if (path === null) return
+  for (const each of [path, memberMarkerOf(path)]) await rm(each, { recursive: true, force: true })
 }

@@ -10,7 +10,7 @@ import { CLUSTER_KEY_ENTRY } from '../../broker/metadata/redacted-metadata.ts'
 import { validateTopicName } from '../../broker/metadata/topic-name.ts'
 import { isTopicOption } from '../../broker/options/resolved-option.ts'
 import { topicOptions } from '../../broker/options/topic-options.ts'
-import { BROKER_STATE_OPTIONS } from '../../model/broker/broker-state.ts'
+import { BROKER_LIST_OPTIONS } from '../../model/broker/broker-state.ts'
 import { batchIsCompressed, isBatchCrcValid } from '../../protocol/record-batch.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import { EventBatcher } from '../../state-machine/event-batcher.ts'
@@ -99,7 +99,7 @@ function adaptToNewCluster(event: MetadataEvent, replica: ReplicaId): MetadataEv
       // A session may have ended after the backup.
       if (resource === 'access' && name.startsWith('session:')) return null
       if (resource !== 'broker') return event
-      return { ...event, configs: event.configs.filter(([option]) => !(option in BROKER_STATE_OPTIONS)) }
+      return { ...event, configs: event.configs.filter(([option]) => !BROKER_LIST_OPTIONS.includes(option)) }
     }
     case 'topic-checkpoint': {
       const wasReplicated = event.partitions.some(({ replicas }) => replicas.length > 1)

@@ -24,6 +24,7 @@ import { createInternalClientAuth } from './internal-client-auth.ts'
 import { ListenerAuthentication } from './listener-authentication.ts'
 import { LoginRecorder } from './login-recorder.ts'
 import { MetadataSecurityStore } from './metadata-security-store.ts'
+import { enforceProtections } from './required-protections.ts'
 
 const SECRET_BYTES = 32
 const BARRIER_NONCE_BYTES = 8
@@ -96,6 +97,7 @@ export class BrokerSecurity {
   ): Promise<BrokerSecurity> {
     const security = new BrokerSecurity(settings, metadata, writeAudit)
     try {
+      await enforceProtections(settings, security.tables)
       if (security.#isBrokerLoginEnabled) await security.clusterKey.ensure()
       await createBootstrapUsers(settings, security)
     } catch (error) {
@@ -147,10 +149,7 @@ function hasSaslListener(options: BrokerOptions): boolean {
   return names.some((name) => options.protocolOf(name).startsWith('SASL'))
 }
 
-/**
- * Logs a warning if stored users or ACLs are not enforced. Security settings are not stored with the data, so
- * a start without the config file would silently disable them.
- */
+/** Logs a warning if stored users or ACLs are not enforced, as in a cluster that was never secured. */
 function warnIfUnenforced({ options, logger }: BrokerSettings, tables: MetadataSecurityStore): void {
   const users = tables.entries('user').size
   const resourcesWithAcls = tables.entries('rules').size

@@ -1,11 +1,8 @@
 import type { Logger } from '../../base/logger.ts'
 import { listOf } from '../../base/peer-schemas.ts'
-import { batchBytes } from '../../protocol/record-batch.ts'
 import { ADDRESS_BOOK_NAME } from '../../storage/files/file-names.ts'
 import { type FileSystem, readFileIfExists, replaceFileAtomically } from '../../storage/files/file-system.ts'
-import { isCorruptOrUnreadable, StorageError } from '../../storage/files/storage-error.ts'
-import { decodeMetadataBatches } from '../metadata/decode-metadata-batches.ts'
-import type { Partition } from '../partition/partition.ts'
+import { StorageError } from '../../storage/files/storage-error.ts'
 import { isPeerBroker, type PeerBroker } from './cluster-join.ts'
 
 const MEMBERS_MAX = 10_000
@@ -91,27 +88,4 @@ function parseMembers(bytes: Buffer): readonly PeerBroker[] {
   } catch {
     return []
   }
-}
-
-/**
- * Reads the brokers and their peer addresses from the local metadata log, including uncommitted records. A
- * starting broker must contact its peers before it can know the commit offset.
- */
-export async function readStoredPeerAddresses({ log }: Partition): Promise<PeerBroker[]> {
-  const members = new Map<number, PeerBroker>()
-  try {
-    await log.forEachBatchFrom(log.startOffset, (buffer, position) => {
-      const batch = buffer.subarray(position, position + batchBytes(buffer, position))
-      for (const event of decodeMetadataBatches(batch)) {
-        if (event.kind === 'broker-unregistered') members.delete(event.brokerId)
-        if (event.kind !== 'broker-registered') continue
-        const { id, peerAddress } = event.broker
-        if (peerAddress !== null) members.set(id, { id, ...peerAddress })
-      }
-    })
-  } catch (error) {
-    // A damaged log is repaired only after the leader has been found.
-    if (log.damage === null || !isCorruptOrUnreadable(error)) throw error
-  }
-  return [...members.values()]
 }

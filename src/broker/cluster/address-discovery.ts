@@ -3,11 +3,12 @@ import { type Infer, listOf, objectOf } from '../../base/peer-schemas.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import type { PeerAddress } from '../metadata/broker-image.ts'
 import { BROKERS_MAX } from '../metadata/broker-registration.ts'
+import { NotAMemberError } from '../metadata/not-a-member-error.ts'
 import { formatHostAndPort } from '../options/host-and-port.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import type { AddressBook } from './address-book.ts'
 import { isPeerBroker, type PeerBroker } from './cluster-join.ts'
-import { ADDRESS_FIELDS, isNodeId } from './metadata-command-schema.ts'
+import { ADDRESS_FIELDS, PROCESS_FIELDS } from './metadata-command-schema.ts'
 
 const REQUEST = 'exchange-address'
 const REQUEST_MS_MAX = 1000
@@ -18,11 +19,11 @@ const ROUND_MS = 1000
 const FAST_ROUNDS = 30
 const SLOW_ROUND_MS = 5000
 
-const isAnnouncement = objectOf({ nodeId: isNodeId, ...ADDRESS_FIELDS })
+const isAnnouncement = objectOf({ ...PROCESS_FIELDS, ...ADDRESS_FIELDS })
 type Announcement = Infer<typeof isAnnouncement>
 
 const isResponse = objectOf({
-  nodeId: isNodeId,
+  ...PROCESS_FIELDS,
   ...ADDRESS_FIELDS,
   /**
    * The addresses that the responder has for other brokers. They can be stale, so they only serve as
@@ -38,6 +39,8 @@ interface DiscoveryOptions {
   readonly seeds: readonly PeerAddress[]
   /** The brokers in the metadata image. Empty until the image is loaded, which needs a controller. */
   readonly registered: () => ReadonlyMap<number, unknown>
+  /** Whether a process has a replaced or outdated data directory, so that its address must be ignored. */
+  readonly isObsolete: (process: Announcement) => boolean
   readonly peers: PeerNetwork
   readonly addresses: AddressBook
   readonly environment: Environment
@@ -51,7 +54,7 @@ interface DiscoveryOptions {
  */
 export function startAddressDiscovery(options: DiscoveryOptions): PeriodicTask {
   const { self, seeds, registered, peers, addresses, environment } = options
-  const body: Announcement = { nodeId: self.id, host: self.host, port: self.port }
+  const body = announcementOf(self, peers)
   /** Possible addresses of other brokers, from the responses in the last round of address discovery. */
   let hints: readonly PeerBroker[] = []
   let roundCount = 0
@@ -66,8 +69,9 @@ export function startAddressDiscovery(options: DiscoveryOptions): PeriodicTask {
     return id !== self.id && isMember && (!peers.isConnected(id) || peers.isRelayed(id))
   }
 
-  function updateAddress({ nodeId: id, host, port }: Announcement): void {
-    if (task.isClosed || !isMissing(id)) return
+  function updateAddress(announcement: Announcement): void {
+    const { nodeId: id, host, port } = announcement
+    if (task.isClosed || !isMissing(id) || options.isObsolete(announcement)) return
     peers.addPeer(id, host, port)
     if (addresses.members.some((member) => member.id === id)) addresses.set({ id, host, port })
   }
@@ -104,4 +108,30 @@ export function startAddressDiscovery(options: DiscoveryOptions): PeriodicTask {
   )
   void runRound().then(() => task.start())
   return task
+}
+
+function announcementOf({ id, host, port }: PeerBroker, peers: PeerNetwork): Announcement {
+  const { directoryId, incarnation, startCount } = peers.context.identity
+  return { nodeId: id, directoryId, incarnation, startCount, host, port }
+}
+
+/**
+ * Checks that a broker at a new address has really moved. The other brokers cannot distinguish a copy of its
+ * data directory from a restart, and would disconnect the original.
+ * @throws NotAMemberError if a broker with the same directory ID still runs at the `previous` address
+ */
+export async function rejectIfCopied(
+  self: PeerBroker,
+  previous: PeerAddress,
+  peers: PeerNetwork,
+): Promise<void> {
+  const address = formatHostAndPort(previous)
+  if (address === formatHostAndPort(self)) return
+  const body = announcementOf(self, peers)
+  const request = { ...previous, name: REQUEST, body, timeoutMs: REQUEST_MS_MAX }
+  const response = await peers.requestAsNonMember(request).catch(() => null)
+  if (isResponse(response) && response.directoryId === body.directoryId)
+    throw new NotAMemberError(
+      `the data directory is a copy of that of broker ${self.id}, which is running at ${address}`,
+    )
 }

@@ -1,5 +1,13 @@
 import { messageOf } from '../../base/errors.ts'
-import { boundedString, type Infer, isUuid, listOf, nullOr, objectOf } from '../../base/peer-schemas.ts'
+import {
+  boundedString,
+  type Infer,
+  isUuid,
+  listOf,
+  nullOr,
+  objectOf,
+  oneOf,
+} from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidFromRandom, uuidFromString, uuidToString } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
@@ -9,6 +17,8 @@ import type { PeerAddress } from '../metadata/broker-image.ts'
 import { BROKERS_MAX } from '../metadata/broker-registration.ts'
 import { SUPPORTED_FEATURE_RANGES } from '../metadata/features.ts'
 import { formatHostAndPort, parseHostAndPort } from '../options/host-and-port.ts'
+import { SEED_OPTIONS } from '../options/peer-options.ts'
+import { missingProtections, PROTECTIONS_ENTRY, validateProtections } from '../options/protections.ts'
 import { requestAsNonMember } from '../peers/non-member-connection.ts'
 import { PeerRejectedError } from '../peers/peer-rejected-error.ts'
 import { PeerRequestError, PeerRequestRejection } from '../peers/peer-requests.ts'
@@ -19,7 +29,9 @@ import {
   negotiateBootstrap,
 } from './cluster-bootstrap.ts'
 import type { ClusterContext } from './cluster-context.ts'
+import { memberMarkerOf } from './directory-records.ts'
 import { ADDRESS_FIELDS, isFeatureRangeList, isNodeId } from './metadata-command-schema.ts'
+import { AddressConflictError } from './peer-address-conflicts.ts'
 
 const REQUEST = 'join'
 const REQUEST_MS_MAX = 15_000
@@ -70,6 +82,9 @@ const isRequest = objectOf({
   directoryId: isUuid,
   nodeId: nullOr(isNodeId),
   features: isFeatureRangeList,
+  seedOption: oneOf(...SEED_OPTIONS),
+  /** The result of `missingProtections` on the joining broker. */
+  unsecured: listOf(boundedString(100), 100),
 })
 
 type JoinResponse = Infer<typeof isResponse>
@@ -103,8 +118,10 @@ export async function resolveBrokerIdentity(context: JoinContext): Promise<Broke
   const addresses = hasInitialBrokers
     ? await negotiateBootstrap(context, directoryId)
     : (options.get('peer.join') ?? (await readInterruptedJoin(context)))
+  await fileSystem.makeDirectory(options.dataDirectory)
   if (addresses === null) {
     if (context.listensForClaims) await checkAddressUnclaimed(context, directoryId)
+    if (meta === null) await checkFirstBroker(context)
     return {
       ...localIdentity,
       directoryId: hasInitialBrokers ? directoryId : undefined,
@@ -114,7 +131,6 @@ export async function resolveBrokerIdentity(context: JoinContext): Promise<Broke
   if (storedDirectoryId === null) {
     // A request can arrive after a restart of its sender. With another ID, it would replace the restarted
     // broker.
-    await fileSystem.makeDirectory(options.dataDirectory)
     await writeFile(JOINING_ID_FILE_NAME, uuidToString(directoryId))
   }
   const response = await join(context, addresses, directoryId, isNodeIdConfigured ? nodeId : null)
@@ -130,6 +146,28 @@ export async function resolveBrokerIdentity(context: JoinContext): Promise<Broke
     await writeFile(JOINED_FILE_NAME, lines.join(''))
   }
   return { ...response, directoryId, hasJoined: true, isBootstrapping: false }
+}
+
+/**
+ * Checks the local evidence that an empty data directory is the start of a new cluster, and not a member's
+ * failed mount or new disk. Unlike an address claim, this works while all other brokers are down.
+ * @throws AddressConflictError
+ */
+async function checkFirstBroker({ options, fileSystem, listensForClaims }: JoinContext): Promise<void> {
+  const { dataDirectory, nodeId, seedOption } = options
+  const rejection = (evidence: string, override: string) =>
+    new AddressConflictError(
+      `cannot create a new cluster: ${dataDirectory} is empty, but ${evidence}. Check --data and that the disk is mounted. ` +
+        `To replace a lost disk, start with --join or --peers and run 'millrace broker replace'. To create a new cluster, ${override}`,
+    )
+  const marker = memberMarkerOf(dataDirectory)
+  if ((await fileSystem.stat(marker)) !== null)
+    throw rejection('it held a member of a cluster before', `delete ${marker}`)
+  if (listensForClaims && seedOption === 'none' && nodeId > 1)
+    throw rejection(
+      `node.id=${nodeId} and --peer suggest that there are other brokers`,
+      "pass this broker's peer address in --peers",
+    )
 }
 
 /** Reads a file in the data directory. Returns null if it does not exist. */
@@ -160,9 +198,15 @@ async function join(
   directoryId: Uuid,
   nodeId: number | null,
 ): Promise<JoinResponse> {
-  const { environment, logger } = context
+  const { environment, logger, options } = context
   const peer = createPeerContext(context, { directoryId })
-  const body = { directoryId, nodeId, features: SUPPORTED_FEATURE_RANGES }
+  const body = {
+    directoryId,
+    nodeId,
+    features: SUPPORTED_FEATURE_RANGES,
+    seedOption: options.seedOption,
+    unsecured: missingProtections(options),
+  }
   const loggedReasons = new Map<string, string>()
   for (let round = 1; ; round++)
     for (const address of addresses) {
@@ -205,7 +249,9 @@ function isPermanentError(error: unknown): boolean {
 export function serveJoinRequests(context: ClusterContext, selfAddress: PeerAddress): void {
   const { peers, metadata, environment } = context
   peers.serveNonMembers(REQUEST, isRequest, async (request): Promise<JoinResponse> => {
-    const { directoryId, nodeId, features } = request
+    const { directoryId, nodeId, features, seedOption, unsecured } = request
+    const securityError = validateProtections(unsecured, metadata.image.access.get(PROTECTIONS_ENTRY))
+    if (securityError !== null) throw new PeerRequestRejection('rejected', securityError)
     const outcome = await metadata.submit({
       kind: 'register-broker',
       brokerId: nodeId,
@@ -215,12 +261,13 @@ export function serveJoinRequests(context: ClusterContext, selfAddress: PeerAddr
       endpoints: [],
       peerAddress: null,
       isJoining: true,
+      seedOption,
       features,
     })
     if ('rejected' in outcome)
       throw new PeerRequestRejection('unavailable', 'cluster metadata is temporarily read-only')
-    // The id of a disconnected broker becomes available once that broker is fenced. Until then, the joining
-    // broker retries.
+    // The id of a disconnected broker becomes available once its replacement is approved. Until then, the
+    // joining broker retries.
     const isIdFreeSoon =
       outcome.errorCode === ERROR_CODES.DUPLICATE_BROKER_REGISTRATION &&
       nodeId !== null &&
@@ -247,13 +294,16 @@ const PROBE_MS_MAX = 1000
 /**
  * Verifies that an initialized data directory belongs to the cluster given in `peer.join`. Otherwise two
  * separate clusters would run unnoticed. Unreachable brokers are ignored.
+ * @param isAlone whether the directory knows no other broker. Only then is `peer.initial.brokers` checked too,
+ * so that one wrong broker in that list cannot keep the members from starting.
  * @throws `PeerRejectedError` if the directory belongs to a different cluster
  */
 export async function verifyClusterId(
   context: Pick<JoinContext, 'options' | 'environment' | 'network' | 'fileSystem'>,
+  isAlone: boolean,
 ): Promise<void> {
   const { options, fileSystem } = context
-  const addresses = options.get('peer.join') ?? []
+  const addresses = options.get('peer.join') ?? (isAlone ? options.get('peer.initial.brokers') : null) ?? []
   const meta = addresses.length === 0 ? null : await readMetaProperties(fileSystem, options.dataDirectory)
   const directoryId = uuidFromString(meta?.directoryId ?? '')
   if (meta === null || directoryId === null) return

@@ -5,7 +5,9 @@ import { withTimeout } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { DirectoryHealth } from '../../storage/files/directory-health.ts'
+import type { FileSystem } from '../../storage/files/file-system.ts'
 import type { BrokerImage, PeerAddress } from '../metadata/broker-image.ts'
+import { obsolescenceOf } from '../metadata/broker-replacement.ts'
 import { brokerStatesOf } from '../metadata/broker-states.ts'
 import { HANDSHAKE_FEATURES, validateHandshakeFeatures } from '../metadata/features.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
@@ -17,10 +19,11 @@ import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ReplicationThrottleRules } from '../partition/replication-throttle.ts'
 import type { ReplicaSource } from '../partition/segment-repairer.ts'
 import { StateMachinePartition } from '../partition/state-machine-partition.ts'
+import type { PeerIdentity } from '../peers/hello.ts'
 import { PeerNetwork } from '../peers/peer-network.ts'
 import { RELAY_FEATURE } from '../peers/relays.ts'
 import type { AddressBook } from './address-book.ts'
-import { startAddressDiscovery } from './address-discovery.ts'
+import { rejectIfCopied, startAddressDiscovery } from './address-discovery.ts'
 import {
   type BootstrapContext,
   createPeerContext,
@@ -33,6 +36,7 @@ import { type PeerBroker, serveJoinRequests } from './cluster-join.ts'
 import type { PausableCommits } from './cluster-snapshot-participant.ts'
 import { broadcastCommits } from './commit-broadcast.ts'
 import { ControllerLogReader } from './controller-log-reader.ts'
+import { readStartCount, recordStart } from './directory-records.ts'
 import {
   brokersWithHealthyDisk,
   DiskHealthReconciler,
@@ -71,6 +75,7 @@ interface ClusterMemberContext extends BootstrapContext {
   /** The host name advertised to other brokers if `peer.advertised.listener` is not set. */
   readonly host: string
   readonly addresses: AddressBook
+  readonly fileSystem: FileSystem
   readonly clock: ClusterClock
   readonly registry: PartitionRegistry
 }
@@ -88,6 +93,8 @@ export class ClusterMember {
   readonly #stoppingBrokers: Set<number>
   readonly #closeCallbacks: (() => void)[] = []
   #metadata: MetadataNode | null = null
+  /** The registrations in the local metadata log, which stand in for the image until it is loaded. */
+  #storedBrokers: ReadonlyMap<number, BrokerImage> = new Map()
   #membership: MembershipMonitor | null = null
   #voterHandover: MetadataVoterHandover | null = null
   #rangeReader: ReplicaRangeReader | null = null
@@ -124,12 +131,14 @@ export class ClusterMember {
     const features = [...HANDSHAKE_FEATURES, RELAY_FEATURE]
     const stoppingBrokers = new Set<number>()
     const throttle = new LogThrottle(logger, environment)
+    const startCount = await readStartCount(context.fileSystem, options.dataDirectory)
     let member: ClusterMember | null = null
     const peers = await PeerNetwork.open({
-      ...createPeerContext(context, { clusterId, nodeId: options.nodeId, directoryId, features }),
+      ...createPeerContext(context, { clusterId, nodeId: options.nodeId, directoryId, features, startCount }),
       ...options.peerListener!,
       logger,
       validateFeatures: (remoteFeatures) => member?.validatePeerFeatures(remoteFeatures) ?? null,
+      isObsolete: (remote) => member?.isObsolete(remote) ?? false,
       payloadBytesMax: options.get('socket.request.max.bytes'),
       listener: {
         onConnected: (node) => {
@@ -157,18 +166,32 @@ export class ClusterMember {
 
   /**
    * Connects to the other brokers at their last known addresses, and searches for brokers that have moved.
-   * `storedMembers` are the brokers listed in the local metadata log.
+   * `storedBrokers` are the registrations in the local metadata log.
+   * @throws NotAMemberError if the data directory is a copy of a running broker's
    */
-  discoverPeers(storedMembers: readonly PeerBroker[]): void {
+  async discoverPeers(storedBrokers: ReadonlyMap<number, BrokerImage>): Promise<void> {
     const { addresses, options, environment } = this.#context
+    const { peers, isObsolete } = this
     const self = { id: options.nodeId, ...this.address }
+    this.#storedBrokers = storedBrokers
+    const previous = storedBrokers.get(self.id)?.peerAddress
+    if (previous && storedBrokers.size > 1) await rejectIfCopied(self, previous, peers)
+    const storedMembers = [...storedBrokers.values()].flatMap(({ id, peerAddress }) =>
+      peerAddress === null ? [] : [{ id, ...peerAddress }],
+    )
     for (const member of storedMembers) if (member.id !== self.id) addresses.set(member)
     for (const { id, host, port } of addresses.members) if (id !== self.id) this.peers.addPeer(id, host, port)
     const configured = [...(options.get('peer.initial.brokers') ?? []), ...(options.get('peer.join') ?? [])]
     // Another broker may have taken over this broker's previous address.
     const seeds = [...configured.map(parseHostAndPort), ...storedMembers.filter(({ id }) => id === self.id)]
     const registered = () => this.#metadata?.image.brokers ?? new Map()
-    this.#own(startAddressDiscovery({ self, seeds, registered, peers: this.peers, addresses, environment }))
+    this.#own(startAddressDiscovery({ self, seeds, registered, isObsolete, peers, addresses, environment }))
+  }
+
+  /** Whether a peer's data directory is known to be replaced, or to be an old copy. */
+  readonly isObsolete = (peer: Omit<PeerIdentity, 'clusterId' | 'features'>): boolean => {
+    const broker = this.#metadata?.image.brokers.get(peer.nodeId!) ?? this.#storedBrokers.get(peer.nodeId!)
+    return obsolescenceOf(broker, peer) !== null
   }
 
   /** Pauses commits on this broker's partition leaders during a cluster snapshot. */
@@ -188,7 +211,7 @@ export class ClusterMember {
    * a follower. Also connects to every registered broker.
    */
   attachMetadata(partition: Partition, metadata: MetadataNode, controllerClient: PeerControllerClient): void {
-    const { environment, logger, options, clusterId, addresses, directoryId, registry } = this.#context
+    const { environment, logger, options, clusterId, addresses, registry } = this.#context
     const { peers } = this
     const { consensus } = partition.replica
     this.#metadata = metadata
@@ -219,7 +242,11 @@ export class ClusterMember {
     controllerClient.serve(metadata)
     serveJoinRequests(context, this.address)
     serveMembership(peers, metadata)
-    const self = { nodeId: options.nodeId, directoryId, hasController: () => consensus.leader !== null }
+    const self = {
+      ...peers.context.identity,
+      nodeId: options.nodeId,
+      hasController: () => consensus.leader !== null,
+    }
     this.#membership = this.#own(new MembershipMonitor({ ...self, addresses, peers, environment }))
     this.quorum = this.#own(new MetadataQuorumMonitor(partition, peers, environment))
     const initialBrokers = options.get('peer.initial.brokers') ?? []
@@ -249,8 +276,9 @@ export class ClusterMember {
   }
 
   #onMetadataChange(change: MetadataChange): void {
+    if (change.kind === 'broker-registered' || change.kind === 'features-finalized')
+      this.peers.revalidatePeers()
     if (change.kind === 'broker-registered') this.#addPeer(change.broker)
-    else if (change.kind === 'features-finalized') this.peers.revalidatePeers()
     else if (change.kind === 'broker-unregistered') this.#removePeer(change.broker.id)
   }
 
@@ -350,17 +378,20 @@ export class ClusterMember {
    */
   async registerAddresses(endpoints: BrokerAddresses['endpoints']): Promise<void> {
     const metadata = this.#metadata!
-    const { logger } = this.#context
-    const addresses = { endpoints, peerAddress: this.address }
+    const { logger, fileSystem } = this.#context
+    const register = async (): Promise<void> => {
+      const startCount = await recordStart(this.#clusterContext(), fileSystem)
+      await metadata.register({ endpoints, peerAddress: this.address, startCount })
+    }
     if (metadata.image.brokers.size > 1) {
-      await metadata.register(addresses)
+      await register()
       this.#warnAboutPreviousBrokers(metadata)
       return
     }
     const unsubscribe = metadata.subscribe(({ kind }) => {
       if (kind !== 'broker-registered' || metadata.image.brokers.size < 2) return
       unsubscribe()
-      metadata.register(addresses).catch((error: unknown) => {
+      register().catch((error: unknown) => {
         logger.error("failed to register this broker's address with the cluster", { reason: String(error) })
       })
     })

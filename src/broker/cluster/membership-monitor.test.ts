@@ -13,6 +13,8 @@ function createMonitor(response: unknown, isLed = false) {
   const membership = new MembershipMonitor({
     nodeId: 1,
     directoryId: directoryOf('disk 1'),
+    incarnation: directoryOf('run'),
+    startCount: 1,
     peers: { requestAsNonMember: async () => response } as unknown as PeerNetwork,
     addresses: { members } as unknown as AddressBook,
     environment: new ManualEnvironment(),

@@ -1,14 +1,16 @@
 import type { Environment } from '../../base/environment.ts'
-import { boundedString, type Infer, isUuid, listOf, objectOf } from '../../base/peer-schemas.ts'
+import { boundedString, type Infer, listOf, objectOf } from '../../base/peer-schemas.ts'
 import { PeriodicTask } from '../../base/timing.ts'
+import { OBSOLETE_REASONS, obsolescenceOf } from '../metadata/broker-replacement.ts'
 import { HANDSHAKE_FEATURES, validateHandshakeFeatures } from '../metadata/features.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { ReleaseTooOldError } from '../metadata/metadata-record-error.ts'
 import { NotAMemberError } from '../metadata/not-a-member-error.ts'
+import type { PeerIdentity } from '../peers/hello.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import type { AddressBook } from './address-book.ts'
 import type { PeerBroker } from './cluster-join.ts'
-import { isNodeId } from './metadata-command-schema.ts'
+import { PROCESS_FIELDS } from './metadata-command-schema.ts'
 
 const REQUEST = 'membership'
 const CHECK_INTERVAL_MS = 5000
@@ -22,27 +24,31 @@ const REASON_LENGTH_MAX = 1000
 
 /**
  * A peer's view of whether a broker belongs to the cluster. `unknown` means that the peer has not loaded the
- * metadata. `replaced` means that the node id now belongs to another data directory.
+ * metadata.
  */
-type MembershipStatus = 'member' | 'removed' | 'replaced' | 'unknown' | Infer<typeof isTooOld>
+type MembershipStatus = 'member' | keyof typeof REASONS | 'unknown' | Infer<typeof isTooOld>
 
 /** The cluster has finalized feature levels that the broker's release does not support. */
 const isTooOld = objectOf({ tooOld: boundedString(REASON_LENGTH_MAX) })
 
 type MembershipRequest = Infer<typeof isRequest>
 const isRequest = objectOf({
-  nodeId: isNodeId,
-  directoryId: isUuid,
+  ...PROCESS_FIELDS,
   /** The feature ranges that the requesting broker supports, encoded as in `PeerIdentity`. */
   features: listOf(boundedString(100), 100),
 })
 
 const REASONS = {
   removed: 'this broker was removed from the cluster',
-  replaced: "another broker, with a different data directory, now has this broker's node id",
+  ...OBSOLETE_REASONS,
 } as const
 
-interface MembershipOptions extends Omit<MembershipRequest, 'features'> {
+function isRejection(status: unknown): status is keyof typeof REASONS {
+  return typeof status === 'string' && Object.hasOwn(REASONS, status)
+}
+
+interface MembershipOptions extends Pick<PeerIdentity, 'directoryId' | 'incarnation' | 'startCount'> {
+  readonly nodeId: number
   readonly peers: PeerNetwork
   readonly addresses: AddressBook
   readonly environment: Environment
@@ -60,7 +66,7 @@ export function serveMembership(peers: PeerNetwork, metadata: Pick<MetadataNode,
     if (tooOld !== null) return { tooOld }
     const broker = brokers.get(nodeId)
     if (broker === undefined) return 'removed'
-    return broker.directoryId === directoryId ? 'member' : 'replaced'
+    return broker.directoryId === directoryId ? (obsolescenceOf(broker, request) ?? 'member') : 'replaced'
   })
 }
 
@@ -105,7 +111,7 @@ export class MembershipMonitor {
   async #check(): Promise<void> {
     const { hasController } = this.#options
     const statuses = await this.#queryPeers()
-    const rejections = statuses.filter((status) => status === 'removed' || status === 'replaced')
+    const rejections = statuses.filter(isRejection)
     const isRemoved =
       rejections.length * 2 > statuses.length && !statuses.includes('member') && !hasController()
     this.#rejectedRounds = isRemoved ? this.#rejectedRounds + 1 : 0
@@ -134,11 +140,17 @@ export class MembershipMonitor {
   }
 
   async #queryPeer({ host, port }: PeerBroker): Promise<MembershipStatus> {
-    const { peers, nodeId, directoryId } = this.#options
-    const body: MembershipRequest = { nodeId, directoryId, features: HANDSHAKE_FEATURES }
+    const { peers, nodeId, directoryId, incarnation, startCount } = this.#options
+    const body: MembershipRequest = {
+      nodeId,
+      directoryId,
+      incarnation,
+      startCount,
+      features: HANDSHAKE_FEATURES,
+    }
     const request = { host, port, name: REQUEST, body, timeoutMs: REQUEST_MS_MAX }
     const response = await peers.requestAsNonMember(request).catch(() => 'unknown')
     if (isTooOld(response)) return response
-    return response === 'member' || response === 'removed' || response === 'replaced' ? response : 'unknown'
+    return response === 'member' || isRejection(response) ? response : 'unknown'
   }
 }

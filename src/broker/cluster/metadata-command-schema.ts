@@ -17,6 +17,7 @@ import type { PeerAddress } from '../metadata/broker-image.ts'
 import type { FeatureRange } from '../metadata/features.ts'
 import type { CommandOf, MetadataCommand } from '../metadata/metadata-command.ts'
 import { CONFIG_RESOURCES } from '../metadata/metadata-event.ts'
+import { SEED_OPTIONS } from '../options/peer-options.ts'
 
 const INT32_MAX = 2 ** 31 - 1
 /** The maximum string length in the Kafka protocol. The metadata state machine validates names further. */
@@ -51,6 +52,14 @@ export const isFeatureRangeList = listOf<FeatureRange>(
 export const ADDRESS_FIELDS = {
   host: boundedString(HOST_LENGTH_MAX),
   port: integerInRange(1, 65_535),
+} as const
+
+/** The field schemas that identify a broker process and the state of its data directory. */
+export const PROCESS_FIELDS = {
+  nodeId: isNodeId,
+  directoryId: isUuid,
+  incarnation: isUuid,
+  startCount: optional(integerInRange(0)),
 } as const
 
 type Fields<Kind extends MetadataCommand['kind']> = Omit<CommandOf<Kind>, 'kind'>
@@ -119,6 +128,8 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
     isJoining: optional(booleanValue),
     features: isFeatureRangeList,
     isDiskLow: optional(booleanValue),
+    seedOption: optional(oneOf(...SEED_OPTIONS)),
+    startCount: optional(integerInRange(0)),
   }),
   'fence-broker': objectOf<Fields<'fence-broker'>>(BROKER_FIELDS),
   'unfence-broker': objectOf<Fields<'unfence-broker'>>(BROKER_FIELDS),

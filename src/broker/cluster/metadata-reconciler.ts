@@ -66,10 +66,10 @@ export class MetadataReconciler {
     this.#voterReconciler.reconcile(consensus, this.#voterHandover.desiredVoters(), { observers })
   }
 
-  async #updateFencing({ id, epoch, isFenced }: BrokerImage): Promise<void> {
+  async #updateFencing({ id, epoch, isFenced, directoryId }: BrokerImage): Promise<void> {
     const { environment, metadata, peers, options, logger } = this.#context
     const nowMs = environment.monotonicMs()
-    const isConnected = id === metadata.image.nodeId || peers.isConnected(id)
+    const isConnected = id === metadata.image.nodeId || peers.directoryOf(id) === directoryId
     if (isConnected || !this.#lastContactMs.has(id)) this.#lastContactMs.set(id, nowMs)
     const isSessionExpired = nowMs - this.#lastContactMs.get(id)! > options.get('broker.session.timeout.ms')
     if (isFenced ? !isConnected : !isSessionExpired) return

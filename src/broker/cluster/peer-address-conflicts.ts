@@ -47,7 +47,7 @@ type AddressClaim = Infer<typeof isClaim>
 const isClaim = objectOf({ clusterId: boundedString(100), nodeId: isNodeId, ...ADDRESS_FIELDS })
 
 /**
- * The broker must not serve a new cluster, because its peer address belongs to a member of an existing one.
+ * The broker must not serve a new cluster, because it is in the place of a member of an existing one.
  */
 export class AddressConflictError extends Error {
   override readonly name = 'AddressConflictError'
@@ -57,7 +57,7 @@ export class AddressConflictError extends Error {
 export function describeAddressConflict(claim: AddressClaim): string {
   const { clusterId, nodeId } = claim
   return (
-    `this broker's peer address belongs to broker ${nodeId} of cluster ${clusterId}. ` +
+    `this broker's peer address belongs to broker ${nodeId} of cluster ${clusterId}: check --data and that the disk is mounted. ` +
     `To replace that broker, start with an empty data directory, --set node.id=${nodeId} and --join ${formatHostAndPort(claim)}. ` +
     `To run a separate cluster, choose another --peer address, or unregister broker ${nodeId} from that cluster`
   )

@@ -1,5 +1,6 @@
 import type { Uuid } from '../../base/uuid.ts'
 import { isReplicaInDirectory, nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
+import type { SeedOption } from '../options/peer-options.ts'
 import type { FeatureRange } from './features.ts'
 
 /** The advertised address of one of a broker's client listeners. */
@@ -40,6 +41,12 @@ export interface BrokerImage {
    * enough.
    */
   readonly isDiskLow?: boolean | undefined
+  /** How the broker's last start command named the other brokers. */
+  readonly seedOption?: SeedOption | undefined
+  /** The latest data directories that had this broker ID before, oldest first. They can never return. */
+  readonly replacedDirectoryIds?: readonly Uuid[] | undefined
+  /** The highest start count that the data directory has durably stored, and the process that stored it. */
+  readonly lastStart?: { readonly count: number; readonly incarnation: Uuid } | undefined
 }
 
 /**

@@ -26,7 +26,7 @@ describe('broker registration', () => {
     expect(cluster.register(1).epoch).toBe(first.epoch + 1)
   })
 
-  it('rejects an ID that another broker uses until that broker is fenced', () => {
+  it('rejects an ID that another broker uses until that broker is fenced and its replacement is approved', () => {
     const cluster = MetadataCluster.of([null, null])
     const wiped = { directoryId: directoryOf('wiped'), peerAddress: { host: 'two', port: 9 } }
     expect(cluster.register(2, wiped)).toMatchObject({
@@ -35,6 +35,7 @@ describe('broker registration', () => {
       brokerId: -1,
     })
     cluster.fence(2)
+    cluster.approveReplacement(2)
     expect(cluster.register(2, wiped).brokerId).toBe(2)
     expect(cluster.state.brokers.get(2)).toMatchObject({ ...wiped, isFenced: false })
   })

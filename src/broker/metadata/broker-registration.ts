@@ -1,4 +1,10 @@
 import type { BrokerImage } from './broker-image.ts'
+import {
+  directoryHistoryOf,
+  OBSOLETE_REASONS,
+  obsolescenceOf,
+  validateTakeover,
+} from './broker-replacement.ts'
 import { retainedReplicaCount } from './broker-states.ts'
 import { RELEASE_FEATURE, RELEASE_LEVEL_MAX, validateFeatureRanges } from './features.ts'
 import { type CommandOf, type ItemRejection, reject } from './metadata-command.ts'
@@ -16,7 +22,7 @@ export const BROKERS_MAX = 1000
 
 /**
  * Plans a broker registration (KIP-631), or returns a rejection. A data directory keeps its broker id
- * permanently. Another directory can take over an id once the previous broker is fenced.
+ * permanently. Another directory can take over an id only as `validateTakeover` allows.
  */
 export function planRegistration(
   command: CommandOf<'register-broker'>,
@@ -30,12 +36,11 @@ export function planRegistration(
   if (!Number.isInteger(id) || id < 0 || id > BROKER_ID_MAX)
     return reject('INVALID_REGISTRATION', `Broker id ${id} is out of range`)
   const existing = state.brokers.get(id)
-  const hasOtherDirectory = existing !== undefined && existing !== owner
-  if (hasOtherDirectory && !existing.isFenced)
-    return reject(
-      'DUPLICATE_BROKER_REGISTRATION',
-      `Broker id ${id} is in use by another broker that is running or stopped only recently`,
-    )
+  const obsolescence = obsolescenceOf(existing, command)
+  if (obsolescence !== null) return reject('INVALID_REGISTRATION', OBSOLETE_REASONS[obsolescence])
+  const conflict =
+    existing === undefined || existing === owner ? null : validateTakeover(command, existing, state)
+  if (conflict !== null) return reject('DUPLICATE_BROKER_REGISTRATION', conflict)
   const error = validateFeatureRanges(state.levels, features)
   if (error !== null) return reject('UNSUPPORTED_VERSION', error)
   if (existing === undefined && state.brokers.size >= BROKERS_MAX)
@@ -55,6 +60,8 @@ export function planRegistration(
     isFenced: command.isJoining === true,
     features,
     isDiskLow: command.isDiskLow || undefined,
+    seedOption: command.seedOption,
+    ...directoryHistoryOf(command, existing),
   }
   const bootstrapEvents = isBootstrapped(state) ? [] : [INITIAL_FEATURES_EVENT]
   return { broker, events: [...bootstrapEvents, { kind: 'broker-registered', broker }] }

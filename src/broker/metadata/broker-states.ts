@@ -68,21 +68,19 @@ export function placeableBrokers(
   )
 }
 
-/**
- * Returns the event that clears the maintenance, draining or leaving state of an unregistered broker, or null
- * if it has none. Another broker may reuse the id.
- */
-export function planBrokerStateRemoval(
+/** Returns the events that remove a broker from the given cluster-wide lists, such as `draining.brokers`. */
+export function planRemovalFromLists(
   brokerId: number,
+  lists: readonly string[],
   image: Pick<MetadataImage, 'brokerConfigs'>,
-): MetadataEvent | null {
+): MetadataEvent[] {
   const configs = image.brokerConfigs('')
-  const changes = Object.keys(BROKER_STATE_OPTIONS).flatMap((option): [string, string | null][] => {
+  const changes = lists.flatMap((option): [string, string | null][] => {
     const ids = splitList(configs.get(option) ?? '')
     const remaining = ids.filter((id) => Number(id) !== brokerId)
     return remaining.length === ids.length
       ? []
       : [[option, remaining.length === 0 ? null : remaining.join(',')]]
   })
-  return changes.length === 0 ? null : { kind: 'configs-changed', resource: 'broker', name: '', changes }
+  return changes.length === 0 ? [] : [{ kind: 'configs-changed', resource: 'broker', name: '', changes }]
 }

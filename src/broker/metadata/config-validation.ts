@@ -1,4 +1,5 @@
 import { type OptionDefinition, parseOption, splitList, unknownOptionMessage } from '../../base/options.ts'
+import { BROKER_LIST_OPTIONS } from '../../model/broker/broker-state.ts'
 import type { ErrorName } from '../../protocol/error-codes.ts'
 import { brokerOptions } from '../options/broker-option-table.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
@@ -28,6 +29,7 @@ import {
 } from '../options/service-topic-configs.ts'
 import { validateTopicDefaults } from '../options/topic-config.ts'
 import { topicOptions } from '../options/topic-options.ts'
+import { validateReplacements } from './broker-replacement.ts'
 import { type ConfigAlteration, type ItemOutcome, reject } from './metadata-command.ts'
 import type { ConfigChange, ConfigResource } from './metadata-event.ts'
 import { configsLengthOf, type MetadataImage } from './metadata-image.ts'
@@ -112,13 +114,10 @@ function validateConfigName(resource: ResourceWithOptions, target: string, name:
   if (definition.ignoredReason === NO_JVM) return reject('INVALID_REQUEST', `${name}: ${NO_JVM}`)
   if (target === '' && (listenerOption !== null || PER_BROKER_OPTIONS.test(name)))
     return reject('INVALID_REQUEST', `${name} is a per-broker config: specify a broker id`)
-  if (target !== '' && CLUSTER_WIDE_OPTIONS.test(name))
+  if (target !== '' && BROKER_LIST_OPTIONS.includes(name))
     return reject('INVALID_REQUEST', `${name} is a cluster-wide config and cannot be set for a single broker`)
   return null
 }
-
-/** Options that list broker ids. They must have the same value on every broker. */
-const CLUSTER_WIDE_OPTIONS = /^(maintenance|draining|leaving)\.brokers$/
 
 /** Options that Kafka accepts per broker, but not as a cluster-wide default. */
 const PER_BROKER_OPTIONS = /^(ssl|sasl)\./
@@ -268,6 +267,8 @@ function validateCombination(
     case 'broker': {
       const isLocalBroker = name === String(image.nodeId)
       if (name !== '' && !isLocalBroker) return null
+      const replacementError = validateReplacements(configs, image)
+      if (replacementError !== null) return replacementError
       const after = name === '' ? { ...dynamic, cluster: configs } : { ...dynamic, broker: configs }
       const groupError = new GroupConfigValues(new Map(), options, after).validate()
       // A default that a restart has put out of bounds is clamped, and must not block other changes.

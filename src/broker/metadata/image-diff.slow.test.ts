@@ -60,6 +60,7 @@ function runStep(cluster: MetadataCluster, action: Step): unknown {
       return cluster.submit({ kind: 'alter-configs', alterations, validateOnly: false })
     }
     case 'register':
+      cluster.approveReplacement(action.node)
       return cluster.register(action.node, { directoryId: directoryOf(`disk ${action.node} ${action.disk}`) })
     case 'fence':
       if (!cluster.state.brokers.has(action.node)) return null

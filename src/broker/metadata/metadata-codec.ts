@@ -17,6 +17,7 @@ import {
 } from '../../base/peer-schemas.ts'
 import { isReplicaId, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { EventCodec } from '../../state-machine/state-machine.ts'
+import { SEED_OPTIONS } from '../options/peer-options.ts'
 import type { BrokerImage } from './broker-image.ts'
 import { SUPPORTED_FEATURE_RANGES, validateFeatureRanges } from './features.ts'
 import { CONFIG_RESOURCES, type MetadataEvent } from './metadata-event.ts'
@@ -65,6 +66,9 @@ const SCHEMAS = {
       isFenced: booleanValue,
       features: list(tupleOf(text, integer, integer)),
       isDiskLow: optional(booleanValue),
+      seedOption: optional(oneOf(...SEED_OPTIONS)),
+      replacedDirectoryIds: optional(list(isUuid)),
+      lastStart: optional(objectOf({ count: integer, incarnation: isUuid })),
     }),
   }),
   'fencing-changed': objectOf({ brokerId: integer, isFenced: booleanValue }),

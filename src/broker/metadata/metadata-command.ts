@@ -2,6 +2,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import type { StoredCredential } from '../../model/security/access-control.ts'
 import { ERROR_CODES, type ErrorName } from '../../protocol/error-codes.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
+import type { SeedOption } from '../options/peer-options.ts'
 import type { SourceRemoval } from '../options/service-topic-configs.ts'
 import type { BrokerEndpoint, PeerAddress } from './broker-image.ts'
 import type { FeatureRange } from './features.ts'
@@ -139,6 +140,9 @@ export type MetadataCommand =
       /** The feature levels that the broker supports. */
       readonly features: readonly FeatureRange[]
       readonly isDiskLow?: boolean | undefined
+      readonly seedOption?: SeedOption | undefined
+      /** The start count that this process has stored in its data directory, if it has stored one. */
+      readonly startCount?: number | undefined
     }
   /** Fences a broker that the controller cannot reach. `unfence-broker` reverses this. */
   | { readonly kind: 'fence-broker'; readonly brokerId: number; readonly brokerEpoch: number }

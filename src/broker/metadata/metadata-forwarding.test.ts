@@ -117,6 +117,7 @@ describe('the controller', () => {
       })
     await register(2)
     await node.submit({ kind: 'fence-broker', brokerId: 1, brokerEpoch: node.brokerEpoch })
+    await node.submit({ kind: 'unregister-broker', brokerId: 1 })
     await register(1)
     await expect(node.register()).rejects.toThrow('Broker id 1 is in use by another broker')
     expect((await create(node, topic('a')))[0]!.errorCode).toBe(ERROR_CODES.NONE)

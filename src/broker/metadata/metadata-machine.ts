@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { SOURCE_OPTIONS } from '../../extensions/service-topics-and-configs.ts'
+import { BROKER_LIST_OPTIONS, REPLACING_OPTION } from '../../model/broker/broker-state.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { FIRST_GENERATION, replicaIdOf } from '../../raft/model/replica-id.ts'
 import { idFloorForTerm } from '../../raft/model/unsafe-recovery-term-gap.ts'
@@ -15,7 +16,7 @@ import type { BrokerOptions } from '../options/broker-options.ts'
 import { drainedConfigOf, sourceValueOf, undrainedRemovalsOf } from '../options/service-topic-configs.ts'
 import { requiresFence } from '../options/topic-config.ts'
 import { planFencing, planRegistration, planUnregistration } from './broker-registration.ts'
-import { planBrokerStateRemoval } from './broker-states.ts'
+import { planRemovalFromLists } from './broker-states.ts'
 import { CONFIGS_TOTAL_LENGTH_MAX, planConfigChanges, validateResourceConfigs } from './config-validation.ts'
 import { arePreconditionsMet, planOrphanedCredentialRemovals } from './credential-preconditions.ts'
 import { planFeatureUpgrade, validateEventLevels } from './feature-upgrade.ts'
@@ -168,7 +169,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       case 'fence-broker':
         return singleItemResult(command.kind, planFencing(command, true, this.state))
       case 'unfence-broker':
-        return singleItemResult(command.kind, planFencing(command, false, this.state))
+        return this.#unfence(command)
       case 'unregister-broker':
         return this.#unregister(command)
       case 'mark-drained':
@@ -193,13 +194,24 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
     const plan = planRegistration(command, this.state)
     if ('errorCode' in plan) return { outcome: { kind, ...plan, brokerId: -1, epoch: -1 }, events: [] }
     const { broker, events } = plan
-    return { outcome: { kind, ...SUCCESS, brokerId: broker.id, epoch: broker.epoch }, events }
+    const outcome = { kind, ...SUCCESS, brokerId: broker.id, epoch: broker.epoch }
+    return this.#removeFromLists({ outcome, events }, broker.id, [REPLACING_OPTION])
   }
 
   #unregister({ kind, brokerId }: CommandOf<'unregister-broker'>): CommandResult {
-    const { outcome, events } = singleItemResult(kind, planUnregistration(brokerId, this.state))
-    const stateRemoval = events.length === 0 ? null : planBrokerStateRemoval(brokerId, this.state)
-    return { outcome, events: stateRemoval === null ? events : [...events, stateRemoval] }
+    const result = singleItemResult(kind, planUnregistration(brokerId, this.state))
+    return this.#removeFromLists(result, brokerId, BROKER_LIST_OPTIONS)
+  }
+
+  #unfence(command: CommandOf<'unfence-broker'>): CommandResult {
+    const result = singleItemResult(command.kind, planFencing(command, false, this.state))
+    return this.#removeFromLists(result, command.brokerId, [REPLACING_OPTION])
+  }
+
+  /** Extends a command that changed a broker, so that it also removes the broker from cluster-wide lists. */
+  #removeFromLists(result: CommandResult, brokerId: number, lists: readonly string[]): CommandResult {
+    if (result.events.length === 0) return result
+    return { ...result, events: [...result.events, ...planRemovalFromLists(brokerId, lists, this.state)] }
   }
 
   get #remainingPartitions(): number {

@@ -10,7 +10,7 @@ import { MachineSupervisor } from '../../state-machine/machine-supervisor.ts'
 import type { Rejection } from '../../state-machine/state-machine.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { type TopicConfig, topicConfigOf } from '../options/topic-config.ts'
-import { type BrokerImage, unfencedBrokers } from './broker-image.ts'
+import { unfencedBrokers } from './broker-image.ts'
 import { SUPPORTED_FEATURE_RANGES } from './features.ts'
 import { diffImages } from './image-diff.ts'
 import { effectiveOverrides } from './internal-topic-configs.ts'
@@ -86,6 +86,8 @@ interface MetadataNodeOptions {
   readonly clusterId: string
   /** The id of the data directory that holds the metadata log. */
   readonly directoryId: Uuid
+  /** The ID of this process in inter-broker handshakes. Default: a random ID. */
+  readonly incarnation?: Uuid | undefined
   readonly options: BrokerOptions
   readonly environment: Environment
   readonly logger: Logger
@@ -93,8 +95,8 @@ interface MetadataNodeOptions {
   readonly controllerClient: ControllerClient | null
 }
 
-/** The advertised client endpoints and peer address of a broker. */
-export type BrokerAddresses = Pick<BrokerImage, 'endpoints' | 'peerAddress'>
+/** The advertised client endpoints and peer address of a broker, and the start that they belong to. */
+export type BrokerAddresses = Pick<CommandOf<'register-broker'>, 'endpoints' | 'peerAddress' | 'startCount'>
 
 const NO_ADDRESSES: BrokerAddresses = { endpoints: [], peerAddress: null }
 
@@ -141,7 +143,7 @@ export class MetadataNode {
   constructor(options: MetadataNodeOptions) {
     this.#context = options
     this.#image = new MetadataState(options.clusterId, options.options.nodeId)
-    this.#incarnation = uuidFromRandom(options.environment.randomBytes(16))
+    this.#incarnation = options.incarnation ?? uuidFromRandom(options.environment.randomBytes(16))
     const catchUp = async () => !('rejected' in (await this.submit(NO_OP_COMMAND)))
     this.barrier = new ReadBarrier(
       this.#image,
@@ -297,7 +299,11 @@ export class MetadataNode {
     await this.submit(this.#registrationCommand(registration))
   }
 
-  #registrationCommand({ endpoints, peerAddress }: BrokerAddresses): CommandOf<'register-broker'> {
+  #registrationCommand({
+    endpoints,
+    peerAddress,
+    startCount,
+  }: BrokerAddresses): CommandOf<'register-broker'> {
     const { options, directoryId } = this.#context
     return {
       kind: 'register-broker',
@@ -309,6 +315,8 @@ export class MetadataNode {
       peerAddress,
       features: SUPPORTED_FEATURE_RANGES,
       isDiskLow: this.#isDiskLow,
+      seedOption: options.seedOption,
+      startCount,
     }
   }
 

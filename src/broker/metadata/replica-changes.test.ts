@@ -315,6 +315,7 @@ describe('automatic replica management', () => {
     cluster.report('a', 1)
     cluster.fence(2)
     expect(reconcile(cluster).changedCount).toBe(0)
+    cluster.approveReplacement(2)
     cluster.register(2, { directoryId: directoryOf('new disk') })
     expect(reconcile(cluster).changedCount).toBe(1)
     const replicaIds = [replicaOn(1), replicaOn(2, 1, 'new disk'), replicaOn(3)]
@@ -337,6 +338,7 @@ describe('automatic replica management', () => {
     reconcile(cluster)
     expect(cluster.partition('old').replicaIds).toContain(replicaOn(1))
     cluster.fence(1)
+    cluster.approveReplacement(1)
     cluster.register(1, { directoryId: directoryOf('new disk') })
     reconcile(cluster)
     expect(cluster.partition('old').replicaIds).toContain(replicaOn(1, 2, 'new disk'))

@@ -1,5 +1,5 @@
 import { type OptionDefinition, OptionsError, parseOption, unknownOptionMessage } from '../../base/options.ts'
-import { BROKER_STATE_OPTIONS } from '../../model/broker/broker-state.ts'
+import { BROKER_LIST_OPTIONS } from '../../model/broker/broker-state.ts'
 import {
   type BrokerOptionName,
   type BrokerOptionValues,
@@ -23,6 +23,7 @@ import {
   parseProtocolMap,
   type SecurityProtocol,
 } from './listeners.ts'
+import type { SeedOption } from './peer-options.ts'
 import { validateTopicDefaults } from './topic-config.ts'
 
 /** The memory limit for in-flight requests if queued.max.request.bytes is -1. */
@@ -173,19 +174,34 @@ export class BrokerOptions {
     return parseListenerAddress(this.get('peer.listener'))
   }
 
+  /** The option that names other brokers of the cluster, or `none`. */
+  get seedOption(): SeedOption {
+    if (this.get('peer.initial.brokers') !== null) return 'peer.initial.brokers'
+    return this.get('peer.join') === null ? 'none' : 'peer.join'
+  }
+
+  /** The bind address of each non-Kafka listener, or null if it is disabled. */
+  get nonKafkaListeners(): Readonly<Record<NonKafkaListener, HostAndPort | null>> {
+    return {
+      HTTP: this.httpListener,
+      RESP: this.respListener,
+      RLS: this.rlsListener,
+      PEER: this.peerListener,
+    }
+  }
+
+  /** Whether other brokers must present a secret or a certificate. */
+  get isPeerPortAuthenticated(): boolean {
+    return this.get('peer.secret') !== null || this.protocolOf('PEER').endsWith('SSL')
+  }
+
   /**
    * The host names by which clients may address this broker: those of its listeners, and
    * `http.allowed.hosts`.
    */
   get hostNames(): readonly string[] {
     const peer = parseListenerAddress(this.get('peer.advertised.listener'))
-    const nonKafkaListeners = [
-      this.httpListener,
-      this.rlsListener,
-      this.respListener,
-      this.peerListener,
-      peer,
-    ]
+    const nonKafkaListeners = [...Object.values(this.nonKafkaListeners), peer]
     const hosts = [...this.listeners, ...this.#advertised.values(), ...nonKafkaListeners].map(
       (address) => address?.host ?? '',
     )
@@ -245,7 +261,7 @@ export class BrokerOptions {
       )
     if (this.get('group.min.session.timeout.ms') > this.get('group.max.session.timeout.ms'))
       errors.push('group.min.session.timeout.ms must not exceed group.max.session.timeout.ms')
-    for (const name of Object.keys(BROKER_STATE_OPTIONS))
+    for (const name of BROKER_LIST_OPTIONS)
       if (this.#texts.has(name))
         errors.push(
           `${name}: this cluster-wide config cannot be set at startup; see \`millrace broker --help\` for the commands that set it`,

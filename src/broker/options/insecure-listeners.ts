@@ -1,6 +1,5 @@
 import type { BrokerOptions } from './broker-options.ts'
 import { isLoopback } from './host-and-port.ts'
-import type { NonKafkaListener } from './listeners.ts'
 
 /**
  * Checks that every listener authenticates its clients, binds to loopback, or is allowed by
@@ -17,10 +16,8 @@ export function insecureListenersError(options: BrokerOptions, alternative: stri
 
 /** Returns the names of the listeners that accept remote connections without authentication. */
 export function insecureListeners(options: BrokerOptions): readonly string[] {
-  const nonKafkaListeners: Record<NonKafkaListener, { readonly host: string } | null> = {
-    HTTP: options.httpListener,
-    RESP: options.respListener,
-    RLS: options.rlsListener,
+  const nonKafkaListeners = {
+    ...options.nonKafkaListeners,
     PEER: options.get('peer.secret') === null ? options.peerListener : null,
   }
   return [

@@ -44,6 +44,11 @@ export const networkOptions = {
     'Allows listeners without authentication (Kafka, HTTP, Redis, gRPC and peer) to bind to addresses other than loopback, as --insecure does. When false, a broker with such a listener does not start.',
     { isMillraceOnly: true },
   ),
+  'security.allow.unsecured': list(
+    '',
+    'Protections of a secured cluster that this broker may start without, as --allow-unsecured does: kafka, any-kafka, http, resp, rls, peer, acls and default-deny. Add permanently to stop requiring them in later starts.',
+    { isMillraceOnly: true },
+  ),
   'max.connection.creation.rate': int(
     '2147483647',
     'Maximum number of new connections per second across all listeners. Further connections are delayed. 0 is treated as 1.',

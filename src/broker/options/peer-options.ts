@@ -1,6 +1,10 @@
 import { boolean, int, list, long, millraceOnly, password, string } from '../../base/options.ts'
 import { NO_LISTENER, validateHostAndPort } from './host-and-port.ts'
 
+/** The options with which a broker can name the other brokers of its cluster. */
+export const SEED_OPTIONS = ['peer.join', 'peer.initial.brokers', 'none'] as const
+export type SeedOption = (typeof SEED_OPTIONS)[number]
+
 /** The broker options for inter-broker connections, cluster formation and feature activation. */
 export const peerOptions = millraceOnly({
   'peer.listener': string(

@@ -44,6 +44,11 @@ export const replicationOptions = {
     'IDs of brokers whose replicas are being moved to other brokers. Set by `millrace broker drain`.',
     { isMillraceOnly: true, dynamic: true, check: validateBrokerIds },
   ),
+  'replacing.brokers': list(
+    '',
+    'IDs of stopped brokers that may return with an empty data directory. An ID is removed when its broker returns. Set by `millrace broker replace`.',
+    { isMillraceOnly: true, dynamic: true, check: validateBrokerIds },
+  ),
   'leaving.brokers': list(
     '',
     'IDs of brokers that are being drained and will be unregistered once they are empty and stopped. Set by `millrace broker decommission`.',

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { PEER_PORT, PeerFixture } from '../../../test/support/fixtures/peer-fixture.ts'
 import { uuidFromRandom } from '../../base/uuid.ts'
 
-test('a newer process with a cloned data directory fences the older process', async () => {
+test('a newer process with a cloned data directory fences the older process until it exits', async () => {
   const fixture = new PeerFixture()
   const directoryId = uuidFromRandom(fixture.environment.randomBytes(16))
   const broker1 = await fixture.start(1)
@@ -16,4 +16,7 @@ test('a newer process with a cloned data directory fences the older process', as
   expect(clone.peers.isConnected(1)).toBe(true)
   expect(broker2.peers.isConnected(1)).toBe(false)
   expect(broker2.lines.some((line) => line.includes('a newer process is running as node 2'))).toBe(true)
+  await clone.peers.close()
+  await fixture.pass(2000)
+  expect(broker2.peers.isConnected(1)).toBe(true)
 })

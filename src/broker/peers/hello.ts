@@ -10,6 +10,7 @@ import {
   nullOr,
   objectOf,
   oneOf,
+  optional,
 } from '../../base/peer-schemas.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
 import { packr } from './frame.ts'
@@ -41,6 +42,7 @@ const isHello = objectOf<Hello>({
   features: listOf(boundedString(100), FEATURES_MAX),
   channel: oneOf(...CHANNELS),
   pairId: integerInRange(0),
+  startCount: optional(integerInRange(0)),
 })
 
 /** The identity that a broker process presents to other brokers. */
@@ -53,6 +55,8 @@ export interface PeerIdentity {
   readonly directoryId: Uuid
   /** A random id that changes each time the process starts. */
   readonly incarnation: Uuid
+  /** How many starts the data directory had recorded before this one, if any. An old copy has fewer. */
+  readonly startCount?: number | undefined
   /** The capabilities that the broker supports in addition to its protocol version. */
   readonly features: readonly string[]
 }
@@ -69,9 +73,9 @@ export type Hello = PeerIdentity & ConnectionPurpose
 
 /** Encodes a HELLO. Both sides' HMAC proofs cover these bytes. `nonce` must be NONCE_BYTES random bytes. */
 export function encodeHello(hello: Hello, nonce: Buffer): Buffer {
-  const { clusterId, nodeId, directoryId, incarnation, features, channel, pairId } = hello
+  const { clusterId, nodeId, directoryId, incarnation, features, channel, pairId, startCount } = hello
   const ids = [clusterId, nodeId, directoryId, incarnation]
-  return packr.pack([VERSION_MIN, VERSION_MAX, ...ids, features, channel, pairId, nonce])
+  return packr.pack([VERSION_MIN, VERSION_MAX, ...ids, features, channel, pairId, nonce, startCount])
 }
 
 /** Returns the frame header that carries an encoded HELLO. */
@@ -97,8 +101,9 @@ export function decodeHello(fields: readonly unknown[]): { readonly hello: Hello
       `no common inter-broker protocol version (${versions}): upgrade the older broker`,
     )
   }
-  const [clusterId, nodeId, directoryId, incarnation, features, channel, pairId, nonce] = values.slice(2)
-  const hello = { clusterId, nodeId, directoryId, incarnation, features, channel, pairId }
+  const [clusterId, nodeId, directoryId, incarnation, features, channel, pairId, nonce, startCount] =
+    values.slice(2)
+  const hello = { clusterId, nodeId, directoryId, incarnation, features, channel, pairId, startCount }
   if (!isHello(hello) || !Buffer.isBuffer(nonce) || nonce.length !== NONCE_BYTES) throw notAPeerError()
   return { hello, bytes }
 }
@@ -145,14 +150,19 @@ export function checkHello(local: PeerIdentity, remote: Hello): void {
   if (local.nodeId === remote.nodeId) throw duplicateNodeIdError(local, remote)
 }
 
-/** Throws a PeerRejectedError if the release of `remote` does not support a feature that the cluster uses. */
-export function checkRelease({ validateFeatures }: PeerContext, remote: PeerIdentity): void {
-  const error = validateFeatures?.(remote.features) ?? null
+/** Returns the error that rejects `remote` because its release or its data directory is too old, or null. */
+export function admissionErrorOf(context: PeerContext, remote: PeerIdentity): PeerRejectedError | null {
+  const error = context.validateFeatures?.(remote.features) ?? null
   if (error !== null)
-    throw new PeerRejectedError(
+    return new PeerRejectedError(
       'release-too-old',
       `${describePeer(remote)} runs a release that is too old: ${error}`,
     )
+  if (context.isObsolete?.(remote) !== true) return null
+  return new PeerRejectedError(
+    'outdated',
+    `${describePeer(remote)} was started with a replaced disk or an old copy of its data`,
+  )
 }
 
 /** Returns the error that rejects `remote` because `holder` already uses its node id. */
@@ -174,6 +184,8 @@ export interface PeerContext {
    * because an impostor that accepts a connection receives an HMAC made with it.
    */
   readonly secret: string | null
+  /** Returns whether a peer's data directory is known to be replaced, or to be an old copy. */
+  readonly isObsolete?: ((remote: PeerIdentity) => boolean) | undefined
   /** Returns why a peer with these features must not connect, or null. Default: all peers are accepted. */
   readonly validateFeatures?: ((features: readonly string[]) => string | null) | undefined
 }

@@ -3,7 +3,7 @@ import type { Timer } from '../../base/environment.ts'
 import type { NetworkConnection } from '../../base/network.ts'
 import { ConnectionPair, type ConnectionPairOwner, type PeerChannel } from './connection-pair.ts'
 import type { FrameConnection } from './frame-connection.ts'
-import { type ConnectionPurpose, checkRelease, type Hello, type PeerContext } from './hello.ts'
+import { admissionErrorOf, type ConnectionPurpose, type Hello, type PeerContext } from './hello.ts'
 import { PeerHandshake } from './peer-handshake.ts'
 import { PeerRejectedError } from './peer-rejected-error.ts'
 import type { Relays } from './relays.ts'
@@ -203,7 +203,8 @@ export class PeerDialer {
       )
     if (this.#pair !== null && this.#pair.remote.incarnation !== incarnation)
       throw new PeerRejectedError('outdated', `node ${nodeId} restarted during the connection attempt`)
-    checkRelease(this.#owner.context, remote)
+    const error = admissionErrorOf(this.#owner.context, remote)
+    if (error !== null) throw error
   }
 
   #onAttemptFailed(attempt: number, route: Route, error: Error): void {

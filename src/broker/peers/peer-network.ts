@@ -14,7 +14,7 @@ import {
   type Frame,
 } from './frame.ts'
 import { type FrameConnection, HeartbeatTimeoutError } from './frame-connection.ts'
-import { checkRelease, duplicateNodeIdError, type Hello, type PeerContext } from './hello.ts'
+import { admissionErrorOf, duplicateNodeIdError, type Hello, type PeerContext } from './hello.ts'
 import { NonMemberConnection, type NonMemberRequest, requestAsNonMember } from './non-member-connection.ts'
 import { type DialerOwner, PeerDialer } from './peer-dialer.ts'
 import { PeerHandshake } from './peer-handshake.ts'
@@ -205,11 +205,11 @@ export class PeerNetwork {
     if (peer.isConnected) this.#listener.onDisconnected(node)
   }
 
-  /** Closes the connections to brokers that no longer pass `validateFeatures`. */
+  /** Closes the connections to brokers whose release or data directory is now known to be too old. */
   revalidatePeers(): void {
     for (const peer of this.#peers.values()) {
       const { pair, dialer } = peer
-      if (pair === null || (this.context.validateFeatures?.(pair.remote.features) ?? null) === null) continue
+      if (pair === null || admissionErrorOf(this.context, pair.remote) === null) continue
       pair.close()
       peer.pair = null
       dialer?.scheduleReconnect()
@@ -338,16 +338,18 @@ export class PeerNetwork {
         'wrong-direction',
         `node ${nodeId} must wait for node ${localNodeId} to open the connection between the two brokers`,
       )
-    checkRelease(this.context, remote)
+    const error = admissionErrorOf(this.context, remote)
+    if (error !== null) throw error
     const peer = this.#peers.get(nodeId!)
-    if (peer?.incarnations.slice(0, -1).includes(incarnation))
+    // Only a connected process keeps others out, so one that has exited leaves no trace.
+    if (!peer?.pair) return
+    const previous = peer.pair.remote
+    if (previous.directoryId !== remote.directoryId) throw duplicateNodeIdError(previous, remote)
+    if (peer.incarnations.slice(0, -1).includes(incarnation))
       throw new PeerRejectedError(
         'outdated',
         `a newer process is running as node ${nodeId}, with the same data directory or a copy of it: stop one of the two processes`,
       )
-    const previous = peer?.pair?.remote
-    if (previous === undefined) return
-    if (previous.directoryId !== remote.directoryId) throw duplicateNodeIdError(previous, remote)
     if (previous.incarnation === incarnation && pairId < previous.pairId)
       throw new PeerRejectedError(
         'outdated',
@@ -360,8 +362,8 @@ export class PeerNetwork {
     if (channel !== 'non-member') {
       const node = remote.nodeId!
       const peer = this.#getOrCreatePeer(node)
-      if (!peer.incarnations.includes(remote.incarnation))
-        peer.incarnations = [...peer.incarnations, remote.incarnation].slice(-INCARNATIONS_MAX)
+      const others = peer.incarnations.filter((incarnation) => incarnation !== remote.incarnation)
+      peer.incarnations = [...others, remote.incarnation].slice(-INCARNATIONS_MAX)
       if (!peer.pair?.matches(remote)) this.#replacePair(peer, new ConnectionPair(node, remote, this.#owner))
       peer.pair!.add(channel, connection)
       return

@@ -11,7 +11,12 @@ import { StorageError } from '../../storage/files/storage-error.ts'
 import { loadJournal } from '../../storage/journal/journal-loader.ts'
 import type { ClientListener } from '../broker-settings.ts'
 import { AddressBook } from '../cluster/address-book.ts'
-import { type BrokerIdentity, resolveBrokerIdentity, verifyClusterId } from '../cluster/cluster-join.ts'
+import {
+  type BrokerIdentity,
+  type PeerBroker,
+  resolveBrokerIdentity,
+  verifyClusterId,
+} from '../cluster/cluster-join.ts'
 import { ClusterMember } from '../cluster/cluster-member.ts'
 import { AddressClaimReceiver, rejectIfMarked } from '../cluster/peer-address-conflicts.ts'
 import type { ReplicationTransport } from '../cluster/replication-transport.ts'
@@ -31,8 +36,9 @@ export async function establishBrokerIdentity(settings: ResolvedSettings): Promi
   const { options, fileSystem } = settings
   await rejectIfMarked(fileSystem, options.dataDirectory)
   const isMember = await hasMetadataLog(fileSystem, options.dataDirectory)
-  await failIfJournalLost(settings, isMember)
-  if (isMember) await verifyClusterId(settings)
+  const { members } = await AddressBook.open(fileSystem, options.dataDirectory, settings.logger)
+  await failIfJournalLost(settings, isMember, members)
+  if (isMember) await verifyClusterId(settings, members.length === 0)
   // A broker with the default peer listener does not wait for address claims. If one arrives later,
   // `AddressClaimReceiver` stops the broker.
   const listensForClaims = hasFixedPeerPort(options) && settings.isPeerListenerOptional !== true
@@ -67,10 +73,6 @@ function hasFixedPeerPort({ peerListener }: BrokerOptions): boolean {
   return peerListener !== null && peerListener.port !== 0
 }
 
-function isPeerPortAuthenticated(options: BrokerOptions): boolean {
-  return options.get('peer.secret') !== null || options.protocolOf('PEER').endsWith('SSL')
-}
-
 /**
  * Starts handling address claims, the messages in which another cluster reports that this broker's address
  * belongs to one of its members. Returns null if this broker has no fixed inter-broker port.
@@ -92,7 +94,7 @@ export function startAddressClaimReceiver(
     peers: member.peers,
     clusterId: image.clusterId,
     dataDirectory: options.dataDirectory,
-    isAuthenticated: isPeerPortAuthenticated(options),
+    isAuthenticated: options.isPeerPortAuthenticated,
     isNewAndAlone: () => isNewSingleBroker,
   })
 }
@@ -129,11 +131,11 @@ async function hasMetadataLog(fileSystem: FileSystem, dataDirectory: string): Pr
  * @throws StorageError `corrupt` if the journal is missing
  */
 async function failIfJournalLost(
-  { options, logger, fileSystem }: ResolvedSettings,
+  { options, fileSystem }: ResolvedSettings,
   isMember: boolean,
+  members: readonly PeerBroker[],
 ): Promise<void> {
   const { dataDirectory } = options
-  const { members } = await AddressBook.open(fileSystem, dataDirectory, logger)
   if (members.length === 0 && !isMember) return
   const names = await fileSystem.list(dataDirectory)
   // An empty file counts as missing, except on a broker that stopped while it was joining.
@@ -169,7 +171,7 @@ export async function openClusterMember(
     await addresses.flush()
     const context = { ...settings, network, replication, addresses, registry, clusterId, directoryId, host }
     const member = await ClusterMember.open(context)
-    if (!isPeerPortAuthenticated(options) && !isLoopback(options.peerListener!.host))
+    if (!options.isPeerPortAuthenticated && !isLoopback(options.peerListener!.host))
       logger.warn(
         'the inter-broker listener has no authentication, so any host that reaches it can act as a broker; set the same peer.secret on all brokers, or firewall the port',
         { address: options.get('peer.listener') },

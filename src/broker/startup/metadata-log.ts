@@ -1,13 +1,15 @@
 import type { Logger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { batchBytes } from '../../protocol/record-batch.ts'
 import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
 import { ClockFile } from '../../storage/directory/clock-file.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { isCorruptOrUnreadable, StorageError } from '../../storage/files/storage-error.ts'
 import { readUnsafeRecoveries } from '../../storage/inspection/unsafe-recovery-history.ts'
 import type { Log } from '../../storage/log/log.ts'
-import { readStoredPeerAddresses } from '../cluster/address-book.ts'
 import { PeerControllerClient } from '../cluster/peer-controller-client.ts'
+import type { BrokerImage } from '../metadata/broker-image.ts'
+import { decodeMetadataBatches } from '../metadata/decode-metadata-batches.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { FeatureLevelReconciler } from '../metadata/feature-level-reconciler.ts'
 import {
@@ -17,7 +19,9 @@ import {
   OFFSETS_TOPIC,
 } from '../metadata/internal-topics.ts'
 import type { DiscoveredTopic } from '../metadata/metadata-command.ts'
+import { applyConfigChanges } from '../metadata/metadata-image.ts'
 import { MetadataNode } from '../metadata/metadata-node.ts'
+import { checkProtections, PROTECTIONS_ENTRY } from '../options/protections.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import { LeaderlessRepair } from '../partition/leaderless-repair.ts'
 import { isDamagedSoleReplica } from '../partition/replica.ts'
@@ -29,6 +33,18 @@ import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
  * snapshot.
  */
 const SEGMENT_BYTES = 64 * 1024
+
+const LOG_CONFIG = {
+  requiresKeys: false,
+  decompressesBatches: false,
+  isCompacted: false,
+  hasDeletePolicy: false,
+  retentionMs: -1,
+  retentionBytes: -1,
+  segmentBytesMax: SEGMENT_BYTES,
+  durability: 'fsync',
+  minInsyncReplicas: 1,
+} as const satisfies Partial<TopicConfig>
 
 /**
  * Thrown after the files of the metadata log were repaired during startup. The caller must start the broker
@@ -58,22 +74,12 @@ export async function openMetadata(
     id: METADATA_TOPIC_ID,
     replicas: [{ index: 0, self, voters: hasJoined ? null : [self], isPreferred: !hasJoined }],
     internal: true,
-    config: {
-      ...defaults,
-      requiresKeys: false,
-      decompressesBatches: false,
-      isCompacted: false,
-      hasDeletePolicy: false,
-      retentionMs: -1,
-      retentionBytes: -1,
-      segmentBytesMax: SEGMENT_BYTES,
-      durability: 'fsync',
-      minInsyncReplicas: 1,
-    },
+    config: { ...defaults, ...LOG_CONFIG },
   })
   const controllerClient =
     member && new PeerControllerClient(member.peers, environment, partition.replica.consensus)
-  const metadata = new MetadataNode({ ...settings, clusterId, directoryId, controllerClient })
+  const incarnation = member?.peers.context.identity.incarnation
+  const metadata = new MetadataNode({ ...settings, clusterId, directoryId, incarnation, controllerClient })
   // If the disk fails while startup is waiting for other brokers, stop waiting and fail.
   directory.health.onFailure(() => metadata.close())
   try {
@@ -82,7 +88,10 @@ export async function openMetadata(
     if (partition.replica.isReadyLeader)
       await metadata.becomeController(new StateMachinePartition(partition, registry.trimmer))
     if (controllerClient !== null) {
-      member!.discoverPeers(await readStoredPeerAddresses(partition))
+      const { brokers, protections } = await readStoredMetadata(partition.log)
+      // Without its security settings, the broker may never reach a controller and load the image.
+      checkProtections(options, protections)
+      await member!.discoverPeers(brokers)
       member!.attachMetadata(partition, metadata, controllerClient)
     }
     const registered = metadata.register({ endpoints: [], peerAddress: member?.address ?? null })
@@ -136,6 +145,29 @@ function repairWhileWaiting(
     })
   })
   return Promise.race([registered, repaired]).finally(() => repair.close())
+}
+
+/**
+ * Reads what a starting broker needs before it contacts its peers from the local metadata log. That includes
+ * uncommitted records, because the commit offset is not known yet.
+ */
+async function readStoredMetadata(log: Log) {
+  const brokers = new Map<number, BrokerImage>()
+  let protections: ReadonlyMap<string, string> = new Map()
+  try {
+    await log.forEachBatchFrom(log.startOffset, (buffer, position) => {
+      const batch = buffer.subarray(position, position + batchBytes(buffer, position))
+      for (const event of decodeMetadataBatches(batch))
+        if (event.kind === 'broker-registered') brokers.set(event.broker.id, event.broker)
+        else if (event.kind === 'broker-unregistered') brokers.delete(event.brokerId)
+        else if ('resource' in event && event.resource === 'access' && event.name === PROTECTIONS_ENTRY)
+          protections = applyConfigChanges(protections, 'changes' in event ? event.changes : event.configs)
+    })
+  } catch (error) {
+    // A damaged log is repaired only after the leader has been found.
+    if (log.damage === null || !isCorruptOrUnreadable(error)) throw error
+  }
+  return { brokers, protections }
 }
 
 /**

@@ -1,4 +1,8 @@
-import { describeBrokerStates } from '../../kafka-client/admin/broker-state-admin.ts'
+import {
+  approveReplacement,
+  cancelReplacement,
+  describeBrokerStates,
+} from '../../kafka-client/admin/broker-state-admin.ts'
 import {
   type BrokerDescription,
   describeBrokers,
@@ -9,7 +13,9 @@ import {
 } from '../../kafka-client/admin/cluster-admin.ts'
 import { ignoreClientError } from '../../kafka-client/client-error.ts'
 import { countReplicas, listPlacements } from '../../kafka-client/reassignment/partition-placement.ts'
+import { formatPartitions } from '../../kafka-client/topic-partition.ts'
 import type { BrokerState } from '../../model/broker/broker-state.ts'
+import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
@@ -121,6 +127,31 @@ async function brokerUnregister({ output, cluster }: CliSession, id: number): Pr
   await output.status({ broker: id, unregistered: true }, `unregistered broker ${id}`)
 }
 
+/** Implements `broker replace`: lets a stopped broker return once with an empty data directory. */
+async function brokerReplace(
+  { output, cluster }: CliSession,
+  id: number,
+  options: { readonly acceptLoss?: boolean; readonly cancel?: boolean },
+): Promise<void> {
+  if (options.cancel === true) {
+    await cancelReplacement(cluster, id)
+    return output.status(
+      { broker: id, replacing: false },
+      `broker ${id} must keep its current data directory`,
+    )
+  }
+  const lost = (await listPlacements(cluster)).filter(({ replicas }) => replicas.every((node) => node === id))
+  if (lost.length > 0 && options.acceptLoss !== true)
+    throw new CliError(
+      `broker ${id} has the only replica of ${formatPartitions(lost)}: start it with its old disk, or pass --accept-loss to give up those records`,
+    )
+  await approveReplacement(cluster, id)
+  await output.status(
+    { broker: id, replacing: true },
+    `broker ${id} may now join with an empty data directory`,
+  )
+}
+
 /** Registers the `broker` command and its subcommands. */
 export function addBrokerCommands(program: CliCommand): void {
   const broker = program.command('broker').description('list, add, drain and remove brokers')
@@ -137,6 +168,17 @@ export function addBrokerCommands(program: CliCommand): void {
     .kafkaAction(brokerDescribe)
     .examples('millrace broker describe 2')
   addBrokerLifecycleCommands(broker)
+  broker
+    .command('replace')
+    .argument('<id>', 'broker ID', parseNonNegative)
+    .description('let a broker that lost its disk rejoin with an empty data directory')
+    .option('--accept-loss', 'proceed even if the broker had the only replica of a partition')
+    .option('--cancel', 'withdraw an approval that has not been used')
+    .kafkaAction(brokerReplace)
+    .details(
+      'Run this before or after you start the replacement with the old node.id and --join or --peers. The approval ends when the broker returns with any disk. Once a new disk has joined, the old one is rejected.',
+    )
+    .examples('millrace broker replace 3')
   broker
     .command('unregister')
     .argument('<id>', 'broker ID', parseNonNegative)

@@ -70,7 +70,7 @@ it('a partition stays leaderless if its only replica returns with an empty disk'
   await cli('topic create t --replication-factor 1')
   await cli('partition move t:0 --to 3 --wait 1m')
   await cluster.done(cluster.members.pop()!.broker.stop())
-  await cluster.join({ 'node.id': '3' })
+  await cluster.replace(3)
   await cluster.pass(120_000)
   await waitForUnhealthy(/^partitions without a leader: t \[0\]$/m)
   const [partition] = jsonOf(await cli('partition describe t --json'))

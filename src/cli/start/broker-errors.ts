@@ -1,3 +1,4 @@
+import { OptionsError } from '../../base/options.ts'
 import { ClusterBootstrapError } from '../../broker/cluster/cluster-bootstrap.ts'
 import { AddressConflictError } from '../../broker/cluster/peer-address-conflicts.ts'
 import { ReleaseTooOldError } from '../../broker/metadata/metadata-record-error.ts'
@@ -32,13 +33,14 @@ export function translateBrokerError(error: unknown, options: BrokerOptions): un
   if (cause instanceof ReleaseTooOldError) return new CliError(cause.message)
   if (error instanceof NotAMemberError)
     return new CliError(
-      `${error.message} (to rejoin the cluster, start with an empty --data directory and --join)`,
+      `${error.message} (check --data; to rejoin the cluster without this data, start with an empty directory and --join)`,
     )
   if (error instanceof ClusterBootstrapError)
     return new CliError(`failed to form a cluster from --peers: ${error.message}`)
   // This exit code keeps the systemd unit from restarting the broker.
   if (error instanceof AddressConflictError) return new CliError(error.message, EXIT_USAGE)
-  if (error instanceof TlsError) return new CliError(error.message, EXIT_USAGE)
+  if (error instanceof TlsError || error instanceof OptionsError)
+    return new CliError(error.message, EXIT_USAGE)
   if (error instanceof StorageError) return new CliError(describeStorageError(error, directory))
   if (isSystemError(error)) {
     const text =

@@ -163,6 +163,13 @@ const START_DETAILS = [
     'clients can connect.',
 ]
 
+const START_EXAMPLES = [
+  'millrace start --data /var/lib/millrace --listen 0.0.0.0:9092 --advertise broker.example:9092 --insecure',
+  'millrace start --http :9644 --insecure',
+  'millrace start --data ./second --listen 127.0.0.1:9093 --peer 127.0.0.1:9193 --join 127.0.0.1:9192',
+  'millrace start --set auto.create.topics.enable=false --set num.partitions=4',
+]
+
 /** Registers the `start` command. */
 export function addStartCommand(program: CliCommand): void {
   program
@@ -199,6 +206,10 @@ export function addStartCommand(program: CliCommand): void {
       'allow listeners without authentication to accept clients on other machines, which then have full access',
     )
     .option(
+      '--allow-unsecured <protection,...>',
+      'start on secured data without these protections, such as http or acls; the startup error lists them',
+    )
+    .option(
       '--peer <host:port>',
       `address of the listener for traffic between brokers (default: ${PEER_DEFAULT})`,
       parseListenAddress,
@@ -224,10 +235,5 @@ export function addStartCommand(program: CliCommand): void {
       return runStartCommand(io, json, options, startBroker)
     })
     .details(...START_DETAILS)
-    .examples(
-      'millrace start --data /var/lib/millrace --listen 0.0.0.0:9092 --advertise broker.example:9092 --insecure',
-      'millrace start --http :9644 --insecure',
-      'millrace start --data ./second --listen 127.0.0.1:9093 --peer 127.0.0.1:9193 --join 127.0.0.1:9192',
-      'millrace start --set auto.create.topics.enable=false --set num.partitions=4',
-    )
+    .examples(...START_EXAMPLES)
 }

@@ -26,6 +26,7 @@ export interface BrokerConfigFlags {
   readonly set?: Readonly<Record<string, string>>
   readonly http?: Address
   readonly insecure?: boolean
+  readonly allowUnsecured?: string
   readonly peer?: Address
   readonly join?: Address
   readonly peers?: readonly Address[]
@@ -137,6 +138,7 @@ function commandLineSettings(
     settings.set('advertised.listeners', `${LISTENER}://${formatAddress(options.advertise)}`)
   if (options.http !== undefined) settings.set('http.listener', formatAddress(options.http))
   if (options.insecure === true) settings.set('listeners.remote', 'true')
+  if (options.allowUnsecured !== undefined) settings.set('security.allow.unsecured', options.allowUnsecured)
   if (options.peer !== undefined || !has('peer.listener'))
     settings.set('peer.listener', options.peer ? formatAddress(options.peer) : PEER_DEFAULT)
   if (options.join !== undefined) settings.set('peer.join', formatAddress(options.join))

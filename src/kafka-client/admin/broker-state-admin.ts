@@ -1,11 +1,16 @@
 import { splitList } from '../../base/options.ts'
-import { BROKER_STATE_OPTIONS, type BrokerState } from '../../model/broker/broker-state.ts'
+import { sleep } from '../../base/timing.ts'
+import { BROKER_STATE_OPTIONS, type BrokerState, REPLACING_OPTION } from '../../model/broker/broker-state.ts'
 import { isKafkaError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
+import { describeBrokers } from './cluster-admin.ts'
 import { alterConfigs, type ConfigChange, type ConfigResource, describeConfigs } from './config-admin.ts'
 
 const CLUSTER_DEFAULT_RESOURCE: ConfigResource = { kind: 'broker', name: '' }
 const ATTEMPTS_MAX = 5
+/** Enough time for a controller election and the default `broker.session.timeout.ms`. */
+const FENCING_MS_MAX = 30_000
+const POLL_INTERVAL_MS = 250
 const STATE_CONFIG_NAMES = Object.keys(BROKER_STATE_OPTIONS) as (keyof typeof BROKER_STATE_OPTIONS)[]
 
 /**
@@ -45,6 +50,31 @@ export async function alterBrokerState(
       BROKER_STATE_OPTIONS[configName] === state ? { append: id } : { subtract: id },
     ]),
   )
+  await alterBrokerLists(cluster, changes)
+}
+
+/**
+ * Lets one empty data directory take over the ID of a stopped broker. First waits until the controller has
+ * fenced that broker.
+ * @throws KafkaError if the broker is unknown or keeps running
+ */
+export async function approveReplacement(cluster: Cluster, brokerId: number): Promise<void> {
+  const { environment } = cluster
+  const deadlineMs = environment.monotonicMs() + FENCING_MS_MAX
+  while (environment.monotonicMs() < deadlineMs) {
+    const { brokers } = await cluster.withRetries({}, () => describeBrokers(cluster))
+    if (!brokers.some((broker) => broker.brokerId === brokerId && !broker.fenced)) break
+    await sleep(environment, POLL_INTERVAL_MS)
+  }
+  await alterBrokerLists(cluster, new Map([[REPLACING_OPTION, { append: String(brokerId) }]]))
+}
+
+/** Withdraws an unused approval from `approveReplacement`. @throws KafkaError if the request fails */
+export function cancelReplacement(cluster: Cluster, brokerId: number): Promise<void> {
+  return alterBrokerLists(cluster, new Map([[REPLACING_OPTION, { subtract: String(brokerId) }]]))
+}
+
+async function alterBrokerLists(cluster: Cluster, changes: ReadonlyMap<string, ConfigChange>): Promise<void> {
   for (let attemptsLeft = ATTEMPTS_MAX; ; ) {
     try {
       return await alterConfigs(cluster, CLUSTER_DEFAULT_RESOURCE, changes)

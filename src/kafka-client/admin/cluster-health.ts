@@ -1,4 +1,4 @@
-import { filterInBackground } from '../../base/background-scan.ts'
+import { filterInBackground, scanInBackground } from '../../base/background-scan.ts'
 import { countBy, groupBy } from '../../base/collections.ts'
 import { withTimeout } from '../../base/timing.ts'
 import type { BrokerState } from '../../model/broker/broker-state.ts'
@@ -7,7 +7,7 @@ import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { ClientError, ignoreClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
 import { formatAddress } from '../connection/address.ts'
-import type { Placement } from '../reassignment/partition-placement.ts'
+import { type Placement, scanPlacements } from '../reassignment/partition-placement.ts'
 import { listOngoingReassignments } from '../reassignment/reassignments.ts'
 import { partitionKey, type TopicPartition } from '../topic-partition.ts'
 import { describeBrokerStates } from './broker-state-admin.ts'
@@ -70,7 +70,6 @@ export async function checkClusterHealth(
   probeMs?: number,
 ): Promise<ClusterHealth> {
   const { brokers } = await describeBrokers(cluster)
-  const toTopicPartition = ({ topic, partition }: TopicPartition): TopicPartition => ({ topic, partition })
   const unfenced = brokers.filter(({ fenced }) => !fenced).map(({ brokerId }) => brokerId)
   const views = new Map<number, string>()
   await Promise.all(
@@ -95,27 +94,29 @@ export async function checkClusterHealth(
   const disks = await Promise.all([...views.keys()].map((brokerId) => findUnwritableDisks(cluster, brokerId)))
   const responding = unfenced.filter((brokerId) => views.has(brokerId))
   const reports = await Promise.all(responding.map((brokerId) => fetchHealthReport(cluster, brokerId)))
-  const features = await describeFeatures(
-    cluster,
-    brokers.filter(({ brokerId }) => views.has(brokerId)),
-  )
+  const live = brokers.filter(({ brokerId }) => views.has(brokerId))
+  const features = await describeFeatures(cluster, live)
   const hasOfflineReplica = ({ offline }: Placement): boolean => offline.some((id) => views.has(id))
   const select = (accepts: (entry: Placement) => boolean) =>
     filterInBackground(cluster.environment, partitions, accepts)
   const degraded = await select(isDegraded)
+  const hasController =
+    brokers.some(({ controller }) => controller) && reports.some((report) => report?.isController !== false)
+  const isCurrent = hasController && responding.length === unfenced.length
+  const leaderless = isCurrent
+    ? degraded.filter(({ leaderId }) => leaderId < 0)
+    : await findLeaderless(cluster, partitions, responding)
   return {
     brokers: brokers.length,
     topics: (await select(({ partition }) => partition === 0)).length,
     partitions: partitions.length,
-    hasController:
-      brokers.some(({ controller }) => controller) &&
-      reports.some((report) => report?.isController !== false),
+    hasController,
     fenced: brokers.filter(({ fenced }) => fenced).map(({ brokerId }) => brokerId),
     duplicateAddresses: findDuplicateAddresses(brokers),
     isolated: findDivergentBrokers(views),
     unreachable: unfenced.filter((brokerId) => !views.has(brokerId)),
     disks: disks.flat(),
-    leaderless: degraded.filter(({ leaderId }) => leaderId < 0).map(toTopicPartition),
+    leaderless: leaderless.map(toTopicPartition),
     offline: degraded.filter(hasOfflineReplica).map(toTopicPartition),
     underReplicated: degraded
       .filter((entry) => {
@@ -134,6 +135,30 @@ export async function checkClusterHealth(
 }
 
 /**
+ * Returns the partitions that none of the `responding` brokers leads. Without a controller, the metadata keeps
+ * naming leaders that have stopped or resigned, but each broker still knows what it leads itself.
+ */
+async function findLeaderless(
+  cluster: Cluster,
+  partitions: readonly Placement[],
+  responding: readonly number[],
+): Promise<readonly Placement[]> {
+  const { environment } = cluster
+  const led = new Set<string>()
+  for (const brokerId of responding) {
+    const view = await scanPlacements(cluster, undefined, brokerId).catch(ignoreClientError)
+    await scanInBackground(environment, view ?? partitions, ({ topic, partition, leaderId }) => {
+      if (leaderId === brokerId) led.add(partitionKey(topic, partition))
+    })
+  }
+  return filterInBackground(
+    environment,
+    partitions,
+    ({ topic, partition }) => !led.has(partitionKey(topic, partition)),
+  )
+}
+
+/**
  * Fetches a broker's health report, or returns null if the broker has none, as with Apache Kafka. A failed
  * request is reported as an `unchecked` problem.
  */
@@ -149,6 +174,10 @@ async function fetchHealthReport(cluster: Cluster, brokerId: number): Promise<Pa
       problems: [{ kind: 'unchecked', message: `its replicas could not be checked: ${error.message}` }],
     }
   }
+}
+
+function toTopicPartition({ topic, partition }: TopicPartition): TopicPartition {
+  return { topic, partition }
 }
 
 function isDegraded({ leaderId, replicas, inSync, offline }: Placement): boolean {

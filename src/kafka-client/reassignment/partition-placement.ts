@@ -30,19 +30,28 @@ export async function listPlacements(cluster: Cluster): Promise<Placement[]> {
 /**
  * Like `listPlacements`, but reads small pages (KIP-966), so that a large cluster does not block the event loop.
  * @param names the topics to read. Default: all.
+ * @param brokerId the broker whose view to read. Default: any.
  */
-export async function scanPlacements(cluster: Cluster, names?: readonly string[]): Promise<Placement[]> {
+export async function scanPlacements(
+  cluster: Cluster,
+  names?: readonly string[],
+  brokerId?: number,
+): Promise<Placement[]> {
   if (names?.length === 0) return []
   const request = {
     topics: names?.map((name) => ({ name })) ?? [],
     responsePartitionLimit: PARTITIONS_PER_REQUEST,
   }
   const placements: Placement[] = []
-  let page = await cluster.sendToAny('DescribeTopicPartitions', { ...request, cursor: null })
+  const fetchPage = (cursor: { topicName: string; partitionIndex: number } | null) =>
+    brokerId === undefined
+      ? cluster.sendToAny('DescribeTopicPartitions', { ...request, cursor })
+      : cluster.sendToNode(brokerId, 'DescribeTopicPartitions', { ...request, cursor })
+  let page = await fetchPage(null)
   for (;;) {
     placements.push(...page.topics.flatMap(placementsOf))
     if (page.nextCursor === null) return placements
-    page = await cluster.sendToAny('DescribeTopicPartitions', { ...request, cursor: page.nextCursor })
+    page = await fetchPage(page.nextCursor)
   }
 }
 

@@ -14,3 +14,12 @@ export const BROKER_STATE_OPTIONS = {
 
 /** An administrative state that takes load off a broker. See `BROKER_STATE_OPTIONS`. */
 export type BrokerState = (typeof BROKER_STATE_OPTIONS)[keyof typeof BROKER_STATE_OPTIONS]
+
+/**
+ * The cluster-wide config that lists the stopped brokers whose ID a new data directory may take over. The
+ * controller removes a broker from the list when it returns, with any directory.
+ */
+export const REPLACING_OPTION = 'replacing.brokers'
+
+/** The cluster-wide configs that list broker IDs. */
+export const BROKER_LIST_OPTIONS: readonly string[] = [...Object.keys(BROKER_STATE_OPTIONS), REPLACING_OPTION]

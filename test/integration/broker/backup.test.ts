@@ -194,6 +194,8 @@ it('a user can create backups only with the ACLs listed in docs/operations/backu
   expect(await create()).toMatchObject({ exitCode: 0 })
   // The second backup also requests the topic configs.
   expect(await create()).toMatchObject({ exitCode: 0 })
+  await admin(`backup restore ${files}/place --data ${files}/data`)
+  await expect(EmbeddedBroker.start({ dataDirectory: `${files}/data` })).rejects.toThrow('is secured')
   await broker.stop()
 }, 60_000)
 

@@ -4,7 +4,6 @@ import { logRepair } from '../../../src/cli/log/log-commands.ts'
 import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata.ts'
 import { LeaderState } from '../../../src/raft/leader-state.ts'
 import { nodeOfReplica } from '../../../src/raft/model/replica-id.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { startWithFollower } from '../../support/brokers/lagging-metadata.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
@@ -83,7 +82,7 @@ test.each([
     await cluster.pass(ms)
     await cluster.done(second.broker.stop())
     cluster.members.splice(1, 1)
-    const replacement = await cluster.join({ 'node.id': '2' }, new MemoryFileSystem())
+    const replacement = await cluster.replace(2)
     await cluster.produce('t', 'after', [first, replacement])
     await waitForMove()
     await cluster.pass(2000)
@@ -165,7 +164,7 @@ test('a replica whose reassignment was cancelled too late takes over if the othe
   await cluster.pass(3000)
   release()
   await move(null)
-  const replacement = await cluster.join({ 'node.id': '3' }, new MemoryFileSystem())
+  const replacement = await cluster.replace(3)
   await cluster.pass(15_000)
   expect(replacement.broker.fileSystem.peek(LOG).toString('latin1')).toContain('acknowledged')
 }, 30_000)
@@ -189,7 +188,7 @@ test('a partition that was recovered as an empty log twice can be reassigned', a
   await waitForMove()
   for (const _ of ['once', 'again']) {
     await cluster.done(cluster.members.pop()!.broker.stop())
-    const { broker } = await cluster.join({ 'node.id': '3' })
+    const { broker } = await cluster.replace(3)
     while ((await broker.fileSystem.stat('/data/t-0')) === null) await cluster.pass(100)
     const proceed = async (): Promise<void> =>
       expect(

@@ -64,6 +64,7 @@ test('a leader with stale metadata does not undo a reassignment', async () => {
 test('a replica with stale metadata does not treat a replica on a new disk as lost and lead alone', async () => {
   await cluster.stop(2)
   cluster.disks.delete(2)
+  await cluster.approveReplacement(2, 1)
   await cluster.done(cluster.start(2, 2, JOIN))
   await reassign([2, 3])
   await cluster.stop(2)

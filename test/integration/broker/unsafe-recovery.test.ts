@@ -50,7 +50,7 @@ test('unsafe-recover lets one of three brokers continue alone and replicate to a
   const disk = new MemoryFileSystem()
   const isFenced = (): boolean => member.lines.some((line) => line.includes('is unreachable and was fenced'))
   await cluster.until(isFenced)
-  await cluster.join({ 'node.id': '2' }, disk)
+  await cluster.replace(2, disk)
   const expected = survivor!.broker.fileSystem.peek(PATH)
   while ((await disk.stat(PATH)) === null || !disk.peek(PATH).equals(expected)) await cluster.pass(100)
 })
@@ -61,7 +61,7 @@ test('a partition that lost its only replica is recovered as an empty log only i
   await cli('topic create t --replication-factor 1')
   await cli('partition move t:0 --to 3 --wait 1m')
   await cluster.done(cluster.members.pop()!.broker.stop())
-  const { broker } = await cluster.join({ 'node.id': '3' })
+  const { broker } = await cluster.replace(3)
   const { fileSystem } = broker
   while ((await fileSystem.stat('/data/t-0')) === null) await cluster.pass(100)
   const io = new FakeIo()

@@ -25,7 +25,7 @@ test('a broker with a wiped disk rejoins under its node ID and votes only after 
   await send('meanwhile')
   // The replacement waits until the old broker has been fenced.
   const disk = new MemoryFileSystem()
-  const replacement = await cluster.join({ 'node.id': `${nodeId}` }, disk)
+  const replacement = await cluster.replace(nodeId, disk)
   expect(
     cluster.members.some(({ lines }) => lines.some((line) => line.includes('is unreachable and was fenced'))),
   ).toBe(true)

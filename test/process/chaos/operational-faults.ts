@@ -1,3 +1,4 @@
+import { approveReplacement } from '../../../src/kafka-client/admin/broker-state-admin.ts'
 import { createTopic, deleteTopic } from '../../../src/kafka-client/admin/topic-admin.ts'
 import { isKafkaError } from '../../../src/kafka-client/client-error.ts'
 import type { Cluster } from '../../../src/kafka-client/cluster.ts'
@@ -69,19 +70,25 @@ export const drainBroker: FaultFactory = (context, victim) => {
   }
 }
 
-/** Restarts a broker with an empty disk and the same broker id. */
-export const wipeDisk: FaultFactory = ({ cluster, inSync }, victim) => ({
+/** Starts a stopped broker with an empty disk and the same broker id. */
+export async function replaceDisk(context: FaultContext, victim: number): Promise<void> {
+  await context.cluster.wipe(victim)
+  await asAdmin(context, (admin) => approveReplacement(admin, victim))
+  await context.cluster.start(victim)
+}
+
+/** Kills a broker, and later replaces its disk. */
+export const wipeDisk: FaultFactory = (context, victim) => ({
   name: `the disk of ${victim} is lost`,
   victims: [victim],
   begin: async () => {
     // Only one of three replicas may be lost at a time.
-    await inSync()
-    await cluster.kill(victim)
-    await cluster.wipe(victim)
+    await context.inSync()
+    await context.cluster.kill(victim)
   },
   end: async () => {
-    await cluster.start(victim)
-    await inSync()
+    await replaceDisk(context, victim)
+    await context.inSync()
   },
 })
 

@@ -1,6 +1,7 @@
 import { readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 import type { Fault, FaultContext, FaultFactory } from './fault-types.ts'
+import { replaceDisk } from './operational-faults.ts'
 
 const DAY_MS = 86_400_000
 const RACKS = ['a', 'a', 'b', 'b', 'c']
@@ -99,8 +100,7 @@ function fileDamageFault(
       await cluster.start(victim).catch(async (error: Error) => {
         if (!JOURNAL_FILES.test(damagedPath) || !error.message.includes('journal')) throw error
         context.log(`broker ${victim} rejected its journal; replacing its disk`)
-        await cluster.wipe(victim)
-        await cluster.start(victim)
+        await replaceDisk(context, victim)
       })
       await context.verifyReplicas()
     },

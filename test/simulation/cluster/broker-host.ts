@@ -55,7 +55,7 @@ export type OutboundHttpHandler = (
 ) => ReturnType<HttpSender['send']>
 
 /** The parts of a simulation that all hosts share. */
-interface HostContext {
+export interface HostContext {
   readonly clock: SimulatedClock
   readonly network: MemoryNetwork
   readonly events: EventLog
@@ -92,6 +92,10 @@ export class BrokerHost {
   /** The clocks and timers of the broker that was started last. */
   environment: SuspendableEnvironment | null = null
   disk = new MemoryFileSystem()
+  /** The disk that was replaced, until it boots again on another machine. */
+  oldDisk: MemoryFileSystem | null = null
+  /** The options from `optionsOf` at the last start. */
+  lastOptions: Readonly<Record<string, string>> = {}
   /** The broker, or null if it is down or still starting. */
   broker: Broker | null = null
   limiter = rateLimiterService.clone()
@@ -161,6 +165,7 @@ export class BrokerHost {
     events.add(this.name, 'starts')
     const network = this.#createNetwork(process)
     this.environment = new SuspendableEnvironment(process)
+    this.lastOptions = optionsOf(this)
     Broker.start({
       options: BrokerOptions.from({
         'log.dirs': '/data',
@@ -168,7 +173,7 @@ export class BrokerHost {
         'peer.listener': this.address,
         ...(this.rack === null ? {} : { 'broker.rack': this.rack }),
         ...(this.#lostId === null ? {} : { 'node.id': `${this.#lostId}` }),
-        ...optionsOf(this),
+        ...this.lastOptions,
       }),
       environment: this.environment,
       logger: events.loggerOf(this.name),
@@ -298,12 +303,13 @@ export class BrokerHost {
   }
 
   /**
-   * Replaces the disk with an empty one. The cluster readmits the broker only after it has detected its
-   * absence.
+   * Replaces the disk with an empty one. The cluster readmits the broker only after an operator has
+   * approved that.
    */
   loseDisk(): void {
     this.#context.events.add(this.name, 'has lost its disk')
     if (this.state !== 'down') this.kill()
+    this.oldDisk = this.disk
     this.disk = new MemoryFileSystem()
     this.replacesDiskIfStartFails = false
     this.#lostId = this.nodeId

@@ -1,7 +1,7 @@
 import { errorName } from '../../../src/protocol/error-codes.ts'
 import { seededRandom } from '../../support/data/seeded-random.ts'
 import { MemoryNetwork } from '../../support/fakes/memory-network.ts'
-import { BrokerHost, type OutboundHttpHandler } from './broker-host.ts'
+import { BrokerHost, type HostContext, type OutboundHttpHandler } from './broker-host.ts'
 import { SimulatedClock, SimulatedProcess } from './clock.ts'
 import { ClusterClient, type ReportedLeader } from './cluster-client.ts'
 import { ensureTopic, unhealthyReason } from './cluster-state.ts'
@@ -74,6 +74,9 @@ export class ClusterSimulation {
   readonly delayMs = DELAY_MS
   readonly admin: ClusterClient
   readonly #processes = new Map<string, SimulatedProcess>()
+  readonly #hostContext: HostContext
+  /** The machines that an operator started by mistake. They are not part of the cluster. */
+  readonly #strays: BrokerHost[] = []
   #failure: Error | null = null
   #isFinished = false
   readonly scenario: Scenario
@@ -123,6 +126,7 @@ export class ClusterSimulation {
       onExit: () => this.disruptionsMs.push(this.clock.nowMs),
       onError: (error: unknown) => this.fail(error),
     }
+    this.#hostContext = context
     for (let index = 0; index < brokers + late; index++)
       this.hosts.push(new BrokerHost(`b${index + 1}`, RACKS[brokers]?.[index] ?? null, context))
     this.admin = this.newClient('admin')
@@ -148,8 +152,16 @@ export class ClusterSimulation {
     }
   }
 
+  /** Creates another machine with the broker ID and the last start command of `host`. */
+  newStray({ nodeId, rack, lastOptions }: BrokerHost): BrokerHost {
+    const optionsOf = () => ({ ...lastOptions, 'node.id': `${nodeId}` })
+    const stray = new BrokerHost(`stray${this.#strays.length + 1}`, rack, { ...this.#hostContext, optionsOf })
+    this.#strays.push(stray)
+    return stray
+  }
+
   #machineAt(hostName: string): string | undefined {
-    return this.hosts.find((host) => host.hostName === hostName)?.name
+    return [...this.hosts, ...this.#strays].find((host) => host.hostName === hostName)?.name
   }
 
   /** Records a leader event, and injects the triggered fault if it waits for that event. */
@@ -180,7 +192,8 @@ export class ClusterSimulation {
   }
 
   #processOf(name: string): SimulatedProcess {
-    return this.hosts.find((host) => host.name === name)?.process ?? this.#processes.get(name)!
+    const hasName = (host: BrokerHost) => host.name === name
+    return (this.hosts.find(hasName) ?? this.#strays.find(hasName))?.process ?? this.#processes.get(name)!
   }
 
   /** The network names of all brokers and clients. */

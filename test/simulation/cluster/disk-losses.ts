@@ -1,6 +1,7 @@
 import { BATCH_HEADER_BYTES, batchBytes } from '../../../src/protocol/record-batch.ts'
+import { replacementRequest } from '../../support/clients/replacement-request.ts'
 import type { BrokerHost } from './broker-host.ts'
-import type { ClusterClient } from './cluster-client.ts'
+import { type ClusterClient, isNoResponse } from './cluster-client.ts'
 import type { ClusterSimulation } from './cluster-simulation.ts'
 import { metadataOf, quorumOf } from './cluster-state.ts'
 import { damageJournal } from './file-damage.ts'
@@ -9,6 +10,7 @@ import { damageJournal } from './file-damage.ts'
 const CRC_COVERAGE_START = 21
 /** The in-sync replicas that every partition needs before a disk may be lost. */
 const REPLICAS_MIN = 3
+const APPROVAL_INTERVAL_MS = 1_000
 
 /** Flips a bit in a closed segment on the run's faulty disk, if it has such a segment. */
 export async function flipBit(simulation: ClusterSimulation): Promise<void> {
@@ -92,6 +94,15 @@ export async function loseDisk(simulation: ClusterSimulation, admin: ClusterClie
     host.replacesDiskIfStartFails = true
   }
   host.start()
+  while (host.replacesDiskIfStartFails || !host.isMember) {
+    if (!host.isMember)
+      await admin
+        .callAny('IncrementalAlterConfigs', 1, replacementRequest(host.nodeId!))
+        .catch((error: unknown) => {
+          if (!isNoResponse(error)) throw error
+        })
+    await admin.process.sleep(APPROVAL_INTERVAL_MS)
+  }
 }
 
 async function isFullyReplicated(admin: ClusterClient): Promise<boolean> {

@@ -19,6 +19,7 @@ import {
   pathsOf,
   stallLeadershipTransfer,
 } from './targeted-faults.ts'
+import { bootOldDirectory, startOnEmptyDirectory } from './wrong-directories.ts'
 
 /** A kind of fault. `inject` returns the function that ends it. */
 interface Fault {
@@ -108,6 +109,19 @@ const FAULTS: readonly Fault[] = [
     weight: 7,
     isPossible: ({ scenario }) => scenario.disks !== 'none',
     inject: corruptOrLoseDisk,
+  },
+  {
+    name: 'empty data directory',
+    weight: 3,
+    // The approval for a lost disk is valid for any empty directory.
+    isPossible: ({ scenario }) => scenario.brokers >= 3 && scenario.disks !== 'loss',
+    inject: (simulation) => adminFault(simulation, () => simulation.spawn(startOnEmptyDirectory(simulation))),
+  },
+  {
+    name: 'old data directory',
+    weight: 10,
+    isPossible: ({ scenario }) => scenario.disks === 'loss',
+    inject: (simulation) => adminFault(simulation, () => simulation.spawn(bootOldDirectory(simulation))),
   },
   {
     name: 'damaged records',

@@ -47,6 +47,25 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
     edit('src/raft/leader-state.js', DURABLE_POSITION, WRITTEN_POSITION),
   ),
   mutant(
+    'an empty data directory takes over a broker ID without approval',
+    { seed: 1, symptom: /an empty data directory served/, options: { only: 'empty data', faults: 3 } },
+    edit(
+      'src/broker/metadata/broker-replacement.js',
+      'if (isTakeoverIntended(command, holder, image))',
+      'if (true)',
+    ),
+  ),
+  mutant(
+    'an old data directory locks out its replacement',
+    { seed: 1, options: { only: 'old data', disks: 'loss' } },
+    edit('src/broker/peers/hello.js', 'context.isObsolete?.(remote) !== true', 'true'),
+    edit(
+      'src/broker/peers/peer-network.js',
+      'if (!peer?.pair)',
+      "if (peer?.incarnations.slice(0, -1).includes(incarnation)) throw new PeerRejectedError('outdated', ''); if (!peer?.pair)",
+    ),
+  ),
+  mutant(
     'producer state is not rebuilt after a truncation',
     {
       seed: 3,

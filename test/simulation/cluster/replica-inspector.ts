@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../../src/base/collections.ts'
 import type { Partition } from '../../../src/broker/partition/partition.ts'
 import { PartitionRegistry } from '../../../src/broker/partition/partition-registry.ts'
 import type { BrokerHost } from './broker-host.ts'
@@ -19,8 +20,12 @@ export class OpenReplicas {
   constructor(hosts: readonly BrokerHost[]) {
     this.#hosts = hosts
     const [registries, attach] = [this.#registries, this.#attach]
+    const directories = new Map<number, Set<string>>()
     PartitionRegistry.prototype.attach = function (this: PartitionRegistry, ...parts) {
-      registries.set(this.nodeId, this)
+      const [{ directoryId }] = parts
+      const seen = getOrCreate(directories, this.nodeId, () => new Set()).add(directoryId)
+      // A replaced disk that boots again is not the broker.
+      if ([...seen].at(-1) === directoryId) registries.set(this.nodeId, this)
       attach.apply(this, parts)
     }
   }

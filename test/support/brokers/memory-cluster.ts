@@ -4,6 +4,7 @@ import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata
 import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { batchOf, createTopics, produce } from '../clients/kafka-request-helpers.ts'
+import { replacementRequest } from '../clients/replacement-request.ts'
 import type { WireClient } from '../clients/wire-client.ts'
 import { recordingLogger } from '../fakes/recording-logger.ts'
 import { SkewedEnvironment } from '../fakes/skewed-environment.ts'
@@ -63,6 +64,14 @@ export class MemoryCluster {
     await this.done(member.client.call('ApiVersions', 0, defaultApiVersionsRequest()))
     this.members.push(member)
     return member
+  }
+
+  /** Approves the replacement of a stopped broker, and starts it on an empty disk. */
+  async replace(id: number, fileSystem = new MemoryFileSystem()): Promise<Member> {
+    const approve = () => this.members[0]!.client.call('IncrementalAlterConfigs', 1, replacementRequest(id))
+    const joining = this.join({ 'node.id': `${id}` }, fileSystem)
+    while ((await this.done(approve())).responses[0]!.errorCode !== 0) await this.pass(500)
+    return joining
   }
 
   /** Advances the clock until `work` settles. */

@@ -3,6 +3,7 @@ import { ManualEnvironment } from '../../../src/base/environment.ts'
 import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { batchOf, createTopics, produce } from '../clients/kafka-request-helpers.ts'
+import { replacementRequest } from '../clients/replacement-request.ts'
 import type { WireClient } from '../clients/wire-client.ts'
 import { MemoryNetwork } from '../fakes/memory-network.ts'
 import { advanceUntilSettled, until } from '../runtime/wait.ts'
@@ -65,6 +66,18 @@ export class NetworkedCluster {
     const brokers = ids.map((id) => this.running.get(id)!.broker)
     for (const id of ids) this.running.delete(id)
     await this.done(Promise.all(brokers.map((broker) => broker.stop())))
+  }
+
+  /** Approves the replacement of the stopped broker `id` through broker `via`. */
+  approveReplacement(id: number, via: number): Promise<void> {
+    return this.eventually(async () => {
+      const { responses } = await this.clientOf(via).call(
+        'IncrementalAlterConfigs',
+        1,
+        replacementRequest(id),
+      )
+      return responses[0]!.errorCode === 0
+    })
   }
 
   clientOf(id: number): WireClient {
