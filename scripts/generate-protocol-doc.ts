@@ -58,7 +58,8 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
   DescribeClientQuotas: 'Reflects changes immediately.',
   AlterClientQuotas:
     '[Quotas](../operations/quotas.md) are token buckets. Non-finite values are rejected; Kafka accepts them. An entity listed twice in a request is left unchanged. `cluster_producer_byte_rate` and `cluster_consumer_byte_rate` are Millrace extensions.',
-  AlterUserScramCredentials: 'An empty password returns UNACCEPTABLE_CREDENTIAL.',
+  AlterUserScramCredentials:
+    'An empty password returns UNACCEPTABLE_CREDENTIAL. One request can set or delete both mechanisms of a user, atomically. A change ends the sessions of the user, and replacing a password deletes the delegation tokens that the user requested.',
   AlterReplicaLogDirs: 'A broker has one data directory. Any other directory returns LOG_DIR_NOT_FOUND.',
   UnregisterBroker:
     'Returns INVALID_REQUEST while the broker is running or has replicas. Kafka checks neither.',

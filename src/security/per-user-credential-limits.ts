@@ -1,5 +1,10 @@
 import type { Principal, StoredCredential } from '../model/security/access-control.ts'
 import {
+  CredentialChanges,
+  DERIVED_CREDENTIAL_TABLES,
+  serializeUserKeys,
+} from '../model/security/credential-changes.ts'
+import {
   entryRemovals,
   type SecurityEntry,
   type SecurityEntryChange,
@@ -9,8 +14,6 @@ import {
 /** The maximum number of API keys, or of delegation tokens, that one user may have. */
 const ENTRIES_PER_OWNER_MAX = 1_000
 const LENGTH_PER_OWNER_MAX = 512 * 1024
-/** The security tables in the cluster metadata whose entries belong to a user. */
-const OWNED_TABLES = ['api-key', 'delegation-token', 'session'] as const
 
 /**
  * Returns whether a user may add another API key or delegation token. All security tables and configs share
@@ -51,21 +54,23 @@ interface InheritedLimits {
  */
 export function inheritedLimits(store: SecurityStore, owner: string, creator?: Principal): InheritedLimits {
   const preconditions = creator?.credential === undefined ? [] : [creator.credential]
-  const [stored] = store.entries('user').get(owner) ?? []
-  if (stored !== undefined) preconditions.push({ user: owner, mechanism: stored[0], keys: stored[1] })
+  const keys = serializeUserKeys(store.entries('user').get(owner))
+  if (keys !== '') preconditions.push({ user: owner, keys })
   return { expiresMsMax: creator?.expiresMs ?? Number.POSITIVE_INFINITY, preconditions }
 }
 
 /**
- * Returns the changes that delete the API keys and delegation tokens of these users. The controller deletes
- * any that remain together with the user; deleting the known ones first keeps that batch small.
+ * Returns the changes that delete the API keys and delegation tokens that end with `userUpdates`. The
+ * controller deletes any that remain in the update's batch; deleting the known ones first keeps that batch small.
  */
-export function ownedCredentialRemovals(
+export function derivedCredentialRemovals(
   store: SecurityStore,
-  owners: ReadonlySet<string>,
+  userUpdates: readonly SecurityEntryChange[],
 ): readonly SecurityEntryChange[] {
-  if (owners.size === 0) return []
-  const isOwned = (entry: SecurityEntry) =>
-    owners.has(entry.get('owner') ?? '') || owners.has(entry.get('requester') ?? '')
-  return OWNED_TABLES.flatMap((table) => entryRemovals(store, table, isOwned))
+  const users = new CredentialChanges()
+  for (const { name, fields } of userUpdates) users.add(name, store.entries('user').get(name), fields)
+  if (users.isEmpty) return []
+  return DERIVED_CREDENTIAL_TABLES.flatMap((table) =>
+    entryRemovals(store, table, (entry) => users.ends(entry)),
+  )
 }

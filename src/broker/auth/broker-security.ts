@@ -8,6 +8,7 @@ import { ApiKeys } from '../../security/api-keys/api-keys.ts'
 import { AccessCounters } from '../../security/audit/access-counters.ts'
 import { AuditLog, type AuditWriter } from '../../security/audit/audit-log.ts'
 import { AuditedAuthorizer } from '../../security/audit/audited-authorizer.ts'
+import type { JwtValidator } from '../../security/jwt/jwt-validator.ts'
 import { DelegationTokens } from '../../security/tokens/delegation-tokens.ts'
 import { ensureBootstrapUsers, parseBootstrapUsers } from '../../security/users/bootstrap-users.ts'
 import { PasswordHasher } from '../../security/users/password-hasher.ts'
@@ -121,6 +122,11 @@ export class BrokerSecurity {
   /** Returns the authenticator for the HTTP, Redis or gRPC listener. */
   authenticatorFor(listener: NonKafkaListener): Authenticator {
     return this.#authentication.createAuthenticator(listener)
+  }
+
+  /** Returns the JWT validator that `authenticatorFor` uses, or null if the listener accepts no JWTs. */
+  jwtValidatorFor(listener: NonKafkaListener): JwtValidator | null {
+    return this.#authentication.jwtValidatorOf(listener)
   }
 
   /**

@@ -27,7 +27,16 @@ export class HttpEndpointAuth extends DeferredEndpointAuth {
     this.#context = {
       sessions:
         hasAuthenticator && options.get('console.enable')
-          ? new Sessions({ store, environment, accounts, apiKeys, configuredPassword, clusterId, lifetimeMs })
+          ? new Sessions({
+              store,
+              environment,
+              accounts,
+              apiKeys,
+              tokens: security.jwtValidatorFor('HTTP'),
+              configuredPassword,
+              clusterId,
+              lifetimeMs,
+            })
           : null,
       aclAuthorizer,
       audit,
@@ -49,7 +58,7 @@ export class HttpEndpointAuth extends DeferredEndpointAuth {
     return requireLoaded(this.#context)
   }
 
-  verifySession(cookies: string): Principal | null {
+  async verifySession(cookies: string): Promise<Principal | null> {
     return this.sessionContext.sessions?.principalOf(cookies) ?? null
   }
 }

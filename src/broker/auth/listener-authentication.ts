@@ -1,8 +1,10 @@
+import { getOrCreate } from '../../base/collections.ts'
 import { OptionsError } from '../../base/options.ts'
 import { sleep } from '../../base/timing.ts'
 import type { Authenticator } from '../../model/security/access-control.ts'
 import { SCRAM_MECHANISMS } from '../../protocol/scram/keys.ts'
 import type { ApiKeys } from '../../security/api-keys/api-keys.ts'
+import type { JwtValidator } from '../../security/jwt/jwt-validator.ts'
 import { CLUSTER_MECHANISM, createClusterMechanism } from '../../security/sasl/cluster-mechanism.ts'
 import type { SaslMechanism } from '../../security/sasl/mechanism.ts'
 import { oauthBearerMechanism } from '../../security/sasl/oauthbearer.ts'
@@ -42,6 +44,7 @@ export class ListenerAuthentication {
   readonly #settings: BrokerSettings
   readonly #credentials: CredentialStores
   readonly #recorder: LoginRecorder
+  readonly #jwtValidators = new Map<NonKafkaListener, JwtValidator>()
 
   constructor(settings: BrokerSettings, credentials: CredentialStores, recorder: LoginRecorder) {
     this.#settings = settings
@@ -72,21 +75,27 @@ export class ListenerAuthentication {
 
   /** Creates the password, API key and JWT authenticator for the HTTP, Redis or gRPC listener. */
   createAuthenticator(listener: NonKafkaListener): Authenticator {
-    const { options, environment } = this.#settings
-    const hasJwksUrl = options
-      .forListener(listener, 'OAUTHBEARER')
-      .isSet('sasl.oauthbearer.jwks.endpoint.url')
+    const { environment } = this.#settings
     const users = this.#usersOf(listener)
     return new CredentialAuthenticator({
       environment,
       passwords: users,
       apiKeys: this.#credentials.apiKeys,
-      tokens: hasJwksUrl ? createListenerJwtValidator(options, listener, this.#settings) : null,
+      tokens: this.jwtValidatorOf(listener),
       onRejected: (clientHost, user) => {
         const name = loggableUserName(user, users)
         return sleep(environment, this.#recorder.recordEndpointFailure(listener, clientHost, name))
       },
     })
+  }
+
+  /** Returns the JWT validator of the HTTP, Redis or gRPC listener, or null if it accepts no JWTs. */
+  jwtValidatorOf(listener: NonKafkaListener): JwtValidator | null {
+    const { options } = this.#settings
+    if (!options.forListener(listener, 'OAUTHBEARER').isSet('sasl.oauthbearer.jwks.endpoint.url')) return null
+    return getOrCreate(this.#jwtValidators, listener, () =>
+      createListenerJwtValidator(options, listener, this.#settings),
+    )
   }
 
   #mechanismsOf(listener: string): readonly SaslMechanism[] {

@@ -16,6 +16,9 @@ async function startFixture(allows: Authorizer['allows'] | null, isReachable = t
     environment,
     security: {
       authorizer: allows && { allows, allowsAny: () => true },
+      aclAuthorizer: null,
+      audit: null,
+      counters: { allowed: 0, denied: 0 },
       accounts: { idOf: () => null },
       tables: { subscribe() {} },
     },

@@ -16,11 +16,18 @@ import {
   permissionDeniedMessage,
 } from '../../model/security/permissions.ts'
 import { fencedTargetError, findMissingServicePermission } from '../../model/security/service-permissions.ts'
+import type { AclAuthorizer } from '../../security/acl/acl-authorizer.ts'
 import { createApiKeyScope } from '../../security/api-keys/key-scope.ts'
+import type { AccessCounters } from '../../security/audit/access-counters.ts'
+import type { AuditLog } from '../../security/audit/audit-log.ts'
 import type { SecurityStore } from '../../security/security-store.ts'
 import { accountIdOf } from '../../security/users/scram-keys-codec.ts'
 import type { UserAccounts } from '../../security/users/user-accounts.ts'
-import { type DenialOf, STALE_ACLS_REASON } from '../../state-machine/service/service-access.ts'
+import {
+  type ClientAccess,
+  type DenialOf,
+  STALE_ACLS_REASON,
+} from '../../state-machine/service/service-access.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { requiresFence } from '../options/topic-config.ts'
 
@@ -43,6 +50,9 @@ interface OwnerAuthorizerOptions {
   readonly security: {
     /** The ACL authorizer, or null if authorization is disabled. */
     readonly authorizer: Authorizer | null
+    readonly aclAuthorizer: Pick<AclAuthorizer, 'hasExclusions'> | null
+    readonly audit: Pick<AuditLog, 'recordDecision'> | null
+    readonly counters: Pick<AccessCounters, 'allowed' | 'denied'>
     readonly accounts: Pick<UserAccounts, 'idOf'>
     readonly tables: Pick<SecurityStore, 'subscribe'>
   }
@@ -218,6 +228,16 @@ export class OwnerAuthorizer {
     const denial = this.#check(owner, permissions) ?? this.fencedTargetError(permissions)
     this.#denials.set(definition, { version, owner, permissionsOf, denial })
     return denial
+  }
+
+  readonly clientAccess: ClientAccess = {
+    audit: (client, { operation, type, name }, isAllowed) => {
+      const { audit, counters } = this.#options.security
+      counters[isAllowed ? 'allowed' : 'denied']++
+      audit?.recordDecision(callerOf(client), operation, type, name, isAllowed)
+    },
+    hasExclusions: (client, operation, type) =>
+      this.#options.security.aclAuthorizer?.hasExclusions(callerOf(client), operation, type) ?? false,
   }
 
   #check(owner: Owner | undefined, permissions: readonly Permission[]): string | null {

@@ -106,9 +106,7 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
           }),
           ITEMS_MAX,
         ),
-        preconditions: optional(
-          listOf(objectOf({ user: isKafkaString, mechanism: isKafkaString, keys: isKafkaString }), ITEMS_MAX),
-        ),
+        preconditions: optional(listOf(objectOf({ user: isKafkaString, keys: isKafkaString }), ITEMS_MAX)),
       }),
       ITEMS_MAX,
     ),

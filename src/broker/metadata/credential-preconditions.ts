@@ -1,4 +1,8 @@
-import type { StoredCredential } from '../../model/security/access-control.ts'
+import {
+  CredentialChanges,
+  DERIVED_CREDENTIAL_TABLES,
+  serializeUserKeys,
+} from '../../model/security/credential-changes.ts'
 import type { ConfigAlteration } from './metadata-command.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 
@@ -6,12 +10,7 @@ import type { MetadataEvent } from './metadata-event.ts'
 type AccessEntries = ReadonlyMap<string, ReadonlyMap<string, string>>
 
 const USER_PREFIX = 'user:'
-const DERIVED_TABLES = ['api-key:', 'delegation-token:', 'session:']
-/**
- * The fields of an API key or delegation token that refer to a user. Deleting that user also deletes the key
- * or token.
- */
-const USER_FIELDS = ['owner', 'requester']
+const DERIVED_PREFIXES = DERIVED_CREDENTIAL_TABLES.map((table) => `${table}:`)
 
 /**
  * Whether every credential that an alteration depends on is unchanged. The submitting broker may have stale
@@ -21,34 +20,30 @@ export function arePreconditionsMet(
   { preconditions = [] }: ConfigAlteration,
   access: AccessEntries,
 ): boolean {
-  return preconditions.every(
-    ({ user, mechanism, keys }: StoredCredential) => access.get(USER_PREFIX + user)?.get(mechanism) === keys,
-  )
+  return preconditions.every(({ user, keys }) => serializeUserKeys(access.get(USER_PREFIX + user)) === keys)
 }
 
 /**
- * Returns the events that remove the API keys and delegation tokens of the users that `events` delete. They
- * belong in the same batch, so that a key never exists without its user.
+ * Returns the events that remove the API keys and delegation tokens that end with the changes to users in
+ * `events`. They belong in the same batch, so that a key never outlives its user or password.
  */
 export function planOrphanedCredentialRemovals(
   events: readonly MetadataEvent[],
   access: AccessEntries,
 ): MetadataEvent[] {
   const changed = new Set<string>()
-  const deletedUsers = new Set<string | undefined>()
+  const users = new CredentialChanges()
   for (const event of events) {
     if (event.kind !== 'configs-changed' || event.resource !== 'access') continue
     const { name, changes } = event
     changed.add(name)
-    const isDeleted =
-      changes.length === access.get(name)?.size && changes.every(([, value]) => value === null)
-    if (isDeleted && name.startsWith(USER_PREFIX)) deletedUsers.add(name.slice(USER_PREFIX.length))
+    if (name.startsWith(USER_PREFIX)) users.add(name.slice(USER_PREFIX.length), access.get(name), changes)
   }
   const removals: MetadataEvent[] = []
-  if (deletedUsers.size === 0) return removals
+  if (users.isEmpty) return removals
   for (const [name, entry] of access) {
-    if (!DERIVED_TABLES.some((table) => name.startsWith(table))) continue
-    if (changed.has(name) || !USER_FIELDS.some((field) => deletedUsers.has(entry.get(field)))) continue
+    if (!DERIVED_PREFIXES.some((prefix) => name.startsWith(prefix))) continue
+    if (changed.has(name) || !users.ends(entry)) continue
     const changes = Array.from(entry.keys(), (field) => [field, null] as const)
     removals.push({ kind: 'configs-changed', resource: 'access', name, changes })
   }

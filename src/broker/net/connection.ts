@@ -224,9 +224,12 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
   }
 
   /**
-   * Closes the connection if the client has been idle, stalled or too slow for too long. Call periodically.
+   * Closes the connection if the client has been idle, stalled or too slow for too long, or if its session was
+   * revoked. Call periodically.
    */
   checkProgress(nowMs: number): void {
+    // Pending responses are still sent, because a client may have changed its own password.
+    if (this.info.session?.isRevoked?.() === true) this.end()
     const bytesRead = this.#socket.bytesRead
     const outputProgress = this.#writer.progressBytes
     if (bytesRead !== this.#lastBytesRead || outputProgress !== this.#lastOutputProgress) {

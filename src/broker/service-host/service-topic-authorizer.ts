@@ -6,6 +6,7 @@ import { findMissingServicePermission } from '../../model/security/service-permi
 import type { BuiltInService, ServiceSources } from '../../state-machine/service/define-service.ts'
 import {
   type Actor,
+  type ClientAccess,
   type DefinitionRequest,
   type DenialOf,
   SERVICE_ACTOR,
@@ -37,6 +38,7 @@ const problem = defineProblems({
  */
 export class BrokerServiceAccess implements ServiceAccess {
   readonly denialOf: DenialOf
+  readonly clientAccess: ClientAccess
   /** The internal topics that the service may use. */
   readonly internalTopics: readonly string[]
   readonly #sources: Service['sources']
@@ -63,6 +65,7 @@ export class BrokerServiceAccess implements ServiceAccess {
       (name) => typeof name === 'string',
     )
     this.denialOf = owners.denialOf
+    this.clientAccess = owners.clientAccess
     this.#sources = sources
     this.#owners = owners
     this.#metadata = metadata

@@ -120,7 +120,7 @@ export function addUserCommands(program: CliCommand): void {
     .description("change a user's password")
     .kafkaAction(userPasswd)
     .details(
-      "After a password change, open Kafka connections stay authenticated until they close or connections.max.reauth.ms passes. The user's API keys and delegation tokens remain valid.",
+      "Ends the user's sessions on every listener. Also deletes the delegation tokens that the user requested, and the user's API keys unless another user issued them.",
     )
     .examples('millrace user passwd alice')
   addUserDeleteCommand(user)

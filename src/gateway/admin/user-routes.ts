@@ -9,13 +9,11 @@ import {
   findUserMechanisms,
   setPassword,
 } from '../../kafka-client/admin/user-admin.ts'
-import type { Cluster } from '../../kafka-client/cluster.ts'
 import { ANONYMOUS, CLUSTER_RESOURCE_NAME } from '../../model/security/access-control.ts'
 import { SCRAM_MECHANISMS } from '../../protocol/scram/keys.ts'
 import { gatewayProblemResponse } from '../http/problem.ts'
 import type { AdminBackend } from './admin-backend.ts'
 import type { AdminContext } from './admin-route.ts'
-import { runChange } from './caller-cluster.ts'
 import { onCluster } from './cluster/schemas.ts'
 import { PAGE_FIELDS, searchQuery, selectNames } from './name-page.ts'
 
@@ -91,7 +89,7 @@ const createUser = defineRoute('POST', '/v1/users', {
         'already-exists',
         `user ${name} already exists: change its password, or choose another name`,
       )
-    await runToCompletion(backend, request, (client) => setPassword(client, name, password, SCRAM_MECHANISMS))
+    await setPassword(cluster, name, password, SCRAM_MECHANISMS)
     return jsonResponse(201, userJson(backend, name, SCRAM_MECHANISMS))
   },
 })
@@ -99,7 +97,7 @@ const createUser = defineRoute('POST', '/v1/users', {
 const setUserPassword = defineRoute('PUT', '/v1/users/:user/password', {
   summary: 'Change a password',
   description:
-    "The user's API keys, delegation tokens and open Kafka connections remain valid. An API key cannot change passwords.",
+    "Ends the user's sessions on every listener. Also deletes the delegation tokens that the user requested, and the user's API keys unless another user issued them. An API key cannot change passwords.",
   responses: NOT_FOUND,
   example: { parameters: { user: 'alice' }, request: NEW_PASSWORD, response: ALICE },
   ...onCluster('alter'),
@@ -110,9 +108,7 @@ const setUserPassword = defineRoute('PUT', '/v1/users/:user/password', {
     const { user } = request.parameters
     denyApiKey(request)
     const mechanisms = await describeUserMechanisms(cluster, user)
-    await runToCompletion(backend, request, (client) =>
-      setPassword(client, user, request.body.password, mechanisms),
-    )
+    await setPassword(cluster, user, request.body.password, mechanisms)
     return jsonResponse(200, userJson(backend, user, mechanisms))
   },
 })
@@ -152,7 +148,7 @@ const deleteUser = defineRoute('DELETE', '/v1/users/:user', {
     const quotas = request.isVisible('describe-configs', 'cluster', CLUSTER_RESOURCE_NAME)
       ? await describeQuotas(cluster)
       : undefined
-    await runToCompletion(backend, request, (client) => deletePasswords(client, name, mechanisms))
+    await deletePasswords(cluster, name, mechanisms)
     return jsonResponse(200, {
       name,
       roles: backend.rolesOf(name),
@@ -175,24 +171,6 @@ function denyApiKey({ principal }: HttpRequest): void {
   const detail =
     'an API key cannot set passwords: authenticate with a password, an OAuth token or a client certificate'
   failWith(createProblemResponse(PERMISSION_DENIED, detail))
-}
-
-/**
- * Runs a change even if the caller disconnects, or if the change revokes the caller's own credential. Each SCRAM
- * mechanism takes one request, so stopping halfway would leave the old password valid.
- */
-async function runToCompletion(
-  backend: AdminBackend,
-  request: HttpRequest,
-  change: (cluster: Cluster) => Promise<void>,
-): Promise<void> {
-  const { isRevoked, ...irrevocable } = request.principal
-  const principal = isRevoked === undefined ? request.principal : irrevocable
-  await runChange(
-    backend,
-    { principal, clientHost: request.clientHost, aborted: new AbortController().signal },
-    change,
-  )
 }
 
 export const USER_ROUTES = {

@@ -69,7 +69,7 @@ export class HttpAuthentication {
     allowsSignedOut: boolean,
   ): Promise<HttpResponse | null> {
     const { headers, method } = request
-    const user = this.security.verifySession?.(headers.cookie ?? '') ?? null
+    const user = (await this.security.verifySession?.(headers.cookie ?? '')) ?? null
     if (user === null) return allowsSignedOut ? null : unauthorizedResponse(SESSION_REQUIRED, headers)
     // `OriginGuard` has already rejected every foreign origin.
     if (headers.origin === undefined && method !== 'GET' && method !== 'HEAD')

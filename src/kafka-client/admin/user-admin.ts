@@ -1,4 +1,4 @@
-import type { AlterUserScramCredentialsRequestUpsertion } from '../../protocol/generated/index.ts'
+import type { RequestOf } from '../../protocol/api.ts'
 import {
   SCRAM_ITERATIONS_MIN,
   SCRAM_MECHANISMS,
@@ -72,12 +72,15 @@ export async function setPassword(
   password: string,
   mechanisms: readonly ScramMechanism[],
 ): Promise<void> {
-  for (const mechanism of mechanisms) {
-    const salt = cluster.environment.randomBytes(SALT_BYTES)
-    const saltedPassword = await saltPassword(mechanism, password, salt, SCRAM_ITERATIONS_MIN)
-    const upsertion = { iterations: SCRAM_ITERATIONS_MIN, salt, saltedPassword }
-    await alterCredential(cluster, user, mechanism, `set the password of user ${user}`, upsertion)
-  }
+  const iterations = SCRAM_ITERATIONS_MIN
+  const upsertions = await Promise.all(
+    mechanisms.map(async (mechanism) => {
+      const salt = cluster.environment.randomBytes(SALT_BYTES)
+      const saltedPassword = await saltPassword(mechanism, password, salt, iterations)
+      return { ...credentialOf(user, mechanism), iterations, salt, saltedPassword }
+    }),
+  )
+  await alterCredentials(cluster, user, `set the password of user ${user}`, { deletions: [], upsertions })
 }
 
 /**
@@ -89,29 +92,32 @@ export async function deletePasswords(
   user: string,
   mechanisms: readonly ScramMechanism[],
 ): Promise<void> {
-  for (const mechanism of mechanisms)
-    await alterCredential(cluster, user, mechanism, `delete the password of user ${user}`, null)
+  const deletions = mechanisms.map((mechanism) => credentialOf(user, mechanism))
+  await alterCredentials(cluster, user, `delete the password of user ${user}`, { deletions, upsertions: [] })
 }
 
-/**
- * Sets one SCRAM credential, or deletes it if `upsertion` is null. Kafka rejects two changes to the same user
- * in one request.
- */
-async function alterCredential(
+function credentialOf(name: string, mechanism: ScramMechanism) {
+  return { name, mechanism: SCRAM_MECHANISMS.indexOf(mechanism) + 1 }
+}
+
+/** Changes a user's mechanisms atomically. Kafka rejects that, and gets one request for each mechanism. */
+async function alterCredentials(
   cluster: Cluster,
   name: string,
-  mechanism: ScramMechanism,
   operation: string,
-  upsertion: Omit<AlterUserScramCredentialsRequestUpsertion, 'name' | 'mechanism'> | null,
+  request: RequestOf<'AlterUserScramCredentials'>,
 ): Promise<void> {
-  const credential = { name, mechanism: SCRAM_MECHANISMS.indexOf(mechanism) + 1 }
-  const body = {
-    deletions: upsertion === null ? [credential] : [],
-    upsertions: upsertion === null ? [] : [{ ...credential, ...upsertion }],
+  const send = (body: typeof request) =>
+    cluster.withRetries({}, async () => {
+      const [result] = (await cluster.sendToController('AlterUserScramCredentials', body)).results
+      if (result === undefined) throw missingEntryError('the requested user')
+      throwOnError(result.errorCode, operation, result.errorMessage, { kind: 'user', name })
+    })
+  try {
+    await send(request)
+  } catch (error) {
+    if (!isKafkaError(error, 'DUPLICATE_RESOURCE')) throw error
+    for (const deletion of request.deletions) await send({ deletions: [deletion], upsertions: [] })
+    for (const upsertion of request.upsertions) await send({ deletions: [], upsertions: [upsertion] })
   }
-  await cluster.withRetries({}, async () => {
-    const [result] = (await cluster.sendToController('AlterUserScramCredentials', body)).results
-    if (result === undefined) throw missingEntryError('the requested user')
-    throwOnError(result.errorCode, operation, result.errorMessage, { kind: 'user', name })
-  })
 }

@@ -31,7 +31,7 @@ const plain = plainMechanism({
 async function scram(): Promise<SaslMechanism> {
   const keys = await scramKeys(PASSWORD, 'SCRAM-SHA-512')
   return scramMechanism('SCRAM-SHA-512', {
-    users: { keysOrDecoy: () => keys, isCurrent: (user) => user === 'alice', scramSession: sessionOf },
+    users: { keysOrDecoy: () => keys, isCurrent: (user) => user === 'alice', passwordSession: sessionOf },
     tokens: () => null,
     randomBytes: (count) => Buffer.alloc(count, 7),
   })

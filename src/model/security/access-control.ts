@@ -42,8 +42,8 @@ export interface Principal {
   /** The restrictions that an API key adds to its user's ACLs, or null if there are none. */
   readonly scope: ApiKeyScope | null
   /**
-   * Returns whether the credential is no longer valid, e.g. because the API key was revoked or the user was
-   * deleted. If absent, the credential stays valid.
+   * Returns whether the credential is no longer valid, e.g. because the API key was revoked or the password
+   * changed. If absent, the credential stays valid.
    */
   readonly isRevoked?: () => boolean
   /**
@@ -58,14 +58,15 @@ export interface Principal {
   readonly credential?: StoredCredential
   /** The hash under which the client's API key is stored. */
   readonly apiKeyHash?: string
+  /** The thumbprint of the key that signed the client's JWT. */
+  readonly signingKeyId?: string
   /** Set if the client sent the cookie of a console session instead of the credential itself. */
   readonly session?: { readonly id: string; readonly credentialKind: 'password' | 'api-key' | 'jwt' }
 }
 
-/** A user's password as stored in the cluster metadata: the serialized SCRAM keys for one mechanism. */
+/** A user's password as stored in the cluster metadata: the serialized SCRAM keys of all mechanisms. */
 export interface StoredCredential {
   readonly user: string
-  readonly mechanism: string
   readonly keys: string
 }
 

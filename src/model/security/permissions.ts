@@ -28,7 +28,7 @@ export interface ListenerAuth {
   readonly authenticator: Authenticator | null
   readonly authorizer: Authorizer
   /** Returns the user of the console session in a Cookie header, or null if there is no valid session. */
-  verifySession?(cookies: string): Principal | null
+  verifySession?(cookies: string): Promise<Principal | null>
 }
 
 /** A permission check that always passes. Used when authorization is disabled. */

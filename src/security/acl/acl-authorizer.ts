@@ -89,6 +89,20 @@ export class AclAuthorizer implements Authorizer {
     return this.#byType[type].allowsAny(user, roles, clientHost, operationBitOf(operation), isAllowedIfNoAcl)
   }
 
+  /** Returns whether the ACLs may exclude names from a prefix on which the caller is allowed the operation. */
+  hasExclusions(
+    { principal: { name }, clientHost }: Caller,
+    operation: Operation,
+    type: ResourceType,
+  ): boolean {
+    const index = this.#byType[type]
+    if (this.isSuperUser(name) || index.isEmpty) return false
+    const roles = this.#rolesByUser.get(name) ?? null
+    return (
+      this.#options.isAllowedIfNoAcl || index.deniesAny(name, roles, clientHost, operationBitOf(operation))
+    )
+  }
+
   isSuperUser(user: string): boolean {
     return this.#options.superUsers.has(user)
   }

@@ -82,6 +82,18 @@ export class AclIndex {
     return result
   }
 
+  /** Returns whether an ACL denies the operation to the user on any resource. */
+  deniesAny(user: string, roles: Roles, host: string, operationBit: number): boolean {
+    for (const principal of [WILDCARD_PRINCIPAL, principalOfUser(user), ...(roles ?? [])])
+      for (const acls of this.#patternsByPrincipal.get(principal) ?? [])
+        if ((acls.forPrincipal(principal)!.evaluate(host, operationBit) & ACL_DENIED) !== 0) return true
+    return false
+  }
+
+  get isEmpty(): boolean {
+    return this.#patternsByPrincipal.size === 0
+  }
+
   /**
    * Returns whether the operation is allowed on at least one resource name, whether or not that resource
    * exists. `isAllowedIfNoAcl` decides for names without ACLs.

@@ -118,6 +118,8 @@ export class ApiKeys {
       owner,
       description,
       created: String(createdMs),
+      // A key ends with its requester's password. One that an administrator issued does not (ADR 80).
+      ...(creator?.name === owner && { requester: owner }),
       ...(expiresMs === null ? {} : { expires: String(expiresMs) }),
       ...(scope === null ? {} : { scope: JSON.stringify(scope) }),
     }

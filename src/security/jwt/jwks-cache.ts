@@ -1,5 +1,14 @@
-import type { CompactJWSHeaderParameters, CryptoKey, FlattenedJWSInput, LocalJWKSet } from 'jose'
+import { createPublicKey } from 'node:crypto'
+import type {
+  CompactJWSHeaderParameters,
+  CryptoKey,
+  FlattenedJWSInput,
+  JSONWebKeySet,
+  JWK,
+  LocalJWKSet,
+} from 'jose'
 import { backoffMs } from '../../base/backoff.ts'
+import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -12,6 +21,14 @@ interface JwksRefreshOptions {
   /** The initial backoff after a failed load. It doubles with each further failure. */
   readonly retryMs: number
   readonly retryMsMax: number
+}
+
+/** A public key of the token issuer. The sessions of the JWTs that it signed end when it is withdrawn. */
+export interface SigningKey {
+  /** The key's thumbprint (RFC 7638). A `kid` is optional, and the issuer can reuse it for another key. */
+  readonly id: string
+  /** Returns whether the key is missing from the cached JWKS. Starts a refresh if one is due. */
+  readonly isWithdrawn: () => boolean
 }
 
 /**
@@ -30,6 +47,8 @@ export class JwksCache {
   readonly #environment: Environment
   readonly #logger: Logger
   #keys: LocalJWKSet | null = null
+  #thumbprints: ReadonlySet<string | null> = new Set()
+  readonly #signingKeys = new WeakMap<CryptoKey, Promise<SigningKey>>()
   /** The monotonic time of the last load attempt. */
   #lastAttemptMs = Number.NEGATIVE_INFINITY
   /** The monotonic time at which the keys must be reloaded. */
@@ -57,11 +76,36 @@ export class JwksCache {
       return await this.#find(header, token)
     } catch (error) {
       const isUnknownKey = error instanceof errors.JWKSNoMatchingKey
-      if (!isUnknownKey || this.#environment.monotonicMs() - this.#lastAttemptMs < RELOAD_INTERVAL_MS_MIN)
-        throw error
+      if (!isUnknownKey || !this.#mayReload) throw error
     }
     await this.#loadCoalesced()
     return await this.#find(header, token)
+  }
+
+  /** Returns the signing key for a result of `keyOf`. */
+  identify(key: CryptoKey): Promise<SigningKey> {
+    return getOrCreate(this.#signingKeys, key, async () => {
+      const { calculateJwkThumbprint } = await import('jose')
+      return this.#signingKey(await calculateJwkThumbprint(key))
+    })
+  }
+
+  /** Returns the signing key with this ID. Reloads an unknown key, which another broker may have seen first. */
+  async findById(id: string): Promise<SigningKey> {
+    if (!this.#thumbprints.has(id) && this.#mayReload) await this.#loadCoalesced()
+    return this.#signingKey(id)
+  }
+
+  #signingKey(id: string): SigningKey {
+    const isWithdrawn = (): boolean => {
+      if (this.#environment.monotonicMs() >= this.#nextRefreshMs) void this.#loadCoalesced()
+      return !this.#thumbprints.has(id)
+    }
+    return { id, isWithdrawn }
+  }
+
+  get #mayReload(): boolean {
+    return this.#environment.monotonicMs() - this.#lastAttemptMs >= RELOAD_INTERVAL_MS_MIN
   }
 
   async #find(header: CompactJWSHeaderParameters, token: FlattenedJWSInput): Promise<CryptoKey> {
@@ -81,7 +125,10 @@ export class JwksCache {
     const { refreshMs, retryMs, retryMsMax } = this.#options
     try {
       const { createLocalJWKSet } = await import('jose')
-      this.#keys = createLocalJWKSet(JSON.parse(await this.#source()))
+      const jwks: JSONWebKeySet = JSON.parse(await this.#source())
+      const keys = createLocalJWKSet(jwks)
+      this.#thumbprints = new Set(await Promise.all(jwks.keys.map(thumbprintOf)))
+      this.#keys = keys
       this.#failures = 0
       this.#nextRefreshMs = this.#environment.monotonicMs() + refreshMs
     } catch (error) {
@@ -93,5 +140,15 @@ export class JwksCache {
       })
     }
     this.#lastAttemptMs = this.#environment.monotonicMs()
+  }
+}
+
+/** Returns null for an unusable key. The import normalizes the key, because some issuers pad its numbers. */
+async function thumbprintOf(jwk: JWK): Promise<string | null> {
+  const { calculateJwkThumbprint } = await import('jose')
+  try {
+    return await calculateJwkThumbprint(createPublicKey({ key: { ...jwk }, format: 'jwk' }))
+  } catch {
+    return null
   }
 }

@@ -2,6 +2,8 @@ import { exportJWK, generateKeyPair, type JWTPayload, SignJWT, UnsecuredJWT } fr
 import { beforeAll, describe, expect, it } from 'vitest'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
+import { oauthBearerMechanism } from '../sasl/oauthbearer.ts'
+import { CredentialAuthenticator } from '../users/credential-authenticator.ts'
 import { JwksCache } from './jwks-cache.ts'
 import { type JwtClaimRules, JwtValidator } from './jwt-validator.ts'
 
@@ -15,6 +17,7 @@ const RULES: JwtClaimRules = {
   clockSkewSeconds: 30,
 }
 const INVALID = { isValid: false, status: 'invalid_token' }
+const signingKey = { id: expect.any(String), isWithdrawn: expect.any(Function) }
 
 type KeyPair = Awaited<ReturnType<typeof generateKeyPair>>
 let first: KeyPair
@@ -55,13 +58,45 @@ describe('signed JWTs', () => {
   it('returns the user and the expiry time', async () => {
     const { validator, sign, environment } = await createFixture()
     const expiresMs = environment.wallMs() + 600_000
-    expect(await validator.validate(await sign({}))).toEqual({ isValid: true, user: 'alice', expiresMs })
+    expect(await validator.validate(await sign({}))).toEqual({
+      isValid: true,
+      user: 'alice',
+      expiresMs,
+      signingKey,
+    })
+  })
+
+  it('ends the sessions of a withdrawn key without a further login, even if its kid is reused', async () => {
+    const { validator, sign, issuer, environment } = await createFixture()
+    const token = await sign({ exp: 2 ** 40 })
+    const authenticator = new CredentialAuthenticator({ environment, tokens: validator } as never)
+    const principal = (await authenticator.verifyToken(token, 'host'))!
+    const step = await oauthBearerMechanism(validator)
+      .createExchange({ clientHost: 'host', channelBinding: Buffer.alloc(0) })
+      .respond(Buffer.from(`n,,\x01auth=Bearer ${token}\x01\x01`))
+    const key = await validator.findSigningKey(principal.signingKeyId!)!
+    const areRevoked = () => [
+      principal.isRevoked!(),
+      'session' in step && step.session.isRevoked!(),
+      key.isWithdrawn(),
+    ]
+    expect(areRevoked()).toEqual([false, false, false])
+    const otherBroker = (await createFixture()).validator
+    expect((await otherBroker.findSigningKey(key.id)!).isWithdrawn()).toBe(false)
+    issuer.text = await jwksOf({ one: second })
+    environment.advance(TIMES.refreshMs)
+    await expect.poll(areRevoked).toEqual([true, true, true])
   })
 
   it('tolerates clock skew and adds it to the expiry time', async () => {
     const { validator, sign, nowSeconds, environment } = await createFixture()
     const late = await validator.validate(await sign({ exp: nowSeconds() - 20 }))
-    expect(late).toEqual({ isValid: true, user: 'alice', expiresMs: environment.wallMs() + 10_000 })
+    expect(late).toEqual({
+      isValid: true,
+      user: 'alice',
+      expiresMs: environment.wallMs() + 10_000,
+      signingKey,
+    })
     expect(await validator.validate(await sign({ exp: nowSeconds() - 30 }))).toEqual(INVALID)
     expect(await validator.validate(await sign({ nbf: nowSeconds() + 31 }))).toEqual(INVALID)
   })

@@ -1,9 +1,9 @@
-import type { JWTClaimVerificationOptions, JWTPayload } from 'jose'
+import type { CryptoKey, JWTClaimVerificationOptions, JWTPayload } from 'jose'
 import { calendarMs, type Environment } from '../../base/environment.ts'
 import { messageOf } from '../../base/errors.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { JwksCache } from './jwks-cache.ts'
+import type { JwksCache, SigningKey } from './jwks-cache.ts'
 
 /** The requirements on a JWT's claims, checked in addition to its signature. */
 export interface JwtClaimRules {
@@ -23,8 +23,11 @@ export interface JwtClaimRules {
 export type JwtValidationResult =
   | {
       readonly isValid: true
-      readonly user: string /** In ms since the Unix epoch. */
+      readonly user: string
+      /** In ms since the Unix epoch. */
       readonly expiresMs: number
+      /** Absent for an unsigned token. */
+      readonly signingKey?: SigningKey
     }
   | { readonly isValid: false; readonly status: 'invalid_token' | 'insufficient_scope' }
 
@@ -64,14 +67,19 @@ export class JwtValidator {
     if (token.length > TOKEN_LENGTH_MAX)
       return this.#reject(`the OAuth token is longer than ${TOKEN_LENGTH_MAX} characters`)
     try {
-      return this.#validateClaims(await this.#verify(token))
+      return await this.#verify(token)
     } catch (error) {
       // Catch more than jose's errors: the JWKS may contain a key that Node's crypto module cannot import.
       return this.#reject(messageOf(error))
     }
   }
 
-  async #verify(token: string): Promise<JWTPayload> {
+  /** Returns the key that signed a token which any broker validated earlier. */
+  findSigningKey(id: string): Promise<SigningKey> | undefined {
+    return this.#keys?.findById(id)
+  }
+
+  async #verify(token: string): Promise<JwtValidationResult> {
     const { jwtVerify, UnsecuredJWT } = await import('jose')
     const { audiences, issuer, clockSkewSeconds } = this.#rules
     const keys = this.#keys
@@ -82,12 +90,13 @@ export class JwtValidator {
       ...(audiences.length > 0 && { audience: [...audiences] }),
       ...(issuer !== null && { issuer }),
     }
-    if (keys === null) return UnsecuredJWT.decode(token, options).payload
+    if (keys === null) return this.#validateClaims(UnsecuredJWT.decode(token, options).payload)
     const verified = await jwtVerify(token, (header, input) => keys.keyOf(header, input), {
       ...options,
       algorithms: ALGORITHMS,
     })
-    return verified.payload
+    const result = this.#validateClaims(verified.payload)
+    return result.isValid ? { ...result, signingKey: await keys.identify(verified.key as CryptoKey) } : result
   }
 
   #validateClaims(claims: JWTPayload): JwtValidationResult {

@@ -23,8 +23,8 @@ export interface SaslSession {
    */
   readonly isTokenAuthenticated: boolean
   /**
-   * Returns whether the session's user or delegation token has been deleted, or its cluster key rotated. A
-   * password change does not end a Kafka session.
+   * Returns whether the session's password, delegation token, JWT signing key or cluster key is no longer
+   * valid.
    */
   readonly isRevoked?: () => boolean
   /** The only Kafka APIs that the session may use. Default: all. */

@@ -44,7 +44,7 @@ function createExchange(validator: Pick<JwtValidator, 'validate'>): SaslExchange
       errorJson = JSON.stringify({ status: result.status })
       return { kind: 'challenge', bytes: Buffer.from(errorJson) }
     }
-    const { user, expiresMs } = result
+    const { user, expiresMs, signingKey } = result
     if (authorizationId !== null && authorizationId !== user)
       return saslRejection(
         `Authentication failed: Client requested an authorization id (${authorizationId}) that is different from the token's principal name (${user})`,
@@ -53,6 +53,7 @@ function createExchange(validator: Pick<JwtValidator, 'validate'>): SaslExchange
       principal: { name: user, scope: null, expiresMs },
       expiresMs,
       isTokenAuthenticated: false,
+      ...(signingKey && { isRevoked: signingKey.isWithdrawn }),
     }
     return { kind: 'authenticated', bytes: NO_BYTES, session }
   }

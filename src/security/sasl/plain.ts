@@ -14,8 +14,22 @@ export interface PasswordAuthenticator {
    * queued per client address, so that one address cannot starve others.
    */
   verifyPassword(user: string, password: string, clientHost: string): boolean | Promise<boolean>
-  /** Creates the session for a client whose password `verifyPassword` has just accepted. */
+  /** Creates a session without verifying the password. To authenticate a client, use `logInWithPassword`. */
   passwordSession(user: string, password: string): SaslSession
+}
+
+/** Returns the session for a correct password, and otherwise null. */
+export function logInWithPassword(
+  passwords: PasswordAuthenticator,
+  user: string,
+  password: string,
+  clientHost: string,
+): SaslSession | null | Promise<SaslSession | null> {
+  // A session that was created after the check could belong to a password that was set in between.
+  const session = passwords.passwordSession(user, password)
+  const toSession = (isValid: boolean) => (isValid && session.isRevoked?.() !== true ? session : null)
+  const isValid = passwords.verifyPassword(user, password, clientHost)
+  return typeof isValid === 'boolean' ? toSession(isValid) : isValid.then(toSession)
 }
 
 /** Splitting a PLAIN message stops at this many parts. A valid message has three. */
@@ -40,14 +54,13 @@ function createExchange(passwords: PasswordAuthenticator, clientHost: string): S
     if (user === '') return saslRejection('Authentication failed: username not specified')
     exchange.user = user
     if (password === '') return saslRejection('Authentication failed: password not specified')
-    const toStep = (isValid: boolean): SaslStep => {
-      if (!isValid) return saslRejection('Authentication failed: Invalid username or password')
+    const toStep = (session: SaslSession | null): SaslStep => {
+      if (session === null) return saslRejection('Authentication failed: Invalid username or password')
       if (authorizationId !== '' && authorizationId !== user) return AUTHORIZATION_ID_MISMATCH
-      const session = passwords.passwordSession(user, password)
       return { kind: 'authenticated', bytes: NO_BYTES, session }
     }
-    const isValid = passwords.verifyPassword(user, password, clientHost)
-    return typeof isValid === 'boolean' ? toStep(isValid) : isValid.then(toStep)
+    const login = logInWithPassword(passwords, user, password, clientHost)
+    return login instanceof Promise ? login.then(toStep) : toStep(login)
   }
   return exchange
 }

@@ -21,7 +21,7 @@ import {
 } from './mechanism.ts'
 
 /** Provides the stored SCRAM credentials of users. */
-type ScramUsers = Pick<UserAccounts, 'scramSession' | 'keysOrDecoy' | 'isCurrent'>
+type ScramUsers = Pick<UserAccounts, 'passwordSession' | 'keysOrDecoy' | 'isCurrent'>
 
 /** The data needed to authenticate a client with a delegation token (KIP-48). */
 export interface TokenCredential {
@@ -117,7 +117,7 @@ class ScramExchange implements SaslExchange {
   #sessionOf({ user, isToken }: ClientFirst, keys: ScramKeys): SaslSession | null {
     const { users, tokens } = this.#dependencies
     const mechanism = this.#mechanism
-    if (!isToken) return users.isCurrent(user, mechanism, keys) ? users.scramSession(user, mechanism) : null
+    if (!isToken) return users.isCurrent(user, mechanism, keys) ? users.passwordSession(user) : null
     const token = tokens(user, mechanism)
     if (token?.keys.storedKey.equals(keys.storedKey) !== true) return null
     const { owner, expiresMs, isRevoked } = token

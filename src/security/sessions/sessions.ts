@@ -3,6 +3,7 @@ import { calendarMs, type Environment } from '../../base/environment.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Principal } from '../../model/security/access-control.ts'
 import type { ApiKeys } from '../api-keys/api-keys.ts'
+import type { JwtValidator } from '../jwt/jwt-validator.ts'
 import { entryRemovals, hashOfSecret, type SecurityEntry, type SecurityStore } from '../security-store.ts'
 import type { UserAccounts } from '../users/user-accounts.ts'
 
@@ -24,6 +25,8 @@ interface SessionsOptions {
   readonly environment: Environment
   readonly accounts: UserAccounts
   readonly apiKeys: ApiKeys
+  /** The HTTP listener's JWT validator, or null if it accepts no JWTs. */
+  readonly tokens: Pick<JwtValidator, 'findSigningKey'> | null
   /** Returns a user's password from the HTTP listener's `sasl.jaas.config`. */
   readonly configuredPassword: (user: string) => string | undefined
   readonly clusterId: string
@@ -59,11 +62,11 @@ export class Sessions {
   }
 
   /** Returns the user of the session in a Cookie header, or null if there is no valid session. */
-  principalOf(cookies: string): Principal | null {
+  async principalOf(cookies: string): Promise<Principal | null> {
     const cookie = cookies.split('; ').find((each) => each.startsWith(this.#cookiePrefix))
     const secret = cookie?.slice(this.#cookiePrefix.length) ?? ''
     const entry = this.#entries.get(hashOfSecret(secret))
-    const principal = entry && (this.#principals.get(entry) ?? this.#resume(entry, secret))
+    const principal = entry && (this.#principals.get(entry) ?? (await this.#resume(entry, secret)))
     return principal?.isRevoked?.() === false ? principal : null
   }
 
@@ -82,7 +85,7 @@ export class Sessions {
         owner: login.name,
         kind,
         expires: String(expiresMs),
-        proof: login.apiKeyHash ?? (kind === 'jwt' ? '' : this.#passwordProof(login, secret)),
+        proof: login.apiKeyHash ?? login.signingKeyId ?? this.#passwordProof(login, secret),
       })
       const errors = await store.change([
         ...entryRemovals(store, TABLE, (_entry, id) => obsolete.has(id)),
@@ -116,10 +119,10 @@ export class Sessions {
     ])
   }
 
-  #resume(entry: SecurityEntry, secret: string): Principal | null {
+  async #resume(entry: SecurityEntry, secret: string): Promise<Principal | null> {
     const id = hashOfSecret(secret)
     const expiresMs = Number(entry.get('expires'))
-    const login = this.#loginOf(entry, secret, expiresMs)
+    const login = await this.#loginOf(entry, secret, expiresMs)
     if (login === null) return null
     const isRevoked = (): boolean =>
       !this.#entries.has(id) ||
@@ -136,11 +139,16 @@ export class Sessions {
   }
 
   /** Returns the principal of the credential behind a session, or null if that credential has changed. */
-  #loginOf(entry: SecurityEntry, secret: string, expiresMs: number): Principal | null {
-    const { accounts, apiKeys } = this.#options
+  async #loginOf(entry: SecurityEntry, secret: string, expiresMs: number): Promise<Principal | null> {
+    const { accounts, apiKeys, tokens } = this.#options
     const { owner: name = '', kind, proof = '' } = Object.fromEntries(entry)
     if (kind === 'api-key') return apiKeys.principalOfHash(proof)
-    if (kind === 'jwt') return { name, scope: null, expiresMs }
+    if (kind === 'jwt') {
+      const key = await tokens?.findSigningKey(proof)
+      return key?.isWithdrawn() === false
+        ? { name, scope: null, expiresMs, isRevoked: key.isWithdrawn }
+        : null
+    }
     const storedAndConfigured = [accounts.passwordSession(name).principal, { name, scope: null }]
     return storedAndConfigured.find((login) => this.#passwordProof(login, secret) === proof) ?? null
   }

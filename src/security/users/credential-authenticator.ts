@@ -2,7 +2,7 @@ import { calendarMs, type Environment } from '../../base/environment.ts'
 import type { Authenticator, Principal } from '../../model/security/access-control.ts'
 import { ApiKeys } from '../api-keys/api-keys.ts'
 import type { JwtValidator } from '../jwt/jwt-validator.ts'
-import type { PasswordAuthenticator } from '../sasl/plain.ts'
+import { logInWithPassword, type PasswordAuthenticator } from '../sasl/plain.ts'
 
 interface CredentialAuthenticatorOptions {
   readonly environment: Pick<Environment, 'wallMs' | 'leadMs'>
@@ -26,9 +26,8 @@ export class CredentialAuthenticator implements Authenticator {
   }
 
   async verifyPassword(name: string, password: string, clientHost: string): Promise<Principal | null> {
-    const isValid = await this.#options.passwords.verifyPassword(name, password, clientHost)
-    if (!isValid) return this.#reject(clientHost, name)
-    return this.#options.passwords.passwordSession(name, password).principal
+    const session = await logInWithPassword(this.#options.passwords, name, password, clientHost)
+    return session?.principal ?? this.#reject(clientHost, name)
   }
 
   async verifyToken(token: string, clientHost: string): Promise<Principal | null> {
@@ -41,12 +40,14 @@ export class CredentialAuthenticator implements Authenticator {
   async #principalOfJwt(token: string): Promise<Principal | null> {
     const result = await this.#options.tokens?.validate(token)
     if (result?.isValid !== true) return null
-    const { user, expiresMs } = result
+    const { user, expiresMs, signingKey } = result
     return {
       name: user,
       scope: null,
       expiresMs,
-      isRevoked: () => calendarMs(this.#options.environment) >= expiresMs,
+      isRevoked: () =>
+        calendarMs(this.#options.environment) >= expiresMs || signingKey?.isWithdrawn() === true,
+      ...(signingKey && { signingKeyId: signingKey.id }),
     }
   }
 

@@ -90,14 +90,14 @@ describe('user account', () => {
 
   it('loses its sessions if a metadata snapshot replaces it with a new user of the same name', async () => {
     await accounts.change([{ user: 'alice', keys: [[SHA_256, await scramKeys('first')]] }])
-    const session = accounts.scramSession('alice', SHA_256)
+    const session = accounts.passwordSession('alice')
     const keys = await scramKeys('second')
     await accounts.change([{ user: 'alice', keys: [[SHA_256, keys]] }])
     expect(session.isRevoked!()).toBe(false)
     const texts = [[SHA_256, withAccountId(encodeScramKeys(keys), 'another')]] as const
     await store.change([{ table: 'user', name: 'alice', fields: texts }])
     expect(session.isRevoked!()).toBe(true)
-    expect(accounts.scramSession('alice', SHA_256).isRevoked!()).toBe(false)
+    expect(accounts.passwordSession('alice').isRevoked!()).toBe(false)
   })
 
   it('returns the reason for a rejected change', async () => {

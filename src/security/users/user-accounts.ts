@@ -1,4 +1,5 @@
 import { createHmac } from 'node:crypto'
+import { serializeUserKeys } from '../../model/security/credential-changes.ts'
 import {
   SCRAM_ITERATIONS_MIN,
   SCRAM_MECHANISMS,
@@ -6,7 +7,7 @@ import {
   type ScramMechanism,
   scramKeyBytes,
 } from '../../protocol/scram/keys.ts'
-import { ownedCredentialRemovals } from '../per-user-credential-limits.ts'
+import { derivedCredentialRemovals } from '../per-user-credential-limits.ts'
 import type { SaslSession } from '../sasl/mechanism.ts'
 import type { PasswordAuthenticator } from '../sasl/plain.ts'
 import type { SecurityEntry, SecurityStore } from '../security-store.ts'
@@ -37,8 +38,8 @@ export class UserAccounts implements PasswordAuthenticator, UserNames {
   readonly #verifier: PasswordVerifier
   readonly #decoySecret: () => Buffer
   readonly #randomBytes: (count: number) => Buffer
-  /** The deletion flags that sessions check, by user name. Created on demand, for existing users only. */
-  readonly #deletions = new Map<string, { readonly accountId: string; isDeleted: boolean }>()
+  /** The flags that sessions check, by user name. Created on demand, for existing users only. */
+  readonly #passwords = new Map<string, { readonly keys: string; hasChanged: boolean }>()
 
   /**
    * Creates the manager of the cluster's SCRAM users.
@@ -56,7 +57,7 @@ export class UserAccounts implements PasswordAuthenticator, UserNames {
     this.#verifier = verifier
     this.#decoySecret = decoySecret
     store.subscribe((table, name) => {
-      if (table === 'user') this.#checkDeletion(name)
+      if (table === 'user') this.#endOutdatedSessions(name)
     })
   }
 
@@ -75,46 +76,31 @@ export class UserAccounts implements PasswordAuthenticator, UserNames {
     return text === undefined ? null : accountIdOf(text)
   }
 
-  /** Creates the session for a client whose password `verifyPassword` has just accepted. */
+  /**
+   * Creates a session that ends when the user's keys for any mechanism change, or the user is deleted. Every
+   * listener gets its sessions for stored passwords here (ADR 80).
+   */
   passwordSession(user: string): SaslSession {
-    return this.#sessionOf(user, () => this.#passwordMechanismOf(user))
-  }
-
-  /** Creates the session for a client that has just authenticated with SCRAM. */
-  scramSession(user: string, mechanism: ScramMechanism): SaslSession {
-    return this.#sessionOf(user, () => mechanism)
-  }
-
-  #sessionOf(user: string, mechanismOf: () => ScramMechanism): SaslSession {
-    const storedKeys = (): string => this.#store.entries('user').get(user)?.get(mechanismOf()) ?? ''
-    const credential = { user, mechanism: mechanismOf(), keys: storedKeys() }
-    const isRevoked = this.#watchDeletion(user)
-    const isInvalidated = (): boolean => isRevoked() || storedKeys() !== credential.keys
-    const principal = { name: user, scope: null, isRevoked: isInvalidated, credential }
+    const password = this.#passwords.get(user) ?? {
+      keys: this.#serializedKeysOf(user),
+      hasChanged: !this.has(user),
+    }
+    if (!password.hasChanged) this.#passwords.set(user, password)
+    const isRevoked = (): boolean => password.hasChanged
+    const principal = { name: user, scope: null, isRevoked, credential: { user, keys: password.keys } }
     return { principal, expiresMs: null, isTokenAuthenticated: false, isRevoked }
   }
 
-  /**
-   * Returns a function that reports whether this user has since been deleted, even if a new user has the same
-   * name.
-   */
-  #watchDeletion(user: string): () => boolean {
-    const accountId = this.idOf(user)
-    if (accountId === null) return () => true
-    const deletion = this.#deletions.get(user) ?? { accountId, isDeleted: false }
-    this.#deletions.set(user, deletion)
-    return () => deletion.isDeleted
+  /** The keys include the account ID, so they also differ if a snapshot hides a deletion and a re-creation. */
+  #endOutdatedSessions(user: string): void {
+    const password = this.#passwords.get(user)
+    if (password === undefined || password.keys === this.#serializedKeysOf(user)) return
+    password.hasChanged = true
+    this.#passwords.delete(user)
   }
 
-  /**
-   * Revokes a user's sessions if the account was deleted. Compares account IDs, because a broker that catches
-   * up from a snapshot sees a deletion and a re-creation as one change.
-   */
-  #checkDeletion(user: string): void {
-    const deletion = this.#deletions.get(user)
-    if (deletion === undefined || deletion.accountId === this.idOf(user)) return
-    deletion.isDeleted = true
-    this.#deletions.delete(user)
+  #serializedKeysOf(user: string): string {
+    return serializeUserKeys(this.#store.entries('user').get(user))
   }
 
   /** Returns a user's SCRAM keys, or null if the user has none for this mechanism. */
@@ -150,13 +136,11 @@ export class UserAccounts implements PasswordAuthenticator, UserNames {
   }
 
   /**
-   * Applies each change independently. Each result is null on success, or an error message for the client. A
-   * user's API keys and delegation tokens are deleted before the user, so that a failure cannot leave valid
-   * orphaned credentials.
+   * Applies each change independently. Each result is null on success, or an error message for the client.
+   * The API keys and delegation tokens that end with a change are deleted first, so that a failure cannot leave
+   * them valid.
    */
   async change(changes: readonly UserChange[]): Promise<readonly (string | null)[]> {
-    const deleted = changes.filter((change) => this.#isDeletion(change)).map(({ user }) => user)
-    const removals = ownedCredentialRemovals(this.#store, new Set(deleted))
     const updates = changes.map((change) => {
       const id = this.idOf(change.user) ?? this.#randomBytes(ID_BYTES).toString('hex')
       const fields = change.keys.map(
@@ -164,17 +148,9 @@ export class UserAccounts implements PasswordAuthenticator, UserNames {
       )
       return { table: 'user' as const, name: change.user, fields }
     })
+    const removals = derivedCredentialRemovals(this.#store, updates)
     const errors = await this.#store.change([...removals, ...updates])
     return errors.slice(removals.length)
-  }
-
-  /** Returns whether the change removes a user's last keys, which deletes the user. */
-  #isDeletion({ user, keys }: UserChange): boolean {
-    const remaining = new Set(this.#store.entries('user').get(user)?.keys())
-    for (const [mechanism, value] of keys)
-      if (value === null) remaining.delete(mechanism)
-      else remaining.add(mechanism)
-    return this.has(user) && remaining.size === 0
   }
 
   #passwordMechanismOf(user: string): ScramMechanism {

@@ -1,5 +1,6 @@
 import type { Uuid } from '../../base/uuid.ts'
 import type { HttpRequest } from '../../endpoint/http-route.ts'
+import type { Operation, ResourceType } from '../../model/security/access-control.ts'
 import type { Owner } from '../../model/security/owner.ts'
 import type { Permission } from '../../model/security/permissions.ts'
 
@@ -42,6 +43,14 @@ export type DefinitionStatus = readonly [name: string, denial: string | null]
  */
 export type DefinitionRequest = Pick<HttpRequest, 'principal' | 'clientHost' | 'isAllowed' | 'isVisible'>
 
+/** Supports a state machine that authorizes client requests itself, as the Redis keyspace does for scripts. */
+export interface ClientAccess {
+  /** Records the decision on a request in the audit log and the metrics. */
+  audit(client: Owner, permission: Permission, isAllowed: boolean): void
+  /** Returns whether the ACLs may exclude names from a prefix on which the client is allowed the operation. */
+  hasExclusions(client: Owner, operation: Operation, type: ResourceType): boolean
+}
+
 /** Authorizes the work that a built-in service does on behalf of the users who configured it (ADR 45). */
 export interface ServiceAccess {
   /** Changes whenever an authorization result may have changed. */
@@ -54,6 +63,7 @@ export interface ServiceAccess {
    */
   authorize(request: DefinitionRequest, permissions: readonly Permission[]): Owner | undefined
   readonly denialOf: DenialOf
+  readonly clientAccess: ClientAccess
   /** Returns why the service may not process the records of a source topic, or null if it may. */
   sourceDenial(topicId: Uuid): string | null
   /**
@@ -75,6 +85,7 @@ export const UNRESTRICTED_ACCESS: ServiceAccess = {
   version: 0,
   authorize: () => undefined,
   denialOf: () => null,
+  clientAccess: { audit() {}, hasExclusions: () => false },
   sourceDenial: () => null,
   formerSourceDenial: () => null,
   sourceOwner: () => undefined,

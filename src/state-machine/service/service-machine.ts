@@ -6,7 +6,7 @@ import type { DecodedRecord, RecordHeader } from '../../protocol/records.ts'
 import type { Decision, DecisionContext, TimerChange } from '../state-machine.ts'
 import type { TimerQueue } from '../timers/timer-queue.ts'
 import type { PartitionMemory } from './memory-budget.ts'
-import type { Actor, DefinitionStatus, DenialChecks, DenialOf } from './service-access.ts'
+import type { Actor, ClientAccess, DefinitionStatus, DenialChecks, DenialOf } from './service-access.ts'
 import type { ServiceSample } from './status/service-metric.ts'
 
 /** Identifies a partition by topic ID. A topic that is deleted and re-created has a different ID. */
@@ -121,6 +121,8 @@ export interface ServiceContext extends DecisionContext, ValueReader {
    */
   routeOf(topic: string, record: EffectRecord, actor: Actor, origin?: PartitionId): EffectRoute | 'denied'
   readonly denialOf: DenialOf
+  /** Absent if the state machine runs outside a broker. */
+  readonly clientAccess?: ClientAccess
   /** Returns the user that configured a topic as an input of this service. */
   sourceOwner(topicId: Uuid): Owner | undefined
   /**

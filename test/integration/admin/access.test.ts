@@ -47,7 +47,7 @@ test('creates users, lists them in pages, and never overwrites one', async () =>
   expect((await api.call('PUT', '/v1/users/absent/password', { password: 'x' })).status).toBe(404)
 })
 
-test('changes every mechanism of your own password, although the first change revokes your login', async () => {
+test('changes every mechanism of your own password, although the change revokes your login', async () => {
   await create('operator')
   await grant('operator', 'alter')
   expect(

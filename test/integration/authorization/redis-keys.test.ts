@@ -1,6 +1,7 @@
 import type { Redis } from 'ioredis'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { keyspaceService } from '../../../src/extensions/keyspace/service.ts'
+import { KeyStore } from '../../../src/extensions/keyspace/store/key-store.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 import { KEY_COMMANDS } from './endpoints/key-commands.ts'
 
@@ -80,4 +81,42 @@ it('audits a denied command and FLUSHALL', async () => {
         event({ user: 'admin', allowed: true, operation: 'alter' }),
       ]),
     )
+})
+
+it('audits the decisions that only the leader makes, but not the keys that a listing skips', async () => {
+  const rules = [{ principal: 'User:bob', operation: 'read', type: 'key', name: 'own' }]
+  await api.call('POST', '/v1/access/rules', { rules })
+  const [admin, bob] = [api.redis(), api.redis('bob')]
+  await admin.set('skipped', 1)
+  await bob.keys('*')
+  await expect(bob.watch('watched')).rejects.toThrow('NOPERM')
+  await expect(bob.mget(...Array(200).fill('own'), 'late')).rejects.toThrow('NOPERM')
+  await bob.eval("redis.pcall('get', 'caught')", 0)
+  await api.call('POST', '/v1/access/rules', {
+    rules: [{ ...rules[0], operation: 'alter', type: 'cluster', name: 'kafka-cluster' }],
+  })
+  await bob.eval(RUN_ARGUMENTS, 0, 'FLUSHALL')
+  const decisions = async () => {
+    const { body } = await api.call<{ events: { name: string; allowed: boolean }[] }>(
+      'GET',
+      '/v1/audit-events?user=bob',
+    )
+    return body.events.map(({ name, allowed }) => `${name} ${allowed}`)
+  }
+  await expect
+    .poll(decisions, WAIT)
+    .toEqual(expect.arrayContaining(['watched false', 'late false', 'caught false', 'kafka-cluster true']))
+  expect(await decisions()).not.toContain('skipped false')
+})
+
+it('narrows KEYS to a prefix only if its cost cannot reveal hidden keys', async () => {
+  const search = vi.spyOn(KeyStore.prototype, 'keysWithPrefix')
+  const alice = api.redis('alice')
+  const rule = { principal: 'User:alice', operation: 'read', type: 'key' }
+  await api.call('POST', '/v1/access/rules', { rules: [{ ...rule, name: 'app:', pattern: 'prefixed' }] })
+  for (const pattern of ['app:*', 'read*', 'none*']) await alice.keys(pattern)
+  await api.call('POST', '/v1/access/rules', { rules: [{ ...rule, name: 'app:secret', permission: 'deny' }] })
+  for (const pattern of ['app:s*', 'app:t*']) await alice.keys(pattern)
+  expect(search.mock.calls.flat()).toEqual(['app:', '', '', '', ''])
+  search.mockRestore()
 })

@@ -1,18 +1,12 @@
-import { once } from 'node:events'
-import { connect } from 'node:net'
-import { afterEach, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { ManualEnvironment } from '../../../src/base/environment.ts'
 import { MetadataSecurityStore } from '../../../src/broker/auth/metadata-security-store.ts'
-import { counterService } from '../../../src/extensions/counters/service.ts'
 import type { Principal } from '../../../src/model/security/access-control.ts'
-import { saltPassword } from '../../../src/protocol/scram/keys.ts'
 import { ApiKeys } from '../../../src/security/api-keys/api-keys.ts'
+import { logInWithPassword } from '../../../src/security/sasl/plain.ts'
 import { DelegationTokens } from '../../../src/security/tokens/delegation-tokens.ts'
-import { formatBootstrapUsers } from '../../../src/security/users/bootstrap-users.ts'
 import { PasswordVerifier } from '../../../src/security/users/password-verifier.ts'
 import { UserAccounts } from '../../../src/security/users/user-accounts.ts'
-import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
-import { batchOf, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { scramKeys } from '../../support/data/scram-keys.ts'
 import { MemoryMachineLog } from '../../support/fakes/memory-state-machine-log.ts'
 import { startMetadataNode } from '../../support/fixtures/metadata-fixture.ts'
@@ -36,7 +30,7 @@ async function controller() {
   const settings = { secret: 's', expiryMs: DAY_MS, lifetimeMsMax: 7 * DAY_MS, sweepIntervalMs: DAY_MS }
   const tokens = new DelegationTokens(tables, settings, environment)
   return {
-    ...{ environment, tables, keys, tokens, setPassword },
+    ...{ environment, accounts, tables, keys, tokens, setPassword },
     login: (user: string) => accounts.passwordSession(user).principal,
     createKey: (creator: Principal, lifetimeMs: number | null = null) =>
       keys.create({ owner: 'ann', description: '', scope: null, lifetimeMs }, creator),
@@ -84,61 +78,27 @@ test.each([
   expect([tables.entries('api-key').size, tables.entries('delegation-token').size]).toEqual([keyCount, 0])
 })
 
-let broker: MemoryBroker | undefined
+test.each([
+  ['ann', 'ann', SHA_256, [0, 0]],
+  ['ann', 'ann', 'SCRAM-SHA-512', [1, 1]],
+  ['admin', 'ann', SHA_256, [1, 1]],
+  ['admin', 'admin', SHA_256, [1, 0]],
+])(
+  "if %s issued ann's key and token, new keys of %s for %s leave %j",
+  async (creator, name, mechanism, counts) => {
+    const { login, tables, createKey, createToken } = await controller()
+    await createKey(login(creator))
+    await createToken(login(creator))
+    await tables.change([{ table: 'user', name, fields: [[mechanism, 'new keys']] }])
+    expect([tables.entries('api-key').size, tables.entries('delegation-token').size]).toEqual(counts)
+  },
+)
 
-afterEach(async () => {
-  await broker?.stop()
-  broker = undefined
-})
-
-test('a password change ends Redis logins and long polls, and a deletion ends Kafka sessions too', async () => {
-  const keys = [[SHA_256, await scramKeys('first')] as const]
-  broker = await MemoryBroker.start(
-    {
-      listeners: 'SASL_PLAINTEXT://127.0.0.1:0',
-      'listener.security.protocol.map':
-        'SASL_PLAINTEXT:SASL_PLAINTEXT,HTTP:SASL_PLAINTEXT,RESP:SASL_PLAINTEXT',
-      'sasl.enabled.mechanisms': 'PLAIN',
-      'http.listener': '127.0.0.1:0',
-      'resp.listener': '127.0.0.1:0',
-      'security.bootstrap.users': formatBootstrapUsers(['ann', 'admin'].map((user) => ({ user, keys }))),
-    },
-    { services: [counterService.clone()] },
-  )
-  const kafkaAs = async (user: string) => {
-    const client = await broker!.connect()
-    await client.call('SaslHandshake', 1, { mechanism: 'PLAIN' })
-    await client.call('SaslAuthenticate', 2, { authBytes: Buffer.from(`\0${user}\0first`) })
-    return client
+test('a login fails if the password changes just after it was verified', async () => {
+  const { accounts, setPassword } = await controller()
+  const passwords = {
+    passwordSession: (user: string) => accounts.passwordSession(user),
+    verifyPassword: () => setPassword('ann', 'second').then(() => true),
   }
-  const [admin, ann] = [await kafkaAs('admin'), await kafkaAs('ann')]
-  const redis = connect(broker.broker.resp!.port, '127.0.0.1').on('error', () => {})
-  const send = async (command: string): Promise<string> => {
-    redis.write(`${command}\r\n`)
-    return String((await once(redis, 'data'))[0])
-  }
-  expect(await send('AUTH ann first')).toBe('+OK\r\n')
-  expect(await send('PING')).toBe('+PONG\r\n')
-  await broker.createTopic(admin, 'orders')
-  const read = (query: string): Promise<number> =>
-    fetch(`${broker!.httpUrl}/v1/topics/orders/records?${query}`, {
-      headers: { authorization: `Basic ${btoa('ann:first')}` },
-    }).then(({ status }) => status)
-  // The broker may also close the connection of a long poll.
-  const poll = read('wait=20').catch(() => 401)
-  expect(await read('wait=0')).toBe(200)
-
-  const salt = Buffer.alloc(16, 1)
-  const saltedPassword = await saltPassword(SHA_256, 'second', salt, 4_096)
-  const user = { name: 'ann', mechanism: 1 }
-  const upsertions = [{ ...user, iterations: 4_096, salt, saltedPassword }]
-  await admin.call('AlterUserScramCredentials', 0, { deletions: [], upsertions })
-  await produce(admin, 'orders', batchOf(['after the change']))
-  expect(await poll).toBe(401)
-  expect(await send('PING')).toMatch(/^-NOAUTH/)
-  redis.destroy()
-  expect((await produce(ann, 'orders', batchOf(['still connected']))).errorCode).toBe(0)
-
-  await admin.call('AlterUserScramCredentials', 0, { deletions: [user], upsertions: [] })
-  await expect(produce(ann, 'orders', batchOf(['deleted']))).rejects.toThrow()
+  expect(await logInWithPassword(passwords, 'ann', 'first', 'host')).toBeNull()
 })

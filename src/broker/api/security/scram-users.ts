@@ -71,10 +71,7 @@ function alterHandler({ accounts, environment }: ScramUserPorts): Handler<'Alter
     const addChange = (name: string, change: () => ApiError | UserChange): void => {
       const existing = changesByUser.get(name)
       if (existing === undefined) changesByUser.set(name, change())
-      else if (!('errorCode' in existing)) {
-        const message = `The SCRAM credentials of user ${truncateForMessage(name)} cannot be altered twice in one request`
-        changesByUser.set(name, apiError('DUPLICATE_RESOURCE', message))
-      }
+      else if (!('errorCode' in existing)) changesByUser.set(name, combine(existing, change()))
     }
     const timeSlice = new TimeSlice(environment)
     await timeSlice.map(deletions, (deletion) =>
@@ -93,6 +90,18 @@ function alterHandler({ accounts, environment }: ScramUserPorts): Handler<'Alter
     }))
     return { throttleTimeMs: 0, results }
   }
+}
+
+/** Adds a mechanism to a user's atomic change. As in KIP-554, a change either sets or deletes keys. */
+function combine({ user, keys }: UserChange, next: ApiError | UserChange): ApiError | UserChange {
+  if ('errorCode' in next) return next
+  const [mechanism, value] = next.keys[0]!
+  const isDuplicate = keys.some(
+    ([other, otherValue]) => other === mechanism || (otherValue === null) !== (value === null),
+  )
+  if (!isDuplicate) return { user, keys: [...keys, ...next.keys] }
+  const message = `The SCRAM credentials of user ${truncateForMessage(user)} cannot be altered twice in one request`
+  return apiError('DUPLICATE_RESOURCE', message)
 }
 
 function deletionOf(

@@ -91,7 +91,7 @@ export function ChangePassword({ user }: { readonly user: string }) {
   return (
     <Action
       label="Change password"
-      description={`Signs ${isSelf ? 'you' : user} out of the console. API keys and open Kafka connections remain valid.`}
+      description={`Signs ${isSelf ? 'you' : user} out of the console and all clients. Revokes the user's API keys and delegation tokens, unless another user issued them.`}
       permission={MANAGE_ACCESS}
       disabledReason={credentialDenial()}
       initial={{ password: '', repeated: '' }}

@@ -9,12 +9,19 @@ export interface CommandContext {
   readonly nowMs: number
   /** The integer to add to a time of the keyspace clock to get a Unix time. */
   readonly wallOffsetMs: number
-  /** Returns why the ACLs deny the operation, or undefined if they allow it. `name` is empty for `cluster`. */
+  /**
+   * Returns why the ACLs deny the operation, and audits the denial. Returns undefined if they allow it. `name` is
+   * empty for `cluster`.
+   */
   denial(
     operation: 'read' | 'write' | 'alter',
     type: 'key' | 'channel' | 'cluster',
     name: ByteString,
   ): string | undefined
+  /** Checks a permission without an audit record, to filter a result. */
+  allows(...permission: Parameters<CommandContext['denial']>): boolean
+  /** Returns true only if the caller may read every key that extends the prefix. */
+  mayReadPrefix(prefix: ByteString): boolean
   /** Charges work, in units of about 1 µs. Throws `LimitError` if the request exceeds its budget. */
   spend(work: number): void
   /** Queues a message for delivery after the commit, and returns the number of receivers. */

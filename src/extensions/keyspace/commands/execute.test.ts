@@ -28,6 +28,8 @@ function createKeyspace() {
       nowMs: 0,
       wallOffsetMs: WALL_OFFSET_MS,
       denial: () => undefined,
+      allows: () => true,
+      mayReadPrefix: () => true,
       spend() {},
       publish: () => 0,
       ...overrides,
@@ -42,7 +44,12 @@ function createKeyspace() {
 }
 
 function deny(permissions: RegExp): Partial<CommandContext> {
-  return { denial: (...request) => (permissions.test(request.join(' ')) ? 'denied' : undefined) }
+  const allows = (...request: string[]) => !permissions.test(request.join(' '))
+  return {
+    allows,
+    mayReadPrefix: allows,
+    denial: (...request) => (allows(...request) ? undefined : 'denied'),
+  }
 }
 
 function numbers(count: number): string {

@@ -63,7 +63,7 @@ function renameIfMissing(args: Arguments, { store }: CommandContext): Reply {
 
 /** The ACL check comes first. Otherwise the cost of a crafted pattern could reveal the name of a hidden key. */
 function isVisible(pattern: ByteString, key: ByteString, context: CommandContext): boolean {
-  return context.denial('read', 'key', key) === undefined && isSelected(pattern, key, context)
+  return context.allows('read', 'key', key) && isSelected(pattern, key, context)
 }
 
 function scan(args: Arguments, context: CommandContext): Reply {
@@ -80,17 +80,14 @@ function scan(args: Arguments, context: CommandContext): Reply {
 function visibleKeys(pattern: ByteString, context: CommandContext): ByteString[] {
   const [prefix] = LITERAL_PREFIX.exec(pattern)!
   // The cost reveals how many keys have the prefix, so a user could spell out hidden names with it.
-  const isReadable = context.denial('read', 'key', prefix) === undefined
   return context.store
-    .keysWithPrefix(isReadable ? prefix : '')
+    .keysWithPrefix(context.mayReadPrefix(prefix) ? prefix : '')
     .filter((key) => isVisible(pattern, key, context))
 }
 
 /** The total is only for users who can change the ACLs, and so could read every key. */
 function countKeys(_: Arguments, context: CommandContext): Reply {
-  return context.denial('alter', 'cluster', '') === undefined
-    ? context.store.keyCount
-    : visibleKeys('*', context).length
+  return context.allows('alter', 'cluster', '') ? context.store.keyCount : visibleKeys('*', context).length
 }
 
 function flush(args: Arguments, { store }: CommandContext): Reply {

@@ -148,7 +148,7 @@ export class KeyspaceSession implements RespSession {
     return null
   }
 
-  /** The leader checks the ACLs too. This check writes the audit log, and fails MULTI early as in Redis. */
+  /** The leader checks the ACLs too. This check audits allowed commands, and fails MULTI early as in Redis. */
   #checkAccess(command: Command<never>, args: Args): ErrorReply | null {
     return this.#peer.login.isUnrestricted ? null : this.#authorize(command, args)
   }

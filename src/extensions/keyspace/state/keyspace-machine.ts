@@ -33,7 +33,7 @@ import type { BatchReceipt, KeyspaceEvent } from './keyspace-event.ts'
 import { type KeyspaceState, RequestRunner } from './request-runner.ts'
 import { Watches } from './watches.ts'
 
-type Context = DecisionContext & Pick<ServiceContext, 'denialOf'>
+type Context = DecisionContext & Pick<ServiceContext, 'denialOf' | 'clientAccess'>
 type KeyspaceDecision = ServiceDecision<KeyspaceCommand, KeyspaceEvent, KeyspaceReply>
 
 /** A batch starts no further request after this much work (about 4 ms), or these bytes of changes and replies. */

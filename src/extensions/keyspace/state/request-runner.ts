@@ -16,7 +16,7 @@ import type { Scripting } from '../lua/scripting.ts'
 import type { Mailboxes, Matchers, Publication } from '../pubsub/mailboxes.ts'
 import type { KeyStore } from '../store/key-store.ts'
 import { checkLimit, KEY_BYTES_MAX } from '../store/limits.ts'
-import { accessCheck, aclState } from './caller.ts'
+import { accessCheck, aclNameOf, aclState } from './caller.ts'
 import type { KeyspaceClock } from './keyspace-clock.ts'
 import type { Args, Request, WatchToken } from './keyspace-command.ts'
 import type { Watches } from './watches.ts'
@@ -27,6 +27,9 @@ const ACL_CHECK_WORK = 1
 /** Decoding invalid UTF-8 is slow. */
 const NAME_BYTES_PER_WORK = 128
 const SCOPE_RULES_PER_WORK = 32
+const AUDIT_WORK = 20
+
+type Access = Pick<ServiceContext, 'denialOf' | 'clientAccess'>
 
 /** The parts of a state machine that requests use. */
 export interface KeyspaceState {
@@ -49,8 +52,13 @@ export class RequestRunner implements ScriptContext {
   work = 0
   user = ''
   readonly #state: KeyspaceState
-  readonly #access: Pick<ServiceContext, 'denialOf'>
+  readonly #access: Access
   readonly #aclWork: number
+  #caller!: Owner
+  /** Whether ACLs may hide keys within the caller's readable prefixes. Determined on first use. */
+  #hasExclusions: boolean | undefined
+  /** Whether the running command has used the `alter` permission on the cluster. */
+  #hasAlteredCluster = false
   #isAllowed: PermissionCheck = () => false
   #checkWork = 0
   #workMax = 0
@@ -59,7 +67,7 @@ export class RequestRunner implements ScriptContext {
   #commandName = ''
   #command: Command<ScriptContext> | undefined
 
-  constructor(state: KeyspaceState, clock: KeyspaceClock, access: Pick<ServiceContext, 'denialOf'>) {
+  constructor(state: KeyspaceState, clock: KeyspaceClock, access: Access) {
     this.store = state.store
     this.scripting = state.scripting
     this.nowMs = clock.nowMs
@@ -72,6 +80,8 @@ export class RequestRunner implements ScriptContext {
   /** Sets the client of the requests that follow. */
   setCaller(caller: Owner): void {
     this.user = caller.name
+    this.#caller = caller
+    this.#hasExclusions = undefined
     this.#isAllowed = accessCheck(caller, this.#access)
     this.#checkWork = this.#aclWork + (caller.scope?.length ?? 0) / SCOPE_RULES_PER_WORK
   }
@@ -108,14 +118,36 @@ export class RequestRunner implements ScriptContext {
     this.#matchers = null
   }
 
-  denial(operation: Operation, type: ResourceType, name: ByteString): string | undefined {
+  allows(operation: Operation, type: ResourceType, name: ByteString): boolean {
     this.spend(this.#checkWork && this.#checkWork + Math.floor(name.length / NAME_BYTES_PER_WORK))
-    if (this.#isAllowed(operation, type, type === 'cluster' ? CLUSTER_RESOURCE_NAME : name)) return undefined
+    if (this.#isAllowed(operation, type, type === 'cluster' ? CLUSTER_RESOURCE_NAME : name)) return true
     // The ACLs can become stale during a request. NOPERM would leave a transaction partly applied.
     if (aclState(this.#access) === 'stale')
       throw new LimitError("TRYAGAIN the leader's ACLs may be out of date: nothing was changed", 'acl')
+    return false
+  }
+
+  mayReadPrefix(prefix: ByteString): boolean {
+    // Checking only for exclusions within this prefix would reveal their names.
+    this.#hasExclusions ??= this.#access.clientAccess?.hasExclusions(this.#caller, 'read', 'key')
+    // The added byte keeps a literal ACL for the prefix itself from matching.
+    return !this.#hasExclusions && this.allows('read', 'key', `${prefix}\0`)
+  }
+
+  denial(operation: Operation, type: ResourceType, name: ByteString): string | undefined {
+    if (this.allows(operation, type, name)) {
+      if (type === 'cluster') this.#hasAlteredCluster = true
+      return undefined
+    }
+    this.#audit(operation, type, name, false)
     const resource = type === 'cluster' ? 'the cluster' : `${type} ${name.slice(0, 128)}`
     return `this user does not have the '${operation}' permission on ${resource}`
+  }
+
+  #audit(operation: Operation, type: ResourceType, resource: ByteString, isAllowed: boolean): void {
+    const name = type === 'cluster' ? CLUSTER_RESOURCE_NAME : aclNameOf(resource)
+    this.#access.clientAccess?.audit(this.#caller, { operation, type, name }, isAllowed)
+    this.spend(AUDIT_WORK)
   }
 
   spend(work: number): void {
@@ -143,7 +175,11 @@ export class RequestRunner implements ScriptContext {
       this.#commandName = name
       this.#command = findCommand(name) ?? findScriptCommand(name)
     }
-    return execute<ScriptContext>(args, this, this.#command)
+    this.#hasAlteredCluster = false
+    const reply = execute<ScriptContext>(args, this, this.#command)
+    // The client's session audits a direct FLUSHALL, but cannot see one in a script.
+    if (this.#hasAlteredCluster && findScriptCommand(name)) this.#audit('alter', 'cluster', '', true)
+    return reply
   }
 
   #runCompound(request: Exclude<Request, Args>): Reply {

@@ -79,6 +79,7 @@ export class ServiceContextFactory {
       readValue: values.readValue,
       tryReadValues: values.tryReadValues,
       denialOf: access.denialOf,
+      clientAccess: access.clientAccess,
       sourceOwner: this.#sourceOwner,
       isBlocked: (target, user) =>
         quotas.isUserFull(user) ||
