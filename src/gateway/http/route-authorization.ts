@@ -31,8 +31,8 @@ export function reauthorizeAfterWait(route: HttpRoute, request: HttpRequest): Ht
 }
 
 /**
- * Wraps a streaming response so that permissions are checked again before each chunk. The stream ends once
- * access is denied. Other responses are returned unchanged.
+ * Wraps a streaming response so that the login and its permissions are checked before each chunk. The
+ * stream ends once access is denied. Other responses are returned unchanged.
  */
 export function withStreamAuthorization(
   route: HttpRoute,
@@ -40,11 +40,16 @@ export function withStreamAuthorization(
   response: HttpResponse,
 ): HttpResponse {
   const { body } = response
-  if (request.isAllowed === ALLOW_ALL_CHECK || !(body instanceof Readable)) return response
+  if (!(body instanceof Readable)) return response
+  const { isRevoked } = request.principal
+  if (request.isAllowed === ALLOW_ALL_CHECK && isRevoked === undefined) return response
   const permissions = [...requiredPermissions(route, request)]
   // The generator alone would not stop until the next chunk arrives.
   request.aborted.addEventListener('abort', () => body.destroy(), { once: true })
-  const chunks = authorizedChunks(body, () => findMissingPermission(request.isAllowed, permissions) === null)
+  const chunks = authorizedChunks(
+    body,
+    () => isRevoked?.() !== true && findMissingPermission(request.isAllowed, permissions) === null,
+  )
   return { ...response, body: Readable.from(chunks, { objectMode: false }) }
 }
 
