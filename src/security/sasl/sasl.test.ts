@@ -44,7 +44,7 @@ describe('PLAIN', () => {
 
   it('authenticates a user by password', async () => {
     const principal = { name: 'alice', scope: null, isRevoked: expect.any(Function) }
-    const credential = { user: 'alice', mechanism: 'SCRAM-SHA-256', keys: expect.any(String) }
+    const credential = { user: 'alice', keys: expect.any(String) }
     const session = {
       principal: { ...principal, credential },
       expiresMs: null,

@@ -90,9 +90,9 @@ describe('user account', () => {
 
   it('loses its sessions if a metadata snapshot replaces it with a new user of the same name', async () => {
     await accounts.change([{ user: 'alice', keys: [[SHA_256, await scramKeys('first')]] }])
-    const session = accounts.passwordSession('alice')
     const keys = await scramKeys('second')
     await accounts.change([{ user: 'alice', keys: [[SHA_256, keys]] }])
+    const session = accounts.passwordSession('alice')
     expect(session.isRevoked!()).toBe(false)
     const texts = [[SHA_256, withAccountId(encodeScramKeys(keys), 'another')]] as const
     await store.change([{ table: 'user', name: 'alice', fields: texts }])

@@ -25,7 +25,7 @@ type Probe = () => Promise<boolean>
 type OpenSession = (broker: MemoryBroker, user: string) => Promise<Probe>
 
 /** Every kind of session. A new listener does not compile until it is listed here. */
-const SESSIONS: Record<NonKafkaListener | 'KAFKA', Record<string, OpenSession>> = {
+const SESSIONS: Record<Exclude<NonKafkaListener, 'PEER'> | 'KAFKA', Record<string, OpenSession>> = {
   KAFKA: {
     PLAIN: async (broker, user) => kafkaProbe(await plainLogin(broker, user)),
     ...Object.fromEntries(
@@ -167,9 +167,7 @@ async function sessionsAfter(user: string, change: (user: string) => Promise<unk
       for (const [kind, open] of Object.entries(kinds))
         probes.set(`${listener} ${kind} on broker ${index + 1}`, await open(broker, user))
   await change(user)
-  expect((await api.call('POST', `/v1/topics/${user}/records`, { records: [{ value: NEWS }] })).status).toBe(
-    200,
-  )
+  expect((await api.call('POST', `/v1/topics/${user}/records`, { value: NEWS })).status).toBe(200)
   await api.redis().publish(user, NEWS)
   const states = { open: [] as string[], ended: [] as string[] }
   await Promise.all(
