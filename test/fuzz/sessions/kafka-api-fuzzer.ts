@@ -190,12 +190,7 @@ export class KafkaRun {
         const saltedPassword = await saltPassword(mechanism, passwordOf(name), salt, 4_096)
         upsertions.push({ name, mechanism: index + 1, iterations: 4_096, salt, saltedPassword })
       }
-    // A request must not name the same user twice.
-    for (const half of [0, 1])
-      await this.#simulation.call('AlterUserScramCredentials', {
-        deletions: [],
-        upsertions: upsertions.filter((_, index) => index % 2 === half),
-      })
+    await this.#simulation.call('AlterUserScramCredentials', { deletions: [], upsertions })
   }
 
   /** Creates the missing topics, each with a canary record that identifies the topic. */
