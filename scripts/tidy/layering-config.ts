@@ -409,6 +409,7 @@ export const EDGES: readonly Edge[] = [
   {
     files: [
       'src/broker/auth/cluster-key.ts',
+      'src/security/jwt/jwks-cache.ts',
       'src/security/sasl/cluster-mechanism.ts',
       'src/security/security-store.ts',
       'src/security/sessions/sessions.ts',

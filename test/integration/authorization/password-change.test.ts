@@ -16,7 +16,7 @@ import type { WireClient } from '../../support/clients/wire-client.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 
 const PASSWORD = 'leaked'
-/** What the test writes after the change, to the topic and the channel that are named after the user. */
+/** The value that the test writes to the user's topic and channel after the change. */
 const NEWS = 'written-after-the-change'
 const WAIT = { timeout: 10_000 }
 

@@ -62,8 +62,8 @@ const AUDITED_APIS: { readonly [A in ApiName]?: NamesOf<A> } = {
       ({ principalFilter, resourceNameFilter }) => `${principalFilter ?? '*'} ${resourceNameFilter ?? '*'}`,
     ),
   AlterUserScramCredentials: ({ deletions, upsertions }) => [
-    ...deletions.map(({ name }) => `-${name}`),
-    ...upsertions.map(({ name }) => name),
+    ...new Set(deletions.map(({ name }) => `-${name}`)),
+    ...new Set(upsertions.map(({ name }) => name)),
   ],
   AlterClientQuotas: ({ entries }) =>
     entries.map(({ entity }) =>

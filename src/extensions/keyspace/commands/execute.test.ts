@@ -94,7 +94,7 @@ describe('permissions', () => {
       createKeyspace().run([name, ...args].join(' '), {
         denial: (_, type, key) => void (type === 'key' && checked.add(key)),
       })
-      const isChecked = name === 'keys' ? /^pattern/ : /^(key|source|destination)/
+      const isChecked = /^(key|source|destination)/
       expect([...checked], name).toEqual(args.filter((word) => isChecked.test(word)))
     }
   })
