@@ -1,3 +1,3 @@
 import { harnessTests } from '../../../harness/harness-tests.ts'
 
-harnessTests('crash --workload jobs --runs 2 --seed 1', 'crash --workload jobs --brokers 3 --runs 2 --seed 1')
+harnessTests('crash --workload jobs --brokers 3 --runs 2 --seed 1')

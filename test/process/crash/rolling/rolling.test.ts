@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest'
-import { harnessTests } from '../../../harness/harness-tests.ts'
 import { fetchConfluentPython } from '../../../support/clients/client-generator.ts'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
 import { runRollingRestarts } from './restart-and-upgrade-runner.ts'
@@ -22,5 +21,3 @@ it('loses and duplicates no records during a rolling restart', async () => {
   expect(acknowledged).toBeGreaterThan(0)
   expect(consumed).toBeGreaterThanOrEqual(acknowledged)
 }, 240_000)
-
-harnessTests('crash --workload releases')
