@@ -217,6 +217,12 @@ groups:
         annotations:
           summary: "Broker {{ $labels.instance }} is closing connections because of invalid {{ $labels.api }} requests"
           description: "The broker log names the clients and the error in their requests."
+      - alert: MillraceInternalErrors
+        expr: increase(millrace_internal_errors_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Broker {{ $labels.instance }} failed a request or closed a connection because of a bug"
+          description: "Report the stack trace from the broker log. Other connections are not affected."
       - alert: MillraceStorageErrors
         expr: sum by (job, instance) (increase(millrace_request_errors_total{error="KAFKA_STORAGE_ERROR"}[5m])) > 0
         labels: { severity: critical }

@@ -427,6 +427,12 @@ export const EDGES: readonly Edge[] = [
   { files: ['src/extensions/keyspace/lua/script.ts'], modules: ['node:crypto'] },
   { files: ['src/extensions/keyspace/lua/wasm-instance.ts'], modules: ['node:fs/promises', 'node:module'] },
   { files: ['src/gateway/rls/rls-listener.ts'], modules: ['node:net'] },
+  {
+    files: ['src/gateway/rls/http2-guards.ts'],
+    modules: ['node:http2', 'node:net', 'node:process', 'node:stream'],
+    calls: ['timer'],
+  },
+  { files: ['src/gateway/http/load-router.ts'], modules: ['node:module'] },
   { files: ['src/base/ip-network.ts'], modules: ['node:module', 'node:net'], isPure: true },
   {
     files: ['src/gateway/resp/resp-connection.ts', 'src/gateway/resp/resp-listener.ts'],
@@ -463,7 +469,7 @@ export const EDGES: readonly Edge[] = [
     files: ['src/broker/partition/batch-worker-pool.ts', 'src/broker/partition/batch-worker.ts'],
     modules: ['node:worker_threads'],
   },
-  { files: ['src/broker/partition/scrubber.ts'], modules: ['node:events'] },
+  { files: ['src/base/error-boundary.ts', 'src/broker/partition/scrubber.ts'], modules: ['node:events'] },
   {
     files: ['src/storage/files/node-file-system.ts'],
     modules: ['node:fs', 'node:path'],

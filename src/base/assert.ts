@@ -1,6 +1,6 @@
 /**
- * A violated internal invariant. It always indicates a bug, never bad input or an I/O failure, and it stops
- * the process.
+ * A violated invariant of replicated or stored state. It always indicates a bug, never bad input or an I/O
+ * failure, and it stops the process.
  */
 export class AssertionError extends Error {
   override readonly name = 'AssertionError'
@@ -12,6 +12,14 @@ export class AssertionError extends Error {
  */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new AssertionError(message)
+}
+
+/**
+ * Checks an invariant of one connection or request. Unlike `assert`, it throws an ordinary Error, so an
+ * `ErrorBoundary` closes only that connection.
+ */
+export function precondition(condition: boolean, message: string): asserts condition {
+  if (!condition) throw new Error(message)
 }
 
 /** Checks at compile time that all members of a union were handled. Throws an AssertionError if reached. */

@@ -1,4 +1,4 @@
-import { assert } from './assert.ts'
+import { precondition } from './assert.ts'
 
 /**
  * A memory limit that provides backpressure, like a semaphore that counts bytes. Callers reserve bytes before
@@ -70,7 +70,7 @@ export class ByteBudget {
   /** Releases reserved bytes, and grants the queued requests that now fit. */
   release(bytes: number): void {
     this.#usedBytes -= bytes
-    assert(this.#usedBytes >= 0, 'more bytes were released from a memory budget than were reserved')
+    precondition(this.#usedBytes >= 0, 'more bytes were released from a memory budget than were reserved')
     this.#grantWaiters()
   }
 

@@ -1,4 +1,4 @@
-import { assert } from './assert.ts'
+import { precondition } from './assert.ts'
 
 /**
  * The use of a file descriptor: `log` for log files, `connection` for client sockets, and `other` for
@@ -32,7 +32,7 @@ export class DescriptorBudget {
    * must not exceed `capacity`.
    */
   constructor(capacity: number, shares: DescriptorShares) {
-    assert(
+    precondition(
       shares.log + shares.connection + shares.other <= capacity,
       'the file descriptors reserved for logs, connections and other uses must not exceed the open file limit',
     )
@@ -79,7 +79,7 @@ export class DescriptorBudget {
 
   /** Returns a closed descriptor to the budget. */
   release(kind: DescriptorKind): void {
-    assert(this.#used[kind] > 0, 'a file descriptor must not be released twice')
+    precondition(this.#used[kind] > 0, 'a file descriptor must not be released twice')
     this.#used[kind]--
   }
 

@@ -1,4 +1,4 @@
-import { assert } from '../base/assert.ts'
+import { precondition } from '../base/assert.ts'
 import { APIS } from './generated/apis.ts'
 import { MalformedError, Reader } from './reader.ts'
 import { type EncodedFrame, Writer } from './writer.ts'
@@ -157,7 +157,10 @@ export function encodeRequest<Name extends ApiName>(
   clientId: string | null,
   request: OutgoingRequestOf<Name>,
 ): EncodedFrame {
-  assert(version >= api.versionMin && version <= api.versionMax, `${api.name} has no version ${version}`)
+  precondition(
+    version >= api.versionMin && version <= api.versionMax,
+    `${api.name} has no version ${version}`,
+  )
   const writer = new Writer()
   writer.beginFrame()
   writer.int16(api.key)
@@ -180,7 +183,10 @@ export function encodeResponse<Name extends ApiName>(
   correlationId: number,
   response: ResponseOf<Name>,
 ): EncodedFrame {
-  assert(version >= api.versionMin && version <= api.versionMax, `${api.name} has no version ${version}`)
+  precondition(
+    version >= api.versionMin && version <= api.versionMax,
+    `${api.name} has no version ${version}`,
+  )
   const writer = new Writer()
   writer.beginFrame()
   writer.int32(correlationId)

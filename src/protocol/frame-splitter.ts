@@ -1,4 +1,4 @@
-import { assert } from '../base/assert.ts'
+import { precondition } from '../base/assert.ts'
 import { readInt16, readInt32 } from '../base/bytes.ts'
 
 /** Default maximum frame size, equal to Kafka's `socket.request.max.bytes`. */
@@ -87,7 +87,10 @@ export class FrameSplitter {
   }
 
   push(chunk: Buffer): void {
-    assert(!this.#isBorrowed, 'a borrowed socket read buffer must be copied before the next chunk arrives')
+    precondition(
+      !this.#isBorrowed,
+      'a borrowed socket read buffer must be copied before the next chunk arrives',
+    )
     if (chunk.length > 0) this.#chunks.push(chunk)
   }
 
@@ -127,7 +130,7 @@ export class FrameSplitter {
   commitDirectRead(count: number): boolean {
     const capacity = (this.#assembled?.length ?? 0) - this.#assembledStart
     const end = this.#assembledBytes + count
-    assert(
+    precondition(
       this.#chunks.length === 0 && end <= Math.min(capacity, this.#size),
       'a direct socket read must stay within its target buffer',
     )
@@ -155,7 +158,7 @@ export class FrameSplitter {
    * half the buffer.
    */
   adopt(buffer: Buffer, count: number): boolean {
-    assert(this.isAtBoundary, 'a socket read buffer can only be adopted at a Kafka frame boundary')
+    precondition(this.isAtBoundary, 'a socket read buffer can only be adopted at a Kafka frame boundary')
     const size = count < SIZE_BYTES ? 0 : readInt32(buffer, 0)
     if (size <= DIRECT_READ_BYTES_MIN || size > this.#frameBytesMax) return false
     if (size + SIZE_BYTES > buffer.length || 2 * size < buffer.length) return false
@@ -175,7 +178,7 @@ export class FrameSplitter {
    * `need-lease`.
    */
   grant(): void {
-    assert(this.#state === 'lease', 'memory was granted for a Kafka frame that did not request it')
+    precondition(this.#state === 'lease', 'memory was granted for a Kafka frame that did not request it')
     this.#state = 'body'
   }
 

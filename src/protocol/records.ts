@@ -1,4 +1,4 @@
-import { assert } from '../base/assert.ts'
+import { precondition } from '../base/assert.ts'
 import { unsignedVarintSize, zigzag32 } from '../base/bytes.ts'
 import { compress, EVENT_LOOP_LIMITS } from './compression.ts'
 import {
@@ -177,7 +177,7 @@ export interface BatchInput {
  */
 export function encodeBatch(input: BatchInput): Buffer {
   const { records } = input
-  assert(records.length > 0, 'a batch must contain at least one record')
+  precondition(records.length > 0, 'a batch must contain at least one record')
   const compression = input.compression ?? 'none'
   const baseTimestamp = records[0]!.timestamp ?? NO_TIMESTAMP
   let maxTimestamp = baseTimestamp
@@ -198,7 +198,7 @@ export function encodeBatch(input: BatchInput): Buffer {
     cursor = writeVarint(batch, cursor, sizes[index]!)
     cursor = writeRecord(batch, cursor, record, index, (record.timestamp ?? NO_TIMESTAMP) - baseTimestamp)
   }
-  assert(cursor === batch.length, 'encoded records must match their computed size')
+  precondition(cursor === batch.length, 'encoded records must match their computed size')
   const result = compression === 'none' ? batch : compressBody(compression, batch)
   writeBatchHeader(result, 0, result.length, {
     baseOffset: input.baseOffset ?? 0,

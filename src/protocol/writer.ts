@@ -1,4 +1,4 @@
-import { assert } from '../base/assert.ts'
+import { precondition } from '../base/assert.ts'
 import { unsignedVarintSize, writeInt16, writeInt32, writeInt64 } from '../base/bytes.ts'
 import type { Uuid } from '../base/uuid.ts'
 import type { RecordsSource } from './schema.ts'
@@ -203,7 +203,7 @@ export class Writer {
       this.raw(value)
       return
     }
-    assert(!mustCopy, 'streamed records cannot be written into a single contiguous buffer')
+    precondition(!mustCopy, 'streamed records cannot be written into a single contiguous buffer')
     if (size === 0) return
     this.#sealPiece()
     this.#pieces.push(value as Buffer | RecordsSource)
@@ -280,7 +280,7 @@ export class Writer {
 
   /** Reserves the 4-byte size prefix that `finishFrame` fills in. Must be the first write. */
   beginFrame(): void {
-    assert(this.byteLength === 0, 'a Kafka frame must begin with its size')
+    precondition(this.byteLength === 0, 'a Kafka frame must begin with its size')
     this.int32(0)
   }
 

@@ -4,13 +4,16 @@ import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { loadCompression } from '../../src/protocol/compression.ts'
 import { nextTurn } from '../support/runtime/wait.ts'
 import { batches, compression, smallFiles } from './binary-format-targets.ts'
+import { CertificatesTarget } from './certificates.ts'
 import { counters, increments } from './counters.ts'
 import { DirectoryTarget } from './data-directory-corruption.ts'
 import { decoders, splitter } from './decoders.ts'
 import { GroupProtocolsTarget } from './group-protocols.ts'
+import { GrpcTarget } from './grpc-listener.ts'
 import { peerCommands, peerFrames } from './inter-broker-messages.ts'
 import { jobLogs } from './job-log-replay.ts'
 import { jsonPaths } from './json-paths.ts'
+import { PeerTrafficTarget } from './peer-traffic.ts'
 import { Random } from './random.ts'
 import { limits } from './rate-limits.ts'
 import { RespTarget, respCommands } from './redis-protocol.ts'
@@ -129,10 +132,16 @@ class Campaign {
       new ProduceTarget(live),
       new GroupProtocolsTarget(),
       new RespTarget(),
+      new GrpcTarget(),
+      new CertificatesTarget(),
+      new PeerTrafficTarget(),
       new WebhookResponsesTarget(),
     ]
     const only = options.only?.target
-    this.#targets = only === undefined ? all : all.filter(({ name }) => name === only)
+    this.#targets =
+      only === undefined
+        ? all.filter(({ isOptIn }) => isOptIn !== true)
+        : all.filter(({ name }) => name === only)
     if (this.#targets.length === 0)
       throw new Error(`unknown target ${only}; available targets: ${all.map(({ name }) => name)}`)
   }

@@ -247,13 +247,14 @@ const HOSTILE: readonly unknown[] = [
 ]
 
 /** Returns a copy of plain data, usually with one nested value replaced by an edge case. */
-function mutateValue(random: Random, value: unknown): unknown {
+export function mutateValue(random: Random, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || random.chance(0.1)) return random.pick(HOSTILE)
   if (Array.isArray(value)) {
     if (value.length === 0 || random.chance(0.1)) return [...value, random.pick(HOSTILE)]
     const at = random.below(value.length)
     return value.map((element, index) => (index === at ? mutateValue(random, element) : element))
   }
+  if (Buffer.isBuffer(value)) return mutated(random, value)
   const name = random.pick(Object.keys(value))
   const field = (value as Record<string, unknown>)[name]
   return { ...value, [name]: name === 'kind' && random.chance(0.9) ? field : mutateValue(random, field) }

@@ -11,13 +11,14 @@ import { UnwritableError } from '../../src/protocol/writer.ts'
 import { MemoryBroker } from '../support/brokers/memory-broker.ts'
 import { batchOf, offsetAt, produce } from '../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../support/clients/wire-client.ts'
+import { recordingLogger } from '../support/fakes/recording-logger.ts'
 import { nextTurn } from '../support/runtime/wait.ts'
 import { messageOf } from './decoders.ts'
 import { type Dictionary, randomFields } from './kafka-message-generator.ts'
 import { mutated } from './mutate-bytes.ts'
 import type { Random } from './random.ts'
 import { hostileBatch, recordsOf } from './record-batch-generator.ts'
-import { type FuzzInputs, type FuzzTarget, invariant } from './target.ts'
+import { checkNoExceptionLogged, type FuzzInputs, type FuzzTarget, invariant } from './target.ts'
 
 const TOPIC = 'topic'
 const COMPACTED = 'compacted'
@@ -54,6 +55,7 @@ interface BrokerInstance {
   readonly broker: MemoryBroker
   readonly healthyClient: WireClient
   readonly apis: readonly Api[]
+  readonly lines: readonly string[]
   iterations: number
 }
 
@@ -76,7 +78,8 @@ export class LiveBroker {
 
 async function startBroker(): Promise<BrokerInstance> {
   const settings = { 'max.broker.partitions': '200', 'auto.create.topics.enable': 'false' }
-  const broker = await MemoryBroker.start(settings)
+  const { logger, lines } = recordingLogger('error')
+  const broker = await MemoryBroker.start(settings, { logger })
   const healthyClient = await broker.connect()
   await prepare(broker, healthyClient)
   const { apiKeys } = await healthyClient.call('ApiVersions', 3, SOFTWARE)
@@ -86,7 +89,7 @@ async function startBroker(): Promise<BrokerInstance> {
     apis.length > 0 && apis.length === apiKeys.length,
     'every advertised API must be in the API table',
   )
-  return { broker, healthyClient, apis, iterations: 0 }
+  return { broker, healthyClient, apis, lines, iterations: 0 }
 }
 
 async function prepare(broker: MemoryBroker, healthyClient: WireClient): Promise<void> {
@@ -116,6 +119,7 @@ export class LiveTarget implements FuzzTarget {
     const end = await send(random, instance.broker.port, bytes)
     const { errorCode } = await instance.healthyClient.call('ApiVersions', 3, SOFTWARE)
     invariant(errorCode === 0, 'the broker must still serve other clients')
+    checkNoExceptionLogged(instance.lines)
     return `${label} ${end}`
   }
 

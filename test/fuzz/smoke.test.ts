@@ -36,6 +36,8 @@ test('a short fuzz campaign has no findings', async () => {
     'resp commands',
     'resp',
     'sessions',
+    'grpc',
+    'certificates',
   ])
     expect([...report.outcomes.keys()].some((outcome) => outcome.startsWith(`${target}: `))).toBe(true)
 })

@@ -5,6 +5,8 @@ export interface FuzzTarget {
   readonly name: string
   /** The target's relative share of the campaign time. */
   readonly weight: number
+  /** Whether the target runs only with `--target`, because it affects every broker in the process. */
+  readonly isOptIn?: boolean
   /**
    * Runs one iteration and returns a short outcome label for the statistics. Throws if an invariant is
    * violated. Data added to `inputs` is saved in that case.
@@ -22,4 +24,10 @@ class InvariantViolation extends Error {
 
 export function invariant(condition: boolean, message: string): asserts condition {
   if (!condition) throw new InvariantViolation(message)
+}
+
+/** Fails if a broker logged an unexpected exception. The broker survives one, but it is still a bug. */
+export function checkNoExceptionLogged(lines: readonly string[]): void {
+  const line = lines.find((text) => text.startsWith('ERROR') && text.includes(' stack='))
+  invariant(line === undefined, `the broker logged an exception: ${line}`)
 }

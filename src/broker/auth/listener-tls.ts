@@ -1,3 +1,4 @@
+import type { ErrorBoundaryOptions } from '../../base/error-boundary.ts'
 import { parseOption } from '../../base/options.ts'
 import type { TlsOptions, TlsOptionValues } from '../../security/tls/tls-options.ts'
 import type { TlsTerminator } from '../../security/tls/tls-terminator.ts'
@@ -23,7 +24,7 @@ interface ListenerTlsOptions {
  * @throws TlsError if the certificates cannot be used
  */
 export async function openListenerTls(
-  { options, environment, logger }: BrokerSettings,
+  { options, environment, logger, errorBoundary }: BrokerSettings & ErrorBoundaryOptions,
   { name, metadata, protocol }: ListenerTlsOptions,
 ): Promise<TlsTerminator | null> {
   if (!options.protocolOf(name).endsWith('SSL')) return null
@@ -43,6 +44,7 @@ export async function openListenerTls(
     ...configSource,
     environment,
     logger,
+    errorBoundary,
     protocol,
     handshakesMax,
   })
@@ -61,7 +63,8 @@ export async function openPeerTls({
   options,
   environment,
   logger,
-}: BrokerSettings): Promise<TlsTerminator | null> {
+  errorBoundary,
+}: BrokerSettings & ErrorBoundaryOptions): Promise<TlsTerminator | null> {
   if (options.peerListener === null || !options.protocolOf('PEER').endsWith('SSL')) return null
   const peerOptions = options.forListener('PEER')
   const mutualTlsOptions: TlsOptions = {
@@ -69,7 +72,7 @@ export async function openPeerTls({
       name === 'ssl.client.auth' ? ('required' as TlsOptionValues[typeof name]) : peerOptions.get(name),
   }
   const { TlsTerminator } = await import('../../security/tls/tls-terminator.ts')
-  return TlsTerminator.open({ name: 'PEER', options: mutualTlsOptions, environment, logger })
+  return TlsTerminator.open({ name: 'PEER', options: mutualTlsOptions, environment, logger, errorBoundary })
 }
 
 /**

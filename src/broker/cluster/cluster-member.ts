@@ -1,4 +1,5 @@
 import { rethrowAssertion } from '../../base/assert.ts'
+import type { ErrorBoundary } from '../../base/error-boundary.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import { anyValue } from '../../base/peer-schemas.ts'
 import { withTimeout } from '../../base/timing.ts'
@@ -69,6 +70,7 @@ const STOPPING_REQUEST = 'leaving'
 const ANNOUNCE_MS_MAX = 500
 
 interface ClusterMemberContext extends BootstrapContext {
+  readonly errorBoundary: ErrorBoundary
   readonly replication: ReplicationTransport
   readonly clusterId: string
   readonly directoryId: Uuid
@@ -137,6 +139,7 @@ export class ClusterMember {
       ...createPeerContext(context, { clusterId, nodeId: options.nodeId, directoryId, features, startCount }),
       ...options.peerListener!,
       logger,
+      errorBoundary: context.errorBoundary,
       validateFeatures: (remoteFeatures) => member?.validatePeerFeatures(remoteFeatures) ?? null,
       isObsolete: (remote) => member?.isObsolete(remote) ?? false,
       payloadBytesMax: options.get('socket.request.max.bytes'),

@@ -31,11 +31,12 @@ export async function dispatchAs(
   aborted: AbortSignal,
 ): Promise<Buffer> {
   const info = connectionOf(caller, address, aborted)
-  const exchange = await new Promise<KafkaExchange>((onSettled) => {
+  const exchange = await new Promise<KafkaExchange>((onSettled, onInternalError) => {
     const started = new KafkaExchange(
       {
         info,
         onSettled,
+        onInternalError,
         onCharged: (_, bytes) => budget?.charge(bytes),
         tryPark: () => true,
         onFinished() {},

@@ -1,10 +1,11 @@
+import type { ErrorBoundary } from '../../base/error-boundary.ts'
 import type { AdmissionControl } from '../../gateway/admission/admission-control.ts'
 import { errorName } from '../../protocol/error-codes.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
 import type { ClientQuotas } from '../net/quotas/client-quotas.ts'
 import type { ApiCounters } from '../net/request-dispatcher.ts'
 import type { MetricFamily, Series } from './metric-family.ts'
-import { counterBy, durationSamples, gauge, gaugeBy, metricsPer, prefixed } from './metric-family.ts'
+import { counter, counterBy, durationSamples, gauge, gaugeBy, metricsPer, prefixed } from './metric-family.ts'
 
 /** Returns the Kafka network metrics: requests by API, connections by listener, and request memory. */
 export function networkMetrics(
@@ -12,6 +13,15 @@ export function networkMetrics(
   listeners: readonly KafkaListener[],
 ): MetricFamily[] {
   return [...requestFamilies(apis), ...memoryFamilies(listeners), ...listenerFamilies(listeners)]
+}
+
+/** Returns the counter of the exceptions that the broker survived. */
+export function internalErrorMetric(errorBoundary: ErrorBoundary): MetricFamily {
+  return counter(
+    'millrace_internal_errors_total',
+    'Number of unexpected exceptions that failed a request or closed a connection, on any listener. Each one is a bug.',
+    () => errorBoundary.count,
+  )
 }
 
 function requestFamilies(apis: readonly ApiCounters[]): readonly MetricFamily[] {

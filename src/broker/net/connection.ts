@@ -1,11 +1,11 @@
 import type { Socket } from 'node:net'
-import { AssertionError } from '../../base/assert.ts'
 import type { ByteBudget } from '../../base/byte-budget.ts'
 import { releaseSource } from '../../base/byte-source.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
+import type { ErrorBoundary } from '../../base/error-boundary.ts'
 import type { ItemHandle } from '../../base/high-churn-set.ts'
 import type { LogThrottle } from '../../base/log-throttle.ts'
-import { errorFields, type LogFields } from '../../base/logger.ts'
+import type { LogFields } from '../../base/logger.ts'
 import type { MemoryPool } from '../../base/memory-pool.ts'
 import { type DirectReader, enableDirectRead } from '../../base/socket-direct-read.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
@@ -48,6 +48,7 @@ export interface KafkaConnectionContext {
   readonly sender: FileRegionSender
   readonly environment: Environment
   readonly log: LogThrottle
+  readonly errorBoundary: ErrorBoundary
   readonly frameBytesMax: number
   /** The SASL configuration, or null if the listener does not use SASL. */
   readonly login: SaslServerOptions | null
@@ -142,6 +143,7 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
     this.#lastActivityMs = context.environment.monotonicMs()
     this.info.connectedMs = this.#lastActivityMs
     this.#unreadSlot = context.unread.register(this)
+    context.errorBoundary.guard(socket, this)
     socket.on('data', (chunk: Buffer) => this.#onData(chunk))
     socket.on('end', () => {
       this.#hasInputEnded = true
@@ -167,17 +169,17 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
       this.#pump()
       this.#target.finishRead()
     } catch (error) {
-      this.#closeOnInternalError(error)
+      this.onInternalError(error)
     }
   }
 
   #onData(chunk: Buffer): void {
-    try {
-      this.#splitter.push(chunk)
-      this.#pump()
-    } catch (error) {
-      this.#closeOnInternalError(error)
-    }
+    this.#splitter.push(chunk)
+    this.#pump()
+  }
+
+  get remoteAddress(): string {
+    return `${this.info.clientHost}:${this.info.clientPort}`
   }
 
   /** Stops handling new requests, and closes the connection once the in-flight responses have been sent. */
@@ -202,7 +204,7 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
     this.#pendingFrame = null
     this.#target.release()
     this.#context.unread.unregister(this.#unreadSlot)
-    this.info.close((error) => this.#logInternalError(error))
+    this.info.close((error) => this.onInternalError(error))
     this.#onClosed()
   }
 
@@ -388,7 +390,7 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
     try {
       needsInput = this.#handleBufferedRequests()
     } catch (error) {
-      this.#closeOnInternalError(error)
+      this.onInternalError(error)
     }
     this.#isPumping = false
     if (this.info.closed) return
@@ -481,7 +483,7 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
       this.#splitter.grant()
       this.#target.release()
     } catch (error) {
-      this.#closeOnInternalError(error)
+      this.onInternalError(error)
     }
     // Defer to avoid deep recursion: handling a request releases memory, and many connections may be waiting
     // for it.
@@ -536,22 +538,14 @@ export class Connection implements ExchangeOwner, DirectReader, EvictableConnect
     else this.closeWithWarning(`${protocol} on the Kafka port`)
   }
 
+  onInternalError(error: unknown): void {
+    this.#context.errorBoundary.close(this, error)
+  }
+
   /** Logs the reason and closes the connection immediately. */
   closeWithWarning(reason: string, fields: LogFields = {}): void {
     this.#context.log.log('warn', `${reason}: closing the connection`, { ...this.info.logFields, ...fields })
     this.destroy()
-  }
-
-  /** Closes the connection after an unexpected error, such as a failed buffer allocation. */
-  #closeOnInternalError(error: unknown): void {
-    this.#logInternalError(error)
-    this.destroy()
-  }
-
-  #logInternalError(error: unknown): void {
-    if (error instanceof AssertionError) throw error
-    const fields = { ...this.info.logFields, ...errorFields(error) }
-    this.#context.log.log('error', 'internal broker error: closing the connection', fields)
   }
 
   /**

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { assert } from '../../base/assert.ts'
+import { precondition } from '../../base/assert.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
 import type { FileRegion } from '../../base/byte-source.ts'
 import { asError } from '../../base/errors.ts'
@@ -78,7 +78,7 @@ export class FileRegionSender {
    * must not release it before `done`, even if the socket is destroyed.
    */
   send(socket: Socket, region: FileRegion, done: TransferDone): RegionTransfer {
-    assert(socket.writableLength === 0, 'the socket write buffer must be empty before sendfile')
+    precondition(socket.writableLength === 0, 'the socket write buffer must be empty before sendfile')
     const transfer = new Transfer(this, socket, region, done)
     transfer.start()
     return transfer
@@ -182,7 +182,7 @@ class Transfer implements RegionTransfer {
    */
   readonly #sendCold = (): void => {
     const syscalls = this.#syscalls
-    assert(syscalls !== null, 'sendfile must be available before it is used')
+    precondition(syscalls !== null, 'sendfile must be available before it is used')
     const socketFd = socketDescriptor(this.#socket)
     const duplicateFd = socketFd < 0 ? -1 : syscalls.duplicate(socketFd)
     if (duplicateFd < 0) {

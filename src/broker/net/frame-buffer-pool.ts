@@ -1,4 +1,4 @@
-import { assert } from '../../base/assert.ts'
+import { precondition } from '../../base/assert.ts'
 import type { FrameAllocator } from '../../protocol/frame-splitter.ts'
 
 const SCRATCH_BYTES = 64 * 1024
@@ -88,7 +88,7 @@ export class FrameBufferPool implements FrameAllocator {
   release(buffer: Buffer): void {
     const { length } = buffer
     if (!this.#isRecycling || length < CLASS_BYTES_MIN || length > CLASS_BYTES_MAX) return
-    assert(buffer.buffer.byteLength === length, 'a request buffer must be returned to the pool in full')
+    precondition(buffer.buffer.byteLength === length, 'a request buffer must be returned to the pool in full')
     if (this.#poisonByte !== null) buffer.fill(this.#poisonByte)
     if (this.#idleBytes + length > this.#idleBytesMax) return
     this.#idle[sizeClassOf(length)]!.push(buffer)

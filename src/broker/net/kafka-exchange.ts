@@ -1,4 +1,4 @@
-import { assert } from '../../base/assert.ts'
+import { precondition } from '../../base/assert.ts'
 import type { BytePart, ByteSource } from '../../base/byte-source.ts'
 import type { RecordsSource } from '../../protocol/schema.ts'
 import type { EncodedFrame } from '../../protocol/writer.ts'
@@ -10,6 +10,8 @@ export interface ExchangeOwner {
   readonly info: ConnectionInfo
   /** Called when the request has an outcome. Its response may still have to wait for earlier responses. */
   onSettled(exchange: KafkaExchange): void
+  /** Reports an unexpected exception and closes the connection. Default: the exception propagates. */
+  onInternalError?(error: unknown): void
   /** Charges `bytes` of memory to the request, in addition to its frame, until the request finishes. */
   onCharged(exchange: KafkaExchange, bytes: number): void
   /**
@@ -102,7 +104,7 @@ export class KafkaExchange implements RequestContext, OutgoingResponse {
    * `respond`, `skipResponse` and `closeConnection` must be called.
    */
   respond(frame: EncodedFrame): void {
-    assert(this.outcome === 'pending', 'a Kafka request must not be completed twice')
+    precondition(this.outcome === 'pending', 'a Kafka request must not be completed twice')
     this.outcome = 'response'
     this.parts = flatten(frame.pieces)
     this.byteLength = frame.byteLength
@@ -111,15 +113,22 @@ export class KafkaExchange implements RequestContext, OutgoingResponse {
   }
 
   skipResponse(): void {
-    assert(this.outcome === 'pending', 'a Kafka request must not be completed twice')
+    precondition(this.outcome === 'pending', 'a Kafka request must not be completed twice')
     this.outcome = 'no-response'
     this.#owner.onSettled(this)
   }
 
   closeConnection(): void {
-    assert(this.outcome === 'pending', 'a Kafka request must not be completed twice')
+    precondition(this.outcome === 'pending', 'a Kafka request must not be completed twice')
     this.outcome = 'close'
     this.#owner.onSettled(this)
+  }
+
+  /** Closes the connection after an unexpected exception, even if the request has settled. */
+  abort(error: unknown): void {
+    if (this.#owner.onInternalError === undefined) throw error
+    this.#owner.onInternalError(error)
+    if (this.outcome === 'pending') this.closeConnection()
   }
 
   onDone(): void {
@@ -139,7 +148,7 @@ function flatten(pieces: EncodedFrame['pieces']): readonly BytePart[] {
 }
 
 function sourceParts(source: RecordsSource): ByteSource['parts'] {
-  assert(
+  precondition(
     'parts' in source && Array.isArray(source.parts),
     'the records in a response must be a Buffer or a ByteSource',
   )

@@ -3,10 +3,9 @@ import { scanInBackground } from '../../base/background-scan.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
 import { addTo } from '../../base/collections.ts'
 import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
-import type { Environment } from '../../base/environment.ts'
+import { ErrorBoundary, type ErrorBoundaryOptions } from '../../base/error-boundary.ts'
 import { HandleSet } from '../../base/high-churn-set.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
-import type { Logger } from '../../base/logger.ts'
 import { MemoryPool } from '../../base/memory-pool.ts'
 import { boundPort, listenOn } from '../../base/node-network.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
@@ -45,7 +44,7 @@ const NO_DESCRIPTORS = 'out of file descriptors'
 const RECOVERY_HEADROOM_FRACTION = 0.1
 
 /** The address, dependencies and limits of a Kafka listener. */
-export interface KafkaListenerOptions {
+export interface KafkaListenerOptions extends ErrorBoundaryOptions {
   /** The listener name, as it appears in log messages and in `ConnectionInfo`. */
   readonly name: string
   readonly host: string
@@ -75,8 +74,6 @@ export interface KafkaListenerOptions {
   readonly sendBufferBytes?: number | undefined
   /** Set to false to read through the stream's own buffers even if Node supports direct reads. */
   readonly readsDirectly?: boolean | undefined
-  readonly environment: Environment
-  readonly logger: Logger
   /** The maximum request size (socket.request.max.bytes). Default: 100 MiB. */
   readonly frameBytesMax?: number | undefined
   /** How long a connection may be idle before it is closed (connections.max.idle.ms). Default: 10 minutes. */
@@ -154,6 +151,7 @@ export class KafkaListener {
       sender: options.sender,
       environment: options.environment,
       log: this.#log,
+      errorBoundary: ErrorBoundary.of(options),
       // A reservation above the capacity is granted only when the budget is unused, and long polls always use
       // some of it.
       frameBytesMax: Math.min(
@@ -183,11 +181,14 @@ export class KafkaListener {
       keepAlive: true,
       pauseOnConnect: true,
     })
-    this.#server.on('connection', (socket) => this.#accept(socket))
+    this.#server.on(
+      'connection',
+      this.#context.errorBoundary.accept((socket: Socket) => this.#accept(socket)),
+    )
     this.#sweep = new PeriodicTask(options.environment, SWEEP_INTERVAL_MS, () => {
       const nowMs = options.environment.monotonicMs()
       void scanInBackground(options.environment, this.#connections, (connection) =>
-        connection.checkProgress(nowMs),
+        this.#context.errorBoundary.run(connection, () => connection.checkProgress(nowMs)),
       )
     })
   }
@@ -307,7 +308,7 @@ export class KafkaListener {
     const onAdmitted = (): void => {
       this.#pendingSockets.remove(slot)
       if (socket.destroyed) this.#releaseConnection(host)
-      else this.#serve(socket, host)
+      else this.#context.errorBoundary.run(socket, () => this.#serve(socket, host))
     }
     const slot = this.#pendingSockets.add({ socket, cancel: () => acceptRate.cancel(onAdmitted) })
     acceptRate.admit(onAdmitted)

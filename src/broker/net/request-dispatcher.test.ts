@@ -214,7 +214,7 @@ test('propagates an assertion failure from a handler', async () => {
     environment: new ManualEnvironment(),
     logger: silentLogger,
   })
-  const owner = { info: null as never, onSettled() {}, onCharged() {}, tryPark: () => true, onFinished() {} }
+  const owner = { info: {} as never, onSettled() {}, onCharged() {}, tryPark: () => true, onFinished() {} }
   const exchange = new KafkaExchange(owner, 0, null)
   expect(() => dispatcher.dispatch(exchange, heartbeatFrame(1).subarray(4))).toThrow('broken')
   expect(exchange.outcome).toBe('pending')

@@ -1,10 +1,10 @@
-import { AssertionError } from '../../base/assert.ts'
 import { readInt16 } from '../../base/bytes.ts'
 import { addTo } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
+import { ErrorBoundary, type ErrorBoundaryOptions } from '../../base/error-boundary.ts'
 import { Histogram } from '../../base/histogram.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
-import { errorFields, type LogFields, type Logger, type LogLevel } from '../../base/logger.ts'
+import type { LogFields } from '../../base/logger.ts'
 import {
   API_NAMES,
   API_TABLE,
@@ -57,12 +57,10 @@ export interface ApiCounters {
 
 export type RequestQuotas = Pick<ClientQuotas, 'isActive' | 'recordRequestTime' | 'recordAndGetThrottleMs'>
 
-interface DispatcherOptions<Served extends ApiName> {
+interface DispatcherOptions<Served extends ApiName> extends ErrorBoundaryOptions {
   readonly handlers: HandlersFor<Served>
   /** The authorization check of each API. If null or omitted, all requests are allowed. */
   readonly guards?: GuardsFor<NoInfer<Served>> | null | undefined
-  readonly environment: Environment
-  readonly logger: Logger
   /** Whether to measure request latency, which costs two clock reads per request. */
   readonly isTimed?: boolean | undefined
   /** The client quotas that requests are charged to. Default: none. */
@@ -112,10 +110,13 @@ export class RequestDispatcher {
   readonly counters: readonly ApiCounters[]
   readonly #entries: (ApiEntry | undefined)[] = []
   readonly #environment: Environment
+  readonly #errorBoundary: ErrorBoundary
   readonly #log: LogThrottle
   readonly #quotas: RequestQuotas | undefined
 
-  constructor(entries: readonly ApiEntry[], { environment, logger, quotas }: DispatcherOptions<never>) {
+  constructor(entries: readonly ApiEntry[], options: DispatcherOptions<never>) {
+    const { environment, logger, quotas } = options
+    this.#errorBoundary = ErrorBoundary.of(options)
     for (const entry of entries) this.#entries[entry.api.key] = entry
     this.served = new ServedApis(entries.map((entry) => entry.api.name))
     this.counters = entries.map((entry) => entry.counters)
@@ -191,10 +192,12 @@ export class RequestDispatcher {
     }
     this.#recordRequestTime(exchange, entry, startMs)
     if (response instanceof Promise) {
-      response.then(
-        (value) => this.#settle(exchange, entry, value),
-        (error: unknown) => this.#handleError(exchange, entry, error),
-      )
+      response
+        .then(
+          (value) => this.#settle(exchange, entry, value),
+          (error: unknown) => this.#handleError(exchange, entry, error),
+        )
+        .catch((error: unknown) => exchange.abort(error))
     } else {
       this.#settle(exchange, entry, response)
     }
@@ -248,7 +251,6 @@ export class RequestDispatcher {
   }
 
   #handleError(exchange: KafkaExchange, entry: ApiEntry, error: unknown): void {
-    if (error instanceof AssertionError) throw error
     exchange.keepFrame()
     entry.counters.failures++
     const fields = { api: entry.api.name, apiVersion: exchange.apiVersion, clientId: exchange.clientId }
@@ -256,20 +258,14 @@ export class RequestDispatcher {
       const message = error instanceof MalformedError ? 'malformed request' : 'request failed'
       this.#logAndClose(exchange, message, { ...fields, reason: error.message })
     } else {
-      const details = { ...fields, ...errorFields(error) }
-      this.#logAndClose(exchange, 'request failed with an internal broker error', details, 'error')
+      const message = 'request failed with an internal broker error: closing the connection'
+      this.#errorBoundary.report(error, message, { ...connectionFields(exchange), ...fields })
+      exchange.closeConnection()
     }
   }
 
-  #logAndClose(exchange: KafkaExchange, message: string, fields: LogFields, level: LogLevel = 'warn'): void {
-    const { id, clientHost, clientPort, listenerName } = exchange.connection
-    const client = `${clientHost}:${clientPort}`
-    this.#log.log(level, `${message}: closing the connection`, {
-      connection: id,
-      client,
-      listener: listenerName,
-      ...fields,
-    })
+  #logAndClose(exchange: KafkaExchange, message: string, fields: LogFields): void {
+    this.#log.log('warn', `${message}: closing the connection`, { ...connectionFields(exchange), ...fields })
     exchange.closeConnection()
   }
 }
@@ -296,4 +292,9 @@ function unsupportedApiVersionsResponse(correlationId: number): EncodedFrame {
 function createCounters(name: ApiName, isTimed: boolean): ApiCounters {
   const durations = isTimed ? new Histogram() : null
   return { name, requests: 0, responses: 0, failures: 0, errors: new Map(), durations }
+}
+
+function connectionFields({ connection }: KafkaExchange): LogFields {
+  const { id, clientHost, clientPort, listenerName } = connection
+  return { connection: id, client: `${clientHost}:${clientPort}`, listener: listenerName }
 }

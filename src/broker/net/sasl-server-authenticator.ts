@@ -180,17 +180,12 @@ export class SaslServerAuthenticator {
       return
     }
     this.#isBusy = true
-    step.then(
-      (value) => {
+    step
+      .then((value) => {
         this.#isBusy = false
         this.#settle(exchange, value, header)
-      },
-      (error: unknown) => {
-        queueMicrotask(() => {
-          throw error
-        })
-      },
-    )
+      })
+      .catch((error: unknown) => exchange.abort(error))
   }
 
   #settle(exchange: KafkaExchange, step: SaslStep, header: RequestHeader | null): void {

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { assert } from '../../base/assert.ts'
+import { precondition } from '../../base/assert.ts'
 import type { BytePart, FileRegion } from '../../base/byte-source.ts'
 import type { FileRegionSender, RegionTransfer } from './file-region-sender.ts'
 
@@ -58,7 +58,7 @@ export class SocketResponseWriter {
   }
 
   push(outgoing: OutgoingResponse): void {
-    assert(!this.#isClosed, 'cannot queue a response on a closed connection')
+    precondition(!this.#isClosed, 'cannot queue a response on a closed connection')
     this.#queue.push(outgoing)
     this.pendingBytes += outgoing.byteLength
     if (this.#isFlushScheduled) return

@@ -1,4 +1,4 @@
-import { AssertionError, assert } from '../../base/assert.ts'
+import { AssertionError, precondition } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { ConnectionReader, NetworkConnection } from '../../base/network.ts'
 import { FRAME_HEADER_BYTES_MAX, type Frame, FrameError, packr, TRANSPORT_FRAME_KINDS } from './frame.ts'
@@ -77,7 +77,7 @@ export class FrameConnection implements ConnectionReader {
    * called once, asynchronously.
    */
   send(kind: number, header: Buffer, bytes = NO_PIECES, onReleased: (() => void) | null = null): void {
-    assert(
+    precondition(
       !this.isClosed && header.length <= FRAME_HEADER_BYTES_MAX,
       'an inter-broker frame must be within the size limit and sent on an open connection',
     )

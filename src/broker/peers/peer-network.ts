@@ -1,7 +1,8 @@
-import { assert } from '../../base/assert.ts'
+import { precondition } from '../../base/assert.ts'
 import { getOrCreate } from '../../base/collections.ts'
+import { ErrorBoundary, type ErrorBoundaryOptions } from '../../base/error-boundary.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
-import { errorFields, type LogFields, type Logger } from '../../base/logger.ts'
+import type { LogFields } from '../../base/logger.ts'
 import type { NetworkConnection, NetworkListener } from '../../base/network.ts'
 import type { PeerSchema } from '../../base/peer-schemas.ts'
 import { PeriodicTask } from '../../base/timing.ts'
@@ -75,8 +76,7 @@ interface Peer {
   incarnations: readonly Uuid[]
 }
 
-interface PeerNetworkOptions extends PeerContext {
-  readonly logger: Logger
+interface PeerNetworkOptions extends PeerContext, ErrorBoundaryOptions {
   /** The address of the inter-broker listener. Port 0 selects any free port. */
   readonly host: string
   readonly port: number
@@ -105,6 +105,7 @@ export class PeerNetwork {
   readonly #removed = new Set<number>()
   readonly #keepalive: PeriodicTask
   #lastPairId = 0
+  readonly #errorBoundary: ErrorBoundary
   readonly #log: LogThrottle
   readonly #rejectionLog: RejectedConnectionLog
   readonly #handlers = new Map<string, PeerRoute>()
@@ -119,6 +120,7 @@ export class PeerNetwork {
     this.context = options
     this.#listener = listener
     this.#log = new LogThrottle(logger, environment)
+    this.#errorBoundary = ErrorBoundary.of(options)
     this.#rejectionLog = new RejectedConnectionLog(this.#log, environment)
     this.#keepalive = new PeriodicTask(environment, KEEPALIVE_INTERVAL_MS, () => this.#tick())
     const relays = new Relays({
@@ -154,7 +156,9 @@ export class PeerNetwork {
   static async open(options: PeerNetworkOptions): Promise<PeerNetwork> {
     const peers = new PeerNetwork(options)
     const { network, host, port } = options
-    peers.#server = await network.listen(host, port, (wire) => peers.#accept(wire))
+    peers.#server = await network.listen(host, port, (wire) =>
+      peers.#errorBoundary.run(wire, () => peers.#accept(wire)),
+    )
     return peers
   }
 
@@ -181,9 +185,9 @@ export class PeerNetwork {
    * address.
    */
   addPeer(node: number, host: string, port: number): void {
-    assert(!this.#isClosed, 'a stopped broker must not connect to other brokers')
+    precondition(!this.#isClosed, 'a stopped broker must not connect to other brokers')
     const { nodeId } = this.context.identity
-    assert(
+    precondition(
       nodeId !== null && nodeId !== node,
       'a broker must have a node id, different from that of the broker it connects to',
     )
@@ -252,7 +256,7 @@ export class PeerNetwork {
     bytes: readonly Buffer[] = NO_PIECES,
     onReleased: (() => void) | null = null,
   ): boolean {
-    assert(
+    precondition(
       kind >= APPLICATION_FRAME_KIND_MIN && kind < 256,
       'an inter-broker frame type must be in the unreserved range',
     )
@@ -385,6 +389,8 @@ export class PeerNetwork {
 
   /** Notifies the listener if a handshake failed because a release is too old. */
   #onHandshakeFailed(error: Error): void {
+    if (error.cause !== undefined)
+      this.#errorBoundary.report(error.cause, 'internal error in a handshake with another broker')
     if (error instanceof PeerRejectedError && error.rejection === 'release-too-old')
       this.#listener.onReleaseRejected?.()
   }
@@ -461,13 +467,12 @@ export class PeerNetwork {
   #logDisconnect(message: string, fields: LogFields, error: Error | null): void {
     if (error?.cause === undefined)
       this.#log.log('warn', message, { ...fields, reason: error?.message ?? 'closed by the other side' })
-    else this.#log.log('error', message, { ...fields, ...errorFields(error.cause) })
+    else this.#errorBoundary.report(error.cause, message, fields)
   }
 
   readonly #logHandlerError = (request: string, error: unknown): void => {
-    this.#log.log('error', 'internal error while handling a request from another broker', {
+    this.#errorBoundary.report(error, 'internal error while handling a request from another broker', {
       request,
-      ...errorFields(error),
     })
   }
 }

@@ -237,15 +237,14 @@ export class PeerRequests implements RequesterConnection {
       this.#reject(id, 'overloaded', `more than ${countMax} inter-broker requests are in flight`)
     else if (route === undefined)
       this.#reject(id, 'unknown-request', `unsupported inter-broker request ${name}`)
-    else if (!route.schema(body))
-      this.#reject(
-        id,
-        'invalid-request',
-        `the inter-broker ${name} request is malformed or comes from an incompatible release`,
-      )
     else {
       addTo(this.#incomingCounts, limitKey, 1)
       try {
+        if (!route.schema(body))
+          throw new PeerRequestRejection(
+            'invalid-request',
+            `the inter-broker ${name} request is malformed or comes from an incompatible release`,
+          )
         const result = await route.handler(body, this.#from, this)
         // A result shares its memory with the service's state until it is encoded.
         if (queue === undefined) this.#respond(id, name, result)

@@ -1,4 +1,5 @@
 import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
+import type { ErrorBoundary } from '../../base/error-boundary.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import type { Network } from '../../base/network.ts'
 import type { AdmissionControl } from '../../gateway/admission/admission-control.ts'
@@ -45,6 +46,7 @@ export interface ResolvedSettings extends BrokerSettings {
   readonly sender: HttpSender
   /** The limits and queues of the HTTP, Redis and gRPC listeners. */
   readonly admission: AdmissionControl
+  readonly errorBoundary: ErrorBoundary
 }
 
 /** The components that live as long as the broker, in the order in which startup creates them. */

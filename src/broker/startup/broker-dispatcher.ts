@@ -74,6 +74,7 @@ export function createBrokerDispatcher(
   const dispatcher: RequestDispatcher = createDispatcher({
     environment,
     logger,
+    errorBoundary: settings.errorBoundary,
     isTimed,
     quotas: components.quotas,
     guards: audit === null ? guards : withChangeAuditing(guards, audit),

@@ -19,7 +19,13 @@ import { clockMetrics, replicationMetrics } from '../metrics/cluster-metrics.ts'
 import { coordinatorMetrics } from '../metrics/coordinator-metrics.ts'
 import { groupLagMetrics } from '../metrics/group-lag.ts'
 import { gauge } from '../metrics/metric-family.ts'
-import { endpointMetrics, networkMetrics, peerMetrics, quotaMetrics } from '../metrics/network-metrics.ts'
+import {
+  endpointMetrics,
+  internalErrorMetric,
+  networkMetrics,
+  peerMetrics,
+  quotaMetrics,
+} from '../metrics/network-metrics.ts'
 import { EventLoopDelayMonitor, processMetrics } from '../metrics/process-metrics.ts'
 import { pausedDefinitionMetric, serviceMemoryMetrics, serviceMetrics } from '../metrics/service-metrics.ts'
 import { shareMetrics } from '../metrics/share-metrics.ts'
@@ -82,7 +88,7 @@ export class BrokerHttpServer {
       health.isReady ? 1 : 0,
     )
     metrics.add(processMetrics(server.#loopDelay), [ready], diskMetrics(server.fileSystem))
-    metrics.add(endpointMetrics(settings.admission.endpoints))
+    metrics.add(endpointMetrics(settings.admission.endpoints), [internalErrorMetric(settings.errorBoundary)])
     const isExplicitlyConfigured = settings.isHttpListenerOptional !== true
     const listenerOptions = {
       ...options.httpListener!,
@@ -92,6 +98,7 @@ export class BrokerHttpServer {
       connectionsMax: options.get('http.max.connections'),
       descriptors: settings.descriptors,
       admission: settings.admission,
+      errorBoundary: settings.errorBoundary,
       bodyBytesMax: options.get('http.request.max.bytes'),
       headerTimeoutMs: options.get('http.header.timeout.ms'),
       security: server.#auth,

@@ -1,3 +1,4 @@
+import { ErrorBoundary } from '../../base/error-boundary.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import { IpNetwork } from '../../base/ip-network.ts'
 import { encryptedNetwork, nodeNetwork } from '../../base/node-network.ts'
@@ -118,6 +119,7 @@ export class Broker {
     const settings = {
       fileSystem: nodeFileSystem,
       network: nodeNetwork,
+      errorBoundary: ErrorBoundary.of(input),
       admission: createEndpointAdmission(withClock),
       services: BUILT_IN_SERVICES.map((service) => service.clone()),
       sender: createEgressSender(withClock, () => broker?.ports ?? null, startupSettled),

@@ -31,14 +31,14 @@ export class GatewayListeners {
 
   /** Opens the configured listeners. The code for a protocol is imported only if it has a listener. */
   async open(settings: ResolvedSettings, security: BrokerSecurity): Promise<void> {
-    const { options, services, environment, logger, descriptors, admission } = settings
+    const { options, services, environment, logger, descriptors, admission, errorBoundary } = settings
     const { rlsListener, respListener } = options
     const createAuth = (listener: NonKafkaListener): DeferredEndpointAuth => {
       const auth = new DeferredEndpointAuth(options, listener)
       auth.attach(security)
       return auth
     }
-    const dependencies = { environment, logger, descriptors, admission }
+    const dependencies = { environment, logger, descriptors, admission, errorBoundary }
     if (rlsListener !== null) {
       const { RlsListener } = await import('../../gateway/rls/rls-listener.ts')
       const methods = await loadEndpoints(services, 'methods')

@@ -2,7 +2,6 @@ import { ByteBudget } from '../../base/byte-budget.ts'
 import { fixedLimits, MemoryPool } from '../../base/memory-pool.ts'
 import type { Encryption } from '../../base/tls-termination-types.ts'
 import { openListenerTls } from '../auth/listener-tls.ts'
-import type { BrokerSettings } from '../broker-settings.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { AcceptRateLimiter } from '../net/accept-rate-limiter.ts'
@@ -14,7 +13,7 @@ import type { RequestDispatcher } from '../net/request-dispatcher.ts'
 import { UnreadResponseLimiter } from '../net/unread-response-limiter.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { createUserShareConfig } from '../service-host/service-memory-config.ts'
-import type { BrokerComponents } from './broker-components.ts'
+import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
 
 /**
  * The default socket send buffer size. A smaller buffer wakes the sender too often. With the kernel's own
@@ -25,7 +24,7 @@ const SEND_BUFFER_BYTES = 262_144
 
 /** Opens all configured Kafka listeners. If one fails, closes the others and rethrows the error. */
 export async function openKafkaListeners(
-  settings: BrokerSettings,
+  settings: ResolvedSettings,
   { metadata, connectionQuotas, security }: BrokerComponents,
   dispatcher: RequestDispatcher,
 ): Promise<readonly KafkaListener[]> {
@@ -62,6 +61,7 @@ export async function openKafkaListeners(
         memory,
         environment,
         logger,
+        errorBoundary: settings.errorBoundary,
         frameBytesMax: options.get('socket.request.max.bytes'),
         idleMsMax: options.get('connections.max.idle.ms'),
         firstByteTimeoutMs: options.get('connections.first.byte.timeout.ms'),
@@ -106,7 +106,7 @@ function explicitValue(
  * rethrows the error.
  */
 async function openTlsTerminators(
-  settings: BrokerSettings,
+  settings: ResolvedSettings,
   metadata: MetadataNode,
 ): Promise<readonly (Encryption | null)[]> {
   const tlsTerminators: (Encryption | null)[] = []

@@ -33,7 +33,9 @@ export async function runChildProcess(
 ): Promise<number> {
   stopped.throwIfAborted()
   if (lost.aborted) return 128 + constants.signals.SIGTERM
+  const watchdog = startWatchdog(graceMs)
   const child = spawnDetached(command, { ...io.variables, ...variables }, input, onOutput)
+  watchdog?.write(`${child.pid}\n`)
   const kill = (signal: NodeJS.Signals): void => {
     try {
       process.kill(-child.pid!, signal)
@@ -60,9 +62,28 @@ export async function runChildProcess(
     return code ?? 128 + constants.signals[signal!]
   } finally {
     killTimer?.cancel()
+    watchdog?.end('\n')
     stopped.removeEventListener('abort', terminate)
     lost.removeEventListener('abort', terminateThenKill)
   }
+}
+
+/** `read` fails if its input ends without a line, which happens when the writing process dies. */
+const WATCHDOG_SCRIPT =
+  'read group && ! read line && kill -s TERM -- "-$group" && sleep "$1" && kill -s KILL -- "-$group"'
+
+/**
+ * Starts a shell that terminates a process group if this process dies, even by SIGKILL. The group would otherwise
+ * keep running after its lock or lease has expired. Returns the shell's input: write the group's ID as one line,
+ * and a second line to end the shell.
+ */
+function startWatchdog(graceMs: number): ChildProcess['stdin'] {
+  const args = ['-c', WATCHDOG_SCRIPT, 'watchdog', (graceMs / 1000).toFixed(3)]
+  const watchdog = spawn('/bin/sh', args, { detached: true, stdio: ['pipe', 'ignore', 'ignore'] })
+  watchdog.unref()
+  // The program also runs in a container that has no shell.
+  watchdog.on('error', () => {}).stdin?.on('error', () => {})
+  return watchdog.stdin
 }
 
 function describeSpawnError(error: NodeJS.ErrnoException, name: string): string {

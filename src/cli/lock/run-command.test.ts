@@ -1,6 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
+import { Child } from '../../../test/support/runtime/child-process.ts'
+import { builtFile } from '../../../test/support/runtime/package-root.ts'
 import { until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { lockService } from '../../extensions/locks/service.ts'
@@ -42,6 +44,15 @@ describe('millrace lock run', () => {
     expect(await exitCode).toBe(41)
     expect(await holdersOf('job')).toEqual([])
     expect(await startLockRun('job', 'kill -KILL $$').exitCode).toBe(137)
+  })
+
+  it('terminates the program and its children if lock run itself gets SIGKILL', async () => {
+    const script = 'trap "" TERM; sleep 1000 & trap "echo terminated" TERM; echo running; wait'
+    const args = ['lock', 'run', 'killed', '--ttl', '4s', '--http', broker.httpUrl, '--', 'sh', '-c', script]
+    const child = new Child(process.execPath, [builtFile('bin/millrace.cjs'), ...args])
+    await child.waitFor('stdout', /running/)
+    // The output ends only when every process that inherited it has exited.
+    expect((await child.kill('SIGKILL')).stdout).toBe('running\nterminated\n')
   })
 
   it('terminates the program and its children when the lock is lost', async () => {

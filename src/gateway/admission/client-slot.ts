@@ -1,3 +1,4 @@
+import type { ErrorBoundary, GuardedConnection } from '../../base/error-boundary.ts'
 import type { EvictableConnection } from './admission-control.ts'
 import type { UsageAccount } from './usage-account.ts'
 
@@ -12,6 +13,7 @@ export const MEMORY_LIMIT_NAME = 'endpoint.request.memory.max.bytes'
 
 /** The admission control of the listener that accepted a connection. Implemented by `Endpoint`. */
 interface SlotOwner {
+  readonly errorBoundary: ErrorBoundary
   readonly unauthenticated: UsageAccount
   logIn(slot: ClientSlot, user: string): string | null
   remove(slot: ClientSlot): void
@@ -23,7 +25,7 @@ interface SlotOwner {
  * Tracks the resources of one HTTP, Redis or gRPC connection, and charges them to the user who last
  * authenticated on it.
  */
-export class ClientSlot implements EvictableConnection {
+export class ClientSlot implements EvictableConnection, GuardedConnection {
   readonly endpoint: SlotOwner
   readonly host: string
   /** The account that the connection is charged to. `Endpoint` changes it on login. */
@@ -110,8 +112,26 @@ export class ClientSlot implements EvictableConnection {
 
   evict(limit: string): void {
     this.recordRejection(limit)
+    this.destroy()
+  }
+
+  destroy(): void {
     this.release()
     this.close()
+  }
+
+  get remoteAddress(): string {
+    return this.host
+  }
+
+  /** Runs `work` for this connection, and closes only this connection if it throws. */
+  run(work: () => void): void {
+    this.endpoint.errorBoundary.run(this, work)
+  }
+
+  /** Like `run`, but in a later time slice of `account`. `units` is the estimated cost; see `FairQueue`. */
+  submit(units: number, work: () => void, account = this.account): void {
+    account.queue.submit(units, () => this.run(work))
   }
 
   /** Transfers the connection and its charged memory to another user's account. */

@@ -1,8 +1,7 @@
 import { ByteAccount } from '../../base/byte-account.ts'
 import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
-import type { Environment } from '../../base/environment.ts'
+import { ErrorBoundary, type ErrorBoundaryOptions } from '../../base/error-boundary.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
-import type { Logger } from '../../base/logger.ts'
 import type { Encryption } from '../../base/tls-termination-types.ts'
 import type { ListenerAuth } from '../../model/security/permissions.ts'
 import {
@@ -15,9 +14,7 @@ import { ClientSlot, MEMORY_LIMIT_NAME } from './client-slot.ts'
 import { UsageAccount } from './usage-account.ts'
 
 /** The dependencies of a listener's admission control. */
-interface EndpointOptions {
-  readonly environment: Environment
-  readonly logger: Logger
+interface EndpointOptions extends ErrorBoundaryOptions {
   /**
    * The file descriptor budget. Each connection uses a descriptor from the `other` share, never one reserved
    * for logs or Kafka clients.
@@ -62,6 +59,7 @@ const FILE_LIMIT_NAME = 'ulimit -n'
 export class Endpoint implements EndpointState {
   readonly name: EndpointState['name']
   readonly admission: AdmissionControl
+  readonly errorBoundary: ErrorBoundary
   readonly memory: ByteAccount
   readonly waiting: ByteAccount
   readonly waitingPerUserMax: number
@@ -77,6 +75,7 @@ export class Endpoint implements EndpointState {
   constructor(name: Endpoint['name'], options: EndpointOptions, limits: EndpointLimits) {
     this.name = name
     this.admission = options.admission ?? new AdmissionControl(options.environment)
+    this.errorBoundary = ErrorBoundary.of(options)
     this.#limits = limits
     this.#descriptors = options.descriptors
     this.#log = new LogThrottle(options.logger, options.environment)

@@ -8,8 +8,8 @@ import {
   fastify,
 } from 'fastify'
 import type { Environment } from '../../base/environment.ts'
+import type { ErrorBoundary } from '../../base/error-boundary.ts'
 import { parseJsonEnvelope } from '../../base/json-syntax.ts'
-import type { Logger } from '../../base/logger.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { ProblemError } from '../../endpoint/http-problem.ts'
@@ -31,10 +31,10 @@ import {
 import { coerceParameters, fastifySchemaOf, formatValidationError } from './request-validation.ts'
 import { internalErrorResponse, SECURITY_HEADERS, serveRoute } from './serve-route.ts'
 
-interface FastifyRouterOptions {
+export interface FastifyRouterOptions {
   readonly routes: Iterable<HttpRoute>
   readonly environment: Environment
-  readonly logger: Logger
+  readonly errorBoundary: ErrorBoundary
   readonly bodyBytesMax: number
   readonly isConsoleReadOnly?: boolean
   /** Provides the principal of each request. Requests are authenticated before they reach the router. */
@@ -101,6 +101,7 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
     schemaErrorFormatter: (errors, location) => new Error(formatValidationError(errors, location)),
   })
   parseJsonInSlices(app)
+  registerErrorHandler(app, options)
   const validatorCompiler = createValidatorCompiler()
   for (const route of routes) {
     if (timeSlice.isExpired) await timeSlice.next()
@@ -120,7 +121,23 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
       },
       handler: (request, reply) => handle(route, request, reply, options),
     })
+    // Otherwise Fastify would set up all routes in one step.
+    await app.after()
   }
+  rejectUnknownRoutes(app, routes)
+  await app.ready()
+  if (timeSlice.isExpired) await timeSlice.next()
+  return {
+    serve(exchange) {
+      const request: RequestWithExchange = exchange.request
+      request[EXCHANGE] = exchange
+      app.routing(request, exchange.response)
+    },
+    close: () => app.close(),
+  }
+}
+
+function rejectUnknownRoutes(app: FastifyInstance, routes: Iterable<HttpRoute>): void {
   // Runs before body parsing, so that 404 and 405 are returned regardless of the content type.
   app.addHook('onRequest', async (request, reply) => {
     // Many clients send Content-Type even if there is no body.
@@ -139,29 +156,22 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
     void reply.header('allow', allowed)
     return send(reply, gatewayProblemResponse('method-not-allowed', `${path} only supports ${allowed}`))
   })
-  registerErrorHandler(app, options)
-  await app.ready()
-  return {
-    serve(exchange) {
-      const request: RequestWithExchange = exchange.request
-      request[EXCHANGE] = exchange
-      app.routing(request, exchange.response)
-    },
-    close: () => app.close(),
-  }
 }
 
 function unusedCompiler(): never {
   throw new Error('a route must have its own validator compiler, and no response schema')
 }
 
-function registerErrorHandler(app: FastifyInstance, { logger, bodyBytesMax }: FastifyRouterOptions): void {
+function registerErrorHandler(
+  app: FastifyInstance,
+  { errorBoundary, bodyBytesMax }: FastifyRouterOptions,
+): void {
   app.setErrorHandler((error: FastifyError, request, reply) => {
     if (error instanceof ProblemError) return send(reply, error.response)
     const problem = PROBLEM_BY_STATUS[error.statusCode ?? 500]
     if (problem === 'unsupported-media-type')
       return send(reply, gatewayProblemResponse(problem, JSON_REQUIRED))
-    if (problem === undefined) return send(reply, internalErrorResponse(error, request.url, logger))
+    if (problem === undefined) return send(reply, internalErrorResponse(error, request.url, errorBoundary))
     const detail = bodyErrorMessage(error.code, bodyBytesMax) ?? error.message
     return send(reply, gatewayProblemResponse(problem, detail))
   })
@@ -207,7 +217,7 @@ function runInLaterSlice(
   run: () => void,
 ): void {
   slot.pin(chargedBytes)
-  slot.account.queue.submit(1 + bytes / UNIT_BYTES, () => {
+  slot.submit(1 + bytes / UNIT_BYTES, () => {
     slot.unpin(chargedBytes)
     run()
   })
@@ -341,7 +351,7 @@ function invokeRoute(
   route: HttpRoute,
   request: FastifyRequest<RouteTypes>,
   reply: FastifyReply,
-  { authentication, logger, isConsoleReadOnly }: FastifyRouterOptions,
+  { authentication, errorBoundary, isConsoleReadOnly }: FastifyRouterOptions,
 ): Promise<HttpResponse> {
   let signal: AbortSignal | null = null
   const exchange = exchangeOf(request)
@@ -373,7 +383,7 @@ function invokeRoute(
       'read-only',
       'this broker rejects changes from browsers (console.read.only): use the CLI',
     )
-  return serveRoute(route, routeRequest, logger)
+  return serveRoute(route, routeRequest, errorBoundary)
 }
 
 /**

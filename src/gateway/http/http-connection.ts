@@ -101,7 +101,7 @@ export class HttpConnection {
     }
     this.#unparsed = isFirst ? [chunk] : [...this.#unparsed, chunk]
     slot.add(bytes)
-    if (isFirst) queue.submit(REQUEST_UNITS + bytes / UNIT_BYTES, this.#parseInSlice)
+    if (isFirst) slot.submit(REQUEST_UNITS + bytes / UNIT_BYTES, this.#parseInSlice)
     return isFirst && this.#socket.readableLength === 0
   }
 
@@ -122,6 +122,9 @@ export class HttpConnection {
    * Queues a request whose headers have arrived. Closes the connection if pipelined requests exceed a limit.
    */
   receive(request: IncomingMessage, response: ServerResponse, bodyBytesMax: number): void {
+    const { errorBoundary } = this.slot.endpoint
+    errorBoundary.guard(request, this.slot)
+    errorBoundary.guard(response, this.slot)
     const bodyBytes = Math.min(Number(request.headers['content-length'] ?? 0), bodyBytesMax)
     const bytes = REQUEST_OVERHEAD_BYTES + headerBytesOf(request) + Math.min(bodyBytes, UNREAD_BODY_BYTES)
     const isAdmitted = this.slot.fits(bytes)
@@ -197,10 +200,12 @@ export class HttpConnection {
       this.#hasSlice = false
       sender.queue.spend(bodyUnits)
       this.#start(exchange)
-    } else
-      sender.queue.submit(REQUEST_UNITS + bodyUnits, () => {
+    } else {
+      const start = (): void => {
         if (!this.#socket.destroyed) this.#start(exchange)
-      })
+      }
+      this.slot.submit(REQUEST_UNITS + bodyUnits, start, sender)
+    }
   }
 
   #onResponseClosed(exchange: HttpExchange): void {

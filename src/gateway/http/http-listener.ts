@@ -13,6 +13,7 @@ import type { FastifyRouter } from './fastify-router.ts'
 import { HttpAuthentication } from './http-authentication.ts'
 import { HttpConnection, type HttpExchange } from './http-connection.ts'
 import type { HttpRoutes } from './http-routes.ts'
+import { loadRouter } from './load-router.ts'
 import { OriginGuard } from './origin-guard.ts'
 import { gatewayProblemResponse, limitReachedResponse } from './problem.ts'
 import { RevocationMonitor } from './revocation-monitor.ts'
@@ -23,7 +24,7 @@ export interface HttpListenerOptions extends SocketListenerOptions {
   readonly routes: HttpRoutes
   /**
    * Whether to load Fastify while the listener opens. Otherwise the first request that needs it triggers the
-   * load, which delays all other requests by 0.1 s.
+   * load, and waits for it.
    */
   readonly isRouterPreloaded: boolean
   /** The maximum number of authenticated connections. */
@@ -102,7 +103,8 @@ export class HttpListener {
     this.#server.on('clientError', handleClientError)
     this.#server.on('timeout', (socket: Socket) => this.#connections.get(socket)?.closeIfIdle())
     this.#connectionHandlers = this.#server.listeners('connection') as ((socket: Socket) => void)[]
-    this.#server.removeAllListeners('connection').on('connection', (socket: Socket) => this.#accept(socket))
+    const accept = this.#endpoint.errorBoundary.accept((socket: Socket) => this.#accept(socket))
+    this.#server.removeAllListeners('connection').on('connection', accept)
   }
 
   /**
@@ -221,7 +223,15 @@ export class HttpListener {
         ? null
         : this.#authentication.authenticate(request, connection.slot, route?.allowsSignedOut)
     if (login === null) this.#serve(exchange, route, rejection)
-    else void this.#logIn(exchange, login).then((failure) => this.#serve(exchange, route, failure))
+    else
+      this.#closeOnError(
+        exchange,
+        this.#logIn(exchange, login).then((failure) => this.#serve(exchange, route, failure)),
+      )
+  }
+
+  #closeOnError({ connection }: HttpExchange, work: Promise<void>): void {
+    work.catch((error: unknown) => this.#endpoint.errorBoundary.close(connection.slot, error))
   }
 
   #directRouteOf(path: string): HttpRoute | undefined {
@@ -242,7 +252,7 @@ export class HttpListener {
     } catch (error) {
       return error instanceof ProblemError
         ? error.response
-        : internalErrorResponse(error, request.url ?? '/', this.#options.logger)
+        : internalErrorResponse(error, request.url ?? '/', this.#endpoint.errorBoundary)
     }
     const principal = this.#authentication.principalOf(request)
     // A signed-out console stays within the limits for unauthenticated connections.
@@ -266,9 +276,9 @@ export class HttpListener {
     if (rejection !== null) send(response, rejection)
     else if (!connection.reserveBody(exchange))
       send(response, limitReachedResponse('too many requests are in progress', MEMORY_LIMIT_NAME))
-    else if (route !== undefined) void this.#serveDirectly(route, request, response)
+    else if (route !== undefined) this.#closeOnError(exchange, this.#serveDirectly(route, request, response))
     else if (this.#router !== null) this.#router.serve(exchange)
-    else void this.#loadRouterAndServe(exchange)
+    else this.#closeOnError(exchange, this.#loadRouterAndServe(exchange))
     connection.startNext()
   }
 
@@ -288,7 +298,7 @@ export class HttpListener {
       body: undefined,
       aborted: abortController.signal,
     }
-    send(response, await serveRoute(route, routeRequest, this.#options.logger))
+    send(response, await serveRoute(route, routeRequest, this.#endpoint.errorBoundary))
   }
 
   async #loadRouterAndServe(exchange: HttpExchange): Promise<void> {
@@ -297,14 +307,15 @@ export class HttpListener {
       const router = await this.#loadRouter()
       router.serve(exchange)
     } catch (error) {
-      send(response, internalErrorResponse(error, request.url ?? '/', this.#options.logger))
+      send(response, internalErrorResponse(error, request.url ?? '/', this.#endpoint.errorBoundary))
     }
   }
 
   async #loadRouter(): Promise<FastifyRouter> {
-    this.#loading ??= import('./fastify-router.ts').then(async ({ createFastifyRouter }) => {
-      await this.#options.routes.loadAll()
-      return createFastifyRouter({ ...this.#options, authentication: this.#authentication })
+    this.#loading ??= loadRouter({
+      ...this.#options,
+      errorBoundary: this.#endpoint.errorBoundary,
+      authentication: this.#authentication,
     })
     this.#router = await this.#loading
     return this.#router

@@ -1,5 +1,4 @@
-import { AssertionError } from '../../base/assert.ts'
-import { errorFields, type Logger } from '../../base/logger.ts'
+import type { ErrorBoundary } from '../../base/error-boundary.ts'
 import { ProblemError } from '../../endpoint/http-problem.ts'
 import type { HttpRequest, HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
 import { invalidCredentialsResponse } from './http-authentication.ts'
@@ -17,7 +16,7 @@ export const SECURITY_HEADERS = {
 export async function serveRoute(
   route: HttpRoute,
   request: HttpRequest,
-  logger: Logger,
+  errorBoundary: ErrorBoundary,
 ): Promise<HttpResponse> {
   // The credentials may have expired while the client was sending the body.
   if (request.principal.isRevoked?.() === true) return invalidCredentialsResponse(request.headers)
@@ -34,20 +33,18 @@ export async function serveRoute(
       : (reauthorizeAfterWait(route, request) ?? response)
   } catch (error) {
     if (error instanceof ProblemError) return error.response
-    return internalErrorResponse(error, route.path, logger)
+    return internalErrorResponse(error, route.path, errorBoundary)
   }
 }
 
-/**
- * Logs an unexpected error and returns a 500 response. An `AssertionError` indicates a bug, and is also
- * rethrown asynchronously to crash the process.
- */
-export function internalErrorResponse(error: unknown, path: string, logger: Logger): HttpResponse {
-  if (error instanceof AssertionError)
-    queueMicrotask(() => {
-      throw error
-    })
-  logger.error('HTTP request failed with an internal error', { path, ...errorFields(error) })
+/** Reports an unexpected error and returns a 500 response. */
+export function internalErrorResponse(
+  error: unknown,
+  path: string,
+  errorBoundary: ErrorBoundary,
+): HttpResponse {
+  // In a microtask, so that Fastify cannot catch a rethrown AssertionError.
+  queueMicrotask(() => errorBoundary.report(error, 'HTTP request failed with an internal error', { path }))
   return gatewayProblemResponse(
     'internal',
     'the request failed with an unexpected error: see the broker log for details',

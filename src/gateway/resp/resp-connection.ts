@@ -1,8 +1,6 @@
 import type { Socket } from 'node:net'
-import { AssertionError } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { LogThrottle } from '../../base/log-throttle.ts'
-import { errorFields } from '../../base/logger.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { type DirectReader, enableDirectRead } from '../../base/socket-direct-read.ts'
 import type { RespSession } from '../../endpoint/resp-command.ts'
@@ -41,6 +39,7 @@ const READ_AHEAD_MIN = 32
  * a whole pipeline first, and would otherwise deadlock with the broker.
  */
 const BLOCKED_INPUT_BYTES_MAX = 8 * 1024 * 1024
+const LONG_PIPELINE_BYTES = 1024 * 1024
 /** With less free request memory than this, each connection of a user runs one command at a time. */
 const PIPELINING_FREE_BYTES_MIN = 1024 * 1024
 /** Pushes have no back-pressure, so a client is disconnected if it has this many unsent bytes. */
@@ -62,6 +61,7 @@ const LINGER_MS_MAX = 5_000
 const COMMANDS_LIMIT_NAME = 'Redis commands in progress'
 const OVERLOADED = respError(`BUSY too many ${COMMANDS_LIMIT_NAME}; try again`)
 const OUT_OF_MEMORY = `OOM too many commands and replies are buffered (${MEMORY_LIMIT_NAME})`
+const PIPELINE_STALLED = `a Redis pipeline stalled because its client reads no replies; send shorter pipelines, or raise ${MEMORY_LIMIT_NAME}`
 const INTERNAL_ERROR = respError(
   'ERR internal error while running the command; see the broker log for details',
 )
@@ -117,6 +117,7 @@ export class RespConnection implements RespClient, DirectReader {
   /** Whether input was left unprocessed because of backpressure or because the user's time slice ran out. */
   #hasDeferredInput = false
   #isResumeScheduled = false
+  #isBufferingReplies = false
   /**
    * Whether new commands are processed. Once false, the connection ends after all pending replies are sent.
    */
@@ -160,8 +161,9 @@ export class RespConnection implements RespClient, DirectReader {
     this.#input = new RespInputBuffer(slot)
     const socket = enableDirectRead(accepted, this) ?? accepted
     this.#socket = socket
-    socket.on('data', (chunk: Buffer) => this.#runGuarded(() => this.#onData(chunk, chunk.length)))
-    socket.on('drain', () => this.#runGuarded(() => this.#flush()))
+    slot.endpoint.errorBoundary.guard(socket, slot)
+    socket.on('data', (chunk: Buffer) => this.#onData(chunk, chunk.length))
+    socket.on('drain', () => this.#flush())
     socket.on('end', () => {
       if (this.#isEnded) this.destroy()
       else {
@@ -180,7 +182,7 @@ export class RespConnection implements RespClient, DirectReader {
   }
 
   onRead(count: number): void {
-    this.#runGuarded(() => this.#onData(this.#context.scratch, count))
+    this.#slot.run(() => this.#onData(this.#context.scratch, count))
   }
 
   replyLater(extraBytes = 0): (encoded: string) => void {
@@ -252,8 +254,8 @@ export class RespConnection implements RespClient, DirectReader {
     if (this.#isEnded) {
       if (idleMs >= LINGER_MS_MAX) this.destroy()
     } else if (writableLength > 0) {
-      if (idleMs < STALL_MS_MAX) return
-      this.disconnect('client stopped reading replies')
+      if (idleMs >= STALL_MS_MAX) this.disconnect('client stopped reading replies')
+      else if (!this.#isReading) this.#context.log.log('warn', PIPELINE_STALLED, { client: this.address })
     } else if (this.#input.length > 0 || this.#skipping !== null) {
       if (idleMs >= STALL_MS_MAX)
         this.#endWithError('ERR Protocol error: timed out waiting for the rest of a command')
@@ -289,8 +291,13 @@ export class RespConnection implements RespClient, DirectReader {
     return this.#replies.output.length + this.#replies.blockedBytes + this.#socketBytes
   }
 
+  #isBackedUp(unsentBytes: number): boolean {
+    if (unsentBytes <= UNSENT_BYTES_MAX) return false
+    return !this.#isBufferingReplies || this.#replies.output.length > UNSENT_BYTES_MAX
+  }
+
   get #canProceed(): boolean {
-    if (this.#unsentBytes > UNSENT_BYTES_MAX || this.login.isInProgress) return false
+    if (this.#isBackedUp(this.#unsentBytes) || this.login.isInProgress) return false
     const { count } = this.#replies
     if (count === 0) return true
     if (this.#isDraining || count >= PENDING_COMMANDS_MAX || this.#pendingBytes >= PENDING_BYTES_MAX)
@@ -396,8 +403,7 @@ export class RespConnection implements RespClient, DirectReader {
   /** No other command can change the protocol before the reply, because HELLO and RESET are exclusive. */
   #awaitReply(reply: Promise<Reply>): void {
     const respond = this.#startCommand(false, 0)
-    const complete = (value: Reply) =>
-      this.#runGuarded(() => respond(encodeReply(value, this.protocol === 3)))
+    const complete = (value: Reply) => this.#slot.run(() => respond(encodeReply(value, this.protocol === 3)))
     reply.then(complete, (error: unknown) => complete(this.#internalErrorReply(error)))
   }
 
@@ -434,28 +440,14 @@ export class RespConnection implements RespClient, DirectReader {
 
   readonly #runScheduledFlush = (): void => {
     this.#isFlushing = false
-    this.#runGuarded(() => this.#flush())
+    this.#slot.run(() => this.#flush())
   }
 
-  /**
-   * Logs a command's exception and returns the error reply. An `AssertionError` indicates a bug, and is
-   * rethrown to crash the process.
-   */
   #internalErrorReply(error: unknown): ErrorReply {
-    if (error instanceof AssertionError) throw error
-    this.#context.log.log('error', 'Redis command failed with an internal error', errorFields(error))
+    this.#slot.endpoint.errorBoundary.report(error, 'Redis command failed with an internal error', {
+      client: this.address,
+    })
     return INTERNAL_ERROR
-  }
-
-  /** Runs `work`, and closes only this connection if it throws. An `AssertionError` is rethrown. */
-  #runGuarded(work: () => void): void {
-    try {
-      work()
-    } catch (error) {
-      if (error instanceof AssertionError) throw error
-      this.#context.log.log('error', 'closed a Redis connection after an internal error', errorFields(error))
-      this.destroy()
-    }
   }
 
   /** Sends a final error reply and ends the connection. */
@@ -487,10 +479,9 @@ export class RespConnection implements RespClient, DirectReader {
     }
     this.#slot.add(additionalBytes)
     this.#chargedBytes += additionalBytes
+    this.#isBufferingReplies = this.#shouldBufferReplies
     // Pausing the session for replies that wait for the session itself would be a deadlock.
-    this.session?.setPaused(
-      (this.#replies.awaitsSession ? unsentBytes : this.#chargedBytes) > UNSENT_BYTES_MAX,
-    )
+    this.session?.setPaused(this.#isBackedUp(this.#replies.awaitsSession ? unsentBytes : this.#chargedBytes))
     if (this.#isInputEnded && !this.#hasDeferredInput) this.#isAcceptingCommands = false
     if (this.#hasDeferredInput && this.#isAcceptingCommands && this.#canProceed) this.#scheduleResume()
     if (!this.#isAcceptingCommands && !this.#isEnded && this.#replies.count === 0) {
@@ -506,20 +497,31 @@ export class RespConnection implements RespClient, DirectReader {
   get #wantsInput(): boolean {
     if (this.#canProceed) return !this.#hasDeferredInput
     if (this.#socketBytes === 0 || this.login.authError !== null) return false
-    // The buffer may double, and must then leave memory for the user's other connections.
+    return this.#canBufferInput && !this.#isBufferingReplies
+  }
+
+  get #canBufferInput(): boolean {
+    // The buffer must leave memory for the replies, and for the user's other connections.
     return this.#input.length < BLOCKED_INPUT_BYTES_MAX && this.#slot.fits(2 * BLOCKED_INPUT_BYTES_MAX)
+  }
+
+  /**
+   * Whether to run the buffered commands although the client reads no replies. Replies to writes are much smaller
+   * than their commands, so this lets a client finish writing a pipeline that exceeds the input buffer.
+   */
+  get #shouldBufferReplies(): boolean {
+    if (!this.#hasDeferredInput || !this.#slot.fits(BLOCKED_INPUT_BYTES_MAX)) return false
+    return this.#isBufferingReplies || (this.#input.length >= LONG_PIPELINE_BYTES && !this.#canBufferInput)
   }
 
   /** Schedules the deferred input for the user's next time slice, so that other connections run first. */
   #scheduleResume(): void {
     if (this.#isResumeScheduled) return
     this.#isResumeScheduled = true
-    this.#slot.account.queue.submit(0, () => {
+    this.#slot.submit(0, () => {
       this.#isResumeScheduled = false
-      this.#runGuarded(() => {
-        this.#handleInput()
-        this.#flush()
-      })
+      this.#handleInput()
+      this.#flush()
     })
   }
 

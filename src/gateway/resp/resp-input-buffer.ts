@@ -1,6 +1,7 @@
 import type { ByteAccount } from '../../base/byte-account.ts'
 
 const CAPACITY_MIN = 256
+const GROWTH_BYTES_MAX = 2 * 1024 * 1024
 
 /**
  * Buffers the unprocessed input of one Redis connection: a partial command, or complete commands that wait to
@@ -32,7 +33,7 @@ export class RespInputBuffer {
     if (this.#start + length > capacity) {
       const previous = this.#bytes
       if (length > capacity) {
-        const newCapacity = Math.max(CAPACITY_MIN, length, 2 * capacity)
+        const newCapacity = Math.max(CAPACITY_MIN, length, capacity + Math.min(capacity, GROWTH_BYTES_MAX))
         if (!this.#account.fits(newCapacity - capacity)) return false
         this.#account.add(newCapacity - capacity)
         this.#bytes = Buffer.allocUnsafeSlow(newCapacity)
@@ -45,7 +46,7 @@ export class RespInputBuffer {
     return true
   }
 
-  /** Discards the first `count` bytes, and frees the buffer if it becomes empty. */
+  /** Discards the first `count` bytes, and frees the buffer if it becomes empty, or shrinks it if it is mostly unused. */
   drop(count: number): void {
     if (count === 0) return
     this.#length -= count
@@ -53,6 +54,13 @@ export class RespInputBuffer {
       this.#account.add(-this.#bytes!.length)
       this.#bytes = null
       this.#start = 0
-    } else this.#start += count
+      return
+    }
+    this.#start += count
+    const unusedBytes = this.#bytes!.length - this.#length
+    if (unusedBytes < GROWTH_BYTES_MAX + this.#length) return
+    this.#account.add(-unusedBytes)
+    this.#bytes = Buffer.from(this.bytes)
+    this.#start = 0
   }
 }

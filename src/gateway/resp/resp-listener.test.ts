@@ -183,7 +183,7 @@ describe('RESP connection', () => {
     const connection = client()
     connection.socket.pause()
     const word = 'x'.repeat(10_000)
-    const count = 2_840 // 20 MB more than the broker buffers
+    const count = 4_500 // 20 MB more than the broker buffers
     connection.socket.write(`*2\r\n$4\r\nECHO\r\n$${word.length}\r\n${word}\r\n`.repeat(count))
     await settled(200)
     expect(connection.socket.writableLength).toBeGreaterThan(0)
@@ -195,6 +195,18 @@ describe('RESP connection', () => {
 })
 
 describe('RESP listener', () => {
+  it('completes a pipeline that exceeds the input buffer, if the client reads only after writing it all', async () => {
+    const connection = (await startListener()).client()
+    const [word, padding, count] = ['w'.repeat(1_000), ' '.repeat(3_000), 14_000]
+    connection.socket.pause()
+    await new Promise((resolve) =>
+      connection.socket.write(`ECHO ${word}${padding}\r\n`.repeat(count), resolve),
+    )
+    connection.socket.resume()
+    await until(() => connection.received.length === `$1000\r\n${word}\r\n`.length * count)
+    expect(connection.isClosed).toBe(false)
+  })
+
   it('rejects connections beyond the connection limit or the descriptor budget', async () => {
     const full = await startListener({ connectionsMax: 1 })
     expect(await full.client().send('PING\r\n', '\r\n')).toBe('+PONG\r\n')

@@ -76,11 +76,15 @@ export class RespListener {
       keepAliveInitialDelay: KEEPALIVE_MS,
       pauseOnConnect: true,
     })
-    this.#server.on('connection', (socket) => this.#accept(socket))
+    const { errorBoundary } = this.#endpoint
+    this.#server.on(
+      'connection',
+      errorBoundary.accept((socket: Socket) => this.#accept(socket)),
+    )
     this.#sweep = new PeriodicTask(options.environment, SWEEP_INTERVAL_MS, () => {
       const nowMs = options.environment.monotonicMs()
       void scanInBackground(options.environment, this.#connections, (connection) =>
-        connection.checkProgress(nowMs),
+        errorBoundary.run(connection, () => connection.checkProgress(nowMs)),
       )
     })
   }
@@ -128,10 +132,10 @@ export class RespListener {
     const slot = this.#endpoint.accept(normalizeAddress(socket.remoteAddress), () => socket.destroy())
     if (slot === null && encryption) socket.destroy()
     else if (slot === null) reject(socket)
-    else if (!encryption) this.#connect({ socket, user: null }, slot)
+    else if (!encryption) slot.run(() => this.#connect({ socket, user: null }, slot))
     else
       encryption.handshake(socket, (client) =>
-        client === null ? slot.release() : this.#connect(client, slot),
+        client === null ? slot.release() : slot.run(() => this.#connect(client, slot)),
       )
   }
 

@@ -1,16 +1,16 @@
 import { createServer, type Socket, type Server as SocketServer } from 'node:net'
 import {
   type handleUnaryCall,
+  logVerbosity,
   Server,
   ServerCredentials,
   ServerInterceptingCall,
   type ServerInterceptingCallInterface,
   type ServerUnaryCall,
   type ServiceError,
+  setLogVerbosity,
   status,
 } from '@grpc/grpc-js'
-import { AssertionError } from '../../base/assert.ts'
-import { errorFields } from '../../base/logger.ts'
 import { boundPort, listenOn } from '../../base/node-network.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import type { TlsClient } from '../../base/tls-termination-types.ts'
@@ -27,6 +27,7 @@ import { LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { Endpoint, type SocketListenerOptions } from '../admission/endpoint.ts'
 import { REQUEST_UNITS, UNIT_BYTES } from '../admission/fair-queue.ts'
+import { guardSessions, withFrameSizeCheck } from './http2-guards.ts'
 
 interface RlsListenerOptions extends SocketListenerOptions {
   readonly methods: readonly GrpcMethod[]
@@ -81,20 +82,26 @@ export class RlsListener {
     const bytes = (message: Buffer): Buffer => message
     for (const method of options.methods)
       this.#grpc.register(method.path, this.#handlerOf(method), bytes, bytes, 'unary')
-    const injector = this.#grpc.createConnectionInjector(ServerCredentials.createInsecure())
     this.#endpoint = new Endpoint('grpc', options, {
       connectionsLimitName: 'rls.max.connections',
       connectionsMax: options.connectionsMax ?? CONNECTIONS_MAX,
     })
-    this.#server = createServer({ noDelay: true }, (accepted) => {
+    const { errorBoundary } = this.#endpoint
+    // grpc-js would write every invalid header to stderr, without a limit.
+    setLogVerbosity(logVerbosity.NONE)
+    guardSessions(this.#grpc, errorBoundary)
+    const injector = this.#grpc.createConnectionInjector(ServerCredentials.createInsecure())
+    const onSocket = (accepted: Socket): void => {
       const slot = this.#accept(accepted)
       if (slot === null) return
       const connect = (client: TlsClient | null): void => {
-        if (client !== null && this.#connect(client, slot)) injector.injectConnection(client.socket)
+        if (client !== null && this.#connect(client, slot))
+          injector.injectConnection(withFrameSizeCheck(client.socket))
       }
       if (options.encryption) options.encryption.handshake(accepted, connect)
       else connect({ socket: accepted, user: null })
-    })
+    }
+    this.#server = createServer({ noDelay: true }, errorBoundary.accept(onSocket))
   }
 
   /** Starts listening. Rejects with the operating system's error, such as EADDRINUSE. */
@@ -183,7 +190,7 @@ export class RlsListener {
           onReceiveMetadata: (metadata, next) => {
             if (!reserve(CALL_OVERHEAD_BYTES)) return connection && this.#closeOverloaded(connection)
             // The size of a message that arrives slowly is not known, so the maximum is counted for it.
-            slot!.account.queue.submit(1, () => reservedBytes > 0 && reserve(REQUEST_BYTES_MAX))
+            slot!.submit(1, () => reservedBytes > 0 && reserve(REQUEST_BYTES_MAX))
             next(metadata)
           },
           onReceiveHalfClose: (next) => {
@@ -212,24 +219,14 @@ export class RlsListener {
 
   #handlerOf(method: GrpcMethod): handleUnaryCall<Buffer, Buffer> {
     return (call, callback) => {
-      this.#handleCall(method, call).then(
-        (response) => {
-          if (Buffer.isBuffer(response)) callback(null, response)
-          else callback(response)
-        },
-        (error: unknown) => {
-          // A failed assertion indicates a bug and must crash the process.
-          if (error instanceof AssertionError)
-            queueMicrotask(() => {
-              throw error
-            })
-          this.#options.logger.error('gRPC call failed with an internal error', {
+      this.#handleCall(method, call)
+        .then((response) => (Buffer.isBuffer(response) ? callback(null, response) : callback(response)))
+        .catch((error: unknown) => {
+          this.#endpoint.errorBoundary.report(error, 'gRPC call failed with an internal error', {
             path: method.path,
-            ...errorFields(error),
           })
           callback({ code: status.INTERNAL, details: 'internal error; see the broker log for details' })
-        },
-      )
+        })
     }
   }
 

@@ -1,5 +1,5 @@
 import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto'
-import { assert } from '../../base/assert.ts'
+import { precondition } from '../../base/assert.ts'
 
 export const SECRETS_KEY_BYTES = 32
 /** The maximum number of keys in one key file. */
@@ -73,7 +73,7 @@ export class Keyring {
    */
   encrypt(plaintext: string, context: string): string {
     const key = this.#keys[0]
-    assert(key !== undefined, 'a secret cannot be encrypted without a key')
+    precondition(key !== undefined, 'a secret cannot be encrypted without a key')
     const nonce = mac(key.macKey, JSON.stringify(['nonce', context, plaintext])).subarray(0, NONCE_BYTES)
     const cipher = createCipheriv(CIPHER, key.cipherKey, nonce).setAAD(Buffer.from(context))
     const bytes = Buffer.concat([nonce, cipher.update(plaintext), cipher.final(), cipher.getAuthTag()])
@@ -103,7 +103,7 @@ export class Keyring {
   /** A keyed hash of `text`. Unlike a plain hash, it does not let a reader of the log test guesses. */
   fingerprint(text: string): string {
     const key = this.#keys[0]
-    assert(key !== undefined, 'a fingerprint cannot be computed without a key')
+    precondition(key !== undefined, 'a fingerprint cannot be computed without a key')
     return mac(key.macKey, JSON.stringify(['fingerprint', text])).toString('base64url')
   }
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { distinguishedNameOf, PrincipalMapper } from './principal-mapper.ts'
+import { certificateNameOf, PrincipalMapper } from './principal-mapper.ts'
 
 describe('ssl.principal.mapping.rules', () => {
   it.each([
@@ -25,5 +25,18 @@ describe('ssl.principal.mapping.rules', () => {
 })
 
 it('formats distinguished names as Java does', () => {
-  expect(distinguishedNameOf('C=DE\nO=a\\, b\nCN=x + UID=7')).toBe('CN=x+UID=7,O=a\\, b,C=DE')
+  expect(certificateNameOf({ subject: 'C=DE\nO=a\\, b\nCN=x + UID=7' })).toBe('CN=x+UID=7,O=a\\, b,C=DE')
 })
+
+it.each([
+  ['DNS:app.example, URI:spiffe://example.org/app', 'URI:spiffe://example.org/app'],
+  ['othername:<unsupported>, DNS:admin, DNS:other', 'DNS:admin'],
+  ['othername:<unsupported>', null],
+  [undefined, null],
+])(
+  'a certificate with an empty subject and the alternative names %s has the user %s',
+  (subjectAltName, user) => {
+    for (const rules of ['DEFAULT', 'RULE:(.*)/$1/'])
+      expect(new PrincipalMapper(rules).userOf(certificateNameOf({ subjectAltName }))).toBe(user)
+  },
+)

@@ -43,13 +43,14 @@ export class PrincipalMapper {
 
   /**
    * Returns the user name from the first rule that matches the entire distinguished name, or null if no rule
-   * matches.
+   * matches or the name would be empty.
    */
   userOf(distinguishedName: string): string | null {
     for (const { pattern, replacement, caseFlag } of this.#rules) {
-      if (pattern === null) return distinguishedName
+      if (pattern === null) return distinguishedName || null
       if (!pattern.test(distinguishedName)) continue
       const user = distinguishedName.replace(pattern, replacement)
+      if (user === '') return null
       if (caseFlag === 'L') return user.toLowerCase()
       return caseFlag === 'U' ? user.toUpperCase() : user
     }
@@ -66,9 +67,22 @@ function compilePattern(text: string): RegExp {
 }
 
 /**
- * Converts a certificate subject from Node's format (one component per line) to the RFC 2253 format that Java
- * and Kafka use: comma-separated, in reverse order.
+ * Returns a certificate's distinguished name in the RFC 2253 format that Java and Kafka use. If the subject is
+ * empty (RFC 5280, section 4.1.2.6), returns an alternative name with its type, such as
+ * `URI:spiffe://example.org/app`: the first URI, or else the first DNS name, email or IP address. Returns '' if the
+ * certificate has no such name.
  */
-export function distinguishedNameOf(subject: string): string {
-  return subject.split('\n').reverse().join(',').replaceAll(' + ', '+')
+export function certificateNameOf({
+  subject,
+  subjectAltName,
+}: Partial<Record<'subject' | 'subjectAltName', string | undefined>>): string {
+  // Node.js lists the components in reverse order, one per line.
+  if (subject) return subject.split('\n').reverse().join(',').replaceAll(' + ', '+')
+  // Node.js escapes the commas within a name.
+  const names = subjectAltName?.split(', ') ?? []
+  return (
+    names.find((name) => name.startsWith('URI:')) ??
+    names.find((name) => /^(DNS|email|IP Address):/.test(name)) ??
+    ''
+  )
 }

@@ -9,17 +9,17 @@ import {
   type Server,
   type TLSSocket,
 } from 'node:tls'
-import { calendarMs, type Environment } from '../../base/environment.ts'
+import { calendarMs } from '../../base/environment.ts'
+import { ErrorBoundary, type ErrorBoundaryOptions } from '../../base/error-boundary.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
-import type { Logger } from '../../base/logger.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import type { CertificateWithKey, MutualEncryption, TlsClient } from '../../base/tls-termination-types.ts'
-import { distinguishedNameOf, PrincipalMapper } from './principal-mapper.ts'
+import { certificateNameOf, PrincipalMapper } from './principal-mapper.ts'
 import { TlsError, type TlsOptions } from './tls-options.ts'
 import { loadTlsStores, type TlsStores } from './tls-stores.ts'
 
-interface TlsTerminatorOptions {
+interface TlsTerminatorOptions extends ErrorBoundaryOptions {
   /** The listener name, for log messages. */
   readonly name: string
   /** A live view of the listener's `ssl.*` configs, some of which can change while it is open. */
@@ -29,8 +29,6 @@ interface TlsTerminatorOptions {
    * fails in that case.
    */
   readonly fallback?: TlsOptions
-  readonly environment: Environment
-  readonly logger: Logger
   /** The ALPN protocol to negotiate, if clients require one. */
   readonly protocol?: string | undefined
   /** The maximum number of concurrent handshakes. Default: 1,000. */
@@ -80,6 +78,7 @@ const ALERT_MESSAGES: Readonly<Record<string, string>> = {
 export class TlsTerminator implements MutualEncryption {
   readonly #options: TlsTerminatorOptions
   readonly #log: LogThrottle
+  readonly #errorBoundary: ErrorBoundary
   readonly #server: Server
   readonly #principalMapper: PrincipalMapper
   readonly #clientAuth: string
@@ -100,6 +99,7 @@ export class TlsTerminator implements MutualEncryption {
     this.#stores = stores
     this.#clientAuth = clientAuth
     this.#log = new LogThrottle(options.logger, options.environment)
+    this.#errorBoundary = ErrorBoundary.of(options)
     this.#principalMapper = new PrincipalMapper(options.options.get('ssl.principal.mapping.rules'))
     this.#server = createServer({
       ...stores.context,
@@ -107,13 +107,14 @@ export class TlsTerminator implements MutualEncryption {
       rejectUnauthorized: clientAuth === 'required',
       ...(options.protocol === undefined ? {} : { ALPNProtocols: [options.protocol] }),
     })
-    this.#server.on('secureConnection', (socket) => {
+    const onSecure = (socket: TLSSocket): void => {
       const handshake = this.#handshakes.get(connectionKey(socket))
       if (handshake === undefined) socket.destroy()
       else handshake.onSecure(socket)
-    })
+    }
+    this.#server.on('secureConnection', this.#errorBoundary.accept(onSecure))
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) =>
-      this.#onHandshakeError(error, socket),
+      this.#errorBoundary.run(socket, () => this.#onHandshakeError(error, socket)),
     )
     // The task does not wait for the reload, so that one hung read does not end the polling.
     const poll = () => void this.reload().then(() => this.#warnIfExpiring())
@@ -180,11 +181,17 @@ export class TlsTerminator implements MutualEncryption {
   dial(address: TcpSocketConnectOpts): Socket {
     this.#outboundContext ??= createSecureContext(this.#stores.context)
     const checkServerIdentity = (_host: string, { raw }: PeerCertificate): Error | undefined => {
-      const subject = distinguishedNameOf(new X509Certificate(raw).subject)
+      const subject = certificateNameOf(new X509Certificate(raw))
       if (this.#principalMapper.userOf(subject) !== null) return undefined
       return new Error(`the peer's certificate (${subject}) matches no rule in ssl.principal.mapping.rules`)
     }
-    return connect({ ...address, secureContext: this.#outboundContext, checkServerIdentity })
+    const socket = connect({ ...address, secureContext: this.#outboundContext, checkServerIdentity })
+    // The error ends the caller's wait for the handshake.
+    this.#errorBoundary.guard(socket, {
+      remoteAddress: address.host,
+      destroy: () => socket.destroy(new Error('internal error in this broker')),
+    })
+    return socket
   }
 
   /**
@@ -232,7 +239,7 @@ export class TlsTerminator implements MutualEncryption {
   #certificateFields(): { readonly subject?: string; readonly expires?: string } {
     const [certificate] = this.#stores.chain
     if (certificate === undefined) return {}
-    return { subject: distinguishedNameOf(certificate.subject), expires: certificate.validTo }
+    return { subject: certificateNameOf(certificate), expires: certificate.validTo }
   }
 
   #warnIfExpiring(): void {
@@ -269,7 +276,7 @@ export class TlsTerminator implements MutualEncryption {
       this.#logDisconnect('client did not send the required TLS certificate', socket, {})
       return undefined
     }
-    const subject = distinguishedNameOf(certificate.subject)
+    const subject = certificateNameOf(certificate)
     // OpenSSL does not verify the certificate of a resumed session again.
     const hasExpired =
       socket.isSessionReused() && Date.parse(certificate.validTo) < calendarMs(this.#options.environment)

@@ -6,6 +6,7 @@ import { ByteBudget } from '../../../src/base/byte-budget.ts'
 import { readByteSource } from '../../../src/base/byte-source.ts'
 import { DescriptorBudget } from '../../../src/base/descriptor-budget.ts'
 import { ManualEnvironment } from '../../../src/base/environment.ts'
+import { ErrorBoundary } from '../../../src/base/error-boundary.ts'
 import { LogThrottle } from '../../../src/base/log-throttle.ts'
 import type { BrokerSettings } from '../../../src/broker/broker-settings.ts'
 import { Connection, type KafkaConnectionContext } from '../../../src/broker/net/connection.ts'
@@ -97,8 +98,15 @@ export class BrokerSimulation {
     const openPorts: BrokerSettings['openClientListeners'] = async (dispatcher, loginOf) => {
       const shared = sharedParts(environment, dispatcher)
       const log = new LogThrottle(logger, environment)
+      const errorBoundary = ErrorBoundary.of({ logger, environment })
       for (const listenerName of ['OPEN', 'CLOSED'])
-        settings.set(listenerName, { ...shared, log, listenerName, login: loginOf(listenerName) })
+        settings.set(listenerName, {
+          ...shared,
+          log,
+          errorBoundary,
+          listenerName,
+          login: loginOf(listenerName),
+        })
       return [...settings.keys()].map((_name, index) => ({ port: 9092 + index, close: async () => {} }))
     }
     const started = Broker.start({
@@ -209,7 +217,7 @@ export function useSynchronousHashing(): () => void {
 function sharedParts(
   environment: ManualEnvironment,
   dispatcher: RequestDispatcher,
-): Omit<KafkaConnectionContext, 'log' | 'login' | 'listenerName'> {
+): Omit<KafkaConnectionContext, 'log' | 'errorBoundary' | 'login' | 'listenerName'> {
   return {
     dispatcher,
     environment,

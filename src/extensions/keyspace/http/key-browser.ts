@@ -1,4 +1,4 @@
-import { assert } from '../../../base/assert.ts'
+import { precondition } from '../../../base/assert.ts'
 import { defineProblems, failWith, PERMISSION_DENIED } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import type { JsonOf } from '../../../endpoint/json-schemas.ts'
@@ -51,7 +51,7 @@ export class KeyBrowser {
   async size() {
     if (await this.#port.isUnused()) return { keys: 0, expiring_keys: 0, memory_bytes: 0 }
     const reply = unwrap(await this.#port.query(MACHINE_KEY, { kind: 'size' }))
-    assert(reply.kind === 'size', 'unexpected keyspace reply')
+    precondition(reply.kind === 'size', 'unexpected keyspace reply')
     return {
       keys: reply.keyCount,
       expiring_keys: reply.expiringCount,
@@ -113,7 +113,7 @@ export class KeyBrowser {
     if (aborted.aborted) failWith(keyspaceProblem('bad-request', 'the client disconnected'))
     const caller = callerOf(principal, clientHost)
     const reply = unwrap(await this.#port.submit(MACHINE_KEY, { kind: 'call', caller, commands }, client))
-    assert(reply.kind === 'call', 'unexpected keyspace reply')
+    precondition(reply.kind === 'call', 'unexpected keyspace reply')
     const [first] = reply.replies
     if (isErrorReply(first))
       failWith(

@@ -1,4 +1,4 @@
-import { assert } from '../../../base/assert.ts'
+import { precondition } from '../../../base/assert.ts'
 import type { WebhookMode } from './settings.ts'
 
 /** The size range that Standard Webhooks specifies for an HMAC key. */
@@ -16,7 +16,7 @@ type SecretKey =
 
 /** Formats 24 to 64 cryptographically random bytes as a symmetric Standard Webhooks secret (`whsec_…`). */
 export function formatSigningSecret(bytes: Buffer): string {
-  assert(
+  precondition(
     bytes.length >= KEY_BYTES_MIN && bytes.length <= KEY_BYTES_MAX,
     'a webhook secret must be 24 to 64 bytes long',
   )

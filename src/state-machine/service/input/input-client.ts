@@ -1,9 +1,19 @@
+import { boundedString, integerInRange, isUuid, listOf, objectOf } from '../../../base/peer-schemas.ts'
 import { isRejected, type Rejected } from '../../pending-requests.ts'
 import type { LimitsReply, PositionReply, RetentionReply, SourceStart } from '../adapter/adapter-command.ts'
 import type { ServicePartitions } from '../host/service-instance.ts'
 import type { PartitionId } from '../service-machine.ts'
 import type { SourceLimit, SourcePosition, SourceSlice } from './inbox.ts'
 import type { ConsumeResult, SourceConsumers } from './source-reader.ts'
+
+const isSourceLimit = objectOf<Omit<SourceLimit, 'ifVersion'>>({
+  source: objectOf<PartitionId>({ topicId: isUuid, partition: integerInRange(0) }),
+  untilOffset: (value) => value === null || typeof value === 'number',
+})
+const isLimitsReply = objectOf<LimitsReply>({
+  limits: listOf(isSourceLimit, Number.POSITIVE_INFINITY),
+  version: boundedString(200),
+})
 
 /**
  * Sends the requests of source readers and retention to a service's state machines, on whichever brokers lead
@@ -55,7 +65,7 @@ export class InputClient implements SourceConsumers {
       kind: 'limits',
       source,
     })
-    return isRejected(reply) ? null : (reply as LimitsReply).limits.length === 0
+    return isLimitsReply(reply) ? reply.limits.length === 0 : null
   }
 
   /**
@@ -75,7 +85,7 @@ export class InputClient implements SourceConsumers {
     const queries = Array.from({ length: this.partitionCount }, (_, partition) =>
       this.#host.queryPartition(partition, { kind: 'limits' }),
     )
-    return (await Promise.all(queries)).map((reply) => (isRejected(reply) ? null : (reply as LimitsReply)))
+    return (await Promise.all(queries)).map((reply) => (isLimitsReply(reply) ? reply : null))
   }
 
   /**

@@ -1,0 +1,139 @@
+import type { Http2Server, Http2Session } from 'node:http2'
+import type { Socket } from 'node:net'
+import { versions } from 'node:process'
+import { Duplex } from 'node:stream'
+import type { Server } from '@grpc/grpc-js'
+import type { ErrorBoundary } from '../../base/error-boundary.ts'
+
+/** Before 1.68.1, the HTTP/2 library in Node.js can abort the process on a frame of the wrong size (CVE-2026-27135). */
+const NEEDS_SIZE_CHECK =
+  (versions['nghttp2'] ?? '').replace(/\d+/g, (part) => part.padStart(3, '0')) < '001.068.001'
+
+/** A connection is a preface, then frames: payload size (3 bytes), type, flags, stream (4), payload (RFC 9113). */
+const PREFACE_BYTES = 24
+const HEADER_BYTES = 9
+const PAYLOAD_BYTES_MAX = 16_384
+const TYPE = {
+  headers: 1,
+  priority: 2,
+  reset: 3,
+  settings: 4,
+  pushPromise: 5,
+  ping: 6,
+  goAway: 7,
+  windowUpdate: 8,
+  priorityUpdate: 16,
+} as const
+const FLAG = { ack: 0x01, padded: 0x08, priority: 0x20 } as const
+
+/**
+ * Guards the HTTP/2 sessions and streams in whose events grpc-js parses a client's input. grpc-js passes its
+ * HTTP/2 server only to a private method; connection-errors.test.ts fails if that changes.
+ */
+export function guardSessions(grpc: Server, errorBoundary: ErrorBoundary): void {
+  const setUpHandlers = grpc['_setupHandlers']
+  grpc['_setupHandlers'] = (server: Http2Server, ...rest: unknown[]) => {
+    server.on('session', (session) => {
+      const { stream: input } = session.socket as { stream?: unknown }
+      if (input instanceof FrameSizeCheck) input.attach(session)
+      // Destroying a session within its own 'stream' event aborts some versions of Node.js.
+      const connection = { destroy: () => setImmediate(() => session.destroy()) }
+      errorBoundary.guard(session, connection)
+      session.prependListener('stream', (stream) => errorBoundary.guard(stream, connection))
+    })
+    setUpHandlers.call(grpc, server, ...rest)
+    const onStream = server.listeners('stream')[0]!
+    // grpc-js throws if it rejects a stream that the client has already reset.
+    server.removeAllListeners('stream').on('stream', (stream, headers) => {
+      if (stream.closed || stream.destroyed) stream.on('error', () => {}).destroy()
+      else onStream(stream, headers)
+    })
+  }
+}
+
+/** Returns the stream on which to run HTTP/2 for a client's socket. */
+export function withFrameSizeCheck(socket: Socket): Duplex {
+  return NEEDS_SIZE_CHECK ? new FrameSizeCheck(socket) : socket
+}
+
+/** Passes on only whole frames of a valid size, and closes the socket on any other. */
+class FrameSizeCheck extends Duplex {
+  readonly #socket: Socket
+  #incomplete = Buffer.alloc(0)
+  #firstFramePosition = PREFACE_BYTES
+
+  constructor(socket: Socket) {
+    super()
+    this.#socket = socket
+  }
+
+  /** Starts passing input to the session that runs on this stream. */
+  attach(session: Http2Session): void {
+    const socket = this.#socket
+    // Node.js wraps this stream in a socket without an address, but the listener identifies a call by its address.
+    Object.assign(session.socket, { _peername: { address: socket.remoteAddress, port: socket.remotePort } })
+    socket.on('data', (chunk: Buffer) => this.#onData(chunk))
+    // If this stream closed first, a session with a pending write would never emit 'close'.
+    for (const event of ['error', 'close']) socket.on(event, () => session.destroy())
+  }
+
+  #onData(chunk: Buffer): void {
+    const bytes = this.#incomplete.length === 0 ? chunk : Buffer.concat([this.#incomplete, chunk])
+    let end = 0
+    for (let position = this.#firstFramePosition; position + HEADER_BYTES <= bytes.length; ) {
+      const size = bytes.readUIntBE(position, 3)
+      if (size > PAYLOAD_BYTES_MAX || !isValidSize(size, bytes[position + 3]!, bytes[position + 4]!)) {
+        this.#socket.destroy()
+        return
+      }
+      position += HEADER_BYTES + size
+      if (position <= bytes.length) end = position
+    }
+    this.#incomplete = Buffer.from(bytes.subarray(end))
+    if (end === 0) return
+    this.#firstFramePosition = 0
+    if (!this.push(bytes.subarray(0, end))) this.#socket.pause()
+  }
+
+  override _read(): void {
+    this.#socket.resume()
+  }
+
+  override _writev(chunks: { chunk: Buffer }[], done: () => void): void {
+    // A failed write closes the socket, which ends the session.
+    this.#socket.write(Buffer.concat(chunks.map(({ chunk }) => chunk)), () => done())
+  }
+
+  override _final(done: () => void): void {
+    // Node.js ends this stream only after the session is over.
+    if (this.#socket.closed) this.destroy()
+    else this.#socket.once('close', () => this.destroy()).end(() => done())
+  }
+
+  override _destroy(_error: Error | null, done: () => void): void {
+    this.#socket.destroy()
+    done()
+  }
+}
+
+function isValidSize(size: number, type: number, flags: number): boolean {
+  switch (type) {
+    case TYPE.headers:
+      return size >= (flags & FLAG.priority ? 5 : 0) + (flags & FLAG.padded ? 1 : 0)
+    case TYPE.priority:
+      return size === 5
+    case TYPE.reset:
+    case TYPE.windowUpdate:
+      return size === 4
+    case TYPE.settings:
+      return flags & FLAG.ack ? size === 0 : size % 6 === 0
+    case TYPE.ping:
+      return size === 8
+    case TYPE.goAway:
+      return size >= 8
+    case TYPE.priorityUpdate:
+      return size >= 4
+    default:
+      return type !== TYPE.pushPromise
+  }
+}
