@@ -1,7 +1,8 @@
 import type {
   ClusterSnapshot,
-  LeaderCompaction,
+  RangeChecksum,
   SnapshotPartition,
+  SnapshotRange,
 } from '../model/broker/cluster-snapshot.ts'
 
 /** The broker's HTTP operations that a backup needs in addition to the Kafka protocol. */
@@ -10,8 +11,8 @@ export interface ClusterSnapshotApi {
   takeSnapshot(isPartial: boolean): Promise<ClusterSnapshot>
   /** Creates, renews or releases a hold, which delays the trimming of state machine logs for 60 s. */
   setHold(id: string, isHeld: boolean): Promise<void>
-  /** Returns the current compaction progress of every partition that has a leader. */
-  compactions(): Promise<readonly LeaderCompaction[]>
+  /** Returns the leaders' checksums of up to `CHECKSUM_RANGES_MAX` ranges, in the same order. */
+  checksums(ranges: readonly SnapshotRange[]): Promise<readonly RangeChecksum[]>
 }
 
 /** Complete, consecutive record batches read from a log. `to` is the offset after the last batch. */
@@ -48,6 +49,4 @@ export interface ClusterSource extends ClusterSnapshotApi {
    * epoch.
    */
   endOffsetForEpoch(partition: SnapshotPartition, epoch: number): Promise<number | null>
-  /** Returns `delete.retention.ms` by topic name, for the compacted topics among `topics`. */
-  tombstoneRetentionMs(topics: readonly string[]): Promise<ReadonlyMap<string, number>>
 }

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import { DirectorySource } from '../../test/support/fakes/directory-backup-source.ts'
 import { fill, flush, openCompacted, persistProgress } from '../../test/support/fixtures/compacted-log.ts'
-import { compact } from '../../test/support/fixtures/compaction.ts'
+import { appendKeyed, compact } from '../../test/support/fixtures/compaction.ts'
 import { MemoryBackups } from '../../test/support/fixtures/memory-backups.ts'
 import { append, appendFlushed, readAll, startTerm, TOPIC_ID } from '../../test/support/fixtures/storage.ts'
 import { type Environment, systemEnvironment } from '../base/environment.ts'
@@ -63,6 +63,7 @@ const intact = {
   partial: [],
   packCount: expect.any(Number),
   byteLength: expect.any(Number),
+  deletedBytes: 0,
   errors: [],
 }
 
@@ -141,19 +142,14 @@ describe('incremental backup', () => {
     await source.close()
   })
 
-  it('drops expired records from its packs after an hour, and keeps all others', async () => {
-    let nowMs = 0
-    const { source, first, second, backups } = await createSource({
-      ...systemEnvironment,
-      wallMs: () => nowMs,
-    })
+  it('drops expired records from its packs, and keeps all others', async () => {
+    const { source, first, second, backups } = await createSource()
     for (const log of [first, first, second]) {
       await appendFlushed(log, 1, { valueBytes: 5000 })
       await backups.take(source)
     }
     first.highWatermark = first.endOffset
     await first.advanceStartTo(first.endOffset)
-    nowMs += 3_600_000
     const { packs, byteLength } = await backups.take(source)
     expect([packs.length, byteLength]).toEqual([2, second.sizeBytes])
     expect(await backedUpBytes(backups, second)).toEqual(await readAll(second))
@@ -210,7 +206,6 @@ describe('incremental backup', () => {
   it('keeps every key of a log that is compacted during the read', async () => {
     const opened = await openCompacted()
     const source = new DirectorySource(opened.directory)
-    source.tombstones = new Map([['t', 60_000]])
     fill(opened, 10)
     await flush(opened)
     source.beforeRead = async () => {
@@ -247,18 +242,54 @@ describe('incremental backup', () => {
     expect(await verifyRepository(backups.repository, false)).toEqual(intact)
   })
 
-  it('rereads a compacted topic if a tombstone may have expired since the last backup', async () => {
-    const { source, backups } = await createSource()
-    source.tombstones = new Map([['t', 60_000]])
-    source.takenAtMs = Date.now() - 10_000
+  it('copies only the part of a large log that compaction has changed', async () => {
+    const opened = await openCompacted(undefined, { segmentBytesMax: 1_000_000 })
+    const source = new DirectorySource(opened.directory)
+    source.isCompacted = true
+    const write = async (keys: string) => {
+      for (const key of keys) appendKeyed(opened.log, opened.producers, [{ key, value: key.repeat(600_000) }])
+      await flush(opened)
+    }
+    const backups = new MemoryBackups()
+    await write('abcdefghi')
     await backups.take(source)
+    await write('ez')
+    await backups.take(source)
+    await compact(opened.log, opened.producers, persistProgress(opened))
     source.reads.splice(0)
+    expect((await backups.take(source)).newBytes).toBeLessThan(1_300_000)
+    expect((await backups.take(source)).newBytes).toBe(0)
+    expect(source.reads).toEqual(['t-0@3'])
+    expect(await verifyRepository(backups.repository, false)).toEqual(intact)
+  })
+
+  it('fails verification if it has records that the cluster had removed', async () => {
+    const opened = await openCompacted()
+    const source = new DirectorySource(opened.directory)
+    source.isCompacted = true
+    fill(opened, 20)
+    await flush(opened)
+    const backups = new MemoryBackups()
+    const { packs } = await backups.take(source)
+    await compact(opened.log, opened.producers, persistProgress(opened))
+    await backups.repository.commit({ ...(await backups.take(source)), sequence: 3, packs })
+    expect((await verifyRepository(backups.repository, true)).errors).toEqual([
+      'backup 3 has other records in t [0] than the cluster had',
+    ])
+  })
+
+  it('postpones erasing if the hourly limit is used up, which verification reports', async () => {
+    let nowMs = 0
+    const { source, first, backups } = await createSource({ ...systemEnvironment, wallMs: () => nowMs })
+    const sweep = { atMs: 0, spentBytes: [0, 0, 2 ** 30] }
+    await backups.repository.commit({ ...(await backups.take(source)), sequence: 2, sweep })
+    first.highWatermark = first.endOffset
+    await first.advanceStartTo(first.endOffset)
     await backups.take(source)
-    expect(source.reads).toEqual([])
-    source.takenAtMs = Date.now() - 31_000
+    expect((await verifyRepository(backups.repository, true)).deletedBytes).toBeGreaterThan(0)
+    nowMs += 3_600_000
     await backups.take(source)
-    await backups.take(source)
-    expect(source.reads).toEqual(['t-0@0', 't-1@0'])
+    expect(await verifyRepository(backups.repository, true)).toEqual(intact)
   })
 
   it('keeps the earlier data of an unavailable partition, reports it, and catches up later', async () => {
@@ -279,19 +310,6 @@ describe('incremental backup', () => {
     expect(await backups.take(source)).toMatchObject({ behindCount: 0, behind: [] })
     expect(source.reads).toEqual(['t-0@3'])
     expect(await backedUpBytes(backups, first)).toEqual(await readAll(first))
-  })
-
-  it('rereads a compacted partition after an outage, because tombstones may have expired', async () => {
-    const { source, backups } = await createSource()
-    source.tombstones = new Map([['t', 60_000]])
-    source.takenAtMs = Date.now()
-    await backups.take(source)
-    source.leaderless.add('t-0')
-    await backups.take(source, true)
-    source.leaderless.clear()
-    source.reads.splice(0)
-    await backups.take(source)
-    expect(source.reads).toEqual(['t-0@0'])
   })
 
   it('keeps the earlier data of a partition that becomes unavailable after a reread', async () => {
@@ -321,12 +339,12 @@ describe('incremental backup', () => {
   it('keeps the earlier keys of a log that is compacted during every read', async () => {
     const opened = await openCompacted()
     const source = new DirectorySource(opened.directory)
-    source.tombstones = new Map([['t', 60_000]])
     fill(opened, 10)
     await flush(opened)
     const backups = new MemoryBackups(undefined, IMMEDIATE_TIMERS)
     await backups.take(source)
-    source.takenAtMs += 3_600_000
+    fill(opened, 1)
+    await flush(opened)
     source.beforeRead = async () => {
       fill(opened, 20)
       await flush(opened)
@@ -395,14 +413,19 @@ describe('incremental backup', () => {
 
   it('fails verification if it contains duplicate records', async () => {
     const { source, first, backups } = await createSource()
-    await backups.take(source)
+    const { packs } = await backups.take(source)
     await first.replica.truncateTo({ term: 1, minor: 0, offset: 0 })
     startTerm(first, 2)
     await appendFlushed(first, 1, { records: 3 })
     const backup = await backups.take(source)
     expect(await verifyRepository(backups.repository, false)).toEqual(intact)
     const partitions = backup.partitions.map((partition) => ({ ...partition, packOrderMin: 1 }))
-    await backups.repository.commit({ ...backup, sequence: 3, partitions })
+    await backups.repository.commit({
+      ...backup,
+      sequence: 3,
+      partitions,
+      packs: [...packs, backup.packs.at(-1)!],
+    })
     expect((await verifyRepository(backups.repository, false)).errors).toEqual([
       'backup 3 has duplicate or out-of-order records in t [0] from offset 0',
     ])

@@ -8,14 +8,11 @@ import { type FetchLimits, fetchOutcomes, fetchRequest } from '../kafka-client/c
 import { partitionKey } from '../kafka-client/topic-partition.ts'
 import type {
   ClusterSnapshot,
-  LeaderCompaction,
+  RangeChecksum,
   SnapshotPartition,
+  SnapshotRange,
 } from '../model/broker/cluster-snapshot.ts'
 import { ERROR_CODES } from '../protocol/error-codes.ts'
-import {
-  defaultDescribeConfigsRequest,
-  defaultDescribeConfigsRequestResource,
-} from '../protocol/generated/configs.ts'
 import {
   batchBaseOffset,
   batchBytes,
@@ -39,7 +36,6 @@ import { StoreError } from './store/object-store.ts'
  */
 const FETCH_BYTES_MAX = 1020 * 1024
 const FETCH_TIMEOUT_MS = 60_000
-const TOPIC_RESOURCE = 2
 const FETCH_LIMITS: FetchLimits = {
   maxWaitMs: 500,
   minBytes: 1,
@@ -88,8 +84,8 @@ export class KafkaClusterSource implements ClusterSource {
     return this.#snapshotApi.setHold(id, isHeld)
   }
 
-  compactions(): Promise<readonly LeaderCompaction[]> {
-    return this.#snapshotApi.compactions()
+  checksums(ranges: readonly SnapshotRange[]): Promise<readonly RangeChecksum[]> {
+    return this.#snapshotApi.checksums(ranges)
   }
 
   async *read(partition: SnapshotPartition, from: number, slot: number): AsyncGenerator<FetchedBatches> {
@@ -99,6 +95,8 @@ export class KafkaClusterSource implements ClusterSource {
       const batches = sliceSnapshotBatches(partition, bytes, offset)
       if (batches === 'ended') return
       if (batches === null) {
+        // The log can end in a gap. If records are missing instead, the checksums differ.
+        if (partition.isCompacted) return
         emptyCount++
         if (emptyCount === EMPTY_FETCHES_MAX)
           throw new PartitionReadError(
@@ -161,31 +159,6 @@ export class KafkaClusterSource implements ClusterSource {
     } catch (error) {
       throw toPartitionReadError(error)
     }
-  }
-
-  async tombstoneRetentionMs(topics: readonly string[]): Promise<ReadonlyMap<string, number>> {
-    const names = topics.filter((topic) => topic !== METADATA_TOPIC)
-    if (names.length === 0) return new Map()
-    const { results } = await this.#cluster.withRetries({}, () =>
-      this.#cluster.sendToAny('DescribeConfigs', {
-        ...defaultDescribeConfigsRequest(),
-        resources: names.map((resourceName) => ({
-          ...defaultDescribeConfigsRequestResource(),
-          ...{ resourceType: TOPIC_RESOURCE, resourceName },
-          configurationKeys: ['cleanup.policy', 'delete.retention.ms'],
-        })),
-      }),
-    )
-    const retentionByTopic = new Map<string, number>()
-    for (const { errorCode, resourceName, configs } of results) {
-      // The topic was deleted after the snapshot.
-      if (errorCode === ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION) continue
-      throwOnError(errorCode, `read the configuration of ${resourceName}`)
-      const values = new Map(configs.map(({ name, value }) => [name, value]))
-      if (values.get('cleanup.policy')?.includes('compact') === true)
-        retentionByTopic.set(resourceName, Number(values.get('delete.retention.ms')))
-    }
-    return retentionByTopic
   }
 }
 

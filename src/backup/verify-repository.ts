@@ -1,6 +1,11 @@
-import type { BackupManifest, ManifestHeader } from './repository/manifest.ts'
+import { sumBy } from '../base/collections.ts'
+import { uuidToString } from '../base/uuid.ts'
+import { METADATA_TOPIC_ID } from '../broker/metadata/internal-topics.ts'
+import { addChecksums } from '../storage/log/range-checksum.ts'
+import { areBatchesValid, type BatchRange, checksumOf, isGapless } from './repository/batch-ranges.ts'
+import type { BackupManifest, ManifestHeader, ManifestPartition } from './repository/manifest.ts'
 import { LiveExtents, partitionRefKey } from './repository/pack-file-compaction.ts'
-import { type Extent, type PackRef, readExtents } from './repository/pack-file-writer.ts'
+import { corruptPackError, type Extent, type PackRef, readExtents } from './repository/pack-file-writer.ts'
 import { PackReader } from './repository/pack-reader.ts'
 import { mapConcurrently, type Repository } from './repository/repository.ts'
 import { StoreError } from './store/object-store.ts'
@@ -12,13 +17,16 @@ interface VerificationResult {
   readonly partial: readonly ManifestHeader[]
   readonly packCount: number
   readonly byteLength: number
+  /** The estimated size of the deleted records that the newest backup's pack files still hold. */
+  readonly deletedBytes: number
   /** Error messages. Empty if the repository is intact. */
   readonly errors: readonly string[]
 }
 
 /**
- * Verifies that every backup has all of its records. If `isQuick` is true, checks only manifests, pack sizes
- * and pack indexes. Otherwise also reads all record data and verifies its checksums.
+ * Verifies that every backup has exactly the records of its source: a compacted partition must have its
+ * leader's checksum, and any other a record at every offset. If `isQuick` is true, relies on the pack indexes
+ * for this. Otherwise also checks them against all record data.
  */
 export async function verifyRepository(
   repository: Repository,
@@ -47,17 +55,30 @@ export async function verifyRepository(
       const reader = new PackReader(store, packs.get(name)!)
       for (const extent of packExtents)
         await collectStoreError(errors, async () => {
-          for await (const bytes of reader.read(extent)) {
-            doneBytes += bytes.length
-            onProgress(doneBytes, totalBytes)
-          }
+          if (!matchesIndex(packs.get(name)!, extent, await reader.readRange(extent)))
+            throw corruptPackError(
+              store,
+              packs.get(name)!,
+              `the batches of partition ${extent.partition} of topic ${extent.topicId}`,
+            )
+          doneBytes += extent.byteLength
+          onProgress(doneBytes, totalBytes)
         })
     }
   }
-  if (errors.length === 0)
-    for (const backup of backups) errors.push(...validateOffsetCoverage(backup, extents))
+  if (errors.length === 0) for (const backup of backups) errors.push(...compareWithSource(backup, extents))
   const partial = backups.filter(({ behindCount }) => behindCount > 0)
-  return { backupCount, partial, packCount: packs.size, byteLength: totalBytes, errors }
+  const newest = backups.at(-1)
+  const live = new LiveExtents(newest?.partitions ?? [])
+  const deletedBytes = sumBy(newest?.packs ?? [], (pack) =>
+    live.deletedBytes(pack, extents.get(pack.name) ?? []),
+  )
+  return { backupCount, partial, packCount: packs.size, byteLength: totalBytes, deletedBytes, errors }
+}
+
+function matchesIndex({ kind }: PackRef, extent: Extent, range: BatchRange): boolean {
+  if (!areBatchesValid(range.bytes) || checksumOf(range.bytes) !== extent.checksum) return false
+  return kind === 'compacted' || extent.topicId === uuidToString(METADATA_TOPIC_ID) || isGapless(range)
 }
 
 async function collectStoreError(errors: string[], work: () => Promise<void>): Promise<void> {
@@ -69,10 +90,8 @@ async function collectStoreError(errors: string[], work: () => Promise<void>): P
   }
 }
 
-/**
- * Returns error messages for the partitions of a backup that have missing, duplicate or out-of-order records.
- */
-function validateOffsetCoverage(
+/** Returns error messages for the partitions of a backup whose records differ from those of the source. */
+function compareWithSource(
   backup: BackupManifest,
   extents: ReadonlyMap<string, readonly Extent[]>,
 ): string[] {
@@ -80,11 +99,13 @@ function validateOffsetCoverage(
   const endOffsets = new Map(
     backup.partitions.map((partition) => [partitionRefKey(partition), partition.startOffset]),
   )
+  const checksums = new Map<ManifestPartition, number>()
   const errors: string[] = []
   for (const pack of backup.packs)
     for (const extent of extents.get(pack.name)!) {
       const owner = live.ownerOf(pack, extent)
       if (owner === null) continue
+      checksums.set(owner, addChecksums(checksums.get(owner) ?? 0, extent.checksum))
       const end = endOffsets.get(partitionRefKey(extent))!
       // The first extent may begin before the partition's current start offset.
       if (extent.from < end && end > owner.startOffset)
@@ -98,6 +119,14 @@ function validateOffsetCoverage(
     if (end !== partition.endOffset)
       errors.push(
         `backup ${backup.sequence} is missing records of ${partition.topic} [${partition.partition}] from offset ${end}`,
+      )
+    else if (
+      partition.checksum !== null &&
+      !partition.isBehind &&
+      partition.checksum !== (checksums.get(partition) ?? 0)
+    )
+      errors.push(
+        `backup ${backup.sequence} has other records in ${partition.topic} [${partition.partition}] than the cluster had`,
       )
   }
   return errors

@@ -73,7 +73,7 @@ async function hostMachine<Command, Event, Reply, Query>(
         endOffset: Number.MAX_SAFE_INTEGER,
         records: offsets.map((offset) => {
           const record = { key: Buffer.from(String(offset)), value: Buffer.from(VALUE), headers: [] }
-          return { ...record, source, topic: 'delay', offset, timestamp: 0 }
+          return { ...record, source, topic: 'delay', offset, leaderEpoch: 1, timestamp: 0 }
         }),
       }),
       configOf: (topicId) => ({ sourceValues: { 'delayed.target': topicId.trim() } }),

@@ -13,6 +13,7 @@ import {
   batchCompression,
   batchHasLogAppendTime,
   batchLastOffsetDelta,
+  batchLeaderEpoch,
   batchMaxTimestamp,
   batchRecordCount,
 } from './record-batch.ts'
@@ -56,6 +57,8 @@ const TWO_28 = 2 ** 28
 export class RecordCursor {
   bytes: Buffer
   offset = -1
+  /** The leader epoch of the batch. */
+  leaderEpoch = -1
   /**
    * The record's timestamp in Unix milliseconds, or -1. With LogAppendTime, this is the broker's append time.
    */
@@ -120,6 +123,7 @@ export class RecordCursor {
     this.#headerIndex = 0
     this.#count = batchRecordCount(batch, position)
     this.#baseOffset = batchBaseOffset(batch, position)
+    this.leaderEpoch = batchLeaderEpoch(batch, position)
     this.#baseTimestamp = batchBaseTimestamp(batch, position)
     this.#lastOffsetDelta = batchLastOffsetDelta(batch, position)
     this.#hasAppendTime = batchHasLogAppendTime(batch, position)

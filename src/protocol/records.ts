@@ -47,6 +47,11 @@ export interface DecodedRecord {
   readonly headers: readonly RecordHeader[]
 }
 
+/** A record in a log. Its offset can be reused after data loss, but never with the same leader epoch. */
+export interface StoredRecord extends DecodedRecord {
+  readonly leaderEpoch: number
+}
+
 const NO_HEADERS: readonly RecordHeader[] = []
 
 /**

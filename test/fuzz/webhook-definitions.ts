@@ -161,7 +161,8 @@ function checkRequest(
   const projected = filter.project(parsed.value)
   if (webhook.definition.projection !== undefined && projected !== null)
     invariant(isObject(projected.toString()), 'a projection must be a JSON object')
-  const id = messageIdOf('a topic of sixte' as Uuid, 0, 7, record.headers)
+  const source = { topicId: 'a topic of sixte' as Uuid, partition: 0 }
+  const id = messageIdOf({ source, offset: 7, leaderEpoch: 1, headers: record.headers })
   const message = {
     ...record,
     id,

@@ -119,7 +119,7 @@ function eventsOf(random: Random, settings: object): readonly WebhookEvent[] {
 
 function webhookOf(id: string, settings: object): Webhook {
   const definition = { url: `https://${id}.example/`, topics: [TOPIC], ...settings }
-  return { id, version: 1, definition, secrets: [], pause: null, failingSinceMs: null }
+  return { id, version: '1', definition, secrets: [], pause: null, failingSinceMs: null }
 }
 
 /** Runs a webhook worker briefly, and returns the offsets sent to each URL. */
@@ -131,6 +131,7 @@ async function runWorker(machine: WebhookMachine): Promise<ReadonlyMap<string, R
     return {
       ...position,
       timestamp: 0,
+      leaderEpoch: 1,
       key: Buffer.from('k'),
       value: Buffer.from(String(offset)),
       headers: [],

@@ -10,7 +10,14 @@ import { Repository } from './repository.ts'
 
 const [OLD, NEW, THIRD] = [randomBytes(32), randomBytes(32), randomBytes(32)]
 const BACKUP: BackupManifest = {
-  ...{ sequence: 1, clusterId: 'cluster', takenAtMs: 1, sweptAtMs: 1, partitionCount: 0, byteLength: 0 },
+  ...{
+    sequence: 1,
+    clusterId: 'cluster',
+    takenAtMs: 1,
+    sweep: { atMs: 1, spentBytes: [0, 0, 0] },
+    partitionCount: 0,
+    byteLength: 0,
+  },
   ...{ newBytes: 0, behindCount: 0, behind: [], partitions: [], packs: [] },
 }
 

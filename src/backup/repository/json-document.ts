@@ -30,6 +30,7 @@ export function tuple(title: string, items: readonly JsonSchema[]) {
 
 export const TOPIC_ID_SCHEMA = matching('topic ID', /^[A-Za-z0-9_-]{22}$/)
 export const PARTITION_INDEX_SCHEMA = integer('partition number', 0, 2 ** 31 - 1)
+export const CHECKSUM_SCHEMA = integer('checksum', 0, 2 ** 32 - 1)
 export const SHA256_SCHEMA = matching('checksum', /^[0-9a-f]{64}$/)
 
 const require = createRequire(import.meta.url)

@@ -1,11 +1,13 @@
 import { gzipSync } from 'node:zlib'
 import { getOrCreate } from '../../base/collections.ts'
 import { FORMAT_VERSION, unsupportedFormatMessage } from '../../base/format-version.ts'
+import { isReservedTopic } from '../../broker/metadata/internal-topics.ts'
 import { validateTopicName } from '../../broker/metadata/topic-name.ts'
 import { exactObject } from '../../endpoint/json-schemas.ts'
 import { StoreError } from '../store/object-store.ts'
 import {
   BACKUP_OFFSET_MAX,
+  CHECKSUM_SCHEMA,
   DOCUMENT_BYTES_MAX,
   integer,
   invalidFieldError,
@@ -18,7 +20,14 @@ import {
   tuple,
   validateDocument,
 } from './json-document.ts'
-import { PACK_NAME, type PackRef, type PartitionRef, sha256Hex } from './pack-file-writer.ts'
+import {
+  PACK_KINDS,
+  PACK_NAME,
+  type PackKind,
+  type PackRef,
+  type PartitionRef,
+  sha256Hex,
+} from './pack-file-writer.ts'
 
 /** A partition's entry in a backup manifest. The backup has the records in [`startOffset`, `endOffset`). */
 export interface ManifestPartition extends PartitionRef {
@@ -38,6 +47,11 @@ export interface ManifestPartition extends PartitionRef {
    * and may miss newer records.
    */
   readonly isBehind: boolean
+  /**
+   * The checksum of a compacted partition's batches, which its leader has confirmed unless `isBehind` is set.
+   * Null for a partition that has a record at every offset.
+   */
+  readonly checksum: number | null
 }
 
 /** Summary of a backup, stored in the first line of its manifest so that backups can be listed cheaply. */
@@ -68,8 +82,21 @@ export interface BackupManifest extends ManifestHeader {
   readonly partitions: readonly ManifestPartition[]
   /** The referenced pack files, sorted by `order`. */
   readonly packs: readonly PackRef[]
-  /** Wall-clock time at which all of the backup's pack files were last scanned for obsolete records. */
-  readonly sweptAtMs: number
+  readonly sweep: SweepState
+}
+
+/** Limits the work that backups spend on erasing deleted records from pack files. */
+interface SweepState {
+  /** Wall-clock time at which all pack files were last scanned for deleted records. */
+  readonly atMs: number
+  /** The bytes read since then to erase records, for each of `PACK_KINDS`. */
+  readonly spentBytes: readonly number[]
+}
+
+/** Returns the kind of the pack files that hold a partition's records. */
+export function packKindOf({ topic, checksum }: ManifestPartition): PackKind {
+  if (checksum !== null) return 'compacted'
+  return isReservedTopic(topic) ? 'internal' : 'plain'
 }
 
 /** Key prefix of the backup manifests in an object store. */
@@ -116,6 +143,7 @@ const PARTITION_SCHEMA = tuple('partition', [
   integer('pack order'),
   integer('leader epoch', -1, BACKUP_EPOCH_MAX),
   integer('partition state', 0, 1),
+  { ...CHECKSUM_SCHEMA, nullable: true },
 ])
 const TOPIC_SCHEMA = tuple('topic', [
   matching('topic name', PRINTABLE),
@@ -125,6 +153,7 @@ const TOPIC_SCHEMA = tuple('topic', [
 const PACK_SCHEMA = exactObject('pack', {
   properties: {
     name: matching('pack name', PACK_NAME),
+    kind: { title: 'pack kind', enum: PACK_KINDS },
     order: integer('pack order'),
     level: integer('pack level'),
     byteLength: integer('pack size', 0, BACKUP_OFFSET_MAX),
@@ -136,13 +165,21 @@ const BODY_SCHEMA = exactObject('content', {
   properties: {
     topics: list('topic list', TOPIC_SCHEMA),
     packs: list('pack list', PACK_SCHEMA),
-    sweptAtMs: integer('sweep time', 0, TIME_MS_MAX),
+    sweep: exactObject('sweep', {
+      properties: {
+        atMs: integer('sweep time', 0, TIME_MS_MAX),
+        spentBytes: tuple(
+          'sweep',
+          PACK_KINDS.map(() => integer('size')),
+        ),
+      },
+    }),
   },
 })
 
-type PartitionRow = [number, number, number, number, number, number, number]
+type PartitionRow = [number, number, number, number, number, number, number, number | null]
 type TopicEntry = [topic: string, topicId: string, rows: PartitionRow[]]
-type ManifestBody = Pick<BackupManifest, 'packs' | 'sweptAtMs'> & { readonly topics: readonly TopicEntry[] }
+type ManifestBody = Pick<BackupManifest, 'packs' | 'sweep'> & { readonly topics: readonly TopicEntry[] }
 
 /** Returns the object key of a backup's manifest. Keys sort in creation order, independently of any clock. */
 export function manifestKey(sequence: number): string {
@@ -172,17 +209,26 @@ export function summarizeBehindPartitions(
 
 /**
  * Encodes a manifest as one JSON header line followed by a gzipped JSON body. The body groups partitions by
- * topic: `[topic, id, [[partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch, isBehind], …]]`.
- * `isBehind` is 0 or 1.
+ * topic: `[topic, id, [[partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch, isBehind,
+ * checksum], …]]`. `isBehind` is 0 or 1.
  */
-export function encodeManifest({ partitions, packs, sweptAtMs, ...header }: BackupManifest): Buffer {
+export function encodeManifest({ partitions, packs, sweep, ...header }: BackupManifest): Buffer {
   const topics = new Map<string, TopicEntry>()
   for (const { topic, topicId, partition, leaderEpoch, startOffset, endOffset, ...rest } of partitions) {
     const entry = getOrCreate(topics, topicId, (): TopicEntry => [topic, topicId, []])
-    const { packOrderMin, lastEpoch, isBehind } = rest
-    entry[2].push([partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch, Number(isBehind)])
+    const { packOrderMin, lastEpoch, isBehind, checksum } = rest
+    entry[2].push([
+      partition,
+      leaderEpoch,
+      startOffset,
+      endOffset,
+      packOrderMin,
+      lastEpoch,
+      Number(isBehind),
+      checksum,
+    ])
   }
-  const body = gzipSync(JSON.stringify({ topics: [...topics.values()], packs, sweptAtMs }))
+  const body = gzipSync(JSON.stringify({ topics: [...topics.values()], packs, sweep }))
   const line = JSON.stringify({
     format: FORMAT_VERSION,
     ...header,
@@ -244,30 +290,34 @@ export function decodeManifest(bytes: Buffer, url: string, key: string): BackupM
   const { header, end, bodyDigest } = decodeManifestHeader(bytes, url, key)
   const body = bytes.subarray(end)
   if (sha256Hex(body) !== bodyDigest) throw new StoreError('corrupt', `${name} is corrupt: checksum mismatch`)
-  const { topics, packs, sweptAtMs } = parseDocument<ManifestBody>(name, BODY_SCHEMA, body)
+  const { topics, packs, sweep } = parseDocument<ManifestBody>(name, BODY_SCHEMA, body)
   const partitions = topics.flatMap((topic) => partitionsOf(name, topic))
   if (new Set(partitions.map(({ topicId, partition }) => `${topicId}-${partition}`)).size < partitions.length)
     throw invalidFieldError(name, 'partition list')
+  if (partitions.length !== header.partitionCount) throw invalidFieldError(name, 'partition count')
   if (new Set(packs.map((pack) => pack.name)).size < packs.length) throw invalidFieldError(name, 'pack list')
-  return { ...header, partitions, packs, sweptAtMs }
+  return { ...header, partitions, packs, sweep }
 }
 
 function partitionsOf(name: string, [topic, topicId, rows]: TopicEntry): ManifestPartition[] {
   if (validateTopicName(topic) !== null) throw invalidFieldError(name, 'topic name')
-  return rows.map(([partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch, state]) => {
-    if (endOffset < startOffset || endOffset > startOffset + OFFSET_COUNT_MAX)
-      throw invalidFieldError(name, 'end offset')
-    const isBehind = state === 1
-    return {
-      topic,
-      topicId,
-      partition,
-      leaderEpoch,
-      startOffset,
-      endOffset,
-      packOrderMin,
-      lastEpoch,
-      isBehind,
-    }
-  })
+  return rows.map(
+    ([partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch, state, checksum]) => {
+      if (endOffset < startOffset || endOffset > startOffset + OFFSET_COUNT_MAX)
+        throw invalidFieldError(name, 'end offset')
+      const isBehind = state === 1
+      return {
+        topic,
+        topicId,
+        partition,
+        leaderEpoch,
+        startOffset,
+        endOffset,
+        packOrderMin,
+        lastEpoch,
+        isBehind,
+        checksum,
+      }
+    },
+  )
 }

@@ -1,30 +1,32 @@
 import { sumBy } from '../../base/collections.ts'
 import type { ObjectStore } from '../store/object-store.ts'
-import type { ManifestPartition } from './manifest.ts'
+import { type BatchRange, trimRange } from './batch-ranges.ts'
+import { type BackupManifest, type ManifestPartition, packKindOf } from './manifest.ts'
 import {
   comparePartitionRefs,
   type Extent,
+  PACK_KINDS,
+  type PackKind,
   type PackRef,
   PackWriter,
   type PartitionRef,
+  packBytesMax,
   readExtents,
 } from './pack-file-writer.ts'
 import { PackReader } from './pack-reader.ts'
 import { mapConcurrently } from './repository.ts'
 
-/**
- * Maximum number of backup pack files that are merged into one. Files of `LARGE_PACK_BYTES` or more are not
- * merged.
- */
+/** Maximum number of backup pack files that are merged into one. */
 const PACKS_PER_MERGE_MAX = 16
-const LARGE_PACK_BYTES = 128 * 1024 * 1024
 const MERGE_WINDOW_BYTES = 1024 * 1024
 /**
- * Interval between scans of all backup pack files for obsolete records. Each scan rewrites up to
- * `REWRITES_PER_SWEEP_MAX` files.
+ * In each interval, backups read about `SWEEP_BYTES_MAX` of each kind of pack to erase deleted records.
+ * Without a limit, every segment that retention deletes would rewrite all packs of its time span.
  */
 const SWEEP_INTERVAL_MS = 3_600_000
-const REWRITES_PER_SWEEP_MAX = 4
+const SWEEP_BYTES_MAX = 1024 * 1024 * 1024
+/** The cost of a request for a pack's index towards `SWEEP_BYTES_MAX`, in addition to its size. */
+const INDEX_REQUEST_BYTES = 64 * 1024
 
 /** Returns a map key built from the topic ID and the partition number. */
 export function partitionRefKey({ topicId, partition }: PartitionRef): string {
@@ -48,31 +50,53 @@ export class LiveExtents {
     const isLive = owner !== undefined && pack.order >= owner.packOrderMin && extent.to > owner.startOffset
     return isLive ? owner : null
   }
+
+  /** Estimates how many bytes of a pack hold records that the backup no longer needs. */
+  deletedBytes(pack: PackRef, extents: readonly Extent[]): number {
+    return sumBy(extents, (extent) => {
+      const { from, to, byteLength } = extent
+      const { startOffset = to } = this.ownerOf(pack, extent) ?? {}
+      return startOffset <= from ? 0 : Math.ceil((byteLength * (startOffset - from)) / (to - from))
+    })
+  }
 }
 
 /**
- * Returns how many of the newest packs to merge, or 0. Packs of equal level are merged once their count or
- * total size reaches a threshold. Each byte is therefore copied only a few times, and the pack count grows
- * logarithmically with the number of backups.
+ * Returns consecutive packs of one kind to merge, or null. Small packs of equal level are merged once their
+ * count or total size reaches a threshold. Each byte is therefore copied only a few times, and the pack count
+ * grows logarithmically with the number of backups.
  */
-function countPacksToMerge(packs: readonly PackRef[]): number {
-  const { level = 0 } = packs.at(-1) ?? {}
-  let count = 0
-  let byteLength = 0
-  for (const pack of [...packs].reverse()) {
-    if (pack.level !== level || pack.byteLength >= LARGE_PACK_BYTES) break
-    count++
-    byteLength += pack.byteLength
-    if (count === PACKS_PER_MERGE_MAX || (count > 1 && byteLength >= LARGE_PACK_BYTES)) return count
+function findPacksToMerge(packs: readonly PackRef[]): readonly PackRef[] | null {
+  let run: PackRef[] = []
+  for (const pack of packs) {
+    const largeBytes = packBytesMax(pack.kind) / 2
+    if (pack.byteLength >= largeBytes) run = []
+    else run = pack.level === run[0]?.level ? [...run, pack] : [pack]
+    if (run.length === PACKS_PER_MERGE_MAX || sumBy(run, ({ byteLength }) => byteLength) >= largeBytes)
+      return run
   }
-  return 0
+  return null
+}
+
+/** Returns the kinds of packs in which records of the `previous` backup's partitions are now deleted. */
+function kindsWithDeletions(
+  previous: readonly ManifestPartition[],
+  current: readonly ManifestPartition[],
+): ReadonlySet<PackKind> {
+  const byKey = new Map(current.map((partition) => [partitionRefKey(partition), partition]))
+  const shrunk = previous.filter((before) => {
+    const after = byKey.get(partitionRefKey(before))
+    return after?.startOffset !== before.startOffset || after.packOrderMin !== before.packOrderMin
+  })
+  return new Set(shrunk.map(packKindOf))
 }
 
 /** Merges and rewrites pack files, dropping the records that a new backup does not need. */
 export class PackRewriter {
+  readonly live: LiveExtents
   readonly #store: ObjectStore
   readonly #randomBytes: (count: number) => Buffer
-  readonly #live: LiveExtents
+  readonly #partitions: readonly ManifestPartition[]
 
   /**
    * Creates a rewriter of backup pack files. `partitions` must include every partition whose records are to
@@ -81,83 +105,84 @@ export class PackRewriter {
   constructor(store: ObjectStore, randomBytes: (count: number) => Buffer, partitions: ManifestPartition[]) {
     this.#store = store
     this.#randomBytes = randomBytes
-    this.#live = new LiveExtents(partitions)
+    this.#partitions = partitions
+    this.live = new LiveExtents(partitions)
   }
 
-  /**
-   * Prepares the previous backup's pack files for the next backup: merges small packs and periodically drops
-   * obsolete data. Returns the new pack list.
-   */
-  async maintain(packs: readonly PackRef[], sweptAtMs: number, nowMs: number) {
-    let retained = packs
-    for (let count = countPacksToMerge(retained); count > 0; count = countPacksToMerge(retained)) {
-      const merged = await this.#merge(retained.slice(-count))
-      retained = [...retained.slice(0, -count), ...merged]
+  /** Prepares the packs of a new backup: merges small packs, and erases deleted records. */
+  async maintain(
+    packs: readonly PackRef[],
+    previous: BackupManifest | null,
+    nowMs: number,
+  ): Promise<Pick<BackupManifest, 'packs' | 'sweep'>> {
+    const isNewInterval = previous === null || Math.abs(nowMs - previous.sweep.atMs) >= SWEEP_INTERVAL_MS
+    const spentBytes = isNewInterval ? PACK_KINDS.map(() => 0) : [...previous.sweep.spentBytes]
+    const shrunk = kindsWithDeletions(previous?.partitions ?? [], this.#partitions)
+    const retained: (readonly PackRef[])[] = []
+    for (const [index, kind] of PACK_KINDS.entries()) {
+      const merged = await this.#mergeSmall(packs.filter((pack) => pack.kind === kind))
+      const bytesMax = isNewInterval || shrunk.has(kind) ? SWEEP_BYTES_MAX - spentBytes[index]! : 0
+      const swept = await this.#sweep(merged, bytesMax)
+      spentBytes[index]! += swept.readBytes
+      retained.push(swept.packs)
     }
-    if (nowMs >= sweptAtMs && nowMs < sweptAtMs + SWEEP_INTERVAL_MS) return { packs: retained, sweptAtMs }
-    return { packs: await this.#sweep(retained), sweptAtMs: nowMs }
+    const sweep = { atMs: isNewInterval ? nowMs : previous.sweep.atMs, spentBytes }
+    return { packs: retained.flat().sort((a, b) => a.order - b.order), sweep }
+  }
+
+  async #mergeSmall(packs: PackRef[]): Promise<readonly PackRef[]> {
+    for (let run = findPacksToMerge(packs); run !== null; run = findPacksToMerge(packs))
+      packs.splice(packs.indexOf(run[0]!), run.length, ...(await this.rewrite(run, run[0]!.level + 1)))
+    return packs
   }
 
   /**
-   * Drops backup pack files whose records are all obsolete, and rewrites a limited number that are more than
-   * half obsolete.
+   * Drops the packs that have only deleted records. Rewrites those that have some, starting with the highest
+   * share, until it has read `bytesMax`.
    */
-  async #sweep(packs: readonly PackRef[]): Promise<readonly PackRef[]> {
-    const liveBytes = await mapConcurrently(packs, async (pack) => {
-      const extents = await readExtents(this.#store, pack)
-      return sumBy(extents, (extent) => (this.#live.ownerOf(pack, extent) === null ? 0 : extent.byteLength))
+  async #sweep(packs: readonly PackRef[], bytesMax: number) {
+    if (bytesMax <= 0) return { packs, readBytes: 0 }
+    const scanned = await mapConcurrently(packs, async (pack) => {
+      const deletedBytes = this.live.deletedBytes(pack, await readExtents(this.#store, pack))
+      return { pack, deletedBytes, share: deletedBytes / Math.max(1, pack.byteLength) }
     })
     const retained: PackRef[] = []
-    let rewriteCount = 0
-    for (const [index, pack] of packs.entries()) {
-      const shouldRewrite = liveBytes[index]! < pack.byteLength / 2 && rewriteCount < REWRITES_PER_SWEEP_MAX
-      if (liveBytes[index] === 0) continue
-      if (shouldRewrite) rewriteCount++
-      retained.push(...(shouldRewrite ? await this.#merge([pack]) : [pack]))
+    let readBytes = 0
+    for (const { pack, deletedBytes } of scanned.sort((a, b) => b.share - a.share)) {
+      const shouldRewrite = deletedBytes > 0 && readBytes < bytesMax
+      if (shouldRewrite) readBytes += pack.byteLength - deletedBytes
+      retained.push(...(shouldRewrite ? await this.rewrite([pack], pack.level) : [pack]))
     }
-    return retained
-  }
-
-  /** Rewrites packs without the `excluded` partitions (keys from `partitionRefKey`). Returns the new list. */
-  async removePartitions(packs: PackRef[], excluded: ReadonlySet<string>): Promise<readonly PackRef[]> {
-    if (excluded.size === 0) return packs
-    const retained: PackRef[] = []
-    for (const pack of packs) {
-      const extents = await readExtents(this.#store, pack)
-      const isUnaffected = !extents.some((extent) => excluded.has(partitionRefKey(extent)))
-      retained.push(...(isUnaffected ? [pack] : await this.#merge([pack], excluded)))
-    }
-    return retained
+    readBytes += sumBy(packs, ({ indexLength }) => indexLength + INDEX_REQUEST_BYTES)
+    return { packs: retained, readBytes }
   }
 
   /**
-   * Merges consecutive backup pack files into one, keeping only the records that are still needed. Creates no
-   * file if there are none.
+   * Writes the records that are still needed from consecutive packs of one kind to a new pack. Creates no
+   * file if there are none. `replacementOf` can supply other content for an extent.
    */
-  async #merge(packs: readonly PackRef[], excluded?: ReadonlySet<string>): Promise<readonly PackRef[]> {
+  async rewrite(
+    packs: readonly PackRef[],
+    level: number,
+    replacementOf: (extent: Extent) => AsyncIterable<BatchRange> | null = () => null,
+  ): Promise<readonly PackRef[]> {
     const store = this.#store
-    const last = packs.at(-1)!
     const sources = await mapConcurrently(packs, async (pack) => {
-      const extents = await readExtents(store, pack)
       const reader = new PackReader(store, pack, MERGE_WINDOW_BYTES)
-      return extents
-        .filter(
-          (extent) => this.#live.ownerOf(pack, extent) !== null && !excluded?.has(partitionRefKey(extent)),
-        )
-        .map((extent) => ({ extent, reader }))
+      return (await readExtents(store, pack)).flatMap((extent) => {
+        const owner = this.live.ownerOf(pack, extent)
+        return owner === null ? [] : [{ extent, owner, reader }]
+      })
     })
     // The sort is stable, so each partition's extents stay in pack order.
     const inputs = sources.flat().sort((a, b) => comparePartitionRefs(a.extent, b.extent))
     if (inputs.length === 0) return []
-    const writer = new PackWriter(store, this.#randomBytes, last.order, last.level + 1)
+    const { kind, order } = packs.at(-1)!
+    const writer = new PackWriter(store, this.#randomBytes, { kind, order, level })
     try {
-      for (const [index, { extent, reader }] of inputs.entries()) {
-        const previous = inputs[index - 1]?.extent
-        const next = inputs[index + 1]?.extent
-        if (previous === undefined || comparePartitionRefs(previous, extent) !== 0)
-          writer.beginExtent(extent, extent.from)
-        for await (const bytes of reader.read(extent)) await writer.write(bytes)
-        if (next === undefined || comparePartitionRefs(next, extent) !== 0) writer.endExtent(extent.to)
+      for (const { extent, owner, reader } of inputs) {
+        const ranges = replacementOf(extent) ?? [trimRange(await reader.readRange(extent), owner.startOffset)]
+        for await (const range of ranges) await writer.append(extent, range)
       }
       return [await writer.finish()]
     } catch (error) {

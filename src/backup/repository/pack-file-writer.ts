@@ -1,9 +1,12 @@
 import { createHash, type Hash } from 'node:crypto'
 import { gzipSync } from 'node:zlib'
+import { addChecksums } from '../../storage/log/range-checksum.ts'
 import { type ObjectStore, StoreError } from '../store/object-store.ts'
+import { type BatchRange, checksumOf } from './batch-ranges.ts'
 import { ByteChannel } from './byte-channel.ts'
 import {
   BACKUP_OFFSET_MAX,
+  CHECKSUM_SCHEMA,
   integer,
   invalidFieldError,
   list,
@@ -32,7 +35,24 @@ export interface Extent extends PartitionRef {
   readonly byteLength: number
   /** Hex SHA-256 of this range of a backup pack file. */
   readonly digest: string
+  /** The checksum of the batches, which is comparable with that of the partition's leader. */
+  readonly checksum: number
 }
+
+/**
+ * The kinds of partitions that never share a pack file, so that frequent deletions from one kind do not
+ * rewrite the records of another. `internal` and `plain` logs lose records only at their start.
+ */
+export const PACK_KINDS = ['internal', 'compacted', 'plain'] as const
+export type PackKind = (typeof PACK_KINDS)[number]
+
+/** Returns the size at which a new pack file is started. The packs that are rewritten most are smaller. */
+export function packBytesMax(kind: PackKind): number {
+  return (kind === 'plain' ? 256 : 32) * 1024 * 1024
+}
+
+/** The size up to which adjacent ranges form one extent. A changed extent is copied again as a whole. */
+const EXTENT_BYTES_MAX = 2 * 1024 * 1024
 
 /** Returns whether an object key names a pack file rather than an unrelated file. */
 export function isPackKey(key: string): boolean {
@@ -42,6 +62,7 @@ export function isPackKey(key: string): boolean {
 /** A backup manifest's reference to a pack file. */
 export interface PackRef {
   readonly name: string
+  readonly kind: PackKind
   /** Sequence number of the pack. For any partition, a pack with a lower order holds earlier records. */
   readonly order: number
   /** Number of merges that the records in this backup pack file have been through. */
@@ -65,6 +86,8 @@ export function comparePartitionRefs(a: PartitionRef, b: PartitionRef): number {
   return a.partition - b.partition
 }
 
+type PackPlacement = Pick<PackRef, 'kind' | 'order' | 'level'>
+
 type IndexRow = readonly [
   topicId: string,
   partition: number,
@@ -73,6 +96,7 @@ type IndexRow = readonly [
   position: number,
   byteLength: number,
   digest: string,
+  checksum: number,
 ]
 
 const OFFSET_SCHEMA = integer('offset', 0, BACKUP_OFFSET_MAX)
@@ -86,6 +110,7 @@ const INDEX_SCHEMA = list(
     integer('extent position'),
     integer('extent size'),
     SHA256_SCHEMA,
+    CHECKSUM_SCHEMA,
   ]),
 )
 
@@ -98,15 +123,20 @@ export class PackWriter {
   readonly #channel = new ByteChannel()
   readonly #upload: Promise<void>
   readonly #rows: IndexRow[] = []
-  readonly #order: number
-  readonly #level: number
+  readonly #placement: PackPlacement
   #byteLength = 0
-  #openExtent: { ref: PartitionRef; from: number; position: number; hash: Hash } | null = null
+  #openExtent: {
+    ref: PartitionRef
+    from: number
+    to: number
+    position: number
+    hash: Hash
+    checksum: number
+  } | null = null
 
-  constructor(store: ObjectStore, randomBytes: (count: number) => Buffer, order: number, level = 0) {
+  constructor(store: ObjectStore, randomBytes: (count: number) => Buffer, placement: PackPlacement) {
     this.#name = randomBytes(NAME_BYTES).toString('hex')
-    this.#order = order
-    this.#level = level
+    this.#placement = placement
     this.#upload = store.put(`${PACKS_PREFIX}${this.#name}`, this.#channel)
     // An upload error surfaces in `write` or `finish`.
     this.#upload.catch((error: unknown) => this.#channel.fail(error))
@@ -117,40 +147,55 @@ export class PackWriter {
   }
 
   /**
-   * Starts an extent: the range of a backup pack file that holds one partition's records from offset `from`.
-   * Close it with `endExtent`.
+   * Appends a range of a partition, even one without batches. Its buffer must not be modified until its
+   * `release` is called. Resolves when the upload can accept more.
    */
-  beginExtent(ref: PartitionRef, from: number): void {
-    this.#openExtent = { ref, from, position: this.#byteLength, hash: createHash('sha256') }
-  }
-
-  /**
-   * Appends `bytes` to the current partition's range of the backup pack file. The buffer must not be modified
-   * until `release` is called. Resolves when the upload can accept more.
-   */
-  async write(bytes: Buffer, release?: () => void): Promise<void> {
-    this.#openExtent!.hash.update(bytes)
+  async append(ref: PartitionRef, { bytes, from, to, release }: BatchRange): Promise<void> {
+    const open = this.#openExtent
+    const continues = open?.to === from && comparePartitionRefs(open.ref, ref) === 0
+    if (!continues || this.#byteLength + bytes.length - open.position > EXTENT_BYTES_MAX) this.#endExtent()
+    this.#openExtent ??= {
+      ref,
+      from,
+      to,
+      position: this.#byteLength,
+      hash: createHash('sha256'),
+      checksum: 0,
+    }
+    const extent = this.#openExtent
+    extent.to = to
+    extent.hash.update(bytes)
+    extent.checksum = addChecksums(extent.checksum, checksumOf(bytes))
     this.#byteLength += bytes.length
-    await this.#channel.write(bytes, release)
+    if (bytes.length > 0) await this.#channel.write(bytes, release)
   }
 
-  /** Ends the current partition's range of the backup pack file. `to` is its exclusive end offset. */
-  endExtent(to: number): void {
-    const { ref, from, position, hash } = this.#openExtent!
+  #endExtent(): void {
+    if (this.#openExtent === null) return
+    const { ref, from, to, position, hash, checksum } = this.#openExtent
     const byteLength = this.#byteLength - position
-    this.#rows.push([ref.topicId, ref.partition, from, to, position, byteLength, hash.digest('hex')])
+    this.#rows.push([
+      ref.topicId,
+      ref.partition,
+      from,
+      to,
+      position,
+      byteLength,
+      hash.digest('hex'),
+      checksum,
+    ])
     this.#openExtent = null
   }
 
   async finish(): Promise<PackRef> {
+    this.#endExtent()
     const index = gzipSync(JSON.stringify(this.#rows))
     await this.#channel.write(index)
     this.#channel.end()
     await this.#upload
     return {
       name: this.#name,
-      order: this.#order,
-      level: this.#level,
+      ...this.#placement,
       byteLength: this.#byteLength,
       indexLength: index.length,
       indexDigest: sha256Hex(index),
@@ -174,12 +219,12 @@ export async function readExtents(store: ObjectStore, pack: PackRef): Promise<Ex
   const name = `${store.url}/${PACKS_PREFIX}${pack.name}`
   let end = 0
   return parseDocument<IndexRow[]>(name, INDEX_SCHEMA, index).map((row) => {
-    const [topicId, partition, from, to, position, byteLength, digest] = row
+    const [topicId, partition, from, to, position, byteLength, digest, checksum] = row
     // Extents must not overlap, or a small pack could expand without limit.
     if (position < end) throw invalidFieldError(name, 'extent position')
     end = position + byteLength
     if (end > pack.byteLength) throw invalidFieldError(name, 'extent size')
-    return { topicId, partition, from, to, position, byteLength, digest }
+    return { topicId, partition, from, to, position, byteLength, digest, checksum }
   })
 }
 

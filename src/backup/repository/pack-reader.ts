@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { type ObjectStore, StoreError } from '../store/object-store.ts'
+import type { BatchRange } from './batch-ranges.ts'
 import { corruptPackError, type Extent, PACKS_PREFIX, type PackRef } from './pack-file-writer.ts'
 
 /**
@@ -56,6 +57,17 @@ export class PackReader {
         `partition ${extent.partition} of topic ${extent.topicId}`,
       )
     if (pending !== null) yield pending
+  }
+
+  /** Like `read`, but returns the whole extent at once. */
+  async readRange(extent: Extent): Promise<BatchRange> {
+    const chunks: Buffer[] = []
+    for await (const bytes of this.read(extent)) chunks.push(bytes)
+    return {
+      bytes: chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks),
+      from: extent.from,
+      to: extent.to,
+    }
   }
 
   async #windowAt(position: number): Promise<{ readonly position: number; readonly bytes: Buffer }> {

@@ -56,7 +56,7 @@ describe('restore', () => {
     await restored.stop()
   })
 
-  it('keeps producers and aborted transactions, and aborts open ones', async () => {
+  it('keeps aborted transactions, aborts open ones and replaces their producer IDs', async () => {
     const broker = await MemoryBroker.start()
     const wire = await broker.connect()
     await broker.createTopic(wire, 'orders')
@@ -80,7 +80,8 @@ describe('restore', () => {
     const committed = await fetchOne(reader, 'orders', { fetchOffset: 0 }, { isolationLevel: 1 })
     expect(committed.abortedTransactions).toHaveLength(2)
     expect(committed).toMatchObject({ lastStableOffset: 4, highWatermark: 4 })
-    expect(await next.init()).toMatchObject({ error: 'NONE', producerId: writer.producerId })
+    expect(await next.init()).toMatchObject({ error: 'NONE', producerEpoch: 0 })
+    expect(next.producerId).toBeGreaterThan(writer.producerId)
     await restored.stop()
   })
 

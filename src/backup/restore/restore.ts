@@ -31,9 +31,10 @@ import { readExtents } from '../repository/pack-file-writer.ts'
 import { PackReader } from '../repository/pack-reader.ts'
 import { type ObjectStore, StoreError } from '../store/object-store.ts'
 import { failOnDiskFull, isCausedByDiskFull } from './fail-on-disk-full.ts'
-import { OpenTransactions } from './open-transactions.ts'
 import { RestoredLog } from './restored-log.ts'
 import { applyMetadataBatch, encodeRestoredMetadata, validateRestoredMetadata } from './restored-metadata.ts'
+import { claimRestoredTerm, type RestoredTerm } from './restored-term.ts'
+import { RestoredTransactions } from './restored-transactions.ts'
 import { splitBatches } from './split-batches.ts'
 
 const TAIL_CACHE_BYTES = 1024 * 1024
@@ -60,7 +61,7 @@ interface RestoreOptions {
 }
 
 /** Summary of a restored data directory. */
-interface RestoreResult {
+interface RestoreResult extends Pick<RestoredTerm, 'recordingError'> {
   readonly clusterId: string
   /**
    * Whether the backup has users or ACLs. Only a broker that is started with its security settings enforces
@@ -95,6 +96,14 @@ async function restoreDataDirectory(options: RestoreOptions): Promise<RestoreRes
     await removeRestoreMarker(fileSystem, path)
     throw insufficientSpaceError(path, byteLength)
   }
+  const { lastIssued } = state
+  const { term, recordingError } = await claimRestoredTerm(
+    options.store,
+    options.backup,
+    lastIssued.restoredTerm,
+    () => environment.random(),
+  )
+  state.apply({ kind: 'ids-checkpoint', ...lastIssued, restoredTerm: term })
   const configs = createLogConfigLookup(state)
   const directory = await DataDirectory.open({
     ...{ path, fileSystem, environment, logger, nodeId },
@@ -109,7 +118,7 @@ async function restoreDataDirectory(options: RestoreOptions): Promise<RestoreRes
     const restored = await restore.run()
     await directory.close()
     await removeRestoreMarker(fileSystem, path)
-    return restored
+    return { ...restored, recordingError }
   } catch (error) {
     await directory.close().catch(() => {})
     throw directory.failure ?? error
@@ -176,7 +185,7 @@ class RestoreRun {
   readonly #directory: DataDirectory
   readonly #self: ReplicaId
   readonly #logs = new Map<string, RestoredLog>()
-  readonly #transactions = new Map<RestoredLog, OpenTransactions>()
+  readonly #transactions = new Map<RestoredLog, RestoredTransactions>()
   #byteLength = 0
   /** Logs that have been appended to since the last flush started. */
   #unflushed = new Set<RestoredLog>()
@@ -190,15 +199,17 @@ class RestoreRun {
     this.#self = replicaIdOf(options.nodeId, directory.directoryId, FIRST_GENERATION)
   }
 
-  async run(): Promise<RestoreResult> {
+  async run(): Promise<Omit<RestoreResult, 'recordingError'>> {
     const { backup, environment } = this.#options
     const timeSlice = new TimeSlice(environment)
     const partitions = backup.partitions.filter((partition) => this.#existsInMetadata(partition))
     await forEachConcurrently(partitions, timeSlice, (partition) => this.#createLog(partition))
     await this.#copyRecords(new LiveExtents(partitions))
-    await forEachConcurrently([...this.#logs.values()], timeSlice, (restored) => restored.finish())
+    await forEachConcurrently([...this.#logs.values()], timeSlice, (restored) =>
+      restored.finish(this.#state.lastIssued.restoredTerm),
+    )
     for (const [{ log }, transactions] of this.#transactions)
-      await this.#appendNew(log, transactions.encodeAborts(environment.wallMs()))
+      await this.#appendNew(log, transactions.encodeFencing(environment.wallMs()))
     await this.#writeMetadata(backup.partitions.find(({ topic }) => topic === METADATA_TOPIC)!)
     return {
       clusterId: this.#directory.clusterId,
@@ -226,7 +237,7 @@ class RestoreRun {
     })
     const restored = new RestoredLog(log, log.batches.snapshots.hooks, entry, this.#self)
     this.#logs.set(partitionRefKey(entry), restored)
-    if (topic === TRANSACTION_TOPIC) this.#transactions.set(restored, new OpenTransactions())
+    if (topic === TRANSACTION_TOPIC) this.#transactions.set(restored, new RestoredTransactions())
     return restored
   }
 
@@ -270,7 +281,7 @@ class RestoreRun {
 
   async #writeMetadata(entry: ManifestPartition): Promise<void> {
     const restored = await this.#createLog({ ...entry, startOffset: entry.endOffset })
-    await restored.finish()
+    await restored.finish(this.#state.lastIssued.restoredTerm)
     const batches = encodeRestoredMetadata(this.#state, this.#self, this.#options.environment.wallMs())
     await this.#appendNew(restored.log, batches)
   }

@@ -11,19 +11,15 @@ import { runCli } from '../../../test/support/clients/run-cli.ts'
 import type { WireClient } from '../../../test/support/clients/wire-client.ts'
 import { DirectorySource } from '../../../test/support/fakes/directory-backup-source.ts'
 import { MemoryBackups } from '../../../test/support/fixtures/memory-backups.ts'
-import { lockService } from '../../extensions/locks/service.ts'
 import { defaultInitProducerIdRequest } from '../../protocol/generated/index.ts'
 
-async function restoredFrom(broker: MemoryBroker, hasLocks = false): Promise<MemoryBroker> {
+async function restoredFrom(broker: MemoryBroker): Promise<MemoryBroker> {
   await broker.stop()
   const backups = new MemoryBackups()
   const source = await DirectorySource.open(broker.fileSystem)
   await backups.take(source)
   await source.close()
-  const restored = await MemoryBroker.start(hasLocks ? { 'http.listener': '127.0.0.1:0' } : {}, {
-    fileSystem: await backups.restore(),
-    services: hasLocks ? [lockService.clone()] : [],
-  })
+  const restored = await MemoryBroker.start({}, { fileSystem: await backups.restore() })
   onTestFinished(() => restored.stop())
   return restored
 }
@@ -67,26 +63,4 @@ it('a restored broker does not inherit the maintenance state', async () => {
   const restored = await restoredFrom(broker)
   expect(await createTopics(await restored.connect(), ['more'])).toBe(0)
   expect((await runCli(restored.port, 'broker list --json')).lines.join()).not.toContain('maintenance')
-})
-
-it('a restored cluster issues higher fencing tokens than the original cluster', async () => {
-  const nextFencingToken = async ({ httpUrl }: MemoryBroker) => {
-    const url = `${httpUrl}/v1/locks/report`
-    const headers = { 'content-type': 'application/json' }
-    const response = await fetch(url, { method: 'PUT', headers, body: '{"owner":"ann"}' })
-    const { token } = (await response.json()) as { token: number }
-    await fetch(`${url}?token=${token}`, { method: 'DELETE' })
-    return token
-  }
-  const broker = await MemoryBroker.withServices(lockService.clone())
-  await nextFencingToken(broker)
-  const restored = await restoredFrom(broker, true)
-  const old = await MemoryBroker.start(
-    { 'http.listener': '127.0.0.1:0' },
-    { fileSystem: broker.fileSystem, services: [lockService.clone()] },
-  )
-  await nextFencingToken(old)
-  const last = await nextFencingToken(old)
-  await old.stop()
-  expect(await nextFencingToken(restored)).toBeGreaterThan(last)
 })

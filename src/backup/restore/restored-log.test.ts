@@ -37,10 +37,11 @@ async function restoreLog(
     packOrderMin: 1,
     lastEpoch: 1,
     isBehind,
+    checksum: 0,
   }
   const writer = new RestoredLog(log, NO_HOOKS, manifestEntry, '1')
   for (const one of batches) await writer.append(one)
-  await writer.finish()
+  await writer.finish(1004)
   await directory.close()
   const reopened = await openDirectory(fileSystem)
   expect(reopened.recoveryReports).toMatchObject([{ error: null }])

@@ -8,12 +8,12 @@ import {
   batchNextOffset,
   batchProducerEpoch,
   batchProducerId,
+  batchRecordCount,
   isBatchCrcValid,
   stampBatch,
 } from '../../protocol/record-batch.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Mark } from '../../raft/model/term-marks.ts'
-import { TERMS_SKIPPED } from '../../raft/model/unsafe-recovery-term-gap.ts'
 import type { Log, LogHooks } from '../../storage/log/log.ts'
 import { BACKUP_EPOCH_MAX, type ManifestPartition } from '../repository/manifest.ts'
 import { StoreError } from '../store/object-store.ts'
@@ -73,6 +73,8 @@ export class RestoredLog {
   async append(batch: Buffer): Promise<boolean> {
     if (!isBatchCrcValid(batch, 0)) throw this.#corruptError('a record batch is invalid')
     const { startOffset, endOffset } = this.#partition
+    // Replicas fill their gaps differently, and the log fills its own.
+    if (batchRecordCount(batch, 0) === 0 && batchProducerId(batch, 0) < 0) return false
     // Skip a batch that was backed up twice or is below the log start offset.
     if (batchNextOffset(batch, 0) <= (this.#isInitialized ? this.log.endOffset : startOffset)) return false
     // Checked before the append, which fills the gap up to the batch.
@@ -110,14 +112,15 @@ export class RestoredLog {
     this.#isInitialized = true
   }
 
-  /** Extends the log to its end offset in the backup, and starts a new Raft term. */
-  async finish(): Promise<void> {
+  /** Extends the log to its end offset in the backup, and starts the Raft term `term`. */
+  async finish(term: number): Promise<void> {
     const { endOffset, leaderEpoch } = this.#partition
     if (!this.#isInitialized) await this.#initialize(leaderEpoch)
     // Compaction removed the records at the end of the range.
     if (this.log.endOffset < endOffset) this.log.fillGapTo(endOffset)
     if (this.#partition.isBehind) this.#abortTransactionsAndSkipOffsets()
-    const term = Math.max(leaderEpoch, this.log.marks.last().term) + TERMS_SKIPPED
+    if (this.log.marks.last().term >= term)
+      throw this.#corruptError('a record batch has an invalid leader epoch')
     this.log.replica.setHardState({ term, votedFor: null })
     this.log.replica.appendMark(this.#termMark(term, this.log.endOffset), false)
   }

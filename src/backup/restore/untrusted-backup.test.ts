@@ -42,6 +42,7 @@ async function restoreForged(forgery: Forgery): Promise<MemoryFileSystem> {
     packOrderMin: 1,
     lastEpoch: 1,
     isBehind: false,
+    checksum: null,
   }
   const metadata = { topic: METADATA_TOPIC, topicId: uuidToString(METADATA_TOPIC_ID), ...range }
   const orders = { topic: 'orders', topicId: uuidToString(TOPIC_ID), ...range }
@@ -49,18 +50,20 @@ async function restoreForged(forgery: Forgery): Promise<MemoryFileSystem> {
     ...{ kind: 'topic-created', name: 'orders', id: TOPIC_ID, internal: false, replicaIds: [[replicaOn(1)]] },
     ...{ configs: [], hasDefaultReplication: true, ...forgery.topic },
   })
-  const writer = new PackWriter(backups.store, (count) => Buffer.alloc(count), 1)
+  const writer = new PackWriter(backups.store, (count) => Buffer.alloc(count), {
+    kind: 'plain',
+    order: 1,
+    level: 0,
+  })
   for (const [partition, bytes] of [
     [metadata, forgery.metadata ?? batchWith(created.value)],
     [orders, forgery.records ?? batchWith(null)],
   ] as const) {
-    writer.beginExtent(partition, 0)
-    await writer.write(bytes)
-    writer.endExtent(1)
+    await writer.append(partition, { bytes, from: 0, to: 1 })
   }
   const backup = {
-    ...{ sequence: 1, clusterId: 'cluster', takenAtMs: 1, sweptAtMs: 1, partitionCount: 2, byteLength: 0 },
-    ...{ newBytes: 0, behindCount: 0, behind: [] },
+    ...{ sequence: 1, clusterId: 'cluster', takenAtMs: 1, partitionCount: 2, byteLength: 0 },
+    ...{ newBytes: 0, behindCount: 0, behind: [], sweep: { atMs: 1, spentBytes: [0, 0, 0] } },
     partitions: [metadata, { ...orders, ...forgery.partition }],
     packs: [{ ...(await writer.finish()), ...forgery.pack }],
     ...forgery.head,
@@ -111,7 +114,7 @@ it.each<[string, Forgery]>([
 
 const extent = (position: number, byteLength: number) => [
   ...[uuidToString(TOPIC_ID), 0, 0, 1],
-  ...[position, byteLength, sha256Hex(Buffer.alloc(0))],
+  ...[position, byteLength, sha256Hex(Buffer.alloc(0)), 0],
 ]
 
 it.each<[string, () => Buffer]>([
@@ -122,7 +125,14 @@ it.each<[string, () => Buffer]>([
   const { store } = new MemoryBackups()
   const index = indexOf()
   await store.put('packs/a', Buffer.concat([Buffer.alloc(10), index]))
-  const pack = { name: 'a', order: 1, level: 0, byteLength: 10, indexLength: index.length }
+  const pack = {
+    name: 'a',
+    kind: 'plain' as const,
+    order: 1,
+    level: 0,
+    byteLength: 10,
+    indexLength: index.length,
+  }
   await expect(readExtents(store, { ...pack, indexDigest: sha256Hex(index) })).rejects.toThrow(
     `invalid ${field}`,
   )

@@ -1,5 +1,6 @@
+import { createHook } from 'node:async_hooks'
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { systemEnvironment } from '../../base/environment.ts'
@@ -46,3 +47,23 @@ it('accepts a repository path that is itself a symbolic link', async () => {
   await store.put('packs/a', Buffer.from('new'))
   expect(readFileSync(`${path}/packs/a`, 'utf8')).toBe('new')
 })
+
+it.runIf(process.platform === 'linux')(
+  'creates no file elsewhere, whenever a folder becomes a link',
+  async () => {
+    for (let steps = 1, isReplaced = true; isReplaced; steps++) {
+      const { path, outside, store } = await repository()
+      let remaining = steps
+      const replaceFolder = (_id: number, type: string): void => {
+        if (type !== 'FSREQCALLBACK' || --remaining !== 0) return
+        renameSync(`${path}/backups`, `${path}/moved`)
+        symlinkSync(outside, `${path}/backups`)
+      }
+      const hook = createHook({ init: replaceFolder }).enable()
+      await store.put('backups/1', Buffer.from('new')).catch(() => {})
+      hook.disable()
+      isReplaced = remaining <= 0
+      expect(readdirSync(outside)).toEqual(['file'])
+    }
+  },
+)

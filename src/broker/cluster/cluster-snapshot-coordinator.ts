@@ -2,7 +2,9 @@ import {
   anyValue,
   booleanValue,
   boundedString,
+  either,
   type Infer,
+  integerInRange,
   listOf,
   objectOf,
   oneOf,
@@ -10,12 +12,15 @@ import {
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
-import type {
-  ClusterSnapshot,
-  LeaderCompaction,
-  NamedPartition,
-  SnapshotPartition,
-  SnapshotRejection,
+import {
+  CHECKSUM_FAILURES,
+  CHECKSUM_RANGES_MAX,
+  type ClusterSnapshot,
+  type NamedPartition,
+  type RangeChecksum,
+  type SnapshotPartition,
+  type SnapshotRange,
+  type SnapshotRejection,
 } from '../../model/broker/cluster-snapshot.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { isReservedTopic, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
@@ -36,6 +41,8 @@ import {
  */
 const SNAPSHOT_REQUEST = 'take-snapshot'
 const STEP_REQUEST = 'snapshot-step'
+const CHECKSUMS_REQUEST = 'snapshot-checksums'
+const CHECKSUMS_MS_MAX = 15_000
 const SNAPSHOT_MS_MAX = 30_000
 /**
  * The timeout for probing the brokers before a backup snapshot. The later steps use the shorter
@@ -71,6 +78,21 @@ const isStep = objectOf({
   step: oneOf('probe', 'pause', 'report', 'resume', 'hold', 'release'),
 })
 type StepRequest = Infer<typeof isStep>
+
+const isCount = integerInRange(0)
+const isChecksumsRequest = listOf(
+  objectOf({
+    topicId: boundedString(22),
+    partition: isCount,
+    leader: isCount,
+    leaderEpoch: isCount,
+    endOffset: isCount,
+    from: isCount,
+    to: isCount,
+  }),
+  CHECKSUM_RANGES_MAX,
+)
+const isChecksumList = listOf(either(isCount, oneOf(...CHECKSUM_FAILURES)), CHECKSUM_RANGES_MAX)
 
 const isRangeList = listOf(isCommittedPartitionRange, PARTITIONS_MAX)
 const isOutcome = objectOf({ partitions: listOf(anyValue, PARTITIONS_MAX) })
@@ -115,6 +137,7 @@ export class ClusterSnapshotCoordinator {
     this.#peers = cluster?.peers ?? null
     this.#participant = new ClusterSnapshotParticipant({ ...options, commits: cluster?.commits ?? null })
     this.#peers?.serve(STEP_REQUEST, isStep, (request) => this.#runStepLocally(request))
+    this.#peers?.serve(CHECKSUMS_REQUEST, isChecksumsRequest, (ranges) => this.#participant.checksums(ranges))
     this.#peers?.serve(SNAPSHOT_REQUEST, isSnapshotRequest, (request) => {
       if (this.#controllerId !== registry.nodeId)
         throw new PeerRequestRejection('not-leader', 'this broker is not the controller')
@@ -128,15 +151,22 @@ export class ClusterSnapshotCoordinator {
     return leader === null ? null : nodeOfReplica(leader)
   }
 
-  /** Collects the compaction progress of each partition from its leader. Does not pause commits. */
-  async compactions(): Promise<readonly LeaderCompaction[]> {
-    const brokers = [...this.#options.metadata.image.brokers.keys()]
-    const reports = await this.#runStep(brokers, { snapshotId: '', step: 'probe' })
-    return [...reports.values()].flatMap((ranges) =>
-      (isRangeList(ranges) ? ranges : []).map(([id, partition, leaderEpoch, , , compactedTo]) => {
-        return { topicId: uuidToString(id), partition, leaderEpoch, compactedTo }
-      }),
-    )
+  /** Collects the checksum of each range from its leader. Does not pause commits. */
+  async checksums(ranges: readonly SnapshotRange[]): Promise<readonly RangeChecksum[]> {
+    const { metadata, registry } = this.#options
+    const checksums = new Map<SnapshotRange | undefined, RangeChecksum>()
+    const collectFrom = async (broker: number): Promise<void> => {
+      const led = ranges.filter(({ leader }) => leader === broker)
+      if (led.length === 0) return
+      const response =
+        broker === registry.nodeId
+          ? await this.#participant.checksums(led)
+          : this.#peers && (await tryRequest(this.#peers, broker, CHECKSUMS_REQUEST, led, CHECKSUMS_MS_MAX))
+      if (isChecksumList(response))
+        for (const [index, checksum] of response.entries()) checksums.set(led[index], checksum)
+    }
+    await Promise.all([...metadata.image.brokers.keys()].map(collectFrom))
+    return ranges.map((range) => checksums.get(range) ?? 'unavailable')
   }
 
   /** Creates, renews or releases a backup's hold on every reachable broker (see `LogTrimmer`). */
@@ -287,8 +317,8 @@ export class ClusterSnapshotCoordinator {
         missing.push({ topic, topicId, partition })
         return
       }
-      const [leader, [, , leaderEpoch, startOffset, endOffset]] = report
-      partitions.push({ topic, topicId, partition, leader, leaderEpoch, startOffset, endOffset })
+      const [leader, [, , leaderEpoch, startOffset, endOffset, isCompacted]] = report
+      partitions.push({ topic, topicId, partition, leader, leaderEpoch, startOffset, endOffset, isCompacted })
     }
     add(METADATA_TOPIC, METADATA_TOPIC_ID, METADATA_PARTITION.topicId, 0)
     // The local image matches the snapshot's metadata log only if this broker is the controller and has

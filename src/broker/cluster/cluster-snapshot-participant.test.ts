@@ -9,7 +9,8 @@ import { ClusterSnapshotParticipant } from './cluster-snapshot-participant.ts'
 const fakePartition = (index: number, isLeadershipConfirmed: boolean) => ({
   topicId: 'id',
   index,
-  log: { startOffset: 2, compactedTo: 5 },
+  log: { startOffset: 2 },
+  config: { isCompacted: true },
   replica: {
     isReadyLeader: true,
     leaderEpoch: 3,
@@ -33,7 +34,7 @@ function createFixture(partitions: readonly ReturnType<typeof fakePartition>[] =
 
 it('omits a partition whose leadership cannot be confirmed', async () => {
   const { participant } = createFixture([fakePartition(0, true), fakePartition(1, false)])
-  expect(await participant.committedRanges()).toEqual([['id', 0, 3, 2, 7, 5]])
+  expect(await participant.committedRanges()).toEqual([['id', 0, 3, 2, 7, true]])
 })
 
 it('pauses commits for one snapshot at a time and reports the duration of the pause', () => {

@@ -1,6 +1,10 @@
 import type { Timer } from '../../base/environment.ts'
 import { isIntegerAtLeast, isUuid } from '../../base/peer-schemas.ts'
-import type { Uuid } from '../../base/uuid.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
+import { type Uuid, uuidFromString } from '../../base/uuid.ts'
+import type { RangeChecksum, SnapshotRange } from '../../model/broker/cluster-snapshot.ts'
+import { StorageError } from '../../storage/files/storage-error.ts'
+import { mayHaveGaps, rangeChecksum } from '../../storage/log/range-checksum.ts'
 import type { ClusterContext } from './cluster-context.ts'
 
 /**
@@ -8,10 +12,12 @@ import type { ClusterContext } from './cluster-context.ts'
  * snapshot is invalid.
  */
 const PAUSE_MS_MAX = 1000
+/** How long a broker reads for one request for checksums. It reports the remaining ranges as pending. */
+const CHECKSUM_WORK_MS_MAX = 2000
 
 /**
  * A leader's report of one partition for a cluster snapshot. All offsets in [startOffset, endOffset) are
- * committed. Compaction has only considered records before `compactedTo` as newer values of a key.
+ * committed.
  *
  * This is a tuple to keep it small: thousands may be sent while commits are paused.
  */
@@ -21,14 +27,14 @@ export type CommittedPartitionRange = readonly [
   leaderEpoch: number,
   startOffset: number,
   endOffset: number,
-  compactedTo: number,
+  isCompacted: boolean,
 ]
 
 /** Validates a partition range received from another broker. */
 export function isCommittedPartitionRange(value: unknown): value is CommittedPartitionRange {
   if (!Array.isArray(value) || value.length < 6 || !isUuid(value[0])) return false
-  for (let position = 1; position < 6; position++) if (!isIntegerAtLeast(value[position], 0)) return false
-  return true
+  for (let position = 1; position < 5; position++) if (!isIntegerAtLeast(value[position], 0)) return false
+  return typeof value[5] === 'boolean'
 }
 
 /** Pauses and resumes commits on all partition leaders of a broker. */
@@ -103,11 +109,52 @@ export class ClusterSnapshotParticipant {
     return partitions
       .filter(({ replica }, index) => confirmed[index] && replica.isReadyLeader)
       .map((partition) => {
-        const { topicId, index, log, replica } = partition
+        const { topicId, index, log, replica, config } = partition
         const startOffset = this.#options.registry.trimmer.startOffsetOf(partition)
         // Followers alone can form the quorum, so the commit offset may be ahead of the local writes.
         const endOffset = replica.consensus.commit.offset
-        return [topicId, index, replica.leaderEpoch, startOffset, endOffset, log.compactedTo]
+        return [
+          topicId,
+          index,
+          replica.leaderEpoch,
+          startOffset,
+          endOffset,
+          config.isCompacted || mayHaveGaps(log),
+        ]
       })
+  }
+
+  /** Returns the checksums of ranges of the partitions that this broker leads. */
+  async checksums(ranges: readonly SnapshotRange[]): Promise<RangeChecksum[]> {
+    const { environment } = this.#options
+    const deadlineMs = environment.monotonicMs() + CHECKSUM_WORK_MS_MAX
+    const isOutOfTime = () => environment.monotonicMs() > deadlineMs
+    const timeSlice = new TimeSlice(environment)
+    const checksums: RangeChecksum[] = []
+    for (const range of ranges) {
+      if (timeSlice.isExpired) await timeSlice.next()
+      checksums.push(isOutOfTime() ? 'pending' : await this.#checksumOf(range, isOutOfTime))
+    }
+    return checksums
+  }
+
+  async #checksumOf(range: SnapshotRange, isOutOfTime: () => boolean): Promise<RangeChecksum> {
+    const topicId = uuidFromString(range.topicId)
+    const partition = topicId === null ? undefined : this.#options.registry.getById(topicId, range.partition)
+    if (partition === undefined) return 'unavailable'
+    const { log, replica } = partition
+    const isLeader = () => replica.isReadyLeader && replica.leaderEpoch === range.leaderEpoch
+    if (!isLeader() || range.to > Math.min(replica.consensus.commit.offset, log.writtenEndOffset))
+      return 'unavailable'
+    try {
+      const checksum = await rangeChecksum(log, range.from, range.to, isOutOfTime)
+      if (!isLeader()) return 'unavailable'
+      // A record of the snapshot may have been removed for a newer one, which only the next snapshot has.
+      if (log.compactedTo > range.endOffset || log.startOffset > range.from) return 'overtaken'
+      return checksum ?? 'pending'
+    } catch (error) {
+      if (error instanceof StorageError) return 'unavailable'
+      throw error
+    }
   }
 }

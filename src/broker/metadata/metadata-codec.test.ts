@@ -63,6 +63,7 @@ const events: fc.Arbitrary<MetadataEvent> = fc.oneof(
     brokerId: safeNat,
     brokerEpoch: fc.integer({ min: -1 }),
     generation: safeNat,
+    restoredTerm: safeNat,
   }),
   fc.record({ kind: fc.constant('topic-deleted' as const), id, name: fc.string() }),
   fc.record({ kind: fc.constant('deletion-checkpoint' as const), id, name: fc.string() }),

@@ -77,7 +77,12 @@ const SCHEMAS = {
   'topic-checkpoint': objectOf({ ...TOPIC, partitions: list(PARTITION_ROW) }),
   'configs-checkpoint': objectOf({ ...RESOURCE, configs }),
   'deletion-checkpoint': objectOf({ id: isUuid, name: text }),
-  'ids-checkpoint': objectOf({ brokerId: integer, brokerEpoch: integer, generation: integer }),
+  'ids-checkpoint': objectOf({
+    brokerId: integer,
+    brokerEpoch: integer,
+    generation: integer,
+    restoredTerm: integer,
+  }),
 }
 
 type Kind = MetadataEvent['kind']

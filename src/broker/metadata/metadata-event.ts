@@ -116,4 +116,6 @@ export interface IssuedIds {
   readonly brokerEpoch: number
   /** The highest generation in any replica id. Increases with each reassignment. */
   readonly generation: number
+  /** The Raft term at which a restore started this cluster's logs, or 0. */
+  readonly restoredTerm: number
 }

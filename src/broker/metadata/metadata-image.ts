@@ -130,7 +130,7 @@ export class MetadataState implements MetadataImage {
   readonly access = this.configs.access
   readonly #namesByCollisionKey = new Map<string, Set<string>>()
   readonly #internedIds = new Map<ReplicaId, ReplicaId>()
-  lastIssued: IssuedIds = { brokerId: 0, brokerEpoch: -1, generation: 0 }
+  lastIssued: IssuedIds = { brokerId: 0, brokerEpoch: -1, generation: 0, restoredTerm: 0 }
 
   constructor(clusterId: string, nodeId: number) {
     this.clusterId = clusterId
@@ -360,12 +360,18 @@ export class MetadataState implements MetadataImage {
     return topics.length === 0 ? null : { kind, topics }
   }
 
-  #recordIssued({ brokerId = 0, brokerEpoch = -1, generation = 0 }: Partial<IssuedIds>): void {
+  #recordIssued({
+    brokerId = 0,
+    brokerEpoch = -1,
+    generation = 0,
+    restoredTerm = 0,
+  }: Partial<IssuedIds>): void {
     const { lastIssued } = this
     this.lastIssued = {
       brokerId: Math.max(lastIssued.brokerId, brokerId),
       brokerEpoch: Math.max(lastIssued.brokerEpoch, brokerEpoch),
       generation: Math.max(lastIssued.generation, generation),
+      restoredTerm: Math.max(lastIssued.restoredTerm, restoredTerm),
     }
   }
 

@@ -148,6 +148,7 @@ export class HostedServices implements ServiceHooks {
       isDeleted: (topicId) => metadata.barrier.isAbsent((image) => image.topicsById.get(topicId)),
       isLossAccepted: (partition, startOffset) =>
         this.#truncationMonitor.isLossAccepted(service.name, partition, startOffset),
+      restoredTerm: () => metadata.image.lastIssued.restoredTerm,
       timerService: this.#timers,
       lookups: this.#records.forService(service),
       lockTokensOf: (lock) => this.tokensOf(lock),

@@ -2,7 +2,7 @@ import { rethrowAssertion } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { type Infer, integerInRange, listOf, objectOf, optional } from '../../base/peer-schemas.ts'
-import { type RecordCursor, readRecord } from '../../protocol/records.ts'
+import type { RecordCursor } from '../../protocol/records.ts'
 import type { BuiltInService } from '../../state-machine/service/define-service.ts'
 import { cloneRecord } from '../../state-machine/service/input/source-log.ts'
 import type { FoundRecords, RecordLookups } from '../../state-machine/service/input/source-topics.ts'
@@ -204,12 +204,13 @@ export class OffsetSearch {
       const byteLength = cursor.recordEnd - cursor.recordPosition
       const { id: source, topic } = this.#source
       if (byteLength > this.#recordBytesMax) {
-        const { offset, timestamp } = cursor
+        const { offset, timestamp, leaderEpoch } = cursor
         this.records.push({
           source,
           topic,
           offset,
           timestamp,
+          leaderEpoch,
           key: null,
           value: null,
           headers: [],
@@ -217,7 +218,7 @@ export class OffsetSearch {
         })
       } else {
         this.#byteLength += byteLength
-        this.records.push({ source, topic, ...cloneRecord(readRecord(cursor)) })
+        this.records.push({ source, topic, ...cloneRecord(cursor) })
       }
     }
     const next = this.#offsets[this.#nextIndex]

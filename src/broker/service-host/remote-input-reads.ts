@@ -4,7 +4,7 @@ import type { Environment } from '../../base/environment.ts'
 import { integerInRange } from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
 import { batchMaxTimestamp } from '../../protocol/record-batch.ts'
-import { type DecodedRecord, type RecordCursor, readRecord } from '../../protocol/records.ts'
+import type { RecordCursor, StoredRecord } from '../../protocol/records.ts'
 import type { ServiceSources } from '../../state-machine/service/define-service.ts'
 import { cloneRecord } from '../../state-machine/service/input/source-log.ts'
 import type { SourceEnd, SourcePage, SourceTopics } from '../../state-machine/service/input/source-topics.ts'
@@ -92,10 +92,10 @@ async function readPage(
   const { startOffset, lastStableOffset } = source
   const fromOffset = Math.max(offset, startOffset)
   if (fromOffset >= lastStableOffset) return { startOffset, endOffset: fromOffset, records: [] }
-  const records: DecodedRecord[] = []
+  const records: StoredRecord[] = []
   const addRecord = (cursor: RecordCursor): boolean => {
     if (records.length === PAGE_RECORDS_MAX) return false
-    records.push(cloneRecord(readRecord(cursor)))
+    records.push(cloneRecord(cursor))
     return true
   }
   const endOffset = await source.visit(fromOffset, addRecord).catch(rethrowAssertion)

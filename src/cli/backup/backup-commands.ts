@@ -106,16 +106,20 @@ async function backupVerify(
       progress.update(doneBytes, totalBytes, formatBytes(doneBytes)),
     ),
   ).finally(() => progress.clear())
-  const { backupCount, partial, packCount, byteLength, errors } = verified
+  const { backupCount, partial, packCount, byteLength, deletedBytes, errors } = verified
   if (backupCount === 0) throw new CliError(`no backup found in ${location}`, EXIT_NOT_FOUND)
   const counts = { backups: backupCount, partial: partial.length, packs: packCount, bytes: byteLength }
-  if (json) await output.json({ ...counts, errors })
+  if (json) await output.json({ ...counts, deletedBytes, errors })
   else {
     for (const errorMessage of errors) io.log(errorMessage)
     const outcome = errors.length === 0 ? 'no errors' : formatCount(errors.length, 'error')
     io.log(
       `verified ${formatCount(backupCount, 'backup')} (${formatBytes(byteLength)} in ${formatCount(packCount, 'pack file')}): ${outcome}`,
     )
+    if (deletedBytes > 0)
+      io.log(
+        `the files of the newest backup still hold about ${formatBytes(deletedBytes)} of deleted records, which later backups erase`,
+      )
     const last = partial.at(-1)
     if (last !== undefined)
       io.log(`partial backups: ${partial.length}; most recent: ${formatPartialWarning(last)}`)
@@ -174,7 +178,7 @@ export function addBackupCommands(program: CliCommand): void {
     )
     .examples('millrace backup list /mnt/backups/orders')
   withRepositoryArgument(backup.command('verify'))
-    .description('verify the checksums of all backups in a repository')
+    .description('verify that all backups in a repository are intact and match their source')
     .option('--quick', 'only check that all backup files exist and have the expected size')
     .localAction(backupVerify)
     .details('Exits with code 1 if a backup is corrupt, and with code 3 if the repository has no backups.')

@@ -1,14 +1,14 @@
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import { InvalidArgumentError, Option } from 'commander'
-import type { Compactions, Snapshot } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { Snapshot } from '../../../sdk/javascript/src/generated/paths.ts'
 import { PartitionReadError } from '../../backup/cluster-source.ts'
 import { KafkaClusterSource } from '../../backup/kafka-cluster-source.ts'
 import { Repository } from '../../backup/repository/repository.ts'
 import { type ObjectStore, StoreError, type StoreLock } from '../../backup/store/object-store.ts'
 import { openObjectStore } from '../../backup/store/open-store.ts'
 import type { Cluster } from '../../kafka-client/cluster.ts'
-import type { ClusterSnapshot, LeaderCompaction } from '../../model/broker/cluster-snapshot.ts'
+import type { ClusterSnapshot } from '../../model/broker/cluster-snapshot.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_USAGE, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -175,7 +175,22 @@ export function createBackupSource(io: Io, cluster: Cluster, options: HttpOption
       if (isHeld) await http.PUT('/v1/backups/holds/{id}', request)
       else await http.DELETE('/v1/backups/holds/{id}', request)
     },
-    compactions: async () => compactionsFromResponse((await http.GET('/v1/backups/compactions')).data),
+    async checksums(snapshotRanges) {
+      const ranges = snapshotRanges.map(
+        ({ topicId, partition, leader, leaderEpoch, endOffset, from, to }) => {
+          return {
+            topic_id: topicId,
+            partition,
+            leader,
+            leader_epoch: leaderEpoch,
+            end_offset: endOffset,
+            from,
+            to,
+          }
+        },
+      )
+      return (await http.POST('/v1/backups/checksums', { body: { ranges } })).data.checksums
+    },
   })
 }
 
@@ -193,6 +208,7 @@ function snapshotFromResponse(snapshot: Snapshot): ClusterSnapshot {
       leaderEpoch: entry.leader_epoch,
       startOffset: entry.start_offset,
       endOffset: entry.end_offset,
+      isCompacted: entry.compacted,
     })),
     skippedPartitions: snapshot.skipped_partitions.map(({ topic, topic_id: topicId, partition }) => ({
       topic,
@@ -200,15 +216,6 @@ function snapshotFromResponse(snapshot: Snapshot): ClusterSnapshot {
       partition,
     })),
   }
-}
-
-function compactionsFromResponse({ partitions }: Compactions): readonly LeaderCompaction[] {
-  return partitions.map((entry) => ({
-    topicId: entry.topic_id,
-    partition: entry.partition,
-    leaderEpoch: entry.leader_epoch,
-    compactedTo: entry.compacted_to,
-  }))
 }
 
 /** Creates the `--rate` option, which throttles a backup. */

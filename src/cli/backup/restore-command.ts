@@ -57,6 +57,10 @@ async function backupRestore(
   const createdAt = new Date(head.takenAtMs).toISOString()
   const warning = formatPartialWarning(head)
   if (warning !== null) io.log(warning)
+  if (restored.recordingError !== null)
+    io.log(
+      `could not record this restore in the repository (${restored.recordingError}), so a later restore from it can issue lower fencing tokens than this cluster; allow writes to restores/`,
+    )
   const seconds = (environment.monotonicMs() - startMs) / 1_000
   if (json) {
     const counts = { topics: topicCount, partitions: partitionCount, bytes: byteLength, seconds }

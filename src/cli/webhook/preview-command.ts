@@ -43,8 +43,9 @@ async function webhookPreview(
   const headers = header.map(([name, text]) => ({ key: name, value: Buffer.from(text) }))
   const timestampMs = io.environment.wallMs()
   const [partition, offset] = [0, 0]
+  const source = { topicId: uuidFromRandom(io.environment.randomBytes(16)), partition }
   const message = {
-    id: messageIdOf(uuidFromRandom(io.environment.randomBytes(16)), partition, offset, headers),
+    id: messageIdOf({ source, offset, leaderEpoch: 1, headers }),
     topic,
     partition,
     offset,

@@ -22,7 +22,8 @@ export const counterService = defineService<
 >({
   ...counterManifest,
   codec: counterCodec,
-  createMachine: (timerQueue, _tokenMin, memory) => new CounterMachine(timerQueue, memory),
+  createMachine: (timerQueue, _tokenMin, memory, timeline) =>
+    new CounterMachine(timerQueue, memory, timeline),
   startWorker: ({ settings }, { environment }, port) => new SettingsReconciler(settings, port, environment),
   endpoints: (port) => ({
     routes: [

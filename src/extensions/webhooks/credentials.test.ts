@@ -70,7 +70,7 @@ it('binds ciphertext to the webhook, the field and the origin', () => {
   const cipher = new WebhookCipher(new Keyring([Buffer.alloc(32)]))
   const definition = cipher.encryptDefinition('shop', DEFINITION)
   const secrets = [{ secret: cipher.encryptSecret('shop', 'signing'), untilMs: null }]
-  const stored: Webhook = { id: 'shop', version: 1, definition, secrets, pause: null, failingSinceMs: null }
+  const stored: Webhook = { id: 'shop', version: '1', definition, secrets, pause: null, failingSinceMs: null }
   expect(JSON.stringify(stored)).not.toMatch(/-query|second|-token|cGFkZGVk|header\/|private-key|signing/)
   expect(cipher.decrypt(stored)).toMatchObject({ definition: DEFINITION, secrets: [{ secret: 'signing' }] })
   const changed = (change: Partial<WebhookDefinition>) => ({

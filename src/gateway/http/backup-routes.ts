@@ -1,19 +1,30 @@
 import { bindRoutes, defineRoute } from '../../endpoint/define-route.ts'
 import { failWith } from '../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
-import { arrayOf, boolean, nonNegativeInteger, object, string } from '../../endpoint/json-schemas.ts'
-import type {
-  ClusterSnapshot,
-  LeaderCompaction,
-  NamedPartition,
-  SnapshotRejection,
+import {
+  arrayOf,
+  boolean,
+  COUNT_SCHEMA,
+  exactObject,
+  nonNegativeInteger,
+  object,
+  string,
+} from '../../endpoint/json-schemas.ts'
+import {
+  CHECKSUM_FAILURES,
+  CHECKSUM_RANGES_MAX,
+  type ClusterSnapshot,
+  type NamedPartition,
+  type RangeChecksum,
+  type SnapshotRange,
+  type SnapshotRejection,
 } from '../../model/broker/cluster-snapshot.ts'
 import { gatewayProblemResponse } from './problem.ts'
 
 /** Creates consistent cluster snapshots for backups. Implemented by `ClusterSnapshotCoordinator`. */
 interface ClusterSnapshotProvider {
   take(request: { readonly isPartial: boolean }): Promise<ClusterSnapshot | SnapshotRejection>
-  compactions(): Promise<readonly LeaderCompaction[]>
+  checksums(ranges: readonly SnapshotRange[]): Promise<readonly RangeChecksum[]>
   setHold(id: string, isHeld: boolean): Promise<void>
 }
 
@@ -51,6 +62,9 @@ const SNAPSHOT = object('Snapshot', {
           end_offset: nonNegativeInteger(
             "The offset after the partition's last record in the backup snapshot (exclusive).",
           ),
+          compacted: boolean(
+            'Whether records above the start offset can be or have been removed, by compaction or a repair.',
+          ),
         },
       }),
     },
@@ -75,24 +89,39 @@ const SNAPSHOT_REQUEST = {
 
 const NOT_READY = gatewayProblemResponse('not-ready', 'the broker is still starting; retry shortly')
 
-const COMPACTIONS = object('Compactions', {
-  description: 'The log compaction progress of every partition that has a leader.',
+const CHECKSUMS_REQUEST = exactObject('ChecksumsRequest', {
+  description: 'Offset ranges of the partitions in a backup snapshot.',
   properties: {
-    partitions: {
+    ranges: {
       type: 'array',
-      items: object('Compaction', {
+      description: 'The ranges for which to compute checksums.',
+      maxItems: CHECKSUM_RANGES_MAX,
+      items: exactObject('SnapshotRange', {
         properties: {
-          topic_id: NAMED_PARTITION.topic_id,
+          topic_id: { ...NAMED_PARTITION.topic_id, maxLength: 22 },
           partition: NAMED_PARTITION.partition,
-          leader_epoch: nonNegativeInteger(
-            'The epoch of the partition leader that reported this compaction progress.',
-          ),
-          compacted_to: nonNegativeInteger(
-            'The offset that compaction has reached. Records at or after it have not yet caused any older record to be removed.',
-          ),
+          leader: nonNegativeInteger("The partition's `leader` in the snapshot."),
+          leader_epoch: nonNegativeInteger("The partition's `leader_epoch` in the snapshot."),
+          end_offset: nonNegativeInteger("The partition's `end_offset` in the snapshot."),
+          from: nonNegativeInteger('The first offset of the range.'),
+          to: nonNegativeInteger('The offset after the range.'),
         },
       }),
     },
+  },
+})
+
+const CHECKSUMS = object('Checksums', {
+  description: 'The checksums that the partition leaders computed from their logs.',
+  properties: {
+    checksums: arrayOf(
+      {
+        title: 'RangeChecksum',
+        description: 'The checksum of a range, or the reason why there is none.',
+        anyOf: [COUNT_SCHEMA, { type: 'string', enum: CHECKSUM_FAILURES }],
+      },
+      'One entry per range. After `pending`, repeat the request. After `overtaken` (by retention or compaction) or `unavailable`, create a new snapshot.',
+    ),
   },
 })
 
@@ -117,7 +146,14 @@ const DOCS = {
         created_at_ms: 1_798_113_610_052,
         pause_ms: 14,
         partitions: [
-          { topic: 'orders', ...EXAMPLE_PARTITION, leader: 1, start_offset: 0, end_offset: 48_210 },
+          {
+            topic: 'orders',
+            ...EXAMPLE_PARTITION,
+            leader: 1,
+            start_offset: 0,
+            end_offset: 48_210,
+            compacted: true,
+          },
         ],
         skipped_partitions: [],
       },
@@ -135,11 +171,14 @@ const DOCS = {
       'Lets the brokers trim the records that the hold has kept. Succeeds even if the hold has expired.',
     example: EXAMPLE_HOLD,
   },
-  listCompactions: {
-    summary: 'List compaction progress',
+  computeBackupChecksums: {
+    summary: 'Compute checksums of offset ranges',
     description:
-      'Returns how far each partition has been compacted. A backup uses this to detect that compaction removed records of its snapshot while they were being copied.',
-    example: { response: { partitions: [{ ...EXAMPLE_PARTITION, compacted_to: 41_000 }] } },
+      'Returns a checksum of the record batches in each range. A backup compares them with its repository, and copies again the ranges that compaction has changed.',
+    example: {
+      request: { ranges: [{ ...EXAMPLE_PARTITION, leader: 1, end_offset: 48_210, from: 0, to: 41_000 }] },
+      response: { checksums: [2_914_066_371] },
+    },
   },
 } as const
 
@@ -152,7 +191,7 @@ export function backupRoutes(getProvider: () => ClusterSnapshotProvider | null):
     createSnapshot,
     putBackupHold: holdRoute('PUT'),
     deleteBackupHold: holdRoute('DELETE'),
-    listCompactions,
+    computeBackupChecksums,
   })
 }
 
@@ -168,11 +207,16 @@ function holdRoute(method: 'PUT' | 'DELETE') {
   })
 }
 
-const listCompactions = defineRoute('GET', '/v1/backups/compactions', {
+const computeBackupChecksums = defineRoute('POST', '/v1/backups/checksums', {
   requires: { operation: 'cluster-action', type: 'cluster' },
-  responseSchemas: { 200: COMPACTIONS },
-  handle: async (_, getProvider: () => ClusterSnapshotProvider) =>
-    jsonResponse(200, { partitions: (await getProvider().compactions()).map(compactionJson) }),
+  body: CHECKSUMS_REQUEST,
+  responseSchemas: { 200: CHECKSUMS },
+  async handle({ body }, getProvider: () => ClusterSnapshotProvider) {
+    const ranges = body.ranges.map(({ topic_id, leader_epoch, end_offset, ...range }) => {
+      return { ...range, topicId: topic_id, leaderEpoch: leader_epoch, endOffset: end_offset }
+    })
+    return jsonResponse(200, { checksums: [...(await getProvider().checksums(ranges))] })
+  },
 })
 
 const createSnapshot = defineRoute('POST', '/v1/backups/snapshots', {
@@ -208,6 +252,7 @@ function snapshotJson({ clusterId, takenAtMs, pauseMs, partitions, skippedPartit
       leader_epoch: partition.leaderEpoch,
       start_offset: partition.startOffset,
       end_offset: partition.endOffset,
+      compacted: partition.isCompacted,
     })),
     skipped_partitions: skippedPartitions.map(partitionJson),
   }
@@ -215,8 +260,4 @@ function snapshotJson({ clusterId, takenAtMs, pauseMs, partitions, skippedPartit
 
 function partitionJson({ topic, topicId, partition }: NamedPartition) {
   return { topic, topic_id: topicId, partition }
-}
-
-function compactionJson({ topicId, partition, leaderEpoch, compactedTo }: LeaderCompaction) {
-  return { topic_id: topicId, partition, leader_epoch: leaderEpoch, compacted_to: compactedTo }
 }

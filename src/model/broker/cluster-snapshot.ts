@@ -12,6 +12,8 @@ export interface SnapshotPartition extends NamedPartition {
   readonly leaderEpoch: number
   readonly startOffset: number
   readonly endOffset: number
+  /** Whether records above the start offset can be or have been removed, by compaction or a repair. */
+  readonly isCompacted: boolean
 }
 
 /**
@@ -32,11 +34,26 @@ export interface ClusterSnapshot {
   readonly skippedPartitions: readonly NamedPartition[]
 }
 
-/** The compaction progress of a partition on its leader, with the leader epoch. */
-export interface LeaderCompaction extends Pick<SnapshotPartition, 'topicId' | 'partition' | 'leaderEpoch'> {
-  /** No record at or after this offset has caused compaction to remove an earlier record. */
-  readonly compactedTo: number
+/** The offsets [`from`, `to`) of a partition in a cluster snapshot. */
+export interface SnapshotRange
+  extends Pick<SnapshotPartition, 'topicId' | 'partition' | 'leader' | 'leaderEpoch' | 'endOffset'> {
+  readonly from: number
+  readonly to: number
 }
+
+/** The maximum number of ranges in one request for checksums. */
+export const CHECKSUM_RANGES_MAX = 1000
+
+/**
+ * Why a leader has no checksum for a `SnapshotRange`.
+ * - `pending`: it needs more time, so repeat the request.
+ * - `overtaken`: retention or compaction has removed records that the snapshot needs.
+ * - `unavailable`: the partition has changed its leader, or is damaged.
+ */
+export const CHECKSUM_FAILURES = ['pending', 'overtaken', 'unavailable'] as const
+
+/** The checksum of the batches in a `SnapshotRange` on the partition's leader, or why there is none. */
+export type RangeChecksum = number | (typeof CHECKSUM_FAILURES)[number]
 
 /**
  * A failed cluster snapshot. Lists up to 20 partitions without a leader, and up to 20 brokers that did not

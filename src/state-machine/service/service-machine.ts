@@ -2,7 +2,7 @@ import type { LogFields } from '../../base/logger.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
 import type { Owner } from '../../model/security/owner.ts'
 import type { SourceConfig } from '../../model/service-topic-option.ts'
-import type { DecodedRecord, RecordHeader } from '../../protocol/records.ts'
+import type { RecordHeader, StoredRecord } from '../../protocol/records.ts'
 import type { Decision, DecisionContext, TimerChange } from '../state-machine.ts'
 import type { TimerQueue } from '../timers/timer-queue.ts'
 import type { PartitionMemory } from './memory-budget.ts'
@@ -208,7 +208,7 @@ export interface MissingTopic {
  * A committed record from a service's input partition. The bytes are a copy, so the state machine may retain
  * them.
  */
-export interface SourceRecord extends DecodedRecord {
+export interface SourceRecord extends StoredRecord {
   readonly source: PartitionId
   /** The name of the record's topic. */
   readonly topic: string
@@ -269,12 +269,13 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
 /**
  * Creates an empty state machine for one service partition. Any fencing tokens that it issues must exceed
  * `tokenFloor`, because the log may have been restored from a backup. The machine must charge its state to
- * `memory.state`.
+ * `memory.state`. `timeline` increases whenever the log may have lost committed events.
  */
 export type MachineFactory<Machine> = (
   timerQueue: TimerQueue,
   tokenFloor: number,
   memory: PartitionMemory,
+  timeline: number,
 ) => Machine
 
 /** Handles the wall-clock timers that a state machine adds to its `TimerQueue`. */

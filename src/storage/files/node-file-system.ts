@@ -1,5 +1,5 @@
 import * as fs from 'node:fs'
-import { dirname } from 'node:path'
+import { basename, dirname } from 'node:path'
 import { systemEnvironment } from '../../base/environment.ts'
 import { BlockingIoPolicy } from './blocking-io-policy.ts'
 import type { FileLock, FileStat, FileSystem, OpenFile, OpenMode } from './file-system.ts'
@@ -271,13 +271,13 @@ function writeLockHolder(fd: number, content: string): void {
   }
 }
 
-async function openFile(path: string, flags: number): Promise<OpenFile> {
+async function openFile(path: string, flags: number, pathInErrors = path): Promise<OpenFile> {
   const fd = await run<number>(
     path,
     (done) => fs.open(path, flags, PRIVATE_FILE_MODE, done),
     () => fs.openSync(path, flags, PRIVATE_FILE_MODE),
   )
-  return new NodeFile(fd, path)
+  return new NodeFile(fd, pathInErrors)
 }
 
 /** How much of a lock file an error message may quote. */
@@ -361,29 +361,63 @@ export const nodeFileSystem: FileSystem = {
 
 /**
  * Returns a file system for a directory that an attacker may be able to write to. Below `root`, symbolic
- * links, devices and FIFOs fail with `corrupt`. Node has no openat(2), so a directory that becomes a link
- * between the check and the operation is not detected.
+ * links, devices and FIFOs fail with `corrupt`.
+ *
+ * Node has no openat(2). Instead, each operation opens the folder without following links, and addresses it
+ * through /proc/self/fd, so that replacing the folder meanwhile has no effect. Without /proc, the check and
+ * the operation are separate steps.
  */
 export function confinedFileSystem(root: string): FileSystem {
-  const flagsOf = (mode: OpenMode): number => FLAGS[mode] | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK
-  async function validatePath(path: string, kind: 'file' | 'directory'): Promise<string> {
-    if (!path.startsWith(`${root}/`)) return path
-    await validatePath(dirname(path), 'directory')
-    const stats = await run<fs.Stats>(path, (done) => fs.lstat(path, done)).catch(nullIfMissing)
-    if (stats === null || (kind === 'file' ? stats.isFile() : stats.isDirectory())) return path
-    throw new StorageError('corrupt', path, `expected a regular ${kind}, not a symbolic link or special file`)
+  const { O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
+  const flagsOf = (mode: OpenMode): number => FLAGS[mode] | O_NOFOLLOW | O_NONBLOCK
+  const hasProc = fs.existsSync('/proc/self/fd')
+  type Operation<Result> = (pinnedPath: string) => Promise<Result>
+
+  async function inDirectory<Result>(path: string, operation: Operation<Result>): Promise<Result> {
+    if (!path.startsWith(`${root}/`)) return operation(path)
+    const directory = await checked(path, 'directory', (pinned) =>
+      openFile(pinned, flagsOf('read') | O_DIRECTORY),
+    )
+    const pinned = hasProc ? `/proc/self/fd/${directory.fd}` : path
+    try {
+      return await operation(pinned)
+    } catch (error) {
+      if (error instanceof StorageError) error.message = error.message.replaceAll(pinned, path)
+      throw error
+    } finally {
+      await directory.close()
+    }
   }
-  const validateParent = (path: string) => validatePath(dirname(path), 'directory').then(() => path)
+
+  function inParent<Result>(path: string, operation: Operation<Result>): Promise<Result> {
+    if (!path.startsWith(`${root}/`)) return operation(path)
+    return inDirectory(dirname(path), (parent) => operation(`${parent}/${basename(path)}`))
+  }
+
+  function checked<Result>(path: string, kind: 'file' | 'directory', operation: Operation<Result>) {
+    return inParent(path, async (pinned) => {
+      const stats = await run<fs.Stats>(path, (done) => fs.lstat(pinned, done)).catch(nullIfMissing)
+      if (stats === null || (kind === 'file' ? stats.isFile() : stats.isDirectory())) return operation(pinned)
+      throw new StorageError(
+        'corrupt',
+        path,
+        `expected a regular ${kind}, not a symbolic link or special file`,
+      )
+    })
+  }
+
   return {
     ...nodeFileSystem,
-    open: async (path, mode) => openFile(await validatePath(path, 'file'), flagsOf(mode)),
-    lock: async (path, content) =>
-      lockFile(await validatePath(path, 'file'), flagsOf('append-or-create'), content),
-    rename: async (from, to) => nodeFileSystem.rename(await validateParent(from), await validateParent(to)),
-    unlink: async (path) => nodeFileSystem.unlink(await validateParent(path)),
-    stat: async (path) => nodeFileSystem.stat(await validateParent(path)),
-    list: async (path) => nodeFileSystem.list(await validatePath(path, 'directory')),
-    makeDirectory: async (path) => nodeFileSystem.makeDirectory(await validatePath(path, 'directory')),
-    removeDirectory: async (path) => nodeFileSystem.removeDirectory(await validatePath(path, 'directory')),
+    open: (path, mode) => checked(path, 'file', (pinned) => openFile(pinned, flagsOf(mode), path)),
+    lock: (path, content) =>
+      checked(path, 'file', (pinned) => lockFile(pinned, flagsOf('append-or-create'), content)),
+    rename: (from, to) =>
+      inParent(from, (source) => inParent(to, (target) => nodeFileSystem.rename(source, target))),
+    unlink: (path) => inParent(path, nodeFileSystem.unlink),
+    stat: (path) => inParent(path, nodeFileSystem.stat).catch(nullIfMissing),
+    list: (path) => inDirectory(path, nodeFileSystem.list),
+    syncDirectory: (path) => inDirectory(path, nodeFileSystem.syncDirectory),
+    makeDirectory: (path) => inParent(path, nodeFileSystem.makeDirectory),
+    removeDirectory: (path) => inParent(path, nodeFileSystem.removeDirectory),
   }
 }

@@ -146,14 +146,17 @@ it('a client without cluster permissions can neither take a snapshot nor read th
   await broker.stop()
 })
 
-it('every broker reports the compaction offset of each partition in a snapshot', async () => {
-  const snapshot = await takeSnapshot()
+it('every broker returns the checksums of all leaders, but not for another leader epoch', async () => {
+  const partitions = (await takeSnapshot()).partitions.filter(({ topic }) => topic !== METADATA_TOPIC)
+  const ranges = partitions.map(({ topic_id, partition, leader, leader_epoch, start_offset, end_offset }) => {
+    return { topic_id, partition, leader, leader_epoch, end_offset, from: start_offset, to: end_offset }
+  })
+  const body = JSON.stringify({ ranges: [...ranges, { ...ranges[0], leader_epoch: 999 }] })
   for (const broker of brokers) {
-    const response = await validatedFetch(`${broker.httpUrl}/v1/backups/compactions`)
-    const { partitions } = (await response.json()) as {
-      partitions: { topic_id: string; partition: number }[]
-    }
-    for (const { topic_id, partition, leader_epoch } of snapshot.partitions)
-      expect(partitions).toContainEqual({ topic_id, partition, leader_epoch, compacted_to: 0 })
+    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body }
+    const response = await validatedFetch(`${broker.httpUrl}/v1/backups/checksums`, request)
+    expect(await response.json()).toEqual({
+      checksums: [...ranges.map(() => expect.any(Number)), 'unavailable'],
+    })
   }
 })

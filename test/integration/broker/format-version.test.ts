@@ -70,7 +70,7 @@ it.each(['lost', 'corrupt'])('rewrites a %s format-version file', async (state) 
 it.each([1, 3, 5])('does not skip, restore or prune a backup of format version %i', async (format) => {
   const backups = new MemoryBackups()
   const { store, repository } = backups
-  const writer = new PackWriter(store, (count) => Buffer.alloc(count), 1)
+  const writer = new PackWriter(store, (count) => Buffer.alloc(count), { kind: 'plain', order: 1, level: 0 })
   await writer.finish()
   await store.put(manifestKey(1), Buffer.from(`${JSON.stringify({ format })}\n`))
   const error = { kind: 'rejected', message: expect.stringContaining(`has format version ${format}`) }

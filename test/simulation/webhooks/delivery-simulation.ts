@@ -1,7 +1,7 @@
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../../../src/extensions/webhooks/attempts-topic.ts'
 import type { WebhookDefinition } from '../../../src/extensions/webhooks/definition.ts'
 import type { PartitionReplay, WebhookStartOffset } from '../../../src/extensions/webhooks/state/commands.ts'
-import type { DecodedRecord } from '../../../src/protocol/records.ts'
+import type { StoredRecord } from '../../../src/protocol/records.ts'
 import { partitionKey } from '../../../src/state-machine/service/outbox/outbox.ts'
 import type { Effect } from '../../../src/state-machine/service/service-machine.ts'
 import { Random } from '../../fuzz/random.ts'
@@ -97,6 +97,7 @@ export class DeliverySimulation implements SubscriberContext {
       if (random.chance(0.05)) headers.push({ key: 'webhook-endpoint', value: Buffer.from(random.pick(IDS)) })
       const value = JSON.stringify({ source: partitionKey(log.id), offset: log.endOffset })
       const record = {
+        leaderEpoch: 1,
         timestamp: this.nowMs,
         key: key === null ? null : Buffer.from(key),
         value: Buffer.from(value),
@@ -236,7 +237,7 @@ export class DeliverySimulation implements SubscriberContext {
     const { id: source, startOffset, endOffset } = log
     const from = startOffset + this.random.below(endOffset - startOffset)
     const until = from + this.random.below(endOffset - from + 1)
-    const isSingle = (record: DecodedRecord) =>
+    const isSingle = (record: StoredRecord) =>
       record.offset >= startOffset && record.offset < from && subscriber.needs(log, record)
     const single = log.records.filter(isSingle).slice(-2)
     const offsets = single.map(({ offset }) => offset)

@@ -54,7 +54,7 @@ export class DeliveryFixture {
   }
 
   write(count = 1, key = 'key', value = Buffer.from('{}')): void {
-    const record = { timestamp: 0, key: Buffer.from(key), value, headers: [] }
+    const record = { leaderEpoch: 1, timestamp: 0, key: Buffer.from(key), value, headers: [] }
     for (let left = count; left > 0; left--) this.topics.logsOf('orders')[0]!.write(record, 0)
   }
 

@@ -1,5 +1,5 @@
 import type { Uuid } from '../../../src/base/uuid.ts'
-import type { DecodedRecord } from '../../../src/protocol/records.ts'
+import type { StoredRecord } from '../../../src/protocol/records.ts'
 import type {
   FoundRecords,
   RecordLookups,
@@ -18,7 +18,7 @@ const LONG_POLL_MS = 25_000
 export class Log {
   readonly id: PartitionId
   readonly topic: string
-  readonly records: DecodedRecord[] = []
+  readonly records: StoredRecord[] = []
   startOffset = 0
   endOffset = 0
   readonly waiters = new Set<() => void>()
@@ -29,7 +29,7 @@ export class Log {
   }
 
   /** Appends a record, then skips `gap` offsets, as an aborted transaction would. */
-  write(record: Omit<DecodedRecord, 'offset'>, gap: number): void {
+  write(record: Omit<StoredRecord, 'offset'>, gap: number): void {
     this.records.push({ ...record, offset: this.endOffset })
     this.endOffset += 1 + gap
     for (const wake of [...this.waiters]) wake()

@@ -7,13 +7,15 @@ import { systemEnvironment } from '../../../src/base/environment.ts'
 import { uuidToString } from '../../../src/base/uuid.ts'
 import type {
   ClusterSnapshot,
-  LeaderCompaction,
+  RangeChecksum,
   SnapshotPartition,
+  SnapshotRange,
 } from '../../../src/model/broker/cluster-snapshot.ts'
 import type { DataDirectory } from '../../../src/storage/directory/data-directory.ts'
 import { partitionName } from '../../../src/storage/files/file-names.ts'
 import type { FileSystem } from '../../../src/storage/files/file-system.ts'
 import type { Log } from '../../../src/storage/log/log.ts'
+import { mayHaveGaps, rangeChecksum } from '../../../src/storage/log/range-checksum.ts'
 import { openDirectory, readBytes } from '../fixtures/storage.ts'
 
 const READ_BYTES = 64 * 1024
@@ -22,7 +24,8 @@ const READ_BYTES = 64 * 1024
 export class DirectorySource implements ClusterSource {
   readonly directory: DataDirectory
   takenAtMs = 1_700_000_000_000
-  tombstones: ReadonlyMap<string, number> = new Map()
+  /** Whether all logs count as compacted, even before their first compaction. */
+  isCompacted = false
   /** Names of partitions without a leader. */
   readonly leaderless = new Set<string>()
   snapshotCount = 0
@@ -54,6 +57,7 @@ export class DirectorySource implements ClusterSource {
       leaderEpoch: log.marks.last().term,
       startOffset: log.startOffset,
       endOffset: log.endOffset,
+      isCompacted: this.isCompacted || mayHaveGaps(log),
     }))
     const partitions = all.filter(
       ({ topic, partition }) => !this.leaderless.has(partitionName(topic, partition)),
@@ -95,13 +99,13 @@ export class DirectorySource implements ClusterSource {
     return found.epoch === epoch ? found.endOffset : null
   }
 
-  async compactions(): Promise<readonly LeaderCompaction[]> {
-    return [...this.directory.logs.values()].map(({ topicId, partition, marks, compactedTo }) => {
-      return { topicId: uuidToString(topicId), partition, leaderEpoch: marks.last().term, compactedTo }
-    })
-  }
-
-  async tombstoneRetentionMs(): Promise<ReadonlyMap<string, number>> {
-    return this.tombstones
+  checksums(ranges: readonly SnapshotRange[]): Promise<readonly RangeChecksum[]> {
+    const logs = [...this.directory.logs.values()]
+    const checksumOf = async ({ topicId, partition, endOffset, from, to }: SnapshotRange) => {
+      const log = logs.find((one) => uuidToString(one.topicId) === topicId && one.partition === partition)!
+      if (log.compactedTo > endOffset) return 'overtaken'
+      return (await rangeChecksum(log, from, to, () => true)) ?? 'pending'
+    }
+    return Promise.all(ranges.map(checksumOf))
   }
 }

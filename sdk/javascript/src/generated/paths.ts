@@ -362,6 +362,8 @@ export type SnapshotPartition = {
   "start_offset": number
   /** The offset after the partition's last record in the backup snapshot (exclusive). */
   "end_offset": number
+  /** Whether records above the start offset can be or have been removed, by compaction or a repair. */
+  "compacted": boolean
 }
 
 export type SkippedPartition = {
@@ -393,20 +395,36 @@ export type BackupHold = {
   "id": string
 }
 
-export type Compaction = {
+export type SnapshotRange = {
   /** The topic ID in base64url, as Kafka prints it. */
   "topic_id": string
   /** The partition number. */
   "partition": number
-  /** The epoch of the partition leader that reported this compaction progress. */
+  /** The partition's `leader` in the snapshot. */
+  "leader": number
+  /** The partition's `leader_epoch` in the snapshot. */
   "leader_epoch": number
-  /** The offset that compaction has reached. Records at or after it have not yet caused any older record to be removed. */
-  "compacted_to": number
+  /** The partition's `end_offset` in the snapshot. */
+  "end_offset": number
+  /** The first offset of the range. */
+  "from": number
+  /** The offset after the range. */
+  "to": number
 }
 
-/** The log compaction progress of every partition that has a leader. */
-export type Compactions = {
-  "partitions": (Compaction)[]
+/** Offset ranges of the partitions in a backup snapshot. */
+export type ChecksumsRequest = {
+  /** The ranges for which to compute checksums. */
+  "ranges": (SnapshotRange)[]
+}
+
+/** The checksum of a range, or the reason why there is none. */
+export type RangeChecksum = number | "pending" | "overtaken" | "unavailable"
+
+/** The checksums that the partition leaders computed from their logs. */
+export type Checksums = {
+  /** One entry per range. After `pending`, repeat the request. After `overtaken` (by retention or compaction) or `unavailable`, create a new snapshot. */
+  "checksums": (RangeChecksum)[]
 }
 
 /** A topic and its layout. */
@@ -2152,6 +2170,15 @@ export type Quantiles = {
   "blocked_reason"?: string
 }
 
+export type CounterTimeline = {
+  /** Identifies the restore or recovery. */
+  "timeline": number
+  /** The share of `up`. */
+  "up": string
+  /** The share of `down`. */
+  "down": string
+}
+
 /** One cluster's contribution to a counter that several clusters increment. */
 export type CounterPart = {
   /** Increases when the counter is reset. In a merge, a cluster's contribution with a higher epoch replaces its earlier one. */
@@ -2160,6 +2187,8 @@ export type CounterPart = {
   "up": string
   /** The sum of all negative increments that one cluster made to the counter, as an absolute value. */
   "down": string
+  /** The shares of `up` and `down` that the cluster counted after each restore or unsafe recovery, oldest first. Absent if there was none. */
+  "timelines"?: (CounterTimeline)[]
 }
 
 /** Each cluster's contribution to a counter that several clusters increment. */
@@ -2183,6 +2212,8 @@ export type ImportedPart = {
   "up": string
   /** The sum of all negative increments that one cluster made to the counter, as an absolute value. */
   "down": string
+  /** The shares of `up` and `down` that the cluster counted after each restore or unsafe recovery, oldest first. Absent if there was none. */
+  "timelines"?: (CounterTimeline)[]
 }
 
 /** A client that holds a lock. */
@@ -3842,20 +3873,20 @@ export interface Paths {
       }
     }
   }
-  "/v1/backups/compactions": {
-    /** List compaction progress */
-    get: {
+  "/v1/backups/checksums": {
+    get?: never
+    put?: never
+    /** Compute checksums of offset ranges */
+    post: {
       parameters: { query?: never; header?: never; path?: never; cookie?: never }
-      requestBody?: never
+      requestBody: { content: { "application/json": ChecksumsRequest } }
       responses: {
-        200: { headers: { [name: string]: unknown }; content: { "application/json": Compactions } }
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Checksums } }
         401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
-    put?: never
-    post?: never
     delete?: never
   }
   "/v1/topics": {

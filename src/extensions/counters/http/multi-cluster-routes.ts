@@ -2,6 +2,7 @@ import { bindRoutes, defineRoute } from '../../../endpoint/define-route.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import {
   exactObject,
+  integer,
   nonNegativeInteger,
   object,
   string,
@@ -10,7 +11,7 @@ import {
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import { COUNTER_NAMESPACE_PATTERN, counterMachineKey } from '../counter-name.ts'
 import type { CounterPort, ReplyWith } from '../state/counter-command.ts'
-import { addAmounts, type Contribution } from '../state/multi-cluster/contributions.ts'
+import { addAmounts, type Contribution, TIMELINES_MAX } from '../state/multi-cluster/contributions.ts'
 import { CounterRouter } from './counter-router.ts'
 import { changeErrorMessage, counterAccess } from './counter-routes.ts'
 import { COUNTER_NAME_SCHEMA, COUNTER_SCHEMA } from './counter-schemas.ts'
@@ -36,10 +37,24 @@ const CONTRIBUTION_PROPERTIES = {
     description:
       'The sum of all negative increments that one cluster made to the counter, as an absolute value.',
   },
+  timelines: {
+    type: 'array',
+    maxItems: TIMELINES_MAX,
+    description:
+      'The shares of `up` and `down` that the cluster counted after each restore or unsafe recovery, oldest first. Absent if there was none.',
+    items: exactObject('CounterTimeline', {
+      properties: {
+        timeline: integer('Identifies the restore or recovery.', { minimum: 1, maximum: 2 ** 32 }),
+        up: { ...AMOUNT_SCHEMA, description: 'The share of `up`.' },
+        down: { ...AMOUNT_SCHEMA, description: 'The share of `down`.' },
+      },
+    }),
+  },
 } as const
 const CONTRIBUTION_SCHEMA = object('CounterPart', {
   description: "One cluster's contribution to a counter that several clusters increment.",
   properties: CONTRIBUTION_PROPERTIES,
+  required: ['epoch', 'up', 'down'],
 })
 
 /** The response body that lists each cluster's contribution to a counter. */
@@ -71,6 +86,7 @@ const MERGE_REQUEST_SCHEMA = exactObject('ImportedPart', {
     ),
     ...CONTRIBUTION_PROPERTIES,
   },
+  required: ['origin', 'epoch', 'up', 'down'],
 })
 
 /** The response body with a counter's value after another cluster's contribution was merged. */
@@ -104,8 +120,16 @@ const getCounterParts = defineRoute('GET', '/v1/counters/:namespace/:name/parts'
   },
 })
 
-function contributionBody({ epoch, up, down }: Contribution) {
-  return { epoch, up: String(up), down: String(down) }
+function contributionBody(part: Contribution) {
+  return mapAmounts(part, String)
+}
+
+function mapAmounts<Mapped>(
+  { epoch, up, down, timelines }: Contribution,
+  map: (amount: Contribution['up']) => Mapped,
+) {
+  const mapped = timelines?.map((totals) => ({ ...totals, up: map(totals.up), down: map(totals.down) }))
+  return { epoch, up: map(up), down: map(down), ...(mapped && { timelines: mapped }) }
 }
 
 const mergeCounterPart = defineRoute('POST', '/v1/counters/:namespace/:name/parts', {
@@ -114,8 +138,8 @@ const mergeCounterPart = defineRoute('POST', '/v1/counters/:namespace/:name/part
   responseSchemas: { 200: MERGE_RESPONSE_SCHEMA },
   async handle(request, port: CounterPort) {
     const { namespace, name } = request.parameters
-    const { origin, epoch, up, down } = request.body
-    const part = { epoch, up: addAmounts(up, 0), down: addAmounts(down, 0) }
+    const { origin } = request.body
+    const part = mapAmounts(request.body, (amount) => addAmounts(amount, 0))
     const change = { kind: 'merge', name, origin, part } as const
     const results = await new CounterRouter(port).change(namespace, [change], request)
     if (isRejected(results))

@@ -3,7 +3,7 @@ import type { ServiceContext } from '../../../state-machine/service/service-mach
 import type { CounterEvent } from './counter-event.ts'
 import { HistoryChanges } from './history/history-changes.ts'
 import type { MemoryReservations } from './memory-reservations.ts'
-import { ContributionChanges } from './multi-cluster/contribution-changes.ts'
+import type { ContributionChanges } from './multi-cluster/contribution-changes.ts'
 import type { NamespaceState } from './namespace-state.ts'
 import type { SketchUnion, SketchUpdate } from './sketches/sketch-store.ts'
 import { DistinctWindowChanges } from './windows/distinct-window-store.ts'
@@ -31,17 +31,15 @@ export class AuxiliaryChanges {
   /**
    * Creates the staging area for the side effects of one batch of counter operations.
    * @param isDirect True for client requests, false for topic records.
-   * @param epoch The epoch for this cluster's contributions to multi-cluster counters, if they start in this
-   * batch.
    */
   constructor(
     calendars: CalendarCache,
     memory: MemoryReservations,
     context: ServiceContext,
     isDirect: boolean,
-    epoch: number,
+    parts: ContributionChanges,
   ) {
-    this.parts = new ContributionChanges(epoch)
+    this.parts = parts
     this.#windows = new WindowChanges(calendars, context.wallMs, memory)
     this.#distinctWindows = new DistinctWindowChanges(context.wallMs, memory)
     this.#nowMs = context.wallMs

@@ -4,7 +4,8 @@ import { AuxiliaryChanges } from './auxiliary-changes.ts'
 import { CHECKPOINT_ENTRIES_MAX, type CounterEvent } from './counter-event.ts'
 import { historyBytes, withDirectIncrement } from './history/counter-history.ts'
 import type { MemoryReservations } from './memory-reservations.ts'
-import { contributionsBytes } from './multi-cluster/contributions.ts'
+import { ContributionChanges } from './multi-cluster/contribution-changes.ts'
+import { type Contributions, contributionsBytes } from './multi-cluster/contributions.ts'
 import type { NamespaceState } from './namespace-state.ts'
 import { applyDistinctWindowEvent, removeDistinctWindow } from './windows/distinct-window-store.ts'
 import { CalendarCache } from './windows/window-changes.ts'
@@ -24,13 +25,19 @@ export class AuxiliaryStore {
    * re-created counter gets a higher epoch.
    */
   #lastDeletedEpoch = 0
+  readonly timeline: number
+
+  constructor(timeline: number) {
+    this.timeline = timeline
+  }
 
   /**
    * Creates the staging area for one batch of counter operations. `isDirect` is true for client requests and
    * false for topic records.
    */
   createChanges(context: ServiceContext, isDirect: boolean, memory: MemoryReservations): AuxiliaryChanges {
-    return new AuxiliaryChanges(this.#calendars, memory, context, isDirect, this.nextEpoch(context))
+    const parts = new ContributionChanges(this.nextEpoch(context), this.timeline)
+    return new AuxiliaryChanges(this.#calendars, memory, context, isDirect, parts)
   }
 
   /** Returns the epoch for a new local contribution to a multi-cluster counter. */
@@ -88,12 +95,11 @@ export class AuxiliaryStore {
         }
         return
       case 'parts':
-        stored.memory.add(contributionsBytes(event.parts) - contributionsBytes(stored.parts.get(event.name)))
-        stored.parts.set(event.name, event.parts)
+        this.#setParts(stored, event.name, event.parts)
         return
       case 'own-part': {
         const parts = stored.parts.get(event.name)
-        if (parts !== undefined) stored.parts.set(event.name, { ...parts, own: event.part })
+        if (parts !== undefined) this.#setParts(stored, event.name, { ...parts, own: event.part })
         return
       }
       case 'epoch':
@@ -110,6 +116,11 @@ export class AuxiliaryStore {
     stored.memory.add(-historyBytes(stored.histories.get(name) ?? []))
     stored.histories.delete(name)
     if (stored.lastChangedS.delete(name)) stored.memory.add(-TOUCH_BYTES)
+  }
+
+  #setParts(stored: NamespaceState, name: string, parts: Contributions): void {
+    stored.memory.add(contributionsBytes(parts) - contributionsBytes(stored.parts.get(name)))
+    stored.parts.set(name, parts)
   }
 
   #updateSums(

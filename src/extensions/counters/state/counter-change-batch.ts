@@ -1,4 +1,5 @@
 import { textBytes } from '../../../base/byte-account.ts'
+import { sumBy } from '../../../base/collections.ts'
 import { addInt64, type Int64, parseInt64 } from '../../../base/int64.ts'
 import type { AuxiliaryChanges, CounterDelta } from './auxiliary-changes.ts'
 import type { CounterEntry, CounterEvent } from './counter-event.ts'
@@ -6,6 +7,7 @@ import { ExpirationChanges } from './expiration/expiration-changes.ts'
 import { touchesToPersist } from './expiration/idle-expiry.ts'
 import type { CounterLimitError, MemoryReservations } from './memory-reservations.ts'
 import type { ContributionMerge } from './multi-cluster/contribution-changes.ts'
+import { TIMELINES_MAX } from './multi-cluster/contributions.ts'
 import type { NamespaceState, Namespaces } from './namespace-state.ts'
 import type { SketchKind } from './sketches/sketch-kind.ts'
 import type { SketchChanges, SketchUnion, SketchUpdate } from './sketches/sketch-store.ts'
@@ -82,7 +84,7 @@ export function changeWeight(change: CounterChange): number {
 const ORIGINS_MAX = 100
 const TOO_MANY_ORIGINS: CounterLimitError = {
   error: 'limit-exceeded',
-  detail: `a counter can have parts from at most ${ORIGINS_MAX} other clusters`,
+  detail: `a counter can have parts from at most ${ORIGINS_MAX} other clusters, with ${TIMELINES_MAX} timelines in total`,
 }
 /** The placeholder time for increments from records without a timestamp. */
 export const UNKNOWN_TIME_S = -1
@@ -238,7 +240,8 @@ export class CounterChangeBatch {
     // Skip merges that change nothing. Otherwise periodic merges between clusters would keep idle counters
     // from ever expiring.
     if (!hasChanged) return { value: this.#valueOf(namespace, name) ?? 0 }
-    if (parts.imported.length > ORIGINS_MAX) return TOO_MANY_ORIGINS
+    const timelineCount = sumBy(parts.imported, ([, part]) => part.timelines?.length ?? 0)
+    if (parts.imported.length > ORIGINS_MAX || timelineCount > TIMELINES_MAX) return TOO_MANY_ORIGINS
     const rejection = this.#memory.reserve(namespace, growthBytes)
     if (rejection !== null) return rejection
     const amount = parseInt64(String(by))

@@ -1,5 +1,6 @@
 import { addTo, chunksOf } from '../../../base/collections.ts'
 import { type MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
+import { idFloorForTerm } from '../../../raft/model/unsafe-recovery-term-gap.ts'
 import type { SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
@@ -33,7 +34,13 @@ import { scanCounterPage } from './counter-page-scan.ts'
 import { ExpirationScheduler } from './expiration/expiration-scheduler.ts'
 import { expireIdleCounters, firstExpiryTimer } from './expiration/idle-expiry.ts'
 import { MemoryReservations } from './memory-reservations.ts'
-import { contributionsBytes, NO_CONTRIBUTIONS, withLocalContribution } from './multi-cluster/contributions.ts'
+import {
+  type Contributions,
+  contributionsBytes,
+  NO_CONTRIBUTIONS,
+  onTimeline,
+  withLocalContribution,
+} from './multi-cluster/contributions.ts'
 import { namespacePage } from './namespace-pagination.ts'
 import { NamespaceState, openNamespaceAccount } from './namespace-state.ts'
 import { expiryDenial } from './settings/namespace-settings.ts'
@@ -77,7 +84,7 @@ export class CounterMachine
   readonly #memory: MemoryPool
   readonly #reservations: MemoryReservations
   readonly #sketches = new SketchStore()
-  readonly #auxiliary = new AuxiliaryStore()
+  readonly #auxiliary: AuxiliaryStore
   readonly settings: CounterSettingsStore
   readonly #expirations: ExpirationScheduler
   /** The change commands queued in this event loop iteration, with their request IDs. */
@@ -93,10 +100,11 @@ export class CounterMachine
    * @param timerQueue Schedules counter expiration. Without it, an expired counter is hidden from reads but
    * stays stored until the next operation on it.
    */
-  constructor(timerQueue: TimerQueue = { add: () => {} }, memory = unlimitedMemory()) {
+  constructor(timerQueue: TimerQueue = { add: () => {} }, memory = unlimitedMemory(), timeline = 0) {
+    this.#auxiliary = new AuxiliaryStore(timeline)
     this.#memory = memory.state
     this.#reservations = new MemoryReservations(memory.state, this.#namespaces)
-    this.settings = new CounterSettingsStore(this.#namespaces, memory.settings)
+    this.settings = new CounterSettingsStore(this.#namespaces, memory.settings, idFloorForTerm(timeline))
     this.#expirations = new ExpirationScheduler(timerQueue)
   }
 
@@ -237,11 +245,14 @@ export class CounterMachine
     const value = stored?.counts.get(name)
     if (stored === undefined || value === undefined) return replyWith(requestId, { parts: null })
     const before = stored.parts.get(name) ?? NO_CONTRIBUTIONS
-    if (before.own !== null) return replyWith(requestId, { parts: before })
+    const replyOf = (parts: Contributions) => ({
+      parts: { ...parts, own: onTimeline(parts.own!, this.#auxiliary.timeline) },
+    })
+    if (before.own !== null) return replyWith(requestId, replyOf(before))
     const limit = stored.memory.rejection(contributionsBytes(NO_CONTRIBUTIONS))
     if (limit !== null) return replyWith(requestId, { parts: null, limit })
     const parts = withLocalContribution(before, value, this.#auxiliary.nextEpoch(context))
-    return replyWith(requestId, { parts }, [{ kind: 'parts', namespace, name, parts }])
+    return replyWith(requestId, replyOf(parts), [{ kind: 'parts', namespace, name, parts }])
   }
 
   #flush(context: ServiceContext): Decision {

@@ -16,6 +16,7 @@ const SOURCE = { topicId: TOPIC, partitionCount: 1 }
 function topicOf(amounts: readonly number[], startOffset = 0): SourceTopics {
   const records = amounts.map((amount, offset) => ({
     offset,
+    leaderEpoch: 1,
     timestamp: 0,
     key: Buffer.from('home'),
     value: Buffer.from(`${amount}`),

@@ -35,7 +35,14 @@ function createFixture() {
 const positionsOf: ServiceContext['positionsOf'] = () => ({ topicId: QUEUE.topicId, offsets: [] })
 
 function foundRecord(offset: number, delayedTarget: string | null = 'orders'): FoundRecord {
-  const record = { offset, timestamp: 5, key: Buffer.from('k'), value: Buffer.from('v'), headers: [] }
+  const record = {
+    offset,
+    leaderEpoch: 1,
+    timestamp: 5,
+    key: Buffer.from('k'),
+    value: Buffer.from('v'),
+    headers: [],
+  }
   return {
     ...record,
     source: QUEUE,

@@ -21,7 +21,7 @@ const TOPICS: SourceTopics = {
 /** Returns the offset ranges to replay for a webhook that has reached offset 7. */
 async function replayRanges(request: ReplayRequest, isApart: boolean): Promise<unknown> {
   const definition = { url: 'https://shop.example/', topics: ['orders'] }
-  const webhook = { id: 'shop', version: 1, definition, secrets: [], pause: null, failingSinceMs: null }
+  const webhook = { id: 'shop', version: '1', definition, secrets: [], pause: null, failingSinceMs: null }
   const positions = [{ source, offset: 7, isDetached: isApart }]
   const state: WebhookState = { webhook, status: null, positions }
   const log = new AttemptLog(TOPICS, new ManualEnvironment())

@@ -31,7 +31,7 @@ const CREATED = { ...WEBHOOK, secret: SECRET, state: NEW_STATE }
 const ATTEMPT = {
   type: 'attempt',
   webhook: 'shop',
-  message: 'msg_5Y7xb2VtsWjNzbLzFLeGUD_0_H',
+  message: 'msg_5Y7xb2VtsWjNzbLzFLeGUD_0_H_1',
   topic: 'orders',
   partition: 0,
   offset: 17,

@@ -189,7 +189,12 @@ describe('a webhook request', () => {
     )
     fc.assert(
       fc.property(settings, parts, (chosen, fields) => {
-        const id = messageIdOf(ZERO_UUID, 0, 7, fields.headers)
+        const id = messageIdOf({
+          source: { topicId: ZERO_UUID, partition: 0 },
+          offset: 7,
+          leaderEpoch: 1,
+          headers: fields.headers,
+        })
         const { headers, body } = buildRequest(chosen, { ...record(null), ...fields, id }, ['hush'])
         for (const [name, text] of Object.entries(headers)) {
           validateHeaderName(name)

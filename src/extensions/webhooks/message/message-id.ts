@@ -1,6 +1,6 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import { headerText } from '../../../protocol/record-fields.ts'
-import type { RecordHeader } from '../../../protocol/records.ts'
+import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
 
 /** The record headers with which a producer can choose the message ID, in order of precedence. */
 export const MESSAGE_ID_HEADERS = ['webhook-id', 'idempotency-key']
@@ -18,19 +18,20 @@ const VALID_ID = /^[\x21-\x2d\x2f-\x7e]{1,255}$/
 /**
  * Returns the `webhook-id` by which receivers deduplicate a record. Uses the record's `webhook-id` or else
  * `idempotency-key` header, if it is printable ASCII without spaces or dots. Otherwise derives the ID from
- * the topic ID, partition and offset. The ID is stable across retries, brokers and replays.
+ * the topic ID, partition, offset and leader epoch. The ID is stable across retries, brokers, replays and
+ * restores. A record that takes the offset of a lost one has another epoch, and so another ID.
  */
-export function messageIdOf(
-  topicId: Uuid,
-  partition: number,
-  offset: number,
-  headers: readonly RecordHeader[],
-): string {
+export function messageIdOf({
+  source,
+  offset,
+  leaderEpoch,
+  headers,
+}: Pick<SourceRecord, 'source' | 'offset' | 'leaderEpoch' | 'headers'>): string {
   for (const name of MESSAGE_ID_HEADERS) {
     const provided = headerText(headers, name)
     if (provided !== null && VALID_ID.test(provided)) return provided
   }
-  return `msg_${uuidToBase62(topicId)}_${toBase62(partition)}_${toBase62(offset)}`
+  return `msg_${uuidToBase62(source.topicId)}_${toBase62(source.partition)}_${toBase62(offset)}_${toBase62(leaderEpoch)}`
 }
 
 function toBase62(value: number): string {

@@ -32,7 +32,8 @@ export interface Webhook {
   readonly id: string
   /** Distinguishes this webhook from deleted ones that had its name. Older data has none. */
   readonly instance?: string
-  readonly version: number
+  /** The ETag. It is random, so that neither a restore nor a new webhook of the same name repeats it. */
+  readonly version: string
   readonly definition: WebhookDefinition
   readonly owner?: Owner | undefined
   /** The signing secrets, newest first. */

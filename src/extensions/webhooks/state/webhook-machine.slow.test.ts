@@ -99,16 +99,19 @@ describe('a webhook', () => {
     expect(fixture.execute({ kind: 'replay', id: 'a', replays })).toEqual({ kind: 'too-many-replays' })
   })
 
-  it('increments its version on each change and enforces version preconditions', () => {
+  it('gets a new version on each change and enforces version preconditions', () => {
     const fixture = new MachineFixture()
-    const [first, second] = [DAY_MS, DAY_MS + 1]
-    expect(fixture.put('a')).toMatchObject({ isNew: true, state: { webhook: { version: first } } })
-    expect(fixture.put('a', { condition: { match: `"${second}"` } })).toMatchObject({
+    expect(fixture.put('a')).toMatchObject({ isNew: true })
+    const first = fixture.state('a').webhook.version
+    expect(fixture.put('a', { condition: { match: '"other"' } })).toMatchObject({
       kind: 'version-conflict',
     })
     const definition = { ...DEFINITION, concurrency: 2 }
+    const reply = fixture.put('a', { definition, condition: { match: `"${first}"` } })
+    const second = fixture.state('a').webhook.version
     const changed = { state: { webhook: { version: second } } }
-    expect(fixture.put('a', { definition, condition: { match: `"${first}"` } })).toMatchObject(changed)
+    expect(reply).toMatchObject(changed)
+    expect(second).not.toBe(first)
     // An identical definition does not change the version.
     expect(fixture.put('a', { definition })).toMatchObject(changed)
     expect(fixture.put('a', { condition: { noneMatch: '*' } })).toMatchObject({ kind: 'version-conflict' })

@@ -104,12 +104,17 @@ export class WebhookMachine
       case 'delete':
         return this.#replyWithWebhook(stored.webhook, requestId, [{ kind: 'deleted', id }])
       case 'pause':
-        return this.#update(stored.webhook, { pause: { reason: 'paused', atMs: context.wallMs } }, requestId)
+        return this.#update(
+          stored.webhook,
+          { pause: { reason: 'paused', atMs: context.wallMs } },
+          requestId,
+          context,
+        )
       case 'resume':
-        return this.#update(stored.webhook, { pause: null, failingSinceMs: null }, requestId)
+        return this.#update(stored.webhook, { pause: null, failingSinceMs: null }, requestId, context)
       case 'rotate': {
         const secrets = rotateSecrets(stored.webhook.secrets, command.secret, context.wallMs, command.graceMs)
-        return this.#update(stored.webhook, { secrets }, requestId, [], command.secret)
+        return this.#update(stored.webhook, { secrets }, requestId, context, [], command.secret)
       }
       case 'replay': {
         if (stored.replays.size + command.replays.length > REPLAYS_MAX)
@@ -224,10 +229,17 @@ export class WebhookMachine
     const secrets = isSecretUnchanged ? previous : [{ secret: next, untilMs: null }]
     const newSecret = isSecretUnchanged ? undefined : next
     if (stored === undefined) {
-      // Starting from the current time avoids reusing a version of a deleted webhook with the same name.
-      const version = Math.max(1, Math.floor(context.wallMs))
       const instance = context.uniqueId()
-      const webhook = { id, instance, version, definition, owner, secrets, pause: null, failingSinceMs: null }
+      const webhook = {
+        id,
+        instance,
+        version: instance,
+        definition,
+        owner,
+        secrets,
+        pause: null,
+        failingSinceMs: null,
+      }
       const events: WebhookEvent[] = [{ kind: 'webhook', webhook }, ...updates]
       return this.#replyWithWebhook(webhook, requestId, events, { isNew: true, secret: newSecret })
     }
@@ -238,17 +250,25 @@ export class WebhookMachine
       const takeover: WebhookEvent[] = isTakeover ? [{ kind: 'changed', id, change: { owner } }] : []
       return this.#replyWithWebhook({ ...stored.webhook, owner }, requestId, [...updates, ...takeover])
     }
-    return this.#update(stored.webhook, { definition, owner, secrets }, requestId, updates, newSecret)
+    return this.#update(
+      stored.webhook,
+      { definition, owner, secrets },
+      requestId,
+      context,
+      updates,
+      newSecret,
+    )
   }
 
   #update(
     webhook: Webhook,
     change: Partial<Webhook>,
     requestId: number,
+    context: ServiceContext,
     precedingEvents: readonly WebhookEvent[] = [],
     secret?: string,
   ): Decision {
-    const versioned = { ...change, version: webhook.version + 1 }
+    const versioned = { ...change, version: context.uniqueId() }
     const event: WebhookEvent = { kind: 'changed', id: webhook.id, change: versioned }
     return this.#replyWithWebhook({ ...webhook, ...versioned }, requestId, [...precedingEvents, event], {
       secret,
@@ -302,7 +322,7 @@ export class WebhookMachine
       ...removedSources.map((source): WebhookEvent => ({ kind: 'source-removed', source })),
       ...failing.filter(isStored).map((item): WebhookEvent => ({ kind: 'failing', ...item })),
       ...pauses.map(({ id, reason }): WebhookEvent => {
-        const version = this.store.get(id)!.webhook.version + 1
+        const version = context.uniqueId()
         return { kind: 'changed', id, change: { pause: { reason, atMs: context.wallMs }, version } }
       }),
     ]

@@ -20,6 +20,7 @@ const redriven = failAndRedrive({
   source: { topicId: ZERO_UUID, partition: 0 },
   topic: 'orders',
   offset: 7,
+  leaderEpoch: 1,
   timestamp: 0,
   key: Buffer.from('a'),
   value: Buffer.from('bc'),

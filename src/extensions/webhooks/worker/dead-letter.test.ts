@@ -8,6 +8,7 @@ const record: SourceRecord = {
   source: { topicId: 'topic of orders ' as Uuid, partition: 2 },
   topic: 'orders',
   offset: 7,
+  leaderEpoch: 1,
   timestamp: 0,
   key: null,
   value: Buffer.from('{}'),

@@ -24,7 +24,7 @@ export function webhookDeadLetter(
   const webhook = `webhook ${id}`
   const reason = 'error' in outcome ? outcome.error : `HTTP status ${outcome.status}`
   const addedHeaders: Readonly<Record<string, string>> = {
-    [WEBHOOK_ID_HEADER]: messageIdOf(source.topicId, source.partition, offset, headers),
+    [WEBHOOK_ID_HEADER]: messageIdOf(record),
     [WEBHOOK_ENDPOINT_HEADER]: id,
     [`${CONNECT_PREFIX}topic`]: topic,
     [`${CONNECT_PREFIX}partition`]: String(source.partition),

@@ -3,7 +3,7 @@ import { settled, until } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { Keyring } from '../../../model/security/keyring.ts'
-import type { DecodedRecord } from '../../../protocol/records.ts'
+import type { StoredRecord } from '../../../protocol/records.ts'
 import type { WebhookDefinition } from '../definition.ts'
 import { RecordFilter } from '../filter/record-filter.ts'
 import { PartitionProgress } from './partition-progress.ts'
@@ -22,8 +22,8 @@ class SlowEnvironment extends ManualEnvironment {
   }
 }
 
-function recordAt(offset: number): DecodedRecord {
-  return { offset, timestamp: 0, key: null, value: null, headers: [] }
+function recordAt(offset: number): StoredRecord {
+  return { offset, leaderEpoch: 1, timestamp: 0, key: null, value: null, headers: [] }
 }
 
 /** Creates the partition progress of an unfiltered webhook that appends each offered offset to `offered`. */
@@ -31,7 +31,7 @@ function progressAt(id: string, next: number, offered: number[]): PartitionProgr
   const definition: WebhookDefinition = { url: 'https://receiver', topics: ['orders'] }
   const dispatcher = {
     id,
-    webhook: { id, version: 1, definition, secrets: [], pause: null, failingSinceMs: null },
+    webhook: { id, version: '1', definition, secrets: [], pause: null, failingSinceMs: null },
     filter: RecordFilter.compile(definition) as RecordFilter,
     isFull: false,
     offer: (_: PartitionProgress, { offset }: { readonly offset: number }) => void offered.push(offset),

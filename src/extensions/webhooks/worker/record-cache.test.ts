@@ -11,7 +11,7 @@ const MEGABYTE = 1024 * 1024
 function recordOf(megabytes: number): SourceRecord {
   const source = { topicId: 'orders' as Uuid, partition: 0 }
   const value = Buffer.alloc(megabytes * MEGABYTE)
-  return { source, topic: 'orders', offset: 0, timestamp: 0, key: null, value, headers: [] }
+  return { source, topic: 'orders', offset: 0, leaderEpoch: 1, timestamp: 0, key: null, value, headers: [] }
 }
 
 it('charges memory once for a shared record, and frees it after the last delivery', () => {

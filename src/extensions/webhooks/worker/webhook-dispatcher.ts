@@ -373,9 +373,8 @@ export class WebhookDispatcher {
     const started = this.#receiver.startRequest()
     const atMs = calendarMs(environment)
     const startMs = environment.monotonicMs()
-    const { topic, offset, timestamp: timestampMs, key, headers } = record
-    const { topicId, partition } = record.source
-    const messageId = messageIdOf(topicId, partition, offset, headers)
+    const { topic, timestamp: timestampMs, key, headers } = record
+    const messageId = messageIdOf(record)
     // A record from the scheduler was written for this webhook, so it is not projected.
     const value = topic === WEBHOOK_CALLS_TOPIC ? record.value : this.filter.project(record.value)
     const message = { id: messageId, topic, timestampMs, key, value, headers }
@@ -508,8 +507,7 @@ export class WebhookDispatcher {
       return
     }
     if (delivery.record === null) records.retain(delivery, record)
-    const { source, offset, headers } = record
-    const messageId = messageIdOf(source.topicId, source.partition, offset, headers)
+    const messageId = messageIdOf(record)
     const attempt = { messageId, atMs: environment.wallMs(), durationMs: 0, number: delivery.attempts }
     await this.#submitDeadLetter(delivery, { ...attempt, nextMs: null, state: 'dead', outcome: PARKED_FULL })
   }

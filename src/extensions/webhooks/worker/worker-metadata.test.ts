@@ -71,7 +71,16 @@ it.each<[string, SourceTopic | null, boolean, boolean]>([
 
 it('keeps a dead letter until its deleted topic is recreated, unless the webhook has left the source topic', () => {
   const { machine, submit } = createFixture()
-  const record = { source, topic: 'orders', offset: 5, timestamp: 0, key: null, value: null, headers: [] }
+  const record = {
+    source,
+    topic: 'orders',
+    offset: 5,
+    leaderEpoch: 1,
+    timestamp: 0,
+    key: null,
+    value: null,
+    headers: [],
+  }
   const records = [webhookDeadLetter(record, 'hook', { status: 500 } as never, new Keyring())]
   const successor = { topicId: 'topic of letters' as Uuid, partition: 0 }
   const returned = { target: source, records }

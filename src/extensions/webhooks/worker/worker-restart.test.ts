@@ -33,7 +33,7 @@ const LOOKUP_MS = 100
 function storeOf(definition: Partial<WebhookDefinition>, attempts = 0, dueMs = 0): WebhookStore {
   const store = new WebhookStore()
   const webhook = {
-    ...{ id: 'hook', version: 1, secrets: [], pause: null, failingSinceMs: null },
+    ...{ id: 'hook', version: '1', secrets: [], pause: null, failingSinceMs: null },
     definition: { url: 'https://receiver', topics: [TOPIC], ...definition },
   }
   store.apply({ kind: 'webhook', webhook })
@@ -56,7 +56,7 @@ function storeOf(definition: Partial<WebhookDefinition>, attempts = 0, dueMs = 0
 function recordAt(offset: number): SourceRecord {
   const key = Buffer.from(`k${offset % 3}`)
   const value = Buffer.from(String(offset))
-  return { source: SOURCE, topic: TOPIC, offset, timestamp: 0, key, value, headers: [] }
+  return { source: SOURCE, topic: TOPIC, offset, leaderEpoch: 1, timestamp: 0, key, value, headers: [] }
 }
 
 /** Creates a worker whose receiver returns 200, unless `senderOverrides` replaces `send`. */

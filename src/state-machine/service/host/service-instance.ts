@@ -3,7 +3,7 @@ import type { HttpSender } from '../../../base/http-sender.ts'
 import type { Logger } from '../../../base/logger.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { Keyring } from '../../../model/security/keyring.ts'
-import { idFloorForTerm } from '../../../raft/model/unsafe-recovery-term-gap.ts'
+import { effectiveTerm, idFloorForTerm, timelineOf } from '../../../raft/model/unsafe-recovery-term-gap.ts'
 import type { MachineHost } from '../../machine-host.ts'
 import type { MachineLog } from '../../machine-log.ts'
 import type { MachineInstance, ProcessorHandle } from '../../machine-supervisor.ts'
@@ -63,6 +63,8 @@ export interface ServiceInstanceOptions<Command, Event, Reply, Query> {
    * never.
    */
   isLossAccepted?(partition: number, startOffset: number): boolean
+  /** Returns the Raft term at which a restore started the cluster. Default: 0. */
+  restoredTerm?(): number
   readonly timerService: TimerQueueFactory
   /** Reads input records by offset. Required if the service's state machines re-read records. */
   readonly lookups?: RecordLookups
@@ -133,8 +135,15 @@ export class ServiceInstance<Command, Event, Reply, Query>
       onDue: (ids) => this.#dispatcher.dispatch(ids),
       onLost: () => processor.restart(),
     })
+    const restoredTerm = options.restoredTerm?.() ?? 0
     // Each token takes at least one record, so this also exceeds the tokens in records that were lost.
-    const machine = createMachine(this.#timerQueue, idFloorForTerm(log.leaderEpoch) + log.endOffset, memory)
+    const tokenFloor = idFloorForTerm(effectiveTerm(log.leaderEpoch, restoredTerm)) + log.endOffset
+    const machine = createMachine(
+      this.#timerQueue,
+      tokenFloor,
+      memory,
+      timelineOf(log.leaderEpoch, restoredTerm),
+    )
     const reschedule = (id: number, delayMs = TIMER_RETRY_MS) =>
       this.#timerQueue.add(calendarMs(environment) + delayMs, id)
     if (machine.values !== undefined)

@@ -1,4 +1,4 @@
-import type { DecodedRecord, RecordCursor } from '../../../protocol/records.ts'
+import { type RecordCursor, readRecord, type StoredRecord } from '../../../protocol/records.ts'
 import type { PartitionId } from '../service-machine.ts'
 
 /** Read access to an input partition of the built-in services, on the broker that leads the partition. */
@@ -24,10 +24,12 @@ export interface SourceLog {
  * Returns a deep copy of a record. Without the copy, retaining a few bytes of the record would retain the
  * entire read buffer.
  */
-export function cloneRecord({ offset, timestamp, key, value, headers }: DecodedRecord): DecodedRecord {
+export function cloneRecord(cursor: RecordCursor): StoredRecord {
+  const { offset, timestamp, key, value, headers } = readRecord(cursor)
   return {
     offset,
     timestamp,
+    leaderEpoch: cursor.leaderEpoch,
     key: key && Buffer.from(key),
     value: value && Buffer.from(value),
     headers: headers.map((header) => ({ key: header.key, value: header.value && Buffer.from(header.value) })),

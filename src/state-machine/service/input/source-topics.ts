@@ -1,7 +1,7 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { SourceConfig } from '../../../model/service-topic-option.ts'
-import type { DecodedRecord } from '../../../protocol/records.ts'
+import type { StoredRecord } from '../../../protocol/records.ts'
 import type { Actor } from '../service-access.ts'
 import type { PartitionId, SourceRecord } from '../service-machine.ts'
 
@@ -37,7 +37,7 @@ export interface SourcePage {
   readonly startOffset: number
   /** The offset at which to continue reading. */
   readonly endOffset: number
-  readonly records: readonly DecodedRecord[]
+  readonly records: readonly StoredRecord[]
 }
 
 /**

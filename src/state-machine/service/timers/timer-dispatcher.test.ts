@@ -60,7 +60,16 @@ function foundRecords(
   const records = offsets
     .filter((offset) => offset < endOffset)
     .map((offset): SourceRecord => {
-      return { source, topic: 'any', offset, timestamp: 0, key: null, value: null, headers: [] }
+      return {
+        source,
+        topic: 'any',
+        offset,
+        leaderEpoch: 1,
+        timestamp: 0,
+        key: null,
+        value: null,
+        headers: [],
+      }
     })
   return { records, endOffset }
 }

@@ -90,7 +90,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['POST /v1/backups/snapshots', 'cluster-action cluster', { body: {} }],
     ['PUT /v1/backups/holds/h', 'cluster-action cluster'],
     ['DELETE /v1/backups/holds/h', 'cluster-action cluster'],
-    ['GET /v1/backups/compactions', 'cluster-action cluster'],
+    ['POST /v1/backups/checksums', 'cluster-action cluster', { body: { ranges: [] } }],
     ['CL.THROTTLE k 1000 1000 1', 'write limit resp'],
     ['PING', ''],
     ['ECHO text', ''],

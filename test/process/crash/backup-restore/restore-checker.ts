@@ -63,12 +63,12 @@ async function digest(
   from: number,
 ): Promise<{ readonly digest: string; readonly byteLength: number }> {
   const nodeId = await cluster.leader(entry.topic, entry.partition)
-  const partition: SnapshotPartition = { ...entry, leader: nodeId }
+  const partition: SnapshotPartition = { ...entry, leader: nodeId, isCompacted: false }
   const unsupported = () => Promise.reject(new Error('cluster snapshots are not supported here'))
   const source = new KafkaClusterSource(cluster, {
     takeSnapshot: unsupported,
     setHold: unsupported,
-    compactions: unsupported,
+    checksums: unsupported,
   })
   const hash = createHash('sha256')
   let byteLength = 0

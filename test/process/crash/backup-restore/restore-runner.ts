@@ -12,7 +12,7 @@ import { DEAD_LETTER_TOPIC } from '../../../support/checkers/job-workload.ts'
 import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { createTopic } from '../../../support/clients/create-topic.ts'
 import { seededRandom } from '../../../support/data/seeded-random.ts'
-import { runUnchecked } from '../../../support/runtime/child-process.ts'
+import { run, runUnchecked } from '../../../support/runtime/child-process.ts'
 import { freePorts } from '../../../support/runtime/free-ports.ts'
 import { builtFile } from '../../../support/runtime/package-root.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
@@ -39,14 +39,12 @@ interface CreatedBackup {
 
 const BROKERS = 3
 const LOAD_MS_MAX = 1_500
+/** A backup runs at a low CPU priority, so a busy machine can delay it for minutes. */
+const COMMAND_TIMEOUT_MS = 240_000
 
 async function millrace(...args: readonly string[]): Promise<string> {
-  const { code, stdout, stderr } = await runUnchecked(process.execPath, [
-    builtFile('bin/millrace.cjs'),
-    ...args,
-  ])
-  if (code !== 0) throw new Error(`millrace ${args.join(' ')} exited with code ${code}: ${stderr}`)
-  return stdout
+  const command = [builtFile('bin/millrace.cjs'), ...args]
+  return (await run(process.execPath, command, { timeoutMs: COMMAND_TIMEOUT_MS })).stdout
 }
 
 interface KillOptions {
@@ -67,11 +65,9 @@ async function backUpWithKill(
 ): Promise<string> {
   const afterMs = random() * backupMs
   const victim = Math.floor(random() * (BROKERS + 1))
-  const outcome = runUnchecked(
-    process.execPath,
-    [builtFile('bin/millrace.cjs'), ...args],
-    victim === 0 ? { timeoutMs: afterMs } : {},
-  )
+  const outcome = runUnchecked(process.execPath, [builtFile('bin/millrace.cjs'), ...args], {
+    timeoutMs: victim === 0 ? afterMs : COMMAND_TIMEOUT_MS,
+  })
   if (victim > 0) {
     await sleep(afterMs)
     await cluster.kill(victim)
@@ -109,13 +105,15 @@ export async function runRestoreDrill(
   const backups: CreatedBackup[] = []
   // Retry timers do not keep the process alive while all brokers are down.
   const release = keepProcessAlive()
-  await cluster.startAll()
+  const load = new AbortController()
+  let original: Cluster | undefined
   try {
-    const load = await startLoad(bootstrap, addresses, random)
+    await cluster.startAll()
+    const acknowledged = await startLoad(bootstrap, addresses, random, load.signal)
     let backupMs = 0
     while (backups.length < rounds) {
       await sleep(random() * LOAD_MS_MAX)
-      const before = load.acknowledged()
+      const before = acknowledged()
       const http = addresses[backups.length % BROKERS]!
       const args = ['backup', 'create', location, '--bootstrap', bootstrap, '--http', http, '--json']
       const hasKill = hasKills && backups.length > 0
@@ -128,12 +126,12 @@ export async function runRestoreDrill(
       backups.push({ takenAt, before })
       log?.(`backup ${backups.length} of ${rounds}: ${output.trim()}`)
     }
-    load.abandon()
+    load.abort()
     await cluster.killAll()
     await millrace('backup', 'verify', location)
     // Restart the original cluster as the reference for the restores.
     await Promise.all(cluster.ids.map((id) => cluster.start(id)))
-    const original = await openCluster(bootstrap)
+    original = await openCluster(bootstrap)
     const report = { backups: rounds, partitions: 0, bytes: 0, violations: [] as Violation[] }
     for (const [index, backup] of backups.entries()) {
       const { violations, partitionCount, byteLength } = await restoreAndCheck({
@@ -150,34 +148,36 @@ export async function runRestoreDrill(
       )
       log?.(`restored ${index + 1} of ${rounds}: ${partitionCount} partitions, ${byteLength} bytes compared`)
     }
-    original.close()
     return report
   } finally {
+    load.abort()
+    original?.close()
     await cluster.killAll()
     release()
   }
 }
 
-/** Starts the clients of transactions, counters and jobs. */
-async function startLoad(bootstrap: string, addresses: readonly string[], random: () => number) {
+/** Starts the clients of transactions, counters and jobs, which run until `signal` aborts. */
+async function startLoad(
+  bootstrap: string,
+  addresses: readonly string[],
+  random: () => number,
+  signal: AbortSignal,
+) {
   await createTopic(bootstrap, 'votes', 2, { 'counter.enable': 'true' })
   for (const topic of [NAMES.source, NAMES.target, DEAD_LETTER_TOPIC])
     await createTopic(bootstrap, topic, PARTITIONS)
-  const abandonment = new AbortController()
-  const jobs = httpJobWorkload(addresses, abandonment.signal)
+  const jobs = httpJobWorkload(addresses, signal)
   await jobs.createQueues()
-  void jobs.run(() => abandonment.signal.aborted)
+  void jobs.run(() => signal.aborted)
   const copies = await CopyLoad.start(bootstrap, random)
   const counters = new CounterClients(addresses, random)
   counters.start()
-  return {
-    acknowledged: () => ({ ...copies.acknowledged, jobs: jobs.history.acknowledgedJobs() }),
-    abandon(): void {
-      copies.abandon()
-      counters.abandon()
-      abandonment.abort()
-    },
-  }
+  signal.addEventListener('abort', () => {
+    copies.abandon()
+    counters.abandon()
+  })
+  return () => ({ ...copies.acknowledged, jobs: jobs.history.acknowledgedJobs() })
 }
 
 interface RestoreOptions extends CreatedBackup {

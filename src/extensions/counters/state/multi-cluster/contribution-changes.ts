@@ -9,6 +9,7 @@ import {
   contributionsBytes,
   importContribution,
   NO_CONTRIBUTIONS,
+  onTimeline,
   resetContributions,
 } from './contributions.ts'
 
@@ -32,10 +33,12 @@ export class ContributionChanges {
    * this batch.
    */
   readonly #epoch: number
+  readonly #timeline: number
   /** The staged contributions by namespace and counter name. Null marks a deleted counter. */
   readonly #staged = new StagedMap<StagedContributions | null>()
 
-  constructor(epoch: number) {
+  constructor(epoch: number, timeline: number) {
+    this.#timeline = timeline
     this.#epoch = epoch
   }
 
@@ -48,7 +51,7 @@ export class ContributionChanges {
   add(namespace: string, stored: NamespaceState | undefined, name: string, by: Int64): void {
     const staged = this.#find(namespace, stored, name)
     if (staged === null || staged.parts.own === null) return
-    const own = addToContribution(staged.parts.own, by)
+    const own = addToContribution(onTimeline(staged.parts.own, this.#timeline), by)
     this.#staged.in(namespace).set(name, { parts: { ...staged.parts, own }, isReplaced: staged.isReplaced })
   }
 

@@ -39,7 +39,7 @@ class Cluster extends CounterFixture {
   /** The counter's namespace, rebuilt from the event log. */
   get namespace(): NamespaceState {
     const known = new NamespaceState('web', limitedMemory(0).state.of(null))
-    const keeper = new AuxiliaryStore()
+    const keeper = new AuxiliaryStore(0)
     for (const event of this.events)
       if (event.kind === 'counted') for (const [name, value] of event.counts) known.counts.set(name, value)
       else keeper.apply(event, known)
@@ -113,7 +113,7 @@ describe('cross-cluster counters', () => {
     const changes = new CounterChangeBatch(
       known,
       memory,
-      new AuxiliaryStore().createChanges(fakeServiceContext(), true, memory),
+      new AuxiliaryStore(0).createChanges(fakeServiceContext(), true, memory),
       sketches,
     )
     const merge = (name: string, origin: string) =>

@@ -1,3 +1,5 @@
+import { sumBy } from '../../../../base/collections.ts'
+
 /** An integer of any size: a number if it is a safe integer, otherwise a decimal string. */
 type Amount = number | string
 
@@ -10,7 +12,22 @@ export interface Contribution {
   readonly epoch: number
   readonly up: Amount
   readonly down: Amount
+  /**
+   * The shares of the totals that were counted after each restore or unsafe recovery, oldest first. Totals
+   * move back at such an event, but each timeline's share only grows. The rest belongs to timeline 0.
+   */
+  readonly timelines?: readonly TimelineTotals[]
 }
+
+/** The totals that a cluster has counted on one timeline; see `timelineOf`. */
+interface TimelineTotals {
+  readonly timeline: number
+  readonly up: Amount
+  readonly down: Amount
+}
+
+/** The maximum number of timelines that a counter can import. */
+export const TIMELINES_MAX = 100
 
 /** A contribution to a counter that was merged from another cluster. */
 interface ImportedContribution extends Contribution {
@@ -43,13 +60,45 @@ export function addAmounts(a: Amount, b: Amount, sign: 1 | -1 = 1): Amount {
 }
 
 /**
- * Merges two versions of one cluster's contribution to a counter. The higher epoch wins; within an epoch, the
- * larger totals win. The merge is commutative and idempotent (Shapiro et al., A comprehensive study of
- * convergent and commutative replicated data types, 3.1.3).
+ * Merges two versions of one cluster's contribution to a counter. Within an epoch, the larger totals of each
+ * timeline win. Otherwise the later timeline wins, and then the higher epoch. The merge is commutative and
+ * idempotent (Shapiro et al., A comprehensive study of convergent and commutative replicated data types,
+ * 3.1.3).
  */
 export function mergeContribution(a: Contribution, b: Contribution): Contribution {
-  if (a.epoch !== b.epoch) return a.epoch > b.epoch ? a : b
-  return { epoch: a.epoch, up: maxAmount(a.up, b.up), down: maxAmount(a.down, b.down) }
+  if (a.epoch !== b.epoch) return (latestTimeline(a) - latestTimeline(b) || a.epoch - b.epoch) > 0 ? a : b
+  const merged = new Map<number, TimelineTotals>()
+  for (const totals of [...splitByTimeline(a), ...splitByTimeline(b)]) {
+    const { timeline, up, down } = merged.get(totals.timeline) ?? totals
+    merged.set(timeline, { timeline, up: maxAmount(up, totals.up), down: maxAmount(down, totals.down) })
+  }
+  const all = [...merged.values()].sort((first, second) => first.timeline - second.timeline)
+  return {
+    epoch: a.epoch,
+    up: sumOf(all, 'up'),
+    down: sumOf(all, 'down'),
+    ...(all.length > 1 && { timelines: all.slice(1) }),
+  }
+}
+
+function latestTimeline({ timelines }: Contribution): number {
+  return timelines?.at(-1)?.timeline ?? 0
+}
+
+function splitByTimeline(part: Contribution): readonly TimelineTotals[] {
+  const { timelines = [] } = part
+  const restOf = (total: 'up' | 'down') => addAmounts(part[total], sumOf(timelines, total), -1)
+  return [{ timeline: 0, up: restOf('up'), down: restOf('down') }, ...timelines]
+}
+
+function sumOf(timelines: readonly TimelineTotals[], total: 'up' | 'down'): Amount {
+  return timelines.reduce<Amount>((sum, totals) => addAmounts(sum, totals[total]), 0)
+}
+
+/** Returns the local contribution with `timeline` as its latest, to which further increments belong. */
+export function onTimeline(part: Contribution, timeline: number): Contribution {
+  if (timeline <= latestTimeline(part)) return part
+  return { ...part, timelines: [...(part.timelines ?? []), { timeline, up: 0, down: 0 }] }
 }
 
 function maxAmount(a: Amount, b: Amount): Amount {
@@ -58,6 +107,15 @@ function maxAmount(a: Amount, b: Amount): Amount {
 
 /** Returns a copy of a cluster's contribution with `by` added to its increment or decrement total. */
 export function addToContribution(part: Contribution, by: Amount): Contribution {
+  const { timelines } = part
+  if (timelines === undefined) return addToTotals(part, by)
+  return {
+    ...addToTotals(part, by),
+    timelines: [...timelines.slice(0, -1), addToTotals(timelines.at(-1)!, by)],
+  }
+}
+
+function addToTotals<Totals extends Pick<Contribution, 'up' | 'down'>>(part: Totals, by: Amount): Totals {
   if (BigInt(by) >= 0n) return { ...part, up: addAmounts(part.up, by) }
   return { ...part, down: addAmounts(part.down, by, -1) }
 }
@@ -118,5 +176,7 @@ export function withLocalContribution(parts: Contributions, value: Amount, epoch
 
 /** Returns the estimated memory of a counter's per-cluster contributions in bytes. */
 export function contributionsBytes(parts: Contributions | undefined): number {
-  return parts === undefined ? 0 : 200 + parts.imported.length * 250
+  if (parts === undefined) return 0
+  const bytesOf = (part: Contribution | null) => (part?.timelines?.length ?? 0) * 200
+  return 200 + bytesOf(parts.own) + sumBy(parts.imported, ([, part]) => 250 + bytesOf(part))
 }

@@ -44,13 +44,16 @@ export class CounterSettingsStore {
   readonly #memory: MemoryPool
   /** The revision of the latest settings change. */
   #revision = 0
+  /** New revisions exceed this, so that no ETag from before a restore is repeated. */
+  readonly #revisionFloor: number
   /**
    * The latest event that deleted a namespace's settings. Its revision keeps a delayed, older command from
    * restoring them.
    */
   #lastDeletion: ConfiguredEvent | null = null
 
-  constructor(namespaces: Namespaces, memory: MemoryPool) {
+  constructor(namespaces: Namespaces, memory: MemoryPool, revisionFloor: number) {
+    this.#revisionFloor = revisionFloor
     this.#memory = memory
     this.#namespaces = namespaces
   }
@@ -75,7 +78,8 @@ export class CounterSettingsStore {
       const limitExceeded = isNew ? this.#memory.of(command.owner?.name).rejection(SETTINGS_BYTES) : null
       if (limitExceeded !== null) return reply({ limitExceeded })
     }
-    const revision = command.kind === 'adopt' ? command.revision : this.#revision + 1
+    const revision =
+      command.kind === 'adopt' ? command.revision : Math.max(this.#revision, this.#revisionFloor) + 1
     const nowS = Math.floor(context.wallMs / 1_000)
     const since = {
       ttlSinceS: before !== null && before.config.ttl === config?.ttl ? before.ttlSinceS : nowS,
