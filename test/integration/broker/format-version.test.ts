@@ -49,7 +49,7 @@ it.each<[string, (disk: MemoryFileSystem) => unknown]>([
   await damage(disk)
   await expectRejected(
     disk,
-    /has (format version 1, .* only version 4|an unknown format version).*empty --data directory/,
+    /has (format version 1, .* only version 5|an unknown format version).*empty --data directory/,
   )
 })
 

@@ -6,12 +6,12 @@ import type { PartitionId } from '../service-machine.ts'
 import type { SourceLimit, SourcePosition, SourceSlice } from './inbox.ts'
 import type { ConsumeResult, SourceConsumers } from './source-reader.ts'
 
-const isSourceLimit = objectOf<Omit<SourceLimit, 'ifVersion'>>({
+const isStoredEntry = objectOf<Omit<SourceLimit, 'ifVersion'>>({
   source: objectOf<PartitionId>({ topicId: isUuid, partition: integerInRange(0) }),
   untilOffset: (value) => value === null || typeof value === 'number',
 })
 const isLimitsReply = objectOf<LimitsReply>({
-  limits: listOf(isSourceLimit, Number.POSITIVE_INFINITY),
+  limits: listOf(isStoredEntry, Number.POSITIVE_INFINITY),
   version: boundedString(200),
 })
 
