@@ -1,6 +1,7 @@
 import { Packr } from 'msgpackr'
 import { describe, expect, it } from 'vitest'
 import fc from '../../../test/support/data/seeded-fast-check.ts'
+import { FORMAT_VERSION } from '../../base/format-version.ts'
 import { type Uuid, uuidFromBytes, uuidFromString } from '../../base/uuid.ts'
 import { nodeOfReplica, replicaIdOf } from '../../raft/model/replica-id.ts'
 import { metadataEventCodec } from './metadata-codec.ts'
@@ -124,7 +125,11 @@ describe('metadata event codec', () => {
 
   it('writes the version as the first field', () => {
     const { value } = metadataEventCodec.encode({ kind: 'producer-ids-allocated', brokerId: 1, end: 1000 })
-    expect(packr.unpack(value!)).toEqual([4, { kind: 'producer-ids-allocated', brokerId: 1, end: 1000 }, []])
+    expect(packr.unpack(value!)).toEqual([
+      FORMAT_VERSION,
+      { kind: 'producer-ids-allocated', brokerId: 1, end: 1000 },
+      [],
+    ])
   })
 
   it('fits 10,000 partitions in one batch, even with one topic per partition', () => {
@@ -163,12 +168,12 @@ describe('metadata event codec', () => {
   const added = { kind: 'partitions-added', id: 'x'.repeat(16), from: 1, replicaIds: [[0]] }
   it.each([
     ['record of format version 3', [3, 'producer-ids-allocated', 1, 1000]],
-    ['record of format version 5', [5, added, []]],
-    ['record of type topic-renamed', [4, { kind: 'topic-renamed' }, []]],
+    [`record of format version ${FORMAT_VERSION + 1}`, [FORMAT_VERSION + 1, added, []]],
+    ['record of type topic-renamed', [FORMAT_VERSION, { kind: 'topic-renamed' }, []]],
     ['invalid format version', []],
-    ['invalid topic-deleted event', [4, { kind: 'topic-deleted', name: 'a' }, []]],
-    ['invalid partitions-added event', [4, added, ['1']]],
-    ['invalid replica index', [4, added, []]],
+    ['invalid topic-deleted event', [FORMAT_VERSION, { kind: 'topic-deleted', name: 'a' }, []]],
+    ['invalid partitions-added event', [FORMAT_VERSION, added, ['1']]],
+    ['invalid replica index', [FORMAT_VERSION, added, []]],
   ])('throws instead of skipping a record: %s', (message, record) => {
     const decode = () => metadataEventCodec.decode(null, packr.pack(record))
     expect(decode).toThrow(MetadataRecordError)

@@ -55,8 +55,8 @@ it.each<[string, (disk: MemoryFileSystem) => unknown]>([
 
 it('rejects a directory of a newer version without changes', async () => {
   const disk = await stoppedBrokerDisk()
-  await writeFileAndSync(disk, FORMAT_FILE, encodeFormatFile(5))
-  await expectRejected(disk, /has format version 5, .*upgrade/)
+  await writeFileAndSync(disk, FORMAT_FILE, encodeFormatFile(6))
+  await expectRejected(disk, /has format version 6, .*upgrade/)
 })
 
 it.each(['lost', 'corrupt'])('rewrites a %s format-version file', async (state) => {
@@ -64,10 +64,10 @@ it.each(['lost', 'corrupt'])('rewrites a %s format-version file', async (state) 
   if (state === 'lost') await fileSystem.unlink(FORMAT_FILE)
   else fileSystem.poke(FORMAT_FILE, 0, Buffer.from('3'))
   await (await MemoryBroker.start({}, { fileSystem })).stop()
-  expect(fileSystem.peek(FORMAT_FILE)).toEqual(encodeFormatFile(4))
+  expect(fileSystem.peek(FORMAT_FILE)).toEqual(encodeFormatFile(5))
 })
 
-it.each([1, 3, 5])('does not skip, restore or prune a backup of format version %i', async (format) => {
+it.each([1, 4, 6])('does not skip, restore or prune a backup of format version %i', async (format) => {
   const backups = new MemoryBackups()
   const { store, repository } = backups
   const writer = new PackWriter(store, (count) => Buffer.alloc(count), { kind: 'plain', order: 1, level: 0 })
