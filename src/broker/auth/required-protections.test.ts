@@ -41,6 +41,9 @@ it('a waiver covers only its protections, and only one start unless it is perman
   await runOn(disk, {})
   await runOn(disk, SECURED)
   await expect(runOn(disk, { 'security.allow.unsecured': 'acls' })).rejects.toThrow('is secured')
+  await expect(runOn(disk, { 'security.allow.unsecured': 'kafka,any-kafka,acls,permanent' })).rejects.toThrow(
+    'permanently',
+  )
   await runOn(disk, { 'security.allow.unsecured': 'kafka,any-kafka,acls' })
   await expect(runOn(disk, {})).rejects.toThrow('is secured')
   await runOn(disk, { 'security.allow.unsecured': 'kafka,any-kafka,acls,permanently' })

@@ -57,6 +57,8 @@ export class SecretsKeyManager {
   /** The IDs of the keys for encrypting stored secrets, as each of the other brokers last reported them. */
   readonly #peerKeyIds = new Map<number, readonly string[]>()
   #keys: readonly Buffer[] = []
+  /** The keys that the broker used before `secrets.key.file` was set. They only decrypt. */
+  #formerKeys: readonly Buffer[] = []
   /**
    * The error from reading the key file, or null. An unreadable file is never overwritten, because it may
    * hold the only copy of a key.
@@ -75,7 +77,7 @@ export class SecretsKeyManager {
     this.#peers = peers
     const nextDelayMs = () => backoffMs(this.#retryCount++, RETRY_MS_MIN, RETRY_MS_MAX)
     this.#retries = new PeriodicTask(settings.environment, nextDelayMs, () => this.#synchronize())
-    this.#path = options.get('secrets.key.file') ?? `${options.dataDirectory}/${SECRETS_KEY_NAME}`
+    this.#path = options.get('secrets.key.file') ?? this.#defaultPath
   }
 
   /**
@@ -89,6 +91,7 @@ export class SecretsKeyManager {
     peers: PeerNetwork | null,
   ): Promise<SecretsKeyManager> {
     const manager = new SecretsKeyManager(settings, metadata, peers)
+    await manager.#readFormerKeys()
     await manager.#readKeyFile()
     if (manager.#readError !== null && settings.options.get('secrets.key.file') !== null)
       throw new OptionsError([`secrets.key.file: ${manager.#readError}`])
@@ -110,6 +113,10 @@ export class SecretsKeyManager {
    */
   get problem(): string | null {
     return this.keyring.unavailableReason ?? this.#readError ?? this.#writeError
+  }
+
+  get #defaultPath(): string {
+    return `${this.#settings.options.dataDirectory}/${SECRETS_KEY_NAME}`
   }
 
   get #otherBrokers(): number[] {
@@ -188,9 +195,29 @@ export class SecretsKeyManager {
 
   #loadKeys(keys: readonly Buffer[]): void {
     this.#keys = keys
-    this.keyring.load(keys)
+    const omitted = this.#formerKeys.filter((former) => !keys.some((key) => key.equals(former)))
+    this.keyring.load([...keys, ...omitted].slice(0, SECRETS_KEYS_MAX))
+    if (omitted.length > 0)
+      this.#settings.logger.warn(
+        'the data directory has an earlier secrets key that secrets.key.file lacks',
+        {
+          action: `append ${this.#defaultPath} to ${this.#path}, so that existing webhooks also work after a restore or on a new disk`,
+        },
+      )
     // Compare again, so that the other brokers learn the new key IDs.
     this.#peerKeyIds.clear()
+  }
+
+  /** Keeps the existing secrets readable after `millrace security init` has generated another key file. */
+  async #readFormerKeys(): Promise<void> {
+    if (this.#path === this.#defaultPath) return
+    try {
+      const content = await readFileIfExists(this.#fileSystem, this.#defaultPath)
+      this.#formerKeys = parseKeyFile(content?.toString() ?? '') ?? []
+    } catch (error) {
+      // A webhook that needs an unreadable key pauses and reports that.
+      if (!(error instanceof StorageError)) throw error
+    }
   }
 
   async #readKeyFile(): Promise<void> {

@@ -46,8 +46,11 @@ export const networkOptions = {
   ),
   'security.allow.unsecured': list(
     '',
-    'Protections of a secured cluster that this broker may start without, as --allow-unsecured does: kafka, any-kafka, http, resp, rls, peer, acls and default-deny. Add permanently to stop requiring them in later starts.',
-    { isMillraceOnly: true },
+    'Protections of a secured cluster that this broker may start without, as --allow-unsecured does. Add permanently to stop requiring them in later starts.',
+    {
+      isMillraceOnly: true,
+      oneOf: ['kafka', 'any-kafka', 'http', 'resp', 'rls', 'peer', 'acls', 'default-deny', 'permanently'],
+    },
   ),
   'max.connection.creation.rate': int(
     '2147483647',

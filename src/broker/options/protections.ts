@@ -70,7 +70,7 @@ export function isRequired(name: string, recorded: RecordedProtections): boolean
 
 /** Returns the protections that a broker's options neither enable nor waive. */
 export function missingProtections(options: BrokerOptions): string[] {
-  const waived = options.get('security.allow.unsecured')
+  const waived: readonly string[] = options.get('security.allow.unsecured')
   return protectionsThatAre(false, options).filter((name) => !waived.includes(name))
 }
 
@@ -84,8 +84,9 @@ export function validateProtections(
   )
   if (names.length === 0) return null
   return (
-    `the cluster's data is secured, but this broker's settings lack ${names.map((name) => PROTECTIONS[name]!.description).join(', ')}: ` +
-    `start it with its --config file. To start without that protection, pass --allow-unsecured ${names.join()} (security.allow.unsecured)`
+    `the cluster's data is secured: start this broker with its --config file. ` +
+    `Its settings lack ${names.map((name) => PROTECTIONS[name]!.description).join(', ')}. ` +
+    `To start without that protection, pass --allow-unsecured ${names.join()} (security.allow.unsecured)`
   )
 }
 

@@ -129,7 +129,7 @@ async function brokerUnregister({ output, cluster }: CliSession, id: number): Pr
 
 /** Implements `broker replace`: lets a stopped broker return once with an empty data directory. */
 async function brokerReplace(
-  { output, cluster }: CliSession,
+  { io, output, cluster }: CliSession,
   id: number,
   options: { readonly acceptLoss?: boolean; readonly cancel?: boolean },
 ): Promise<void> {
@@ -137,14 +137,21 @@ async function brokerReplace(
     await cancelReplacement(cluster, id)
     return output.status(
       { broker: id, replacing: false },
-      `broker ${id} must keep its current data directory`,
+      `broker ${id} may no longer join with an empty data directory`,
     )
   }
+  const { brokers } = await cluster.withRetries({}, () => describeBrokers(cluster))
+  checkBrokerExists(
+    brokers.map(({ brokerId }) => brokerId),
+    id,
+  )
   const lost = (await listPlacements(cluster)).filter(({ replicas }) => replicas.every((node) => node === id))
   if (lost.length > 0 && options.acceptLoss !== true)
     throw new CliError(
       `broker ${id} has the only replica of ${formatPartitions(lost)}: start it with its old disk, or pass --accept-loss to give up those records`,
     )
+  if (brokers.some(({ brokerId, fenced }) => brokerId === id && !fenced))
+    io.log(`waiting for the controller to detect that broker ${id} has stopped`)
   await approveReplacement(cluster, id)
   await output.status(
     { broker: id, replacing: true },

@@ -120,7 +120,7 @@ export function addUserCommands(program: CliCommand): void {
     .description("change a user's password")
     .kafkaAction(userPasswd)
     .details(
-      "Ends the user's sessions on every listener. Also deletes the delegation tokens that the user requested, and the user's API keys unless another user issued them.",
+      "Ends the user's sessions on every listener. Also deletes the delegation tokens that the user requested, and the user's API keys unless another user issued them. Existing client files keep the old password: edit them, or pass --files with a new directory.",
     )
     .examples('millrace user passwd alice')
   addUserDeleteCommand(user)

@@ -8,7 +8,7 @@ import { gatewayProblemResponse } from './problem.ts'
 type Phase = 'recovering' | 'loading' | 'ready' | 'draining'
 
 const PHASE_DESCRIPTIONS: { readonly [Name in Exclude<Phase, 'ready'>]: string } = {
-  recovering: 'the broker is recovering its data directory',
+  recovering: 'the broker is recovering its data directory or waiting to join its cluster; see its log',
   loading: 'the broker is loading topics, consumer groups and transactions',
   draining: 'the broker is shutting down',
 }

@@ -38,6 +38,7 @@ test('a failed mount changes nothing, and the real disk returns with its only re
   const rejected = expect(startStray(3, 3, new MemoryFileSystem())).rejects.toThrow('is in use')
   await cluster.pass(2 * SESSION_MS)
   expect((await cli('broker replace 3')).notes.join()).toMatch('has the only replica of t')
+  expect((await cli('broker replace 9')).notes.join()).toMatch('broker 9 does not exist')
   await cluster.done(cluster.start(3, 3, JOIN))
   await cluster.done(rejected)
   for (const index of [0, 1, 2]) await cluster.write(1, 't', index)

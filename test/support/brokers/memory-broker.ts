@@ -88,9 +88,9 @@ export class MemoryBroker {
   }
 
   /** Stops gracefully and restarts on the same disk, with a new port. */
-  async restart(): Promise<void> {
+  async restart(overrides: Readonly<Record<string, string>> = {}): Promise<void> {
     await this.stop()
-    this.#broker = await startBroker(this.#settings, this.fileSystem, this.#dependencies)
+    this.#broker = await startBroker({ ...this.#settings, ...overrides }, this.fileSystem, this.#dependencies)
   }
 
   /**

@@ -67,6 +67,22 @@ it('accepts a redacted GET response as a PUT body, unless the origin or ID chang
   ])
 })
 
+it('keeps delivering after the operator sets secrets.key.file to a new key', async () => {
+  const { broker, receiver } = fixture
+  await fixture.request('PUT', '/shop', definition())
+  await broker.fileSystem.makeDirectory('/etc')
+  await replaceFileAtomically(
+    broker.fileSystem,
+    '/etc',
+    'key',
+    Buffer.from(Buffer.alloc(32).toString('base64')),
+  )
+  await broker.restart({ 'secrets.key.file': '/etc/key' })
+  expect((await fixture.request('GET', '/shop')).body.state.status).toBe('active')
+  await produce(await broker.connect(), 'orders', batchOf(['secured']))
+  expect(await receiver.waitForRequests(PATH, 1)).toMatchObject([{ body: 'secured' }])
+})
+
 it.each(['the key is restored', 'its secrets are set again'])(
   'a webhook whose encryption key is missing pauses without data loss until %s',
   async (repair) => {
