@@ -1,6 +1,6 @@
 import type { NamedPartition } from '../model/broker/cluster-snapshot.ts'
 import { addChecksums } from '../storage/log/range-checksum.ts'
-import { type BatchRange, checksumOf } from './repository/batch-ranges.ts'
+import { type BatchRange, checksumOf, lastChecksumOf } from './repository/batch-ranges.ts'
 import { type BackupManifest, type ManifestPartition, packKindOf } from './repository/manifest.ts'
 import { PackRewriter, partitionRefKey } from './repository/pack-file-compaction.ts'
 import { type PackRef, PackWriter, type PartitionRef, packBytesMax } from './repository/pack-file-writer.ts'
@@ -42,7 +42,7 @@ export class BackupDraft {
   reset({ topic, topicId, partition }: NamedPartition, startOffset: number, isCompacted: boolean): void {
     this.#partitions.set(partitionRefKey({ topicId, partition }), {
       ...{ topic, topicId, partition, startOffset, endOffset: startOffset, leaderEpoch: 0, lastEpoch: -1 },
-      ...{ packOrderMin: this.#order, isBehind: false, checksum: isCompacted ? 0 : null },
+      ...{ packOrderMin: this.#order, isBehind: false, checksum: isCompacted ? 0 : null, lastChecksum: 0 },
     })
   }
 
@@ -52,7 +52,12 @@ export class BackupDraft {
     const kind = packKindOf(entry)
     if ((this.#writer?.byteLength ?? 0) + range.bytes.length > packBytesMax(kind)) await this.finishPack()
     const checksum = entry.checksum === null ? null : addChecksums(entry.checksum, checksumOf(range.bytes))
-    this.update(partition, { endOffset: range.to, lastEpoch: range.lastEpoch ?? entry.lastEpoch, checksum })
+    this.update(partition, {
+      endOffset: range.to,
+      lastEpoch: range.lastEpoch ?? entry.lastEpoch,
+      checksum,
+      lastChecksum: lastChecksumOf(range.bytes),
+    })
     this.#writer ??= new PackWriter(this.store, this.#randomBytes, { kind, order: this.#order, level: 0 })
     await this.#writer.append(partition, range)
   }

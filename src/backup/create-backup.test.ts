@@ -502,3 +502,17 @@ describe('backup repository', () => {
     await expect(repository.delete([], () => true)).rejects.toMatchObject({ kind: 'corrupt' })
   })
 })
+
+it('verification ignores a backup that is pruned meanwhile', async () => {
+  const { source, first, backups } = await createSource()
+  const { repository } = backups
+  const old = await backups.take(source)
+  first.highWatermark = first.endOffset
+  await first.advanceStartTo(first.endOffset)
+  await backups.take(source)
+  vi.spyOn(repository, 'findLostPacks').mockImplementationOnce(async (packs) => {
+    expect(await repository.delete([old], () => true)).toBeGreaterThan(0)
+    return repository.findLostPacks(packs)
+  })
+  expect(await verifyRepository(repository, false)).toEqual({ ...intact, backupCount: 1 })
+})

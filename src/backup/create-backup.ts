@@ -13,6 +13,7 @@ import { type BackupManifest, packKindOf, summarizeBehindPartitions } from './re
 import { partitionRefKey } from './repository/pack-file-compaction.ts'
 import { comparePartitionRefs, type PackKind, type PackRef } from './repository/pack-file-writer.ts'
 import { mapConcurrently, type Repository } from './repository/repository.ts'
+import { wasRolledBack } from './rollback-check.ts'
 import { StoreError, type StoreLock } from './store/object-store.ts'
 
 /**
@@ -143,6 +144,8 @@ class BackupRun {
         'rejected',
         `repository ${repository.store.url} holds backups of cluster ${previous.clusterId}, but this is cluster ${snapshot.clusterId}; use a separate repository for each cluster`,
       )
+    if (await wasRolledBack(source, this.#draft, snapshot.partitions))
+      for (const partition of snapshot.partitions) this.#draft.reset(partition, partition.startOffset, false)
     return { snapshot, failed: await this.#copySnapshot(snapshot, releaseHold) }
   }
 

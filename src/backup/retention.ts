@@ -4,7 +4,7 @@ import type { ManifestHeader } from './repository/manifest.ts'
 export interface BackupRetentionPolicy {
   /** Number of most recent backups to retain. */
   readonly last: number
-  /** Retains all backups younger than this. */
+  /** Retains all backups that are less than this much older than the newest. */
   readonly withinMs: number
   /**
    * Retains the newest backup of each of the last N hours that have a backup. `daily`, `weekly` and `monthly`
@@ -38,7 +38,9 @@ export function selectBackupsToPrune(
 ): readonly ManifestHeader[] {
   const newestFirst = [...headers].reverse()
   const retained = new Set(newestFirst.slice(0, Math.max(1, policy.last)))
-  for (const header of headers) if (nowMs - header.takenAtMs < policy.withinMs) retained.add(header)
+  // Otherwise a local clock that is ahead would delete all recent backups.
+  const referenceMs = Math.min(nowMs, newestFirst[0]?.takenAtMs ?? nowMs)
+  for (const header of headers) if (referenceMs - header.takenAtMs < policy.withinMs) retained.add(header)
   for (const name of ['hourly', 'daily', 'weekly', 'monthly'] as const) {
     const periods = new Set<number | string>()
     for (const header of newestFirst) {

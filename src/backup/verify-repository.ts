@@ -10,6 +10,8 @@ import { PackReader } from './repository/pack-reader.ts'
 import { mapConcurrently, type Repository } from './repository/repository.ts'
 import { StoreError } from './store/object-store.ts'
 
+type PackError = readonly [packName: string, message: string]
+
 /** The result of verifying a backup repository. */
 interface VerificationResult {
   readonly backupCount: number
@@ -36,25 +38,29 @@ export async function verifyRepository(
   const { store } = repository
   const errors: string[] = []
   const headers = await repository.listHeaders((message) => errors.push(message))
-  const backups = await repository.read(headers, (message) => errors.push(message))
-  const backupCount = backups.length + errors.length
+  const listed = await repository.read(headers, (message) => errors.push(message))
+  const corruptCount = errors.length
   const packs = new Map<string, PackRef>()
-  for (const backup of backups) for (const pack of backup.packs) packs.set(pack.name, pack)
+  for (const backup of listed) for (const pack of backup.packs) packs.set(pack.name, pack)
   const totalBytes = [...packs.values()].reduce((sum, { byteLength }) => sum + byteLength, 0)
   const lost = await repository.findLostPacks([...packs.values()])
-  errors.push(...lost.values())
+  const packErrors: PackError[] = [...lost]
   const extents = new Map<string, readonly Extent[]>()
   await mapConcurrently([...packs.values()], async (pack) => {
     const { name } = pack
     if (!lost.has(name))
-      await collectStoreError(errors, async () => void extents.set(name, await readExtents(store, pack)))
+      await collectStoreError(
+        packErrors,
+        name,
+        async () => void extents.set(name, await readExtents(store, pack)),
+      )
   })
   if (!isQuick) {
     let doneBytes = 0
     for (const [name, packExtents] of extents) {
       const reader = new PackReader(store, packs.get(name)!)
       for (const extent of packExtents)
-        await collectStoreError(errors, async () => {
+        await collectStoreError(packErrors, name, async () => {
           if (!matchesIndex(packs.get(name)!, extent, await reader.readRange(extent)))
             throw corruptPackError(
               store,
@@ -66,6 +72,12 @@ export async function verifyRepository(
         })
     }
   }
+  // Verification takes no lock, so a prune may have deleted backups and their packs meanwhile.
+  const remaining = new Set((await repository.listHeaders(() => {})).map(({ sequence }) => sequence))
+  const backups = listed.filter((backup) => remaining.has(backup.sequence) || backup === listed.at(-1))
+  const backupCount = backups.length + corruptCount
+  const needed = new Set(backups.flatMap((backup) => backup.packs.map(({ name }) => name)))
+  for (const [name, message] of packErrors) if (needed.has(name)) errors.push(message)
   if (errors.length === 0) for (const backup of backups) errors.push(...compareWithSource(backup, extents))
   const partial = backups.filter(({ behindCount }) => behindCount > 0)
   const newest = backups.at(-1)
@@ -81,12 +93,16 @@ function matchesIndex({ kind }: PackRef, extent: Extent, range: BatchRange): boo
   return kind === 'compacted' || extent.topicId === uuidToString(METADATA_TOPIC_ID) || isGapless(range)
 }
 
-async function collectStoreError(errors: string[], work: () => Promise<void>): Promise<void> {
+async function collectStoreError(
+  errors: PackError[],
+  name: string,
+  work: () => Promise<void>,
+): Promise<void> {
   try {
     await work()
   } catch (error) {
     if (!(error instanceof StoreError) || error.kind === 'unavailable') throw error
-    errors.push(error.message)
+    errors.push([name, error.message])
   }
 }
 

@@ -41,6 +41,14 @@ export function checksumOf(bytes: Buffer): number {
   return checksum
 }
 
+/** Returns the checksum of the last batch alone, or 0 if there is none. */
+export function lastChecksumOf(bytes: Buffer): number {
+  let checksum = 0
+  for (let position = 0; position < bytes.length; position += batchBytes(bytes, position))
+    checksum = batchChecksum(bytes, position)
+  return checksum
+}
+
 export function areBatchesValid(bytes: Buffer): boolean {
   return skipWhile(bytes, (position) => isBatchCrcValid(bytes, position)) === bytes.length
 }

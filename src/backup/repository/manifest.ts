@@ -52,6 +52,8 @@ export interface ManifestPartition extends PartitionRef {
    * Null for a partition that has a record at every offset.
    */
   readonly checksum: number | null
+  /** The checksum of the last batch when it was copied, or 0 if there is none. */
+  readonly lastChecksum: number
 }
 
 /** Summary of a backup, stored in the first line of its manifest so that backups can be listed cheaply. */
@@ -144,6 +146,7 @@ const PARTITION_SCHEMA = tuple('partition', [
   integer('leader epoch', -1, BACKUP_EPOCH_MAX),
   integer('partition state', 0, 1),
   { ...CHECKSUM_SCHEMA, nullable: true },
+  CHECKSUM_SCHEMA,
 ])
 const TOPIC_SCHEMA = tuple('topic', [
   matching('topic name', PRINTABLE),
@@ -177,7 +180,7 @@ const BODY_SCHEMA = exactObject('content', {
   },
 })
 
-type PartitionRow = [number, number, number, number, number, number, number, number | null]
+type PartitionRow = [number, number, number, number, number, number, number, number | null, number]
 type TopicEntry = [topic: string, topicId: string, rows: PartitionRow[]]
 type ManifestBody = Pick<BackupManifest, 'packs' | 'sweep'> & { readonly topics: readonly TopicEntry[] }
 
@@ -210,13 +213,13 @@ export function summarizeBehindPartitions(
 /**
  * Encodes a manifest as one JSON header line followed by a gzipped JSON body. The body groups partitions by
  * topic: `[topic, id, [[partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch, isBehind,
- * checksum], …]]`. `isBehind` is 0 or 1.
+ * checksum, lastChecksum], …]]`. `isBehind` is 0 or 1.
  */
 export function encodeManifest({ partitions, packs, sweep, ...header }: BackupManifest): Buffer {
   const topics = new Map<string, TopicEntry>()
   for (const { topic, topicId, partition, leaderEpoch, startOffset, endOffset, ...rest } of partitions) {
     const entry = getOrCreate(topics, topicId, (): TopicEntry => [topic, topicId, []])
-    const { packOrderMin, lastEpoch, isBehind, checksum } = rest
+    const { packOrderMin, lastEpoch, isBehind, checksum, lastChecksum } = rest
     entry[2].push([
       partition,
       leaderEpoch,
@@ -226,6 +229,7 @@ export function encodeManifest({ partitions, packs, sweep, ...header }: BackupMa
       lastEpoch,
       Number(isBehind),
       checksum,
+      lastChecksum,
     ])
   }
   const body = gzipSync(JSON.stringify({ topics: [...topics.values()], packs, sweep }))
@@ -302,7 +306,17 @@ export function decodeManifest(bytes: Buffer, url: string, key: string): BackupM
 function partitionsOf(name: string, [topic, topicId, rows]: TopicEntry): ManifestPartition[] {
   if (validateTopicName(topic) !== null) throw invalidFieldError(name, 'topic name')
   return rows.map(
-    ([partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch, state, checksum]) => {
+    ([
+      partition,
+      leaderEpoch,
+      startOffset,
+      endOffset,
+      packOrderMin,
+      lastEpoch,
+      state,
+      checksum,
+      lastChecksum,
+    ]) => {
       if (endOffset < startOffset || endOffset > startOffset + OFFSET_COUNT_MAX)
         throw invalidFieldError(name, 'end offset')
       const isBehind = state === 1
@@ -317,6 +331,7 @@ function partitionsOf(name: string, [topic, topicId, rows]: TopicEntry): Manifes
         lastEpoch,
         isBehind,
         checksum,
+        lastChecksum,
       }
     },
   )

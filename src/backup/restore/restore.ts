@@ -17,6 +17,7 @@ import { createProducerHooks } from '../../broker/partition/producer-state-log-h
 import { logConfigOf } from '../../broker/partition/topic-to-log-config.ts'
 import { stampBatch } from '../../protocol/record-batch.ts'
 import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
+import { ClockFile } from '../../storage/directory/clock-file.ts'
 import { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { createRestoreMarker, removeRestoreMarker } from '../../storage/directory/restore-marker.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
@@ -116,6 +117,8 @@ async function restoreDataDirectory(options: RestoreOptions): Promise<RestoreRes
   const restore = new RestoreRun(options, state, directory)
   try {
     const restored = await restore.run()
+    // The broker then recognizes a clock that is behind the restored state, as it does after a restart.
+    await new ClockFile(fileSystem, path).write({ wallMs: options.backup.takenAtMs, heldMs: 0 })
     await directory.close()
     await removeRestoreMarker(fileSystem, path)
     return { ...restored, recordingError }

@@ -1,4 +1,4 @@
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { MemoryCluster } from '../../../test/support/brokers/memory-cluster.ts'
 import {
@@ -11,7 +11,11 @@ import { runCli } from '../../../test/support/clients/run-cli.ts'
 import type { WireClient } from '../../../test/support/clients/wire-client.ts'
 import { DirectorySource } from '../../../test/support/fakes/directory-backup-source.ts'
 import { MemoryBackups } from '../../../test/support/fixtures/memory-backups.ts'
+import { systemEnvironment } from '../../base/environment.ts'
+import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import { defaultInitProducerIdRequest } from '../../protocol/generated/index.ts'
+import { batchMaxTimestamp } from '../../protocol/record-batch.ts'
+import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
 
 async function restoredFrom(broker: MemoryBroker): Promise<MemoryBroker> {
   await broker.stop()
@@ -22,6 +26,20 @@ async function restoredFrom(broker: MemoryBroker): Promise<MemoryBroker> {
   const restored = await MemoryBroker.start({}, { fileSystem: await backups.restore() })
   onTestFinished(() => restored.stop())
   return restored
+}
+
+async function copyOf(
+  disk: MemoryFileSystem,
+  path: string,
+  copy = new MemoryFileSystem(),
+): Promise<MemoryFileSystem> {
+  await copy.makeDirectory(path)
+  for (const name of await disk.list(path)) {
+    const child = `${path}/${name}`
+    if ((await disk.stat(child))!.isDirectory) await copyOf(disk, child, copy)
+    else copy.poke(child, 0, disk.peek(child))
+  }
+  return copy
 }
 
 it('a restored cluster keeps the finalized feature levels', async () => {
@@ -63,4 +81,43 @@ it('a restored broker does not inherit the maintenance state', async () => {
   const restored = await restoredFrom(broker)
   expect(await createTopics(await restored.connect(), ['more'])).toBe(0)
   expect((await runCli(restored.port, 'broker list --json')).lines.join()).not.toContain('maintenance')
+})
+
+it.each([true, false])(
+  'a backup follows a rollback to a disk snapshot (metadata log is comparable: %s)',
+  async (isComparable) => {
+    const original = await MemoryBroker.start()
+    await original.createTopic(await original.connect(), 'orders')
+    const backups = new MemoryBackups()
+    await original.stop()
+    for (const value of ['discarded', 'current']) {
+      const broker = await MemoryBroker.start({}, { fileSystem: await copyOf(original.fileSystem, '/data') })
+      await produce(await broker.connect(), 'orders', batchOf([value]))
+      const backup = await backups.takeFrom(broker)
+      await broker.stop()
+      const partitions = backup.partitions.map((entry) =>
+        entry.topic === METADATA_TOPIC && !isComparable ? { ...entry, lastChecksum: 0 } : entry,
+      )
+      vi.spyOn(backups.repository, 'latest').mockResolvedValue({ ...backup, partitions })
+    }
+    const restored = await MemoryBroker.start({}, { fileSystem: await backups.restore() })
+    onTestFinished(() => restored.stop())
+    const { records } = await fetchOne(await restored.connect(), 'orders', { fetchOffset: 0 })
+    expect(String(records)).toContain('current')
+  },
+)
+
+it('a restored broker whose clock is behind continues from the time of the backup', async () => {
+  const broker = await MemoryBroker.start()
+  await broker.createTopic(await broker.connect(), 'orders', { 'message.timestamp.type': 'LogAppendTime' })
+  const backups = new MemoryBackups()
+  const { takenAtMs } = await backups.takeFrom(broker)
+  await broker.stop()
+  const environment = { ...systemEnvironment, wallMs: () => systemEnvironment.wallMs() - 86_400_000 }
+  const restored = await MemoryBroker.start({}, { fileSystem: await backups.restore(), environment })
+  onTestFinished(() => restored.stop())
+  const client = await restored.connect()
+  await produce(client, 'orders', batchOf(['a']))
+  const { records } = await fetchOne(client, 'orders', { fetchOffset: 0 })
+  expect(batchMaxTimestamp(records!, 0)).toBeGreaterThan(takenAtMs - 1000)
 })

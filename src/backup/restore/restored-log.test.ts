@@ -36,6 +36,7 @@ async function restoreLog(
     endOffset,
     packOrderMin: 1,
     lastEpoch: 1,
+    lastChecksum: 0,
     isBehind,
     checksum: 0,
   }

@@ -41,6 +41,7 @@ async function restoreForged(forgery: Forgery): Promise<MemoryFileSystem> {
     endOffset: 1,
     packOrderMin: 1,
     lastEpoch: 1,
+    lastChecksum: 0,
     isBehind: false,
     checksum: null,
   }

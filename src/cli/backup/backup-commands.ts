@@ -135,6 +135,9 @@ async function backupPrune(
 ): Promise<void> {
   const policy = retentionPolicyFromOptions(options)
   const { expired, byteLength } = await withRepository(io, location, options, async (repository) => {
+    // After a wrong path or an incomplete copy, every pack would look unused.
+    if ((await repository.listHeaders()).length === 0)
+      throw new CliError(`no backup found in ${location}`, EXIT_NOT_FOUND)
     const lock = await lockStore(io, repository.store, 0)
     try {
       const heads = await repository.listHeaders()
