@@ -252,6 +252,13 @@ groups:
         annotations:
           summary: "The lag of consumer group {{ $labels.group }} is incomplete"
           description: "The lag omits {{ $value }} partitions. Run millrace cluster health to find partitions without a leader."
+      - alert: MillraceShareGroupStalled
+        expr: rate(millrace_share_state_write_failures_total[5m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A share group on {{ $labels.instance }} cannot store its progress or its dead letters"
+          description: "Delivery from the affected partitions stops. The broker log names the group and the cause."
       - alert: MillraceJobBacklogGrowing
         expr: |
           sum by (job, queue) (millrace_jobs{state="waiting"}) > 1000

@@ -39,8 +39,8 @@ export class LazyShareDelivery {
     const userPercent = options.get('authorizer.class.name') === '' ? 100 : USER_MEMORY_PERCENT
     const limits = fixedLimits(options.get('group.share.memory.max.bytes'), () => userPercent)
     this.memory = new MemoryPool(limits, WINDOW_RESERVE_PERCENT)
-    dependencies.shareState.onDeadLettersWaiting = async (groupId, partition, stateEpoch) =>
-      (this.#delivery ?? (await this.#load())).ensureLoaded(groupId, partition, stateEpoch)
+    dependencies.shareState.onDeadLettersWaiting = async (group, partition) =>
+      (this.#delivery ?? (await this.#load())).ensureLoaded(group, partition)
   }
 
   handlers(options: ShareHandlerOptions): HandlersFor<'ShareFetch' | 'ShareAcknowledge'> {

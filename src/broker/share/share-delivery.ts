@@ -26,14 +26,12 @@ import {
   ShareSessions,
   WRONG_SESSION_EPOCH,
 } from './share-sessions.ts'
-import { SHARE_GROUP_ID_LENGTH_MAX } from './state/lazy-share-state.ts'
+import { SHARE_GROUP_ID_LENGTH_MAX, type WaitingShareGroup } from './state/lazy-share-state.ts'
 
 type FetchBody = RequestOf<'ShareFetch'>
 type AcknowledgeBody = RequestOf<'ShareAcknowledge'>
 
 const MEMBER_ID_LENGTH_MAX = 36
-/** The memory account of the share-partitions that the broker loads to write their dead letters. */
-const BACKGROUND_USER = ''
 /** The longest delay of SHARE_SESSION_LIMIT_REACHED. */
 const LIMIT_DELAY_MS_MAX = 5000
 
@@ -96,12 +94,12 @@ export class ShareDelivery {
   }
 
   /** Loads a share-partition at `stateEpoch` or later, so that it writes its waiting dead letters. */
-  async ensureLoaded(groupId: string, partition: Partition, stateEpoch: number): Promise<void> {
+  async ensureLoaded({ groupId, stateEpoch, user }: WaitingShareGroup, partition: Partition): Promise<void> {
     const { partitions } = this.#state
     const share = partitions.get(groupId, partitionKey(partition.topicId, partition.index))
     if (share !== null && share.stateEpoch >= stateEpoch) return
     share?.close()
-    await partitions.load(groupId, partition, BACKGROUND_USER)
+    await partitions.load(groupId, partition, user)
   }
 
   close(): void {

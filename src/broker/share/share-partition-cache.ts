@@ -195,7 +195,16 @@ export class SharePartitionCache {
     if (typeof state === 'string' || entry.isInvalidated || this.#sweeper.isClosed) return UNAVAILABLE
     const write = (change: ShareStateWrite) => store.write(entry.id, change)
     entry.share = new SharePartition(
-      { ...this.#options, environment: this.#timers, memory: entry.memory, log, settings, write, onClosed },
+      {
+        ...this.#options,
+        environment: this.#timers,
+        memory: entry.memory,
+        log,
+        settings,
+        write,
+        canRouteDeadLetters: () => store.canRouteDeadLetters(entry.id),
+        onClosed,
+      },
       state,
     )
     return entry.share.isOpen ? null : UNAVAILABLE

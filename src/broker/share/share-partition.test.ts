@@ -34,6 +34,7 @@ function setUp(configs = {}, passBarrier = async () => true) {
       settings: () => staticGroupSettings({}, configs)('group').share,
       passBarrier,
       write: (write) => new Promise((resolve) => writes.push({ ...write, resolve })),
+      canRouteDeadLetters: async () => true,
       onClosed: () => {},
     },
     { stateEpoch: 1, startOffset: 0, runs: [] },

@@ -56,6 +56,7 @@ export interface SharePartitionOptions {
   /** Resolves to whether `settings` is confirmed to be current (ADR 36). */
   readonly passBarrier: () => Promise<boolean>
   readonly write: (write: ShareStateWrite) => Promise<ShareWriteResult>
+  readonly canRouteDeadLetters: () => Promise<boolean>
   readonly onClosed: () => void
 }
 
@@ -287,7 +288,7 @@ export class SharePartition {
   async #writeDeadLetters(): Promise<void> {
     if (this.#isWritingDeadLetters) return
     this.#isWritingDeadLetters = true
-    const { log, settings, environment, counters } = this.#options
+    const { log, settings, counters } = this.#options
     while (this.isOpen) {
       const pending = this.#window.pendingDeadLetters(DEAD_LETTERS_MAX)
       if (pending.length === 0) break
@@ -297,9 +298,19 @@ export class SharePartition {
         ({ offset, deliveryCount }): StateRun => [offset, offset, STORED_STATE.archived, deliveryCount],
       )
       if (runs.length > 0 && (await this.#write(runs, letters))) counters.deadLetters += runs.length
-      else await sleep(environment, DEAD_LETTER_RETRY_MS)
+      else await this.#waitForDeadLetterTopic()
     }
     this.#isWritingDeadLetters = false
+  }
+
+  /** Delays a retry until it can succeed, because all groups of the broker take turns to copy records. */
+  async #waitForDeadLetterTopic(): Promise<void> {
+    const { environment, counters, canRouteDeadLetters } = this.#options
+    for (;;) {
+      await sleep(environment, DEAD_LETTER_RETRY_MS)
+      if (!this.isOpen || (await canRouteDeadLetters())) return
+      counters.failedWrites++
+    }
   }
 
   #onChanged(): void {

@@ -79,6 +79,17 @@ function shareRecord(
   return { timestamp: 0, key, value }
 }
 
+async function importShareState(
+  queue: ShareStateFixture,
+  records: Parameters<typeof encodeBatch>[0]['records'],
+) {
+  const disk = await queue.stop()
+  const folder = '/data/__share_group_state-0'
+  disk.poke(`${folder}/partition.metadata`, 0, Buffer.from('version: 0\ntopic_id: c2hhcmUtc3RhdGUtdG9waQ'))
+  disk.poke(`${folder}/00000000000000000000.log`, 0, encodeBatch({ records, leaderEpoch: 0 }))
+  return ShareStateFixture.start(disk)
+}
+
 it("imports the acknowledgements and delivery counts of Kafka's share groups, only once", async () => {
   let queue = await ShareStateFixture.start()
   await queue.produce([...'abcdefgh'])
@@ -92,11 +103,7 @@ it("imports the acknowledgements and delivery counts of Kafka's share groups, on
     shareRecord('snapshot', 'deleted', topicId),
     { timestamp: 0, key: Buffer.from([0, 9]), value: null },
   ]
-  const disk = await queue.stop()
-  const folder = '/data/__share_group_state-0'
-  disk.poke(`${folder}/partition.metadata`, 0, Buffer.from('version: 0\ntopic_id: c2hhcmUtc3RhdGUtdG9waQ'))
-  disk.poke(`${folder}/00000000000000000000.log`, 0, encodeBatch({ records, leaderEpoch: 0 }))
-  queue = await ShareStateFixture.start(disk)
+  queue = await importShareState(queue, records)
   const log = queue.cluster.members[0]!.lines.join()
   expect(log).toMatch(/skipped unreadable records.*dropped the offsets/s)
   expect(log.match(/imported a share group/g)).toHaveLength(1)
@@ -104,4 +111,15 @@ it("imports the acknowledgements and delivery counts of Kafka's share groups, on
   await queue.reset(0)
   await queue.call('DeleteGroups', 2, { groupsNames: ['g'] })
   expect(await (await queue.crash()).offsets()).toEqual([])
+})
+
+it('discards share state beyond the end of an imported log, and reports dropped dead letters', async () => {
+  let queue = await ShareStateFixture.start()
+  await queue.produce(['a', 'b'])
+  queue = await importShareState(queue, [
+    shareRecord('snapshot', 'g', queue.topicId, 0, [0, 0, 3, 1], [1, 5, 2, 1]),
+  ])
+  await queue.produce(['c', 'd'])
+  expect(await queue.fetch()).toEqual(['2-3#1'])
+  expect(queue.cluster.members[0]!.lines.join()).toContain('drop its pending dead letters')
 })

@@ -1,6 +1,9 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
+import { PartitionShareLog } from '../../../src/broker/share/partition-share-log.ts'
+import { SharePartitionCache } from '../../../src/broker/share/share-partition-cache.ts'
 import { offsetAt } from '../../support/clients/kafka-request-helpers.ts'
+import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { connectAs } from '../authorization/connect-as.ts'
 import { OwnerFixture } from '../authorization/owner-permissions-fixture.ts'
 import { ACCEPT, REJECT, RELEASE, ShareStateFixture, TOPIC_RESOURCE } from './share-state-fixture.ts'
@@ -191,4 +194,52 @@ it('copies a record only if the user who configured the group may read it', asyn
   expect(await queue.deadLetters(0)).toEqual([])
   await queue.configure(COPYING)
   expect(await queue.deadLetters(1)).toMatchObject([{ value: 'bad' }])
+})
+
+it('keeps later records after the hold for a waiting dead letter has expired', async () => {
+  const queue = await ShareStateFixture.start(1, { 'log.retention.check.interval.ms': '200' })
+  const { cluster, clients } = queue
+  const { system, broker } = cluster.members[0]!
+  await queue.configure(COPYING)
+  await rejectOne(queue)
+  await queue.configure({ 'retention.ms': '1' }, TOPIC_RESOURCE, 'jobs')
+  await queue.untilLogged('retention kept')
+  vi.spyOn(system, 'monotonicMs').mockImplementation(() => cluster.environment.monotonicMs() + 7 * 86_400_000)
+  await queue.untilLogged('retention deleted')
+  clients[0] = await broker.connect()
+  await queue.configure({ 'retention.ms': '-1' }, TOPIC_RESOURCE, 'jobs')
+  await queue.produce(['later'])
+  await queue.fetch()
+  await queue.acknowledge(1, REJECT)
+  await queue.configure({ 'retention.bytes': '0' }, TOPIC_RESOURCE, 'jobs')
+  await cluster.pass(1000)
+  await queue.createTopic('dlq.jobs', ENABLED)
+  expect(await queue.deadLetters(2)).toMatchObject([{ 'record.omitted': 'deleted' }, { value: 'later' }])
+})
+
+it('does not read a record again and again while its dead-letter topic is missing', async () => {
+  const copyRecords = vi.spyOn(PartitionShareLog.prototype, 'copyRecords')
+  onTestFinished(() => copyRecords.mockRestore())
+  const queue = await ShareStateFixture.start()
+  await queue.configure(COPYING)
+  await rejectOne(queue)
+  await queue.cluster.pass(4000)
+  expect(copyRecords).toHaveBeenCalledTimes(1)
+})
+
+it("writes a waiting dead letter after a restore, and charges the memory to the group's user", async () => {
+  let queue = await ShareStateFixture.start()
+  await queue.configure(COPYING)
+  await rejectOne(queue)
+  await queue.produce(['waiting'])
+  const backups = new MemoryBackups()
+  await queue.cluster.done(backups.takeFrom(queue.cluster.members[0]!.broker))
+  await queue.stop()
+  const load = vi.spyOn(SharePartitionCache.prototype, 'load')
+  onTestFinished(() => load.mockRestore())
+  queue = await ShareStateFixture.start(await backups.restore())
+  await queue.createTopic('dlq.jobs', ENABLED)
+  expect(await queue.deadLetters(1)).toMatchObject([{ value: 'bad' }])
+  expect(await queue.fetch()).toEqual(['1-1#1'])
+  expect(load.mock.calls[0]![2]).toContain('ANONYMOUS')
 })

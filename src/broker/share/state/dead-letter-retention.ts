@@ -19,6 +19,8 @@ export class DeadLetterRetention {
   readonly #log: LogThrottle
   /** Until when the records below `endOffset` may be kept. */
   readonly #holds = new WeakMap<Partition, { readonly endOffset: number; readonly untilMs: number }>()
+  /** The offset below which a hold has expired. Those records no longer count, so later ones can be kept. */
+  readonly #releasedOffsets = new WeakMap<Partition, number>()
   #routing = { metadataOffset: -1, keys: [] as string[] }
   #backoffUntilMs = 0
 
@@ -33,7 +35,10 @@ export class DeadLetterRetention {
   /** Resolves to the first offset to keep, or to infinity. Keeps nothing while disk space is low. */
   async firstNeededOffset(partition: Partition): Promise<number> {
     const { topic, index, log } = partition
-    const offsets = await Promise.all(this.#routingKeys().map((key) => this.#query(key, partition)))
+    const fromOffset = Math.max(log.startOffset, this.#releasedOffsets.get(partition) ?? 0)
+    const offsets = await Promise.all(
+      this.#routingKeys().map((key) => this.#query(key, partition, fromOffset)),
+    )
     const offset = Math.min(...offsets)
     const nowMs = this.#dependencies.environment.monotonicMs()
     if (offset === NONE_NEEDED) {
@@ -42,13 +47,16 @@ export class DeadLetterRetention {
     }
     if (offset >= (this.#holds.get(partition)?.endOffset ?? 0))
       this.#holds.set(partition, { endOffset: log.endOffset, untilMs: nowMs + HOLD_MS_MAX })
-    if (!log.isLowOnSpace && nowMs < this.#holds.get(partition)!.untilMs) return offset
+    const hold = this.#holds.get(partition)!
+    if (!log.isLowOnSpace && nowMs < hold.untilMs) return offset
     this.#log.log('warn', 'stopped keeping records for the pending dead letters of share groups', {
       topic,
       partition: index,
       reason: log.isLowOnSpace ? 'disk space is low' : 'the dead letters have waited for 7 days',
     })
-    return NONE_NEEDED
+    if (log.isLowOnSpace) return NONE_NEEDED
+    this.#releasedOffsets.set(partition, hold.endOffset)
+    return hold.endOffset
   }
 
   /** Returns one group ID for each partition of the share state that has groups with a dead-letter topic. */
@@ -63,15 +71,25 @@ export class DeadLetterRetention {
     return this.#routing.keys
   }
 
-  /** Resolves to 0 if the share state is unavailable. */
-  async #query(groupId: string, { topicId, index: partition }: Partition): Promise<number> {
+  /** Resolves to `fromOffset` if the share state is unavailable. */
+  async #query(
+    groupId: string,
+    { topicId, index: partition }: Partition,
+    fromOffset: number,
+  ): Promise<number> {
     const { environment } = this.#dependencies
-    if (environment.monotonicMs() < this.#backoffUntilMs) return 0
-    const query = this.#links.port.query(groupId, { kind: 'dead-letters', groupId, topicId, partition })
+    if (environment.monotonicMs() < this.#backoffUntilMs) return fromOffset
+    const query = this.#links.port.query(groupId, {
+      kind: 'dead-letters',
+      groupId,
+      topicId,
+      partition,
+      fromOffset,
+    })
     const reply = await withTimeout(environment, QUERY_MS_MAX, query, null)
     if (reply === null || !('waiting' in reply)) {
       this.#backoffUntilMs = environment.monotonicMs() + QUERY_BACKOFF_MS
-      return 0
+      return fromOffset
     }
     return reply.waiting
       .filter((letter) => this.#copiesRecords(letter.groupId))

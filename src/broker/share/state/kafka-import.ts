@@ -9,7 +9,7 @@ import type { ShareStateClient } from './share-state-client.ts'
 import { NO_START_OFFSET, type ShareStateFailure } from './share-state-command.ts'
 import type { ShareStateDependencies } from './share-state-dependencies.ts'
 import { type SharePartitionId, STORED_STATE, type StateRun } from './share-state-store.ts'
-import { patchProgress, type ShareProgress } from './state-runs.ts'
+import { awaitsDeadLetter, patchProgress, type ShareProgress, truncateProgress } from './state-runs.ts'
 
 const RECORD_TYPE = { snapshot: 0, update: 1 }
 const { available, archived, rejected } = STORED_STATE
@@ -31,7 +31,7 @@ type Position = SharePartitionId & ShareProgress
 export async function importKafkaShareState(
   sources: readonly Partition[],
   client: ShareStateClient,
-  { metadata, environment, logger }: ShareStateDependencies,
+  { registry, environment, logger }: ShareStateDependencies,
 ): Promise<void> {
   const { positions, unreadableCount } = await readPositions(sources)
   if (unreadableCount > 0)
@@ -39,9 +39,16 @@ export async function importKafkaShareState(
       records: unreadableCount,
     })
   for (const [groupId, all] of groupBy(positions, (position) => position.groupId)) {
-    const known = all.filter(
-      ({ topicId, partition }) => metadata.image.topicsById.get(topicId)?.partitions[partition],
-    )
+    const known = all.flatMap((position) => {
+      const log = registry.getById(position.topicId, position.partition)?.log
+      // If the copy of the log lacks its tail, new records reuse offsets that the state calls finished.
+      return log === undefined ? [] : [{ ...position, ...truncateProgress(position, log.endOffset) }]
+    })
+    if (known.some(({ runs }) => runs.some(([, , state]) => awaitsDeadLetter(state))))
+      logger.warn(
+        'a share group will drop its pending dead letters, because group configs are not imported',
+        { groupId },
+      )
     if (known.length < all.length)
       logger.warn('dropped the offsets of a share group in partitions that are not in the data directory', {
         groupId,

@@ -22,10 +22,19 @@ import type { ShareStateEvent, ShareStateTable } from './share-state-table.ts'
 /** The maximum length of a share group's ID, which every record of share state and dead letter repeats. */
 export const SHARE_GROUP_ID_LENGTH_MAX = 1000
 
+/** A share group with records that wait for their dead letters, and the user who is charged for it. */
+export interface WaitingShareGroup {
+  readonly groupId: string
+  readonly stateEpoch: number
+  readonly user: string
+}
+
+const USER_LENGTH_MAX = 65_535
 const GROUP_ID = boundedString(SHARE_GROUP_ID_LENGTH_MAX)
-const RESUME = objectOf<{ groupId: string; stateEpoch: number }>({
+const RESUME = objectOf<WaitingShareGroup>({
   groupId: GROUP_ID,
   stateEpoch: integerInRange(0),
+  user: boundedString(USER_LENGTH_MAX),
 })
 const RESUME_INTERVAL_MS = 5_000
 const RESUME_CONCURRENCY = 100
@@ -51,8 +60,7 @@ async function loadService(): Promise<Service> {
 /** The entry point to the durable state of share groups. Loads its code on first use (ADR 55). */
 export class LazyShareState {
   /** Called periodically on a partition's leader while records of a group wait for their dead letters. */
-  onDeadLettersWaiting: (groupId: string, partition: Partition, stateEpoch: number) => Promise<unknown> =
-    async () => {}
+  onDeadLettersWaiting: (group: WaitingShareGroup, partition: Partition) => Promise<unknown> = async () => {}
   #client: ShareStateClient | null = null
   readonly #dependencies: ShareStateDependencies
   readonly #service = lazyService(MANIFEST, () => {
@@ -65,15 +73,22 @@ export class LazyShareState {
   constructor(dependencies: ShareStateDependencies) {
     this.#dependencies = dependencies
     const resume = registerLeaderQuery(dependencies, 'share-resume', RESUME, (partition, body) =>
-      this.onDeadLettersWaiting(body.groupId, partition, body.stateEpoch).then(() => null),
+      this.onDeadLettersWaiting(body, partition).then(() => null),
     )
     this.#resumeTask = new PeriodicTask(dependencies.environment, RESUME_INTERVAL_MS, async () => {
       const timeSlice = new TimeSlice(dependencies.environment)
-      const waiting = [...this.localTables()].flatMap((table) => [...table.awaitingDeadLetters])
+      const waiting = [...this.localTables()].flatMap((table) =>
+        Array.from(table.awaitingDeadLetters, ([state, id]) => ({
+          id,
+          group: {
+            groupId: id.groupId,
+            stateEpoch: state!.stateEpoch,
+            user: table.groups.get(id.groupId)!.user,
+          },
+        })),
+      )
       for (const chunk of chunksOf(waiting, RESUME_CONCURRENCY)) {
-        await Promise.all(
-          chunk.map(([state, id]) => resume(id, { groupId: id.groupId, stateEpoch: state!.stateEpoch })),
-        )
+        await Promise.all(chunk.map(({ id, group }) => resume(id, group)))
         if (timeSlice.isExpired) await timeSlice.next()
       }
     })

@@ -120,6 +120,13 @@ export class ShareStateClient {
     return reply.error === 'fenced' ? reply.error : 'unavailable'
   }
 
+  /** Resolves to whether the configs and permissions allow a share-partition's dead letters. Logs why not. */
+  async canRouteDeadLetters(id: SharePartitionId): Promise<boolean> {
+    const route = await this.#deadLetters.route(id, [])
+    if (typeof route === 'string') this.#blocked(id.groupId, route)
+    return typeof route !== 'string'
+  }
+
   #blocked(groupId: string, reason: string): 'blocked' {
     this.#log.log('warn', 'failed to write dead letters of a share group; retrying', { groupId, reason })
     return 'blocked'

@@ -58,7 +58,7 @@ interface Queries {
   group: unknown
   version: unknown
   /** Covers all groups in the same partition of the share state topic. */
-  'dead-letters': PartitionId
+  'dead-letters': PartitionId & { readonly fromOffset: number }
   header: PartitionId
   lag: { readonly partitions: readonly (PartitionId & LogRange)[] }
 }

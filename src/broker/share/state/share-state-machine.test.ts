@@ -134,3 +134,12 @@ it('restores the same state from any checkpoint, and frees all memory on deletio
   for (const event of machine.topicDeleted(topicId)) machine.apply(event)
   expect([header(), [...machine.topicIds()]]).toEqual([{ error: 'uninitialized' }, []])
 })
+
+it('charges an imported group to its first user', () => {
+  const { subscribe, context, memory } = createMachine()
+  for (const principal of [null, 'bob', 'eve']) {
+    Object.assign(context, { principal })
+    subscribe()
+  }
+  expect([...memory.state.users.keys()]).toEqual(['bob'])
+})

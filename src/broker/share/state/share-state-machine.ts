@@ -71,7 +71,8 @@ export class ShareStateMachine
   #outcomeOf(command: ShareStateCommand, context: ServiceContext): Outcome {
     const { groupId } = command
     const group = this.table.groups.get(groupId)
-    const user = group?.user ?? context.principal ?? NO_USER
+    // A group from Kafka has no user until a client subscribes or resets it.
+    const user = group !== undefined && group.user !== NO_USER ? group.user : (context.principal ?? NO_USER)
     if ('version' in command && command.version !== (group?.version ?? 0)) return FENCED
     switch (command.kind) {
       case 'write':
@@ -188,7 +189,7 @@ export class ShareStateMachine
       case 'version':
         return { version: this.table.groups.get(groupId)?.version ?? 0 }
       case 'dead-letters':
-        return { waiting: [...this.table.firstDeadLetters(query)] }
+        return { waiting: [...this.table.firstDeadLetters(query, query.fromOffset)] }
       case 'group': {
         const group = this.table.groups.get(groupId)
         const topics = Array.from(group?.topics ?? [], ([topicId, topic]) => ({

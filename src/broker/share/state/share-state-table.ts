@@ -77,11 +77,16 @@ export class ShareStateTable {
     return { stateEpoch: 0, leaderEpoch: -1, startOffset, runs: [] }
   }
 
-  /** Yields each group's first record in a partition that waits for its dead letter. */
-  *firstDeadLetters({ topicId, partition }: PartitionId): Iterable<{ groupId: string; offset: number }> {
-    for (const [state, id] of this.awaitingDeadLetters)
-      if (id.topicId === topicId && id.partition === partition)
-        yield { groupId: id.groupId, offset: state!.runs.find((run) => awaitsDeadLetter(run[2]))![0] }
+  /** Yields each group's first record from `fromOffset` on that waits for its dead letter. */
+  *firstDeadLetters(
+    { topicId, partition }: PartitionId,
+    fromOffset: number,
+  ): Iterable<{ groupId: string; offset: number }> {
+    for (const [state, id] of this.awaitingDeadLetters) {
+      if (id.topicId !== topicId || id.partition !== partition) continue
+      const run = state!.runs.find(([, last, stored]) => last >= fromOffset && awaitsDeadLetter(stored))
+      if (run !== undefined) yield { groupId: id.groupId, offset: Math.max(run[0], fromOffset) }
+    }
   }
 
   apply(event: ShareStateEvent): void {
