@@ -45,7 +45,7 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
     'An unclean election never elects a replica that is missing committed records. It returns ELIGIBLE_LEADERS_NOT_AVAILABLE.',
   DescribeQuorum: "Describes Millrace's metadata log. Voters are listed with their client addresses.",
   UpdateFeatures:
-    'Upgrades features to levels that all brokers support. Downgrades are not supported. `metadata.version` is fixed at level 25 (4.0-IV3). `group.version`, `share.version` and `streams.version` are fixed at their highest levels.',
+    'Upgrades features to levels that all brokers support. Downgrades are not supported. `metadata.version` is fixed at level 25 (4.0-IV3). `group.version`, `share.version` and `streams.version` are fixed at their highest levels, and `eligible.leader.replicas.version` and `kraft.version` at 0.',
   SaslHandshake: LOGIN,
   SaslAuthenticate: `${LOGIN} Any other request during authentication gets the same error, if its response has an error field, and the connection is closed.`,
   DescribeAcls: ACLS,
@@ -144,6 +144,41 @@ Kafka 4.3.1 as follows.
 - A member with a stale topology epoch gets no topic names or endpoints, and creates no topics.
 `
 
+const TEST_RESULTS = `## Results of Kafka's integration tests
+
+We ran 705 integration tests from 42 classes of Apache Kafka 4.3.1 against Millrace processes. They cover
+producers, consumers, all group protocols, transactions, ACLs, the admin client and the command-line tools.
+
+| Result | Tests |
+| --- | --- |
+| Passed | 590 |
+| Failed only on the text of a message | 25 |
+| Failed only on an order that the protocol leaves open | 2 |
+| Failed because the runner cannot provide a config object or meter of Kafka's JVM | 3 |
+| Failed on an intended difference, listed below | 47 |
+| Skipped, because the test calls Kafka's internal classes | 38 |
+
+The totals combine several runs on development builds, outside CI. A test with several configurations ran in
+one of them. Tests that set feature levels or need other parameters did not run. The ACL tests logged in with
+SASL instead of a Java principal builder. The share consumer tests ran without their checks of Kafka's state
+topic and meters. Three of the passed tests also had failed runs on an overloaded machine.
+
+| Intended difference | Reason | Tests |
+| --- | --- | --- |
+| The share coordinator APIs and \`__share_group_state\` do not exist. | Share state has [its own log](../internals/adr/0061-share-state-is-a-service.md). | 18 |
+| A partition needs a majority of its replicas, so two replicas tolerate no failure. There are no unclean elections. | [Raft](../internals/adr/0003-raft-under-the-partition.md) never discards committed records. | 7 |
+| The list of broker configs differs. Unknown names, secrets and Java loggers cannot be set at runtime. | There are no Java plugins, so an unknown name is a mistake. Key store passwords stay out of the metadata log. | 6 |
+| Clients cannot create or delete \`__consumer_offsets\`. The broker creates it on first use. | A wrong config or a deletion would lose the offsets of all groups. | 5 |
+| A share consumer does not receive a transaction marker alone, so its acknowledgement callback omits that offset. | The delivery would contain no record. | 2 |
+| Replicas cannot move between directories. | A broker has one data directory. | 2 |
+| \`internal.segment.bytes\` and \`group.consumer.regex.refresh.interval.ms\` are unknown. | They are internal configs of Kafka. Patterns pick up new permissions within about a minute. | 2 |
+| A fetch response ends with a whole batch. Kafka fills it with a partial one. | Clients discard a partial batch. | 1 |
+| Leader epochs start at 1. A request with epoch 0 gets FENCED_LEADER_EPOCH; send -1 for an unknown epoch. | The leader epoch is the Raft term. | 1 |
+| A share group has a start offset before its first delivery. | A failover must not choose a later one and skip records. | 1 |
+| The matches of a pattern are filtered by each member's own ACLs. | One member must not change the topics that another can see. | 1 |
+| A streams member gets its tasks again on a new connection. | After a lost response, the tasks would stay unprocessed. | 1 |
+`
+
 /** The APIs of Kafka 4.3 that have no schema here: key, name and reason. */
 const REASONS = [
   [
@@ -201,6 +236,7 @@ function generate(apis: readonly AdvertisedApi[]): string {
     '## APIs that are not advertised',
     '',
     ...table(['Key', 'API', 'Why'], REASONS),
+    TEST_RESULTS,
   ]
   return `${lines.join('\n').trimEnd()}\n`
 }
