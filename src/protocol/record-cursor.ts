@@ -25,6 +25,7 @@ import {
  * - `bad-length`: a record's length exceeds the batch or does not match its fields.
  * - `bad-offset`: an offset does not increase or is outside the batch.
  * - `bad-headers`: the header count is impossible, or a header name is null.
+ * - `too-many-headers`: a produced record exceeds `RECORD_HEADERS_MAX`.
  * - `trailing-bytes`: data follows the last record.
  * - `bad-compression`: the records cannot be decompressed within the limits.
  */
@@ -34,6 +35,7 @@ export type RecordFormatErrorKind =
   | 'bad-length'
   | 'bad-offset'
   | 'bad-headers'
+  | 'too-many-headers'
   | 'trailing-bytes'
   | 'bad-compression'
 

@@ -16,6 +16,7 @@ import {
   NO_RECORD_CONSTRAINTS,
   type RecordConstraints,
   type RecordValidationResult,
+  STORED_RECORD_CONSTRAINTS,
   validateRecords,
 } from './records-validation.ts'
 
@@ -369,4 +370,15 @@ describe('malformed compressed payloads', () => {
       'too-large',
     )
   })
+})
+
+it('limits the headers of a produced record, but not of a stored one', () => {
+  const records = [10_000, 10_001].map((count) => ({
+    key: null,
+    value: null,
+    headers: Array(count).fill({ key: '', value: null }),
+  }))
+  const batch = encodeBatch({ records })
+  expect(validate(batch)).toMatchObject({ error: 'too-many-headers', errorIndex: 1 })
+  expect(validate(batch, STORED_RECORD_CONSTRAINTS).error).toBeNull()
 })

@@ -15,6 +15,7 @@ import {
 } from './record-batch.ts'
 import type { RecordFormatErrorKind } from './record-cursor.ts'
 import { nameEquals } from './record-field-reader.ts'
+import { RECORD_HEADERS_MAX } from './record-fields.ts'
 
 /**
  * The rules that a topic imposes on produced records. The timestamp bounds are inclusive, in ms. A record
@@ -25,7 +26,7 @@ export interface RecordConstraints {
   readonly serviceRules?: ServiceRecordRules
   readonly timestampMin: number
   readonly timestampMax: number
-  /** Allows non-consecutive offsets, which compaction leaves in stored batches. */
+  /** Allows non-consecutive offsets, which compaction leaves in stored batches, and any number of headers. */
   readonly canHaveGaps?: boolean
 }
 
@@ -121,6 +122,7 @@ const HEADER_BYTES_MIN = 2
 const TRUNCATED = 0x7ffffffe
 const BAD_VARINT = 0x7fffffff
 const BAD_HEADERS = 0x7ffffffd
+const TOO_MANY_HEADERS = 0x7ffffffc
 
 /**
  * Validates all records of a batch whose header is already validated. The record count must match the header,
@@ -237,7 +239,7 @@ export function validateUncompressedRecords(
     if ((value & 1) === 0) at += value >>> 1
     if (at >= recordEnd) return malformed(errorAt(at, recordEnd), index, maxTimestamp, rejected)
 
-    at = bytes[at] === 0 ? at + 1 : skipHeaders(bytes, at, recordEnd, ignoredHeaders)
+    at = bytes[at] === 0 ? at + 1 : skipHeaders(bytes, at, recordEnd, ignoredHeaders, canHaveGaps)
     if (at !== recordEnd) return malformed(errorAt(at, recordEnd), index, maxTimestamp, rejected)
     const timestamp = baseTimestamp + delta
     if (timestamp > maxTimestamp) maxTimestamp = timestamp
@@ -311,6 +313,7 @@ function malformed(
 function errorAt(at: number, recordEnd: number): RecordFormatErrorKind {
   if (at === BAD_VARINT) return 'bad-varint'
   if (at === BAD_HEADERS) return 'bad-headers'
+  if (at === TOO_MANY_HEADERS) return 'too-many-headers'
   return at > recordEnd ? 'truncated' : 'bad-length'
 }
 
@@ -399,12 +402,19 @@ let ignoredHeader: string | null = null
 
 /**
  * Skips the header count at `position` and the headers, without reading past `limit`. Returns the end
- * position, or TRUNCATED, BAD_VARINT or BAD_HEADERS.
+ * position, or an error sentinel.
  */
-function skipHeaders(bytes: Buffer, position: number, limit: number, ignored: readonly string[]): number {
+function skipHeaders(
+  bytes: Buffer,
+  position: number,
+  limit: number,
+  ignored: readonly string[],
+  isStored: boolean,
+): number {
   const count = unzigzag(varintN(bytes, position, limit))
   if (varintEnd > limit) return varintEnd
   if (count < 0 || count * HEADER_BYTES_MIN > limit - varintEnd) return BAD_HEADERS
+  if (count > RECORD_HEADERS_MAX && !isStored) return TOO_MANY_HEADERS
   let at = varintEnd
   for (let index = 0; index < count; index++) {
     const nameLength = unzigzag(varintN(bytes, at, limit))

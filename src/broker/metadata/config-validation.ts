@@ -1,5 +1,6 @@
 import { type OptionDefinition, parseOption, splitList, unknownOptionMessage } from '../../base/options.ts'
 import { BROKER_LIST_OPTIONS } from '../../model/broker/broker-state.ts'
+import { DERIVED_CREDENTIAL_TABLES } from '../../model/security/credential-changes.ts'
 import type { ErrorName } from '../../protocol/error-codes.ts'
 import { brokerOptions } from '../options/broker-option-table.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
@@ -50,6 +51,17 @@ const ACCESS_LENGTH_MAX = 2 * 1024 * 1024
 
 /** The maximum total characters in the configs of all resources. */
 export const CONFIGS_TOTAL_LENGTH_MAX = 32 * 1024 * 1024
+const RESERVE_LENGTH = 8 * 1024 * 1024
+
+/**
+ * Returns how far a change may exceed `CONFIGS_TOTAL_LENGTH_MAX`. Topic and group configs must not block sign-ins,
+ * and neither they nor API keys may block the ACL or quota with which an operator stops their user.
+ */
+export function reservedLengthFor({ resource, name }: ConfigAlteration): number {
+  if (resource === 'topic' || resource === 'group') return 0
+  const isSelfService = DERIVED_CREDENTIAL_TABLES.some((table) => name.startsWith(`${table}:`))
+  return isSelfService ? RESERVE_LENGTH : 2 * RESERVE_LENGTH
+}
 
 /** A config resource type whose configs have option definitions. */
 type ResourceWithOptions = Exclude<ConfigResource, 'access'>

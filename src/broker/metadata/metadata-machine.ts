@@ -17,7 +17,12 @@ import { drainedConfigOf, sourceValueOf, undrainedRemovalsOf } from '../options/
 import { requiresFence } from '../options/topic-config.ts'
 import { planFencing, planRegistration, planUnregistration } from './broker-registration.ts'
 import { planRemovalFromLists } from './broker-states.ts'
-import { CONFIGS_TOTAL_LENGTH_MAX, planConfigChanges, validateResourceConfigs } from './config-validation.ts'
+import {
+  CONFIGS_TOTAL_LENGTH_MAX,
+  planConfigChanges,
+  reservedLengthFor,
+  validateResourceConfigs,
+} from './config-validation.ts'
 import { arePreconditionsMet, planOrphanedCredentialRemovals } from './credential-preconditions.ts'
 import { planFeatureUpgrade, validateEventLevels } from './feature-upgrade.ts'
 import { fixedConfigError } from './internal-topic-configs.ts'
@@ -219,7 +224,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
   }
 
   get #remainingConfigsLength(): number {
-    return Math.max(0, CONFIGS_TOTAL_LENGTH_MAX - this.state.configsLength)
+    return CONFIGS_TOTAL_LENGTH_MAX - this.state.configsLength
   }
 
   #createTopics(command: CommandOf<'create-topics'>, context: DecisionContext): CommandResult {
@@ -228,7 +233,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
     const createdByCollisionKey = new Map<string, string>()
     const validateSources = sourceOptionValidator(this.state)
     let remainingPartitions = this.#remainingPartitions
-    let remainingLength = this.#remainingConfigsLength
+    let remainingLength = Math.max(0, this.#remainingConfigsLength)
     const topics = command.topics.map((creation): TopicOutcome => {
       // Clients must not be able to keep a service or the audit log from starting by using up the partitions.
       const isExempt = command.internal && isProtectedTopic(creation.name)
@@ -306,7 +311,8 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       if (planned === null) return SUCCESS
       if ('errorCode' in planned) return planned
       const { event, lengthDelta, configs } = planned
-      if (lengthDelta > 0 && lengthDelta > remainingLength) return TOO_MANY_CONFIGS
+      if (lengthDelta > 0 && lengthDelta > remainingLength + reservedLengthFor(alteration))
+        return TOO_MANY_CONFIGS
       const sourceError = alteration.resource === 'topic' ? validateSources(alteration.name, configs) : null
       if (sourceError !== null) return reject('INVALID_CONFIG', sourceError)
       remainingLength -= Math.max(0, lengthDelta)

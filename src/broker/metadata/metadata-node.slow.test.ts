@@ -360,6 +360,13 @@ describe('cluster-wide config size limit', () => {
     expect((await alter(node, { name: 'u0' }, longConfig)).errorCode).toBe(ERROR_CODES.NONE)
   })
 
+  it('keeps room for sessions and ACLs when topic configs have reached it', async () => {
+    const node = await fullNode()
+    for (const name of ['session:a', 'acl:a'])
+      expect((await alter(node, { resource: 'access', name }, longConfig)).errorCode).toBe(ERROR_CODES.NONE)
+    expect((await create(node, topic('no-configs')))[0]!.errorCode).toBe(ERROR_CODES.NONE)
+  })
+
   it('counts the name of a group only while the group has configs', async () => {
     const node = await startMetadataNode(new MemoryMachineLog())
     const group = { resource: 'group', name: 'g'.repeat(1_000) } as const

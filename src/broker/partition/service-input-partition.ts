@@ -36,6 +36,8 @@ const INLINE_LIMITS = {
 }
 /** The number of records processed between checks of whether to yield to the event loop. */
 const RECORDS_PER_CLOCK_CHECK = 1000
+/** This many headers count as one more record. */
+const HEADERS_PER_RECORD = 8
 
 /** Batches that were read from the log but not yet fully delivered to the caller. */
 interface ReadAhead {
@@ -212,7 +214,7 @@ export class SourcePartition implements SourceLog {
     offset: number,
     consume: (record: RecordCursor) => boolean,
   ): void {
-    for (let seen = 0; seen < RECORDS_PER_CLOCK_CHECK; seen++) {
+    for (let seen = 0; seen < RECORDS_PER_CLOCK_CHECK; seen += 1 + cursor.headerCount / HEADERS_PER_RECORD) {
       if (!readAhead.isRecordDeclined && !cursor.next()) {
         readAhead.cursor = null
         readAhead.nextOffset = Math.max(readAhead.nextOffset, readAhead.batchEndOffset)

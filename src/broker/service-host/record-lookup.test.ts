@@ -3,12 +3,14 @@ import { promisesSettled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { encodeBatch, RecordCursor } from '../../protocol/records.ts'
 import type { BuiltInService } from '../../state-machine/service/define-service.ts'
 import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { RecordLookup } from './record-lookup.ts'
+import type { SourcePartition } from '../partition/service-input-partition.ts'
+import { OffsetSearch, RecordLookup } from './record-lookup.ts'
 
 const TOPIC_ID = 'waiting room id ' as Uuid
 const RECREATED_TOPIC_ID = 'made again later' as Uuid
@@ -73,4 +75,29 @@ it('retries topic creation promptly only if the controller was unavailable', asy
   }
   expect(attempts.filter((name) => name === 'unreached')).toHaveLength(10)
   expect(attempts.filter((name) => name === 'refused')).toHaveLength(1)
+})
+
+async function find(batch: Buffer, offsets: readonly number[], recordBytesMax: number) {
+  const visit: SourcePartition['visit'] = async (_, consume) => {
+    const cursor = new RecordCursor(batch)
+    while (cursor.next() && consume(cursor));
+    return cursor.offset
+  }
+  const search = new OffsetSearch({ startOffset: 0, visit } as SourcePartition, offsets, recordBytesMax)
+  await search.run(1)
+  return search.records
+}
+
+it('measures a header name with invalid UTF-8 as a service would write it', async () => {
+  const key = 'x'.repeat(500)
+  const batch = encodeBatch({ records: [{ key: null, value: null, headers: [{ key, value: null }] }] })
+  expect(await find(batch, [0], 1_000)).toMatchObject([{ headers: [{ key }] }])
+  batch.fill(0xff, batch.indexOf(key), batch.indexOf(key) + key.length)
+  expect(await find(batch, [0], 1_000)).toMatchObject([{ isTooLarge: true }])
+})
+
+it('counts empty headers towards the size of a result', async () => {
+  const headers = Array(10_000).fill({ key: '', value: null })
+  const batch = encodeBatch({ records: Array(6).fill({ key: null, value: null, headers }) })
+  expect(await find(batch, [0, 1, 2, 3, 4, 5], 100_000)).toHaveLength(4)
 })

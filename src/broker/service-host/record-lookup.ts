@@ -2,6 +2,7 @@ import { rethrowAssertion } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { type Infer, integerInRange, listOf, objectOf, optional } from '../../base/peer-schemas.ts'
+import { contentBytes, decodedBytes } from '../../protocol/record-fields.ts'
 import type { RecordCursor } from '../../protocol/records.ts'
 import type { BuiltInService } from '../../state-machine/service/define-service.ts'
 import { cloneRecord } from '../../state-machine/service/input/source-log.ts'
@@ -203,7 +204,10 @@ export class OffsetSearch {
       this.#nextIndex++
       const byteLength = cursor.recordEnd - cursor.recordPosition
       const { id: source, topic } = this.#source
-      if (byteLength > this.#recordBytesMax) {
+      const record = byteLength > this.#recordBytesMax ? null : cloneRecord(cursor)
+      if (record !== null) this.#byteLength += Math.max(byteLength, decodedBytes(record))
+      // Decoding triples the size of a header name that is not valid UTF-8.
+      if (record === null || contentBytes(record) > this.#recordBytesMax) {
         const { offset, timestamp, leaderEpoch } = cursor
         this.records.push({
           source,
@@ -216,10 +220,7 @@ export class OffsetSearch {
           headers: [],
           isTooLarge: true,
         })
-      } else {
-        this.#byteLength += byteLength
-        this.records.push({ source, topic, ...cloneRecord(cursor) })
-      }
+      } else this.records.push({ source, topic, ...record })
     }
     const next = this.#offsets[this.#nextIndex]
     return next !== undefined && next - cursor.offset <= SCAN_GAP_MAX

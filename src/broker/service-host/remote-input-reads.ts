@@ -4,6 +4,7 @@ import type { Environment } from '../../base/environment.ts'
 import { integerInRange } from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
 import { batchMaxTimestamp } from '../../protocol/record-batch.ts'
+import { decodedBytes } from '../../protocol/record-fields.ts'
 import type { RecordCursor, StoredRecord } from '../../protocol/records.ts'
 import type { ServiceSources } from '../../state-machine/service/define-service.ts'
 import { cloneRecord } from '../../state-machine/service/input/source-log.ts'
@@ -18,6 +19,8 @@ import { SourcePartitionCache } from './source-partition-cache.ts'
 const LONG_POLL_TIMEOUT_MS = 25_000
 /** The maximum number of records per read. Processing them takes about a millisecond. */
 const PAGE_RECORDS_MAX = 250
+/** A read ends after the record that reaches this decoded size. */
+const PAGE_BYTES_MAX = 1024 * 1024
 
 /**
  * Gives built-in services the equivalents of ListOffsets and Fetch, which run on any partition's leader.
@@ -93,9 +96,12 @@ async function readPage(
   const fromOffset = Math.max(offset, startOffset)
   if (fromOffset >= lastStableOffset) return { startOffset, endOffset: fromOffset, records: [] }
   const records: StoredRecord[] = []
+  let bytes = 0
   const addRecord = (cursor: RecordCursor): boolean => {
-    if (records.length === PAGE_RECORDS_MAX) return false
-    records.push(cloneRecord(cursor))
+    if (records.length === PAGE_RECORDS_MAX || bytes >= PAGE_BYTES_MAX) return false
+    const record = cloneRecord(cursor)
+    records.push(record)
+    bytes += decodedBytes(record)
     return true
   }
   const endOffset = await source.visit(fromOffset, addRecord).catch(rethrowAssertion)

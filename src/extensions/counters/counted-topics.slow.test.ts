@@ -173,8 +173,8 @@ it('rejects a record with over 1,000 items, or skips it if it predates counter.e
     (await produce(client, 'many', encodeBatch({ records: [recordOf(count)], compression: 'gzip' })))
       .errorCode
   await broker.createTopic(client, 'many')
-  // The events for 60,000 items would not fit in one batch of the counter log.
-  for (const count of [1, 60_000, 1_000]) expect(await write(count)).toBe(0)
+  expect(await write(60_000)).toBe(ERROR_CODES.INVALID_RECORD)
+  for (const count of [1, 10_000, 1_000]) expect(await write(count)).toBe(0)
   await runCli(broker.port, 'config set topic many counter.enable=true')
   expect(await exactValue('many', 'home')).toBe('2')
   expect(await write(1_001)).toBe(ERROR_CODES.INVALID_RECORD)

@@ -30,6 +30,12 @@ const DEFINITION_BYTES_MAX = 100_000
 const URL_PARAMETERS_MAX = 50
 const TOPIC_NAME = /^(?!\.{1,2}$)[A-Za-z0-9._-]{1,249}$/
 const INTERNAL_TOPIC_PREFIX = '__'
+/** Matches a PEM private key after `-----BEGIN `, if it is no larger than a 4,096-bit RSA key. */
+const PRIVATE_KEY_BLOCK = /^(?:RSA |EC )?PRIVATE KEY-----([\w+/=\s]{1,3400})-----END /
+/** Matches the start of a DER private key in hex, up to its version. */
+const KEY_PREFIX = /^30(?:[0-7].|81..|82....)02010[01]/
+/** Matches what follows the version: PKCS #1, SEC 1, or the PKCS #8 algorithm RSA, EC, Ed25519 or Ed448. */
+const KEY_TYPE = /^(?:02|04|30[0-7].06(?:092a864886f70d0101|072a8648ce3d0201|032b657[01]))/
 
 /**
  * Extracts the webhook definition from a request body, dropping the name, the secret and read-only fields.
@@ -136,6 +142,8 @@ function validateWebhookTls(tls: TlsIdentity = {}): string | null {
   if (tls.certificate === undefined) return null
   const certificate = parseCertificate(tls.certificate)
   if (certificate === null) return "the webhook's tls.certificate does not contain a valid PEM certificate"
+  if (!hasOnlyCheapKeys(tls.key!))
+    return "the webhook's tls.key must be an unencrypted ECDSA or EdDSA key, or an RSA key of up to 4096 bits"
   return isKeyOf(certificate, tls.key!)
     ? null
     : "the webhook's tls.key does not match tls.certificate, or is not a valid unencrypted private key"
@@ -144,6 +152,19 @@ function validateWebhookTls(tls: TlsIdentity = {}): string | null {
 /** Returns the first certificate in PEM text, or null if it cannot be parsed. */
 function parseCertificate(pem: string): X509Certificate | null {
   return tryOrNull(() => new X509Certificate(pem))
+}
+
+/**
+ * Checks the size and type of the keys in PEM text without OpenSSL, which blocks the event loop for minutes while
+ * it parses a crafted DSA key or signs with a huge RSA key.
+ */
+function hasOnlyCheapKeys(pem: string): boolean {
+  const blocks = pem.split('-----BEGIN ').slice(1)
+  return blocks.every((block) => {
+    if (/^(?:CERTIFICATE|EC PARAMETERS)-----/.test(block)) return true
+    const der = Buffer.from(PRIVATE_KEY_BLOCK.exec(block)?.[1] ?? '', 'base64').toString('hex')
+    return KEY_PREFIX.test(der) && KEY_TYPE.test(der.replace(KEY_PREFIX, ''))
+  })
 }
 
 function isKeyOf(certificate: X509Certificate, pem: string): boolean {

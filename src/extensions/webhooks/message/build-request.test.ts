@@ -155,6 +155,12 @@ describe('a webhook request', () => {
     expect(buildRequest({}, record('')).headers['webhook-tombstone']).toBeUndefined()
   })
 
+  it.each(WEBHOOK_MODES)('omits huge record headers in mode %s', (mode) => {
+    const huge = '\0'.repeat(100_000)
+    const { headers, text } = buildRequest({ mode }, record('x', { ce_x: huge, 'event-type': huge }))
+    expect(JSON.stringify(headers).length + text.length).toBeLessThan(2_000)
+  })
+
   it('omits oversized key and event type headers', () => {
     const message = { ...record('x', { 'event-type': 'x'.repeat(2_000) }), key: Buffer.alloc(500, 0xff) }
     const { headers } = buildRequest({ mode: 'github' }, message)

@@ -1,5 +1,5 @@
 import type { OutboundRequest } from '../../../base/http-sender.ts'
-import { headerText } from '../../../protocol/record-fields.ts'
+import { contentBytes, headerText } from '../../../protocol/record-fields.ts'
 import { LOGGED_RESPONSE_BYTES_MAX, WEBHOOK_DEFAULTS } from '../definition.ts'
 import { eventTypeOf } from '../filter/parsed-record.ts'
 import type { Webhook } from '../state/commands.ts'
@@ -15,6 +15,9 @@ import { HEADER_VALUE_BYTES_MAX, percentEncodeHeader } from './headers.ts'
 import type { MessageSettings } from './settings.ts'
 import { githubSignature, standardSignatures, stripeSignature } from './signatures.ts'
 import type { WebhookContent, WebhookMessage } from './webhook-message.ts'
+
+/** The total size of the record headers that a request can contain. Encoding makes them up to 9 times as large. */
+const RECORD_HEADER_BYTES_MAX = 64 * 1024
 
 /** The body of a request and all its headers, whose names are lower case. */
 interface WebhookRequest {
@@ -53,7 +56,7 @@ export function buildWebhookRequest(
   webhookId: string | null = null,
 ): WebhookRequest {
   const { mode = 'standard' } = settings
-  const { headers: contentHeaders, body } = contentOf(settings, message)
+  const { headers: contentHeaders, body } = contentOf(settings, withBoundedHeaders(message))
   const headers: Record<string, string> = { 'user-agent': 'Millrace', ...contentHeaders }
   if (settings.headers !== undefined)
     for (const name of Object.keys(settings.headers)) headers[name.toLowerCase()] = settings.headers[name]!
@@ -82,6 +85,19 @@ export function buildWebhookRequest(
 /** Returns the symmetric secrets, which the receiver also has. Ed25519 private keys are excluded. */
 function sharedSecrets(secrets: readonly string[]): readonly string[] {
   return secrets.filter((secret) => !secret.startsWith('whsk_'))
+}
+
+/** Drops the record headers that do not fit in `RECORD_HEADER_BYTES_MAX`. */
+function withBoundedHeaders(message: WebhookMessage): WebhookMessage {
+  let bytesLeft = RECORD_HEADER_BYTES_MAX
+  if (contentBytes({ headers: message.headers }) <= bytesLeft) return message
+  const headers = message.headers.filter((header) => {
+    const bytes = contentBytes({ headers: [header] })
+    if (bytes > bytesLeft) return false
+    bytesLeft -= bytes
+    return true
+  })
+  return { ...message, headers }
 }
 
 function contentOf(settings: MessageSettings, message: WebhookMessage): WebhookContent {

@@ -5,7 +5,7 @@ import {
   WEBHOOK_ENDPOINT_HEADER,
 } from '../../../model/formats/scheduled-webhook-records.ts'
 import type { Keyring } from '../../../model/security/keyring.ts'
-import { headerText, textHeader } from '../../../protocol/record-fields.ts'
+import { contentBytes, headerText, RECORD_HEADERS_MAX, textHeader } from '../../../protocol/record-fields.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'
 import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import { MESSAGE_ID_HEADERS } from '../message/message-id.ts'
@@ -15,8 +15,8 @@ const SIGNATURE_HEADER = 'webhook-redrive-signature'
 /** Matches the message IDs that brokers assign to records and to schedule runs. Both are predictable. */
 const BROKER_MESSAGE_ID = /^msg_[0-9A-Za-z]{22}_|@\d{4}-\d\d-\d\dT[\d:]{8}~/
 const PRODUCER_ID_SUFFIX = '+producer'
-/** A redrive reads no record with more headers. Hashing many more would block the event loop. */
-const SIGNED_HEADERS_MAX = 10_000
+/** Hashing much larger headers would block the event loop. */
+const SIGNED_HEADER_BYTES_MAX = 1024 * 1024
 
 /**
  * Returns the headers of a dead letter, preceded by a signature of the record that a redrive will write to the
@@ -24,7 +24,7 @@ const SIGNED_HEADERS_MAX = 10_000
  */
 export function signForRedrive(letter: SourceRecord, keyring: Keyring): readonly RecordHeader[] {
   const headers = letter.headers.filter(({ key }) => key !== SIGNATURE_HEADER)
-  if (keyring.keyIds.length === 0 || headers.length > SIGNED_HEADERS_MAX) return headers
+  if (keyring.keyIds.length === 0 || !isSignable(headers)) return headers
   const redriven = { ...letter, headers: headers.filter(({ key }) => !isFailureHeader(key)) }
   return [textHeader(SIGNATURE_HEADER, keyring.encrypt('', signedContent(redriven))), ...headers]
 }
@@ -55,8 +55,12 @@ function isBrokerHeader({ key, value }: RecordHeader): boolean {
   )
 }
 
+function isSignable(headers: readonly RecordHeader[]): boolean {
+  return headers.length <= RECORD_HEADERS_MAX && contentBytes({ headers }) <= SIGNED_HEADER_BYTES_MAX
+}
+
 function isSigned(record: SourceRecord, keyring: Keyring): boolean {
-  if (record.headers.length > SIGNED_HEADERS_MAX) return false
+  if (!isSignable(record.headers)) return false
   const [signature, ...headers] = record.headers
   // The redrive count changes after signing, so it must have no room for other content.
   const count = headerText(headers, REDRIVE_COUNT_HEADER) ?? ''

@@ -1,4 +1,4 @@
-import { contentBytes } from '../../../protocol/record-fields.ts'
+import { contentBytes, decodedBytes } from '../../../protocol/record-fields.ts'
 import type { DeadLetter } from '../../../state-machine/service/outbox/dead-letter.ts'
 import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
 import type { EffectRecord, PartitionId } from '../../../state-machine/service/service-machine.ts'
@@ -189,7 +189,7 @@ export class ProgressCommitter {
     const { id, webhook } = progress.dispatcher
     const record = webhookDeadLetter(delivery.record!, id, attempt.outcome, this.#dependencies.keyring)
     const historyRecord = attemptRecord(delivery, attempt)
-    const byteLength = contentBytes(record) + contentBytes(historyRecord)
+    const byteLength = decodedBytes(record) + contentBytes(historyRecord)
     this.#dependencies.store.counts.dead++
     // A webhook that no longer has the topic may belong to a user who cannot read it.
     if (
