@@ -514,3 +514,21 @@ it('keeps the states of the queues that have no metric series of their own', () 
   const samples = [...fixture.machine.samples('millrace_jobs')].filter(({ value }) => value > 0)
   expect(samples).toEqual([{ labels: { queue: '__other', state: 'waiting' }, value: 2 }])
 })
+
+it('repeats the status of a dropped result after retention has removed the job', () => {
+  fixture = new SchedulerFixture(NOON, limitedMemory(20_000))
+  put({ retention_jobs: 0 })
+  enqueue({})
+  const jobs = take()
+  for (let round = 0; round < 2; round++)
+    expect(report('complete', jobs, { result: '1'.repeat(20_000) })).toEqual(['result-dropped'])
+})
+
+it('leaves memory for idempotency keys however many reports have receipts', () => {
+  const memory = limitedMemory(50_000, 100, 80)
+  fixture = new SchedulerFixture(NOON, memory)
+  put()
+  enqueue({})
+  for (let count = 0; count < 500; count++) report('release', take())
+  expect(memory.responses.freeBytes).toBeGreaterThanOrEqual(10_000)
+})

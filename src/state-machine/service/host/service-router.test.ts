@@ -156,6 +156,7 @@ function createFixture(options: FixtureOptions = {}) {
     name: 'word count',
     topic: { ensure: async () => true, partitionCount: () => 1 },
     codec: wordCodec,
+    cancellationOf: (command) => command,
     createMachine: (timerQueue) => {
       const machine = new Machine(timerQueue, 'output')
       machines.push(machine)
@@ -531,4 +532,23 @@ test('retries a due timer with a delay while the log rejects writes', async () =
     environment.advance(10)
   }
   expect(await host.query('a', { word: 'a' })).toEqual({ count: 1 })
+})
+
+test('a forwarded command is cancelled as its user if the forwarding broker disconnects', async () => {
+  const users: (string | null)[] = []
+  class Machine extends WordCount {
+    override decide(command: WordCommand, requestId: number, context: ServiceContext) {
+      users.push(context.principal)
+      return super.decide(command, requestId, context)
+    }
+  }
+  const { host, log } = createFixture({ Machine })
+  await host.partitions.lead(0, log)
+  const command = { kind: 'command', principal: 'ann', command: { kind: 'add', word: 'a', by: 1 } }
+  const onClose = (cancel: () => void) => {
+    queueMicrotask(cancel)
+    return () => {}
+  }
+  await host.partitions.handleForwarded(0, { command }, { onClose })
+  expect(users).toEqual(['ann', 'ann'])
 })

@@ -82,7 +82,9 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
         // Do not cancel a command with an Idempotency-Key: the client will retry to get the reply.
         if (request.kind !== 'command' || request.idempotency !== undefined) return null
         const command = options.cancellationOf?.(request.command) ?? null
-        return command === null ? null : { kind: 'command', command }
+        // Only the same user may release what the command has acquired, even if its fence is now stale.
+        const { fence: _, ...unfenced } = request
+        return command === null ? null : { ...unfenced, command }
       },
       createMachine: (_epoch, processor, partition, log) => {
         const poisonPills = getOrCreate(

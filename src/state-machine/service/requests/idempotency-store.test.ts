@@ -242,3 +242,24 @@ test("rejects a retry in an evicted slot, also after a checkpoint, and evicts no
   restarted.submit('plain', 'now', 2 * DAY_MS, 'bob')
   expect(memory.responses.of('ann').usedBytes).toBe(0)
 })
+
+test('serves short-lived clients for a day, and rejects their recent retries', () => {
+  const { submit } = createFixture([], limitedMemory(20_000, 100, 80))
+  for (let minute = 0; minute < 1_440; minute++) {
+    expect(submit(`millrace-slot:${minute}:1`, 'now', minute * 60_000)).toBe(minute + 1)
+    submit(`millrace-slot:${Math.max(0, minute - 100)}:1`, 'now', minute * 60_000)
+  }
+})
+
+test.each(['millrace-slot:', 'plain'])('remembers an old slot during a burst of %s keys', (prefix) => {
+  const { submit } = createFixture([], limitedMemory(20_000, 100, 80))
+  submit('millrace-slot:old:1')
+  for (let index = 0; index < 100; index++) submit(`${prefix}${index}:1`, 'now', DAY_MS / 2)
+  expect(submit('millrace-slot:old:1', 'now', DAY_MS / 2)).toEqual({ idempotencyError: 'response-lost' })
+})
+
+test("keys without a slot leave memory for the same user's slots", () => {
+  const { submit } = createFixture([], limitedMemory(20_000, 100, 80))
+  for (let index = 0; typeof submit(`${index}`) === 'number'; index++);
+  expect(submit('millrace-slot:a:1')).toBeTypeOf('number')
+})

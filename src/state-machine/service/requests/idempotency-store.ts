@@ -1,6 +1,6 @@
 import { Packr } from 'msgpackr'
 import { getOrCreate } from '../../../base/collections.ts'
-import type { MemoryPool } from '../../../base/memory-pool.ts'
+import type { MemoryAccount, MemoryPool } from '../../../base/memory-pool.ts'
 import { createProblemResponse, type ProblemKind } from '../../../endpoint/http-problem.ts'
 import type { HttpResponse } from '../../../endpoint/http-route.ts'
 import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
@@ -139,7 +139,7 @@ export class IdempotencyStore<Reply> {
     const advance = this.#sequenceAdvance(slotKey)
     if (advance < 0) return { idempotencyError: 'superseded' }
     const isReplacement = advance > 0 && this.#memory.of(userKey.user).freeBytes > -REPLACEMENT_SLACK_BYTES
-    const limit = isReplacement ? null : this.#checkMemory(userKey.user, nowMs)
+    const limit = isReplacement ? null : this.#checkMemory(userKey, nowMs)
     if (limit !== null) return { idempotencyError: 'too-many', limit }
     this.#pendingByKey.set(id, userKey)
     this.#pendingByRequestId.set(requestId, userKey)
@@ -163,9 +163,25 @@ export class IdempotencyStore<Reply> {
   }
 
   /** Returns null if another reply fits, if necessary after retiring idle slots. Otherwise returns the limit. */
-  #checkMemory(user: string, nowMs: number): string | null {
-    if (!this.#memory.of(user).fits(OVERHEAD_BYTES)) this.#retireIdleSlots(user, nowMs)
-    return this.#memory.of(user).rejection(OVERHEAD_BYTES)
+  #checkMemory(userKey: UserIdempotencyKey, nowMs: number): string | null {
+    if (this.#memoryOf(userKey).fits(OVERHEAD_BYTES)) return null
+    this.#retireIdleSlots(userKey.user, nowMs)
+    if (!this.#memoryOf(userKey).fits(OVERHEAD_BYTES)) this.#trimRetiredSlots(userKey.user, nowMs)
+    return this.#memoryOf(userKey).rejection(OVERHEAD_BYTES)
+  }
+
+  /** Replies without a slot cannot be evicted, so they must leave memory for the user's slots. */
+  #memoryOf({ user, key }: UserIdempotencyKey): MemoryAccount {
+    const account = this.#memory.of(user)
+    return SLOT_KEY.test(key) ? account : account.resource('the store for keys without a slot')
+  }
+
+  /** Frees retired slots if they cause the shortage. Short-lived clients would otherwise block a user for a day. */
+  #trimRetiredSlots(user: string, nowMs: number): void {
+    const retired = this.#retired.memoryOf(user)
+    const activeBytes = (this.#slots.get(user)?.size ?? 0) * SLOT_BYTES
+    if (retired.usedBytes > activeBytes && !retired.fits(OVERHEAD_BYTES))
+      this.#retired.removeOldest(user, nowMs)
   }
 
   #retireIdleSlots(user: string, nowMs: number): void {
@@ -230,7 +246,7 @@ export class IdempotencyStore<Reply> {
       getOrCreate(slots, slotId, () => ({ sequence, replyIds: new Set<string>() })).replyIds.add(id)
     }
     this.#stored.set(id, stored)
-    this.#memory.of(user).add(bytesOf(stored))
+    this.#memoryOf(stored).add(bytesOf(stored))
   }
 
   *checkpoint(): Generator<InternalEvent, void, undefined> {
@@ -266,7 +282,7 @@ export class IdempotencyStore<Reply> {
     const stored = this.#stored.get(key)
     if (stored === undefined) return
     this.#stored.delete(key)
-    this.#memory.of(stored.user).add(-bytesOf(stored))
+    this.#memoryOf(stored).add(-bytesOf(stored))
     const slotId = parseSlotKey(stored)?.slotId
     if (slotId === undefined) return
     const slots = this.#slots.get(stored.user)!

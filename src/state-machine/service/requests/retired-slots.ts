@@ -1,9 +1,10 @@
 import { chunksOf, getOrCreate } from '../../../base/collections.ts'
-import type { MemoryPool } from '../../../base/memory-pool.ts'
+import type { MemoryAccount, MemoryPool } from '../../../base/memory-pool.ts'
 import { elementHash, RANK_BITS, SPARSE_INDEX_BITS } from '../../../base/sketch/element-hash.ts'
 import type { RetiredSlotsEvent } from '../adapter/adapter-event.ts'
 
-const HOUR_MS = 3_600_000
+/** Slots are removed in groups of this duration. It is also their minimum retention. */
+const PERIOD_MS = 900_000
 /** The estimated memory of a retired slot. */
 const SLOT_BYTES = 64
 const CHECKPOINT_EVENT_SLOTS = 2_000
@@ -14,19 +15,23 @@ const CHECKPOINT_EVENT_SLOTS = 2_000
  */
 export class RetiredSlots {
   readonly #memory: MemoryPool
-  /** By user, the end of the hour in which the slot was last used, and the hash of its ID. */
+  /** By user, the end of the period in which the slot was last used, and the hash of its ID. */
   readonly #sequences = new Map<string, Map<number, Map<number, number>>>()
 
   constructor(memory: MemoryPool) {
     this.#memory = memory
   }
 
+  memoryOf(user: string): MemoryAccount {
+    return this.#memory.of(user).resource('the list of retired slots')
+  }
+
   /** Returns the highest sequence number with which a slot was retired, or -1. */
   sequenceOf(user: string, slotId: string): number {
-    const hours = this.#sequences.get(user)
-    if (hours === undefined) return -1
+    const periods = this.#sequences.get(user)
+    if (periods === undefined) return -1
     const hash = hashOf(slotId)
-    return Math.max(...Array.from(hours.values(), (sequences) => sequences.get(hash) ?? -1))
+    return Math.max(...Array.from(periods.values(), (sequences) => sequences.get(hash) ?? -1))
   }
 
   add(user: string, slotId: string, sequence: number, atMs: number): void {
@@ -34,27 +39,34 @@ export class RetiredSlots {
   }
 
   apply({ user, atMs, slots }: RetiredSlotsEvent): void {
-    const hours = getOrCreate(this.#sequences, user, () => new Map())
-    const sequences = getOrCreate(hours, Math.ceil(atMs / HOUR_MS) * HOUR_MS, () => new Map())
+    const periods = getOrCreate(this.#sequences, user, () => new Map())
+    const sequences = getOrCreate(periods, Math.ceil(atMs / PERIOD_MS) * PERIOD_MS, () => new Map())
     const countBefore = sequences.size
     for (const [hash, sequence] of slots) sequences.set(hash, Math.max(sequence, sequences.get(hash) ?? 0))
-    this.#memory.of(user).add((sequences.size - countBefore) * SLOT_BYTES)
+    this.memoryOf(user).add((sequences.size - countBefore) * SLOT_BYTES)
   }
 
   removeExpired(isExpired: (atMs: number) => boolean): void {
-    for (const [user, hours] of this.#sequences) {
-      for (const [atMs, { size }] of hours) {
-        if (!isExpired(atMs)) continue
-        hours.delete(atMs)
-        this.#memory.of(user).add(-size * SLOT_BYTES)
-      }
-      if (hours.size === 0) this.#sequences.delete(user)
-    }
+    for (const [user, periods] of this.#sequences)
+      for (const atMs of periods.keys()) if (isExpired(atMs)) this.#remove(user, atMs)
+  }
+
+  /** Removes the slots of a user's oldest period, unless their clients may still be retrying. */
+  removeOldest(user: string, nowMs: number): void {
+    const atMs = Math.min(...(this.#sequences.get(user)?.keys() ?? []))
+    if (nowMs - atMs >= PERIOD_MS) this.#remove(user, atMs)
+  }
+
+  #remove(user: string, atMs: number): void {
+    const periods = this.#sequences.get(user)!
+    this.memoryOf(user).add(-periods.get(atMs)!.size * SLOT_BYTES)
+    periods.delete(atMs)
+    if (periods.size === 0) this.#sequences.delete(user)
   }
 
   *checkpoint(): Generator<RetiredSlotsEvent, void, undefined> {
-    for (const [user, hours] of this.#sequences)
-      for (const [atMs, sequences] of hours)
+    for (const [user, periods] of this.#sequences)
+      for (const [atMs, sequences] of periods)
         for (const slots of chunksOf([...sequences], CHECKPOINT_EVENT_SLOTS))
           yield { kind: 'retired-slots', user, atMs, slots }
   }

@@ -41,7 +41,7 @@ it('keeps only the newest receipts of each user, and frees their memory', () => 
   const receipts = new ReportReceipts(responses)
   const event = { kind: 'receipts', queue: 'w', user: 'ann' } as const
   const has = (user: string, token: number) =>
-    receipts.has({ queue: 'w', user }, { id: 'j', token, action: 'fail' })
+    receipts.statusOf({ queue: 'w', user }, { id: 'j', token, action: 'fail' }) === 'ok'
   receipts.apply({
     ...event,
     added: Array.from({ length: RECEIPTS_MAX + 1 }, (_, token) => `fail ${token} j`),

@@ -1,10 +1,10 @@
 import { textBytes } from '../../../../base/byte-account.ts'
 import { sumBy } from '../../../../base/collections.ts'
-import type { MemoryPool } from '../../../../base/memory-pool.ts'
+import type { MemoryAccount, MemoryPool } from '../../../../base/memory-pool.ts'
 import { NO_CHANGE, type ServiceDecision } from '../../../../state-machine/service/service-machine.ts'
 import type { TimerChange } from '../../../../state-machine/state-machine.ts'
 import { StateMap } from '../../../../state-machine/state-map.ts'
-import type { DispatchCommand, JobReport } from '../job-commands.ts'
+import type { DispatchCommand, JobReport, ReportStatus } from '../job-commands.ts'
 
 /** The number of receipts that are kept per queue and user. */
 export const RECEIPTS_MAX = 1_000
@@ -13,6 +13,10 @@ export const RECEIPT_RETENTION_MS = 600_000
 /** The estimated memory of a receipt without its text, and of a reporter's empty set with its timer. */
 const RECEIPT_BYTES = 100
 const REPORTER_BYTES = 1_500
+
+const COMPLETION_STATUSES = ['ok', 'result-dropped'] as const
+
+type AcceptedReport = readonly [JobReport, ReportStatus]
 
 /** A user that reports on the work of a queue. */
 interface Reporter {
@@ -27,7 +31,7 @@ export interface ReceiptsEvent extends Reporter {
 }
 
 /**
- * Remembers recent reports that ended a lease, so that their repetition also returns `ok`. A job or run stores
+ * Remembers recent reports that ended a lease, so that their repetition gets the same status. A job or run stores
  * only its last result, and only until it is removed.
  */
 export class ReportReceipts {
@@ -38,17 +42,25 @@ export class ReportReceipts {
     this.#memory = memory
   }
 
-  has(reporter: Reporter, report: JobReport): boolean {
-    return this.#entries.get(keyOf(reporter))?.receipts.has(receiptOf(report)) === true
+  /** Returns the status with which a report was accepted, or undefined if it has no receipt. */
+  statusOf(reporter: Reporter, report: JobReport): ReportStatus | undefined {
+    const receipts = this.#entries.get(keyOf(reporter))?.receipts
+    const statuses = report.action === 'complete' ? COMPLETION_STATUSES : (['ok'] as const)
+    return statuses.find((status) => receipts?.has(receiptOf([report, status])))
+  }
+
+  /** Receipts share their pool with idempotency keys, without which an SDK cannot enqueue. */
+  #memoryOf(user: string | null): MemoryAccount {
+    return this.#memory.of(user).resource('the list of report receipts')
   }
 
   /** Returns the decision that stores receipts for accepted reports, if the user has the memory for them. */
   add(
     reporter: Reporter,
-    reports: readonly JobReport[],
+    reports: readonly AcceptedReport[],
   ): ServiceDecision<DispatchCommand, ReceiptsEvent, never> {
     const added = reports.map(receiptOf)
-    if (!this.#memory.of(reporter.user).fits(REPORTER_BYTES + sumBy(added, bytesOf))) return NO_CHANGE
+    if (!this.#memoryOf(reporter.user).fits(REPORTER_BYTES + sumBy(added, bytesOf))) return NO_CHANGE
     return { events: [{ kind: 'receipts', ...reporter, added }], timers: [expiryTimer(reporter)] }
   }
 
@@ -59,7 +71,7 @@ export class ReportReceipts {
 
   apply({ queue, user, added }: ReceiptsEvent): void {
     const key = keyOf({ queue, user })
-    const account = this.#memory.of(user)
+    const account = this.#memoryOf(user)
     if (!this.#entries.has(key)) {
       this.#entries.set(key, { queue, user, receipts: new Set() })
       account.add(REPORTER_BYTES)
@@ -88,8 +100,8 @@ function keyOf({ queue, user }: Reporter): string {
   return JSON.stringify([queue, user])
 }
 
-function receiptOf({ id, token, action }: JobReport): string {
-  return [action, token, id].join(' ')
+function receiptOf([{ id, token, action }, status]: AcceptedReport): string {
+  return [status === 'ok' ? action : status, token, id].join(' ')
 }
 
 function bytesOf(receipt: string): number {

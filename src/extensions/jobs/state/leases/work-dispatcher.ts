@@ -152,13 +152,15 @@ export class WorkDispatcher<RunEvent> {
     const statuses = yield* this.#report(queue, user, reports, context)
     const needsReceipt = ({ id, action }: JobReport) =>
       action === 'complete' ? !this.sourceOf(id).retainsCompleted(queue) : action !== 'renew'
-    const accepted = reports.filter(
-      (report, index) =>
-        statuses[index] === 'ok' && needsReceipt(report) && !this.#receipts.has({ queue, user }, report),
-    )
+    const earlierStatusOf = (report: JobReport) => this.#receipts.statusOf({ queue, user }, report)
+    const accepted = reports
+      .map((report, index) => [report, statuses[index]!] as const)
+      .filter(
+        ([report, status]) => status !== 'lease-lost' && needsReceipt(report) && !earlierStatusOf(report),
+      )
     if (accepted.length > 0) yield this.#receipts.add({ queue, user }, accepted)
     return statuses.map((status, index) =>
-      status === 'lease-lost' && this.#receipts.has({ queue, user }, reports[index]!) ? 'ok' : status,
+      status === 'lease-lost' ? (earlierStatusOf(reports[index]!) ?? status) : status,
     )
   }
 

@@ -1,6 +1,7 @@
 import { assert, beforeEach, describe, expect, it } from 'vitest'
 import { expectCheckpointEquivalence } from '../../../../../test/support/checkers/checkpoint-equivalence.ts'
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
+import { limitedMemory } from '../../../../../test/support/fakes/service-memory-budget.ts'
 import { SchedulerFixture, stepsOf } from '../../../../../test/support/fixtures/scheduler-fixture.ts'
 import type { LeasedJob } from '../../../jobs/state/job-commands.ts'
 import type { OverlapPolicy, ScheduleDefinition } from '../../definition.ts'
@@ -282,4 +283,16 @@ describe('a run that is queued when the target changes', () => {
     expect(runsOf('a')).toEqual(['0 completed', '0 completed', '0 completed'])
     expect(fixture.fired).toHaveLength(3)
   })
+})
+
+it('starts runs although another queue of the same owner has no workers', () => {
+  const memory = limitedMemory(50_000, 100, 80)
+  fixture = new SchedulerFixture(NOON, memory)
+  put('a', { pattern: '@manually' })
+  put('b', { overlap: 'allow_all', target: { worker: 'idle' } })
+  fixture.pass(100 * MINUTE)
+  expect(fixture.execute({ kind: 'trigger', id: 'a' }).kind).toBe('triggered')
+  put('b')
+  for (const id of ['a', 'b']) fixture.execute({ kind: 'delete', id })
+  expect(memory.state.usedBytes).toBe(0)
 })

@@ -1,6 +1,6 @@
 import { textBytes } from '../../../../base/byte-account.ts'
 import { addTo } from '../../../../base/collections.ts'
-import type { MemoryPool } from '../../../../base/memory-pool.ts'
+import type { MemoryAccount, MemoryPool } from '../../../../base/memory-pool.ts'
 import type { PageRequest } from '../../../../base/page-collector.ts'
 import { SortedStringSet } from '../../../../base/sorted-string-set.ts'
 import { calendarMsOf, type DecisionContext } from '../../../../state-machine/state-machine.ts'
@@ -257,9 +257,16 @@ export class ScheduleStore {
   }
 
   /** Counts a schedule towards its owner's memory and its worker queue, or stops counting it. */
-  #charge({ schedule: { id, owner, definition }, byteLength }: Omit<Entry, 'timerId'>, sign: 1 | -1): void {
+  #charge({ schedule, byteLength }: Omit<Entry, 'timerId'>, sign: 1 | -1): void {
+    const { id, owner, definition } = schedule
     if (definition.target.worker !== undefined) addTo(this.#workerTargets, definition.target.worker, sign)
-    this.#memory.of(owner?.name).add(sign * (byteLength + (this.#runBytes.get(id) ?? 0)))
+    this.#memory.of(owner?.name).add(sign * byteLength)
+    this.#runMemoryOf(schedule).add(sign * (this.#runBytes.get(id) ?? 0))
+  }
+
+  /** Runs pile up in a queue without workers, and must leave memory for the owner's other queues. */
+  #runMemoryOf({ owner, definition }: NamedSchedule): MemoryAccount {
+    return this.#memory.of(owner?.name).resource(`queue ${definition.target.worker ?? ''}`)
   }
 
   /** Charges a schedule's owner for the current size of its runs. */
@@ -268,7 +275,7 @@ export class ScheduleStore {
     const schedule = growth === 0 ? undefined : this.get(id)
     if (schedule === undefined) return
     this.#runBytes.set(id, bytes)
-    this.#memory.of(schedule.owner?.name).add(growth)
+    this.#runMemoryOf(schedule).add(growth)
   }
 
   /**
@@ -291,8 +298,8 @@ export class ScheduleStore {
   }
 
   /** Returns whether the memory limit of a schedule's owner allows `bytes` more for a run. */
-  canGrow({ owner }: NamedSchedule, bytes: number): boolean {
-    return this.#memory.of(owner?.name).canGrow(bytes)
+  canGrow(schedule: NamedSchedule, bytes: number): boolean {
+    return this.#runMemoryOf(schedule).canGrow(bytes)
   }
 
   #setEntry(schedule: StoredSchedule, byteLength: number): void {
