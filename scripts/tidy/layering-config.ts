@@ -435,7 +435,11 @@ export const EDGES: readonly Edge[] = [
   { files: ['src/gateway/http/load-router.ts'], modules: ['node:module'] },
   { files: ['src/base/ip-network.ts'], modules: ['node:module', 'node:net'], isPure: true },
   {
-    files: ['src/gateway/resp/resp-connection.ts', 'src/gateway/resp/resp-listener.ts'],
+    files: [
+      'src/gateway/resp/resp-connection.ts',
+      'src/gateway/resp/resp-listener.ts',
+      'src/gateway/resp/write-stall-detector.ts',
+    ],
     modules: ['node:net'],
   },
   {

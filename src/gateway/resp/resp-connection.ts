@@ -20,6 +20,7 @@ import { type PendingReplies, ReplyQueue } from './reply-queue.ts'
 import type { RespClient, RespCommandTable, RespServerCommand } from './resp-command-table.ts'
 import { RespInputBuffer } from './resp-input-buffer.ts'
 import { RespLogin } from './resp-login.ts'
+import { WriteStallDetector } from './write-stall-detector.ts'
 
 /**
  * The maximum number of commands awaiting a reply on one connection. At this limit, the connection stops
@@ -62,6 +63,7 @@ const COMMANDS_LIMIT_NAME = 'Redis commands in progress'
 const OVERLOADED = respError(`BUSY too many ${COMMANDS_LIMIT_NAME}; try again`)
 const OUT_OF_MEMORY = `OOM too many commands and replies are buffered (${MEMORY_LIMIT_NAME})`
 const PIPELINE_STALLED = `a Redis pipeline stalled because its client reads no replies; send shorter pipelines, or raise ${MEMORY_LIMIT_NAME}`
+const NOT_RUN = `-ERR pipeline too large: this command and the later ones were not run; send shorter pipelines\r\n`
 const INTERNAL_ERROR = respError(
   'ERR internal error while running the command; see the broker log for details',
 )
@@ -118,6 +120,13 @@ export class RespConnection implements RespClient, DirectReader {
   #hasDeferredInput = false
   #isResumeScheduled = false
   #isBufferingReplies = false
+  /** Set while the buffers for both input and replies are full. */
+  #stall: WriteStallDetector | null = null
+  /**
+   * The number of rejected commands whose errors are not queued yet, or null unless a pipeline has deadlocked.
+   * Rejecting the rest lets the client finish writing. After a timeout, it would resend the commands that ran.
+   */
+  #rejectedCount: number | null = null
   /**
    * Whether new commands are processed. Once false, the connection ends after all pending replies are sent.
    */
@@ -226,6 +235,7 @@ export class RespConnection implements RespClient, DirectReader {
     this.#isAcceptingCommands = false
     this.#input.drop(this.#input.length)
     this.#replies.output = ''
+    this.#stall?.stop()
     this.#socket.destroy()
     this.session?.close()
     this.#onClosed(this)
@@ -243,7 +253,7 @@ export class RespConnection implements RespClient, DirectReader {
       return
     }
     const { bytesRead, bytesWritten, writableLength } = this.#socket
-    const transferredBytes = bytesRead + bytesWritten - writableLength
+    const transferredBytes = (this.#rejectedCount === null ? bytesRead : 0) + bytesWritten - writableLength
     const isWaiting = this.#replies.count > 0 && writableLength === 0
     if (transferredBytes !== this.#transferredBytes || isWaiting) {
       this.#transferredBytes = transferredBytes
@@ -255,7 +265,6 @@ export class RespConnection implements RespClient, DirectReader {
       if (idleMs >= LINGER_MS_MAX) this.destroy()
     } else if (writableLength > 0) {
       if (idleMs >= STALL_MS_MAX) this.disconnect('client stopped reading replies')
-      else if (!this.#isReading) this.#context.log.log('warn', PIPELINE_STALLED, { client: this.address })
     } else if (this.#input.length > 0 || this.#skipping !== null) {
       if (idleMs >= STALL_MS_MAX)
         this.#endWithError('ERR Protocol error: timed out waiting for the rest of a command')
@@ -264,7 +273,11 @@ export class RespConnection implements RespClient, DirectReader {
 
   #onData(bytes: Buffer, count: number): void {
     if (!this.#isAcceptingCommands) return
-    const { environment } = this.#context
+    const { environment, log } = this.#context
+    if (this.#stall?.isStalled) {
+      this.#rejectedCount ??= 0
+      log.log('warn', PIPELINE_STALLED, { client: this.address })
+    }
     const { queue } = this.#slot.account
     const startedMs = environment.monotonicMs()
     const { length } = this.#input
@@ -282,7 +295,7 @@ export class RespConnection implements RespClient, DirectReader {
   }
 
   #handleInput(): void {
-    if (!this.#isAcceptingCommands) return
+    if (!this.#isAcceptingCommands || this.#input.length === 0) return
     const position = this.#handleAll(this.#input.bytes, 0, this.#input.length)
     this.#input.drop(this.#isAcceptingCommands ? position : this.#input.length)
   }
@@ -297,6 +310,7 @@ export class RespConnection implements RespClient, DirectReader {
   }
 
   get #canProceed(): boolean {
+    if (this.#rejectedCount !== null) return true
     if (this.#isBackedUp(this.#unsentBytes) || this.login.isInProgress) return false
     const { count } = this.#replies
     if (count === 0) return true
@@ -344,6 +358,10 @@ export class RespConnection implements RespClient, DirectReader {
 
   /** Runs the most recently parsed command. Returns false if it must wait, and be parsed again. */
   #handle(): boolean {
+    if (this.#rejectedCount !== null) {
+      this.#rejectedCount++
+      return true
+    }
     const { commands, reader } = this.#context
     const command = commands.find(reader)
     if ('error' in command) {
@@ -464,6 +482,7 @@ export class RespConnection implements RespClient, DirectReader {
   /** Writes buffered replies, updates the memory accounting, and pauses or resumes reading. */
   #flush(): void {
     if (this.#isClosed || this.#isEnded) return
+    if (this.#rejectedCount !== null) this.#queueRejections(this.#rejectedCount)
     if (this.#replies.output !== '') {
       this.#socket.write(this.#replies.output, 'latin1')
       this.#replies.output = ''
@@ -484,14 +503,36 @@ export class RespConnection implements RespClient, DirectReader {
     this.session?.setPaused(this.#isBackedUp(this.#replies.awaitsSession ? unsentBytes : this.#chargedBytes))
     if (this.#isInputEnded && !this.#hasDeferredInput) this.#isAcceptingCommands = false
     if (this.#hasDeferredInput && this.#isAcceptingCommands && this.#canProceed) this.#scheduleResume()
-    if (!this.#isAcceptingCommands && !this.#isEnded && this.#replies.count === 0) {
+    if (!this.#isAcceptingCommands && !this.#isEnded && this.#replies.count === 0 && !this.#rejectedCount) {
       this.#isEnded = true
       this.#input.drop(this.#input.length)
       this.#socket.end()
     }
     // While closing, keep reading and discard the input. The client receives the last reply only if no input
     // is left unread.
-    this.#setReading(!this.#isAcceptingCommands || this.#wantsInput)
+    const wantsInput = !this.#isAcceptingCommands || this.#wantsInput
+    this.#watchForStall(!wantsInput && unsentBytes > 0 && this.#isBackedUp(unsentBytes) && !this.#canProceed)
+    this.#setReading(wantsInput || this.#stall?.isStalled === true)
+  }
+
+  /** After a stall, reading resumes. Further input shows that the client is blocked in a write. */
+  #watchForStall(isBlocked: boolean): void {
+    if (isBlocked && this.login.authError === null)
+      this.#stall ??= new WriteStallDetector(this.#socket, this.#context.environment, this.#runScheduledFlush)
+    else {
+      this.#stall?.stop()
+      this.#stall = null
+    }
+  }
+
+  /** Queues errors as fast as the client reads. Then ends the connection, because MULTI or AUTH may be missing. */
+  #queueRejections(rejectedCount: number): void {
+    if (this.#replies.count > 0 || this.#socket.writableNeedDrain) return
+    const count = Math.min(rejectedCount, PENDING_COMMANDS_MAX)
+    this.#replies.add(NOT_RUN.repeat(count))
+    this.#rejectedCount = rejectedCount - count
+    if (this.#rejectedCount > 0) this.#scheduleResume()
+    else if (this.#input.length === 0) this.#isAcceptingCommands = false
   }
 
   get #wantsInput(): boolean {
@@ -510,6 +551,7 @@ export class RespConnection implements RespClient, DirectReader {
    * than their commands, so this lets a client finish writing a pipeline that exceeds the input buffer.
    */
   get #shouldBufferReplies(): boolean {
+    if (this.#rejectedCount !== null) return false
     if (!this.#hasDeferredInput || !this.#slot.fits(BLOCKED_INPUT_BYTES_MAX)) return false
     return this.#isBufferingReplies || (this.#input.length >= LONG_PIPELINE_BYTES && !this.#canBufferInput)
   }

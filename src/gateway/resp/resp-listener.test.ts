@@ -207,6 +207,23 @@ describe('RESP listener', () => {
     expect(connection.isClosed).toBe(false)
   })
 
+  it('rejects the rest of a pipeline whose replies do not fit, so that the client does not resend it', async () => {
+    const { client, environment } = await startListener()
+    const connection = client()
+    const [word, count] = ['w'.repeat(10_000), 6_000]
+    connection.socket.pause()
+    connection.socket.write(`*2\r\n$4\r\nECHO\r\n$${word.length}\r\n${word}\r\n`.repeat(count))
+    await until(() => {
+      environment.advance(2)
+      return connection.socket.writableLength === 0
+    })
+    connection.socket.resume()
+    await until(() => connection.isClosed)
+    const replyTypes = connection.received.match(/^[$-]/gm)!.join('')
+    expect(replyTypes).toMatch(/^\$+-+$/)
+    expect(replyTypes).toHaveLength(count)
+  })
+
   it('rejects connections beyond the connection limit or the descriptor budget', async () => {
     const full = await startListener({ connectionsMax: 1 })
     expect(await full.client().send('PING\r\n', '\r\n')).toBe('+PONG\r\n')
