@@ -242,3 +242,15 @@ test('commits do not wait for the read barrier while it keeps failing', async ()
   attempts[2]!(true)
   expect(await third).toMatchObject({ errors: ['NONE'] })
 })
+
+test.each([null, OLD_ID])('stale metadata does not hide an offset without a quorum (ID: %s)', async (id) => {
+  const topics = { idOf: () => id as Uuid, passBarrier: async () => false, isQuorumLost: () => true }
+  const { coordinator } = createCoordinator(1, topics)
+  await coordinator.host.lead(0, new MemoryMachineLog())
+  await coordinator.submit<'commit'>(commitOf({ offsets: [offsetOf(0, 7, { topicId: NEW_ID })] }))
+  expect(await coordinator.fetchOffsets(FETCH_ALL)).toEqual({ rejected: 'loading' })
+  topics.idOf = () => NEW_ID
+  expect(await coordinator.fetchOffsets(FETCH_ALL)).toMatchObject({
+    topics: [{ partitions: [{ offset: 7 }] }],
+  })
+})

@@ -191,6 +191,15 @@ export class GroupCoordinator {
     const fetched = this.submit({ ...command, topicIdOf })
     if (usedIds.size === 0) return fetched
     if (!(await this.#confirmTopicIds())) return { rejected: 'loading' }
+    if (this.#topics.isQuorumLost?.()) {
+      // An unknown topic may be new rather than deleted. Without its offset, the consumer would reset.
+      const unknown = new Map<string, Set<Uuid>>()
+      const checked = await this.run(command.groupId, (group) => {
+        findUnknownTopics(group, idOf, unknown)
+        return [...usedIds.keys()].every((topic) => !unknown.has(topic))
+      })
+      if (checked !== true) return { rejected: 'loading' }
+    }
     if ([...usedIds].every(([topic, id]) => idOf(topic) === id)) return fetched
     return this.submit({ ...command, topicIdOf: idOf })
   }

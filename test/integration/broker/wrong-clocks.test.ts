@@ -139,7 +139,7 @@ class Cluster {
     while (cluster.#hosts.length < count) {
       const environment = new SkewedEnvironment(cluster.#time)
       cluster.#hosts.push({ environment, fileSystem: new MemoryFileSystem(), peerPort: 0, services: [] })
-      await cluster.#done(cluster.#start(cluster.#hosts.at(-1)!))
+      await cluster.done(cluster.#start(cluster.#hosts.at(-1)!))
     }
     await cluster.pass(NOTICED_MS)
     return cluster
@@ -162,10 +162,10 @@ class Cluster {
   }
 
   async #stop(): Promise<void> {
-    await this.#done(Promise.all(this.#hosts.map(({ broker }) => broker?.stop())))
+    await this.done(Promise.all(this.#hosts.map(({ broker }) => broker?.stop())))
   }
 
-  #done<Value>(work: Promise<Value>): Promise<Value> {
+  done<Value>(work: Promise<Value>): Promise<Value> {
     return advanceUntilSettled(this.#time, work)
   }
 
@@ -180,13 +180,13 @@ class Cluster {
   async setClock(skewMs: number, restarts: boolean): Promise<void> {
     if (restarts) await this.#stop()
     this.#first.environment.skewMs = skewMs
-    if (restarts) await this.#done(Promise.all(this.#hosts.slice(0, 2).map((host) => this.#start(host))))
+    if (restarts) await this.done(Promise.all(this.#hosts.slice(0, 2).map((host) => this.#start(host))))
     await this.pass(NOTICED_MS)
   }
 
   async startPeriods(prefix: string): Promise<void> {
     for (const [kind, start] of Object.values(PERIODS).flatMap((periods) => Object.entries(periods)))
-      this.#periods.set(`${prefix}-${kind}`, await this.#done(start(this, `${prefix}-${kind}`)))
+      this.#periods.set(`${prefix}-${kind}`, await this.done(start(this, `${prefix}-${kind}`)))
     // Rate limits and webhooks store their progress in the background.
     await this.pass(3_000)
   }
@@ -194,14 +194,14 @@ class Cluster {
   async periodsThatAre(state: 'over' | 'running'): Promise<string[]> {
     const names: string[] = []
     for (const [name, isOver] of this.#periods)
-      if ((await this.#done(isOver())) === (state === 'over')) names.push(name)
+      if ((await this.done(isOver())) === (state === 'over')) names.push(name)
     return names
   }
 
   /** Resolves to the ID of a job that is enqueued with an Idempotency-Key. */
   async enqueueOnce(key: string): Promise<string> {
-    await this.#done(this.http('PUT queues/keyed'))
-    return (await this.#done(this.http('POST queues/keyed/jobs', { payload: 1 }, key))).id
+    await this.done(this.http('PUT queues/keyed'))
+    return (await this.done(this.http('POST queues/keyed/jobs', { payload: 1 }, key))).id
   }
 
   async http(line: string, body: object = {}, idempotencyKey?: string): Promise<Body> {
@@ -275,6 +275,23 @@ describe.each([
       expect(await cluster.periodsThatAre('over')).toEqual([])
       for (const [key, id] of jobIds) expect(await cluster.enqueueOnce(key)).toBe(id)
     }
+  })
+
+  it('repeats no scheduled time while it is behind on a single broker', async () => {
+    const cluster = await Cluster.start(1)
+    await cluster.done(cluster.http('PUT schedules/a', { pattern: '* * * * *', target: { worker: 'a' } }))
+    const completeRun = async () => {
+      await cluster.pass(60_000, 5_000)
+      const { jobs } = await cluster.done(cluster.http('POST queues/a/take'))
+      const reports = jobs.map(({ id, token }) => ({ id, token, action: 'complete' }))
+      if (jobs.length > 0) await cluster.done(cluster.http('POST queues/a/reports', { reports }))
+      return jobs.length
+    }
+    for (let minute = 0; minute < 4; minute++) expect(await completeRun()).toBe(1)
+    await cluster.setClock(-240_000, restarts)
+    for (let minute = 0; minute < 3; minute++) expect(await completeRun()).toBe(0)
+    await cluster.setClock(0, restarts)
+    expect(await completeRun()).toBe(1)
   })
 
   it('lets the services continue after it was ahead on a single broker', async () => {

@@ -8,6 +8,8 @@ import type { RoutedDeadLetters } from './share-state-command.ts'
 import type { ShareStateDependencies } from './share-state-dependencies.ts'
 import type { ShareDeadLetter, SharePartitionId } from './share-state-store.ts'
 
+const NO_CONTROLLER = 'the controller is unavailable'
+
 /** Decides whether and where the dead letters of a share group may be written (KIP-1191). */
 export class DeadLetterRouter {
   readonly #dependencies: ShareStateDependencies
@@ -28,10 +30,14 @@ export class DeadLetterRouter {
   ): Promise<RoutedDeadLetters | null | string> {
     const { metadata, services } = this.#dependencies
     const hasPayloads = this.#settingsOf(id.groupId).share.deadLetter?.copiesRecord
-    if (!(await metadata.barrier.passOrUseLocal())) return 'the controller is unavailable'
+    if (!(await metadata.barrier.passOrUseLocal())) return NO_CONTROLLER
     const settings = this.#settingsOf(id.groupId).share.deadLetter
     const source = metadata.image.topicsById.get(id.topicId)
-    if (settings === null || source === undefined) return null
+    if (settings === null || source === undefined) {
+      // The partition leader knows a topic or a config that this broker may have missed.
+      const mayBeStale = source === undefined || letters.some(({ key, value }) => (key ?? value) !== null)
+      return mayBeStale && metadata.barrier.isQuorumLost ? NO_CONTROLLER : null
+    }
     const { topic: name, owner, copiesRecord } = settings
     if (copiesRecord && !hasPayloads) return "the group's config changed"
     if (!settings.hasPrefix)

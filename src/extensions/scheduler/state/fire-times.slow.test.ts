@@ -54,14 +54,16 @@ class ScheduleModel {
     return policy === 'fire_all' ? newest : newest.filter((at) => nowMs - at <= windowMs)
   }
 
-  /** Sets the clock back. Of three or more consecutive future times that have run, all but the first run again. */
-  setBack(nowMs: number): void {
+  /** Sets the clock back. Consecutive future times that span over `idleMsMax` run again, except the first. */
+  setBack(nowMs: number, idleMsMax: number): void {
     this.#handledMs = nowMs
     const future = new Set([...this.#ran].filter((at) => at > nowMs))
     this.#setBackFromMs = Math.max(this.#setBackFromMs, ...future)
-    for (const at of future)
-      if (future.has(at - MINUTE) && (future.has(at - 2 * MINUTE) || future.has(at + MINUTE)))
-        this.#ran.delete(at)
+    for (const firstMs of [...future].filter((at) => !future.has(at - MINUTE))) {
+      const later: number[] = []
+      for (let at = firstMs + MINUTE; future.has(at); at += MINUTE) later.push(at)
+      if (later.length * MINUTE > idleMsMax) for (const at of later) this.#ran.delete(at)
+    }
   }
 
   /** Changes the interval from `nowMs` onward. */
@@ -128,7 +130,7 @@ it.each<MisfireSettings>([{ policy: 'fire_once' }, { policy: 'fire_all', max: 7 
         if (action === 3) {
           // Land halfway between two runs, so that the timing of the clock check does not matter.
           fixture.wallMs = Math.floor((fixture.wallMs - ms) / MINUTE - 2) * MINUTE + 30_000
-          model.setBack(fixture.wallMs)
+          model.setBack(fixture.wallMs, 60 * MINUTE)
           fixture.pass(CLOCK_CHECK_MS)
         }
         runIds.push(...fixture.fired.map(({ runId }) => runId))

@@ -87,13 +87,40 @@ describe('a schedule', () => {
     expect(new Set(fixture.fired.map(({ forMs }) => forMs))).toEqual(new Set([NOON + HOUR]))
   })
 
-  it('does not repeat runs after the clock is set back a little', () => {
+  it('does not repeat runs after the clock is set back', () => {
     const fixture = new SchedulerFixture(NOON)
     fixture.put('a', {})
     fixture.pass(5 * MINUTE)
-    fixture.wallMs -= 2 * MINUTE
-    fixture.pass(3 * MINUTE)
+    fixture.wallMs -= 3 * MINUTE
+    fixture.pass(4 * MINUTE)
     expect(fixture.newRuns('a')).toEqual(minutes(1, 6))
+  })
+
+  it('resumes at once if the clock returns from a forward step', () => {
+    const fixture = new SchedulerFixture(NOON)
+    fixture.put('a', { misfire: { policy: 'skip' } })
+    fixture.pass(MINUTE)
+    fixture.wallMs += 10 * MINUTE
+    fixture.pass(20 * MINUTE)
+    fixture.newRuns('a')
+    fixture.wallMs -= 10 * MINUTE
+    fixture.pass(3 * MINUTE)
+    expect(fixture.newRuns('a')).toEqual(minutes(23, 24))
+  })
+
+  it('repeats no run until the broker stops holding its time', () => {
+    const fixture = new SchedulerFixture(NOON)
+    fixture.put('a', {})
+    fixture.pass(3 * HOUR)
+    fixture.context = { leadMs: 2 * HOUR }
+    fixture.restart()
+    fixture.pass(1_000)
+    const shown = fixture.query({ kind: 'show', id: 'a' })
+    expect(shown).toMatchObject({ state: { schedule: { progress: { nextMs: NOON + 181 * MINUTE } } } })
+    fixture.context = {}
+    fixture.wallMs -= 2 * HOUR
+    fixture.pass(3 * MINUTE)
+    expect(fixture.newRuns('a')).toEqual([...minutes(1, 180), ...minutes(62, 63)])
   })
 
   it('continues without duplicate runs after a clock that was ahead is corrected', () => {

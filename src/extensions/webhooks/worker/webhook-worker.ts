@@ -209,10 +209,10 @@ export class WebhookWorker implements ServiceWorker {
 
   /** Drops the cursors of unknown topics once current metadata shows that the topics were deleted. */
   async #confirmDeletions(): Promise<void> {
-    const { lookups } = this.#context
+    const { lookups, sourceTopics } = this.#context
     const topicIds = [...this.#unknownTopics]
     this.#isConfirming = true
-    const isCurrent = await lookups.passBarrier()
+    const isCurrent = await sourceTopics.passBarrier()
     this.#isConfirming = false
     if (!isCurrent) return
     this.#unknownTopics = new Set()

@@ -58,7 +58,8 @@ it.each<[string, SourceTopic | null, boolean, boolean]>([
       endOf: never,
       offsetAt: never,
     },
-    lookups: { find: never, configOf, passBarrier, createTopic() {} },
+    // This barrier also passes without a metadata quorum.
+    lookups: { find: never, configOf, passBarrier: async () => true, createTopic() {} },
   })
   onTestFinished(() => worker.close())
   for (let second = 0; second < 90; second++) {

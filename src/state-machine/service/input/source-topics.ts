@@ -99,7 +99,7 @@ export interface RecordLookups {
   configOf(topicId: Uuid): SourceConfig | null
   /**
    * Resolves to true when this broker's metadata is current, and to false if that cannot be confirmed now.
-   * See `ReadBarrier.passOrUseLocal`.
+   * Also true without a metadata quorum, so it does not confirm a deletion. See `ReadBarrier.passOrUseLocal`.
    */
   passBarrier(): Promise<boolean>
   /** Requests creation of a topic, in the same way as topic auto-creation for clients. */

@@ -24,6 +24,7 @@ describe('run history', () => {
     fixture.put('a', {})
     fixture.pass(3 * MINUTE)
     fixture.wallMs -= 3 * MINUTE
+    for (const kind of ['pause', 'resume'] as const) fixture.execute({ kind, id: 'a' })
     fixture.pass(2 * MINUTE)
     expect(fixture.fired).toHaveLength(4)
     expect(publishedStates(fixture)).toEqual(Array(4).fill('a completed'))

@@ -6,6 +6,8 @@ import type { RunLeases } from '../runs/run-leases.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
 import { advanceAfter, progressEvent, rewindProgress } from './schedule-store.ts'
 
+/** A clock that returns to within this distance of its former course has been corrected. */
+const SKEW_MS_MAX = 10_000
 /**
  * The number of schedules whose next run times are recomputed in one step, which takes a few milliseconds.
  */
@@ -32,6 +34,8 @@ export class ClockRecovery {
    */
   #rewindToMs: number | null = null
   #hasLeadChanged = false
+  /** The wall clock minus the monotonic clock when this broker became the leader. */
+  #initialOriginMs: number | null = null
   /** The number of backward jumps since this broker became the leader. */
   setBackCount = 0
 
@@ -49,6 +53,7 @@ export class ClockRecovery {
     const { leadMs = 0, monotonicMs } = context
     const jump = this.#clock.check({ wallMs: calendarMsOf(context), monotonicMs })
     this.#rewindToMs = jump?.sinceMs ?? this.#rewindToMs
+    this.#initialOriginMs ??= context.wallMs - monotonicMs
     this.#hasLeadChanged ||= leadMs !== this.#stores.runs.leadMs
     this.#stores.runs.leadMs = leadMs
   }
@@ -70,6 +75,8 @@ export class ClockRecovery {
   recomputeTimes(after: string, sinceMs: number | null, context: ServiceContext): SchedulerDecision {
     const nowMs = calendarMsOf(context)
     const fromMs = sinceMs ?? nowMs
+    const skewMs = nowMs - context.monotonicMs - this.#initialOriginMs!
+    const undidForwardStep = sinceMs !== null && Math.abs(skewMs) <= SKEW_MS_MAX
     const events: SchedulerEvent[] = []
     let count = 0
     for (const id of this.#stores.schedules.namesFrom(after)) {
@@ -80,7 +87,7 @@ export class ClockRecovery {
       const { nextMs, isPaused } = stored.progress
       if (!isPaused && (nextMs === null || nextMs > nowMs)) {
         const parsed = this.#stores.parsedSchedules.get(stored)
-        const rewound = rewindProgress(parsed, stored.progress, fromMs, context)
+        const rewound = rewindProgress(parsed, stored.progress, fromMs, context, undidForwardStep)
         const progress = advanceAfter(parsed, rewound, fromMs)
         if (progress.nextMs !== nextMs || rewound !== stored.progress)
           events.push(progressEvent(stored, progress))

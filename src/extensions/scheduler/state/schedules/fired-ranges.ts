@@ -10,8 +10,18 @@ export type FiredRange = readonly [firstMs: number, lastMs: number]
  * such short gaps are skipped.
  */
 const FIRED_RANGES_MAX = 8
-/** After the clock was set back, a schedule waits out a fired range up to this length instead of repeating it. */
-const IDLE_MS_MAX = 60_000
+
+/**
+ * After the clock was set back, a schedule waits out a fired range up to this length instead of repeating it.
+ * The length depends on the evidence that the new time is right (ADR 75).
+ */
+export const IDLE_MS_MAX = {
+  /** The step undid a forward step, or an operator resumed the schedule. */
+  confirmed: 60_000,
+  /** A majority of the brokers has the new time, or the hold of a single broker has ended. */
+  accepted: 3_600_000,
+  doubted: Number.POSITIVE_INFINITY,
+} as const
 
 /**
  * Returns the first scheduled time after `afterMs` that has not fired yet, or null if there is none. A future
@@ -40,11 +50,12 @@ export function reopenFutureTimes(
   schedule: ParsedSchedule,
   firedRanges: readonly FiredRange[],
   nowMs: number,
+  idleMsMax: number,
 ): readonly FiredRange[] | null {
   const reopened = firedRanges.map((range): FiredRange => {
     const [firstMs, lastMs] = range
     const nextMs = firstMs > nowMs ? firstMs : nextRun(schedule, nowMs)
-    return nextMs !== null && lastMs - nextMs > IDLE_MS_MAX ? [firstMs, nextMs] : range
+    return nextMs !== null && lastMs - nextMs > idleMsMax ? [firstMs, nextMs] : range
   })
   return reopened.some((range, index) => range !== firedRanges[index]) ? reopened : null
 }

@@ -162,7 +162,7 @@ export class ScheduleEditor {
             dueMs: null,
             pendingRuns: [],
           }
-        : restartProgress(parsed, { ...progress, isPaused }, context)
+        : restartProgress(parsed, progress, context)
     }
     const reply = { kind: 'schedule', state: describeSchedule({ ...stored, progress }, context) } as const
     const events = progress === stored.progress ? [] : [progressEvent(stored, progress)]

@@ -11,7 +11,7 @@ import type { ParsedSchedule } from '../../cron/parsed-schedule.ts'
 import type { NamedSchedule } from '../../definition.ts'
 import { DependencyGraph, type DependencyJoin } from '../dag/dependencies.ts'
 import type { FiredRun } from '../runs/run-store.ts'
-import { type FiredRange, nextUnfiredRun, reopenFutureTimes } from './fired-ranges.ts'
+import { type FiredRange, IDLE_MS_MAX, nextUnfiredRun, reopenFutureTimes } from './fired-ranges.ts'
 
 /** The runtime state of a schedule: its next run, counters and queued work. Times are Unix milliseconds. */
 export interface ScheduleProgress {
@@ -85,20 +85,22 @@ export const INITIAL_PROGRESS: ScheduleProgress = {
 
 /**
  * Lets a schedule continue from `fromMs` after the clock was set back. Returns the same object if none of its
- * times is in the future.
+ * times is in the future. `isConfirmed` means that the new time is known to be right.
  */
 export function rewindProgress(
   parsed: ParsedSchedule,
   progress: ScheduleProgress,
   fromMs: number,
   context: DecisionContext,
+  isConfirmed: boolean,
 ): ScheduleProgress {
   const { sinceMs, catchUpUntilMs, setBackFromMs = 0, firedRanges = [] } = progress
   const nowMs = calendarMsOf(context)
   const reachedMs = Math.max(sinceMs, firedRanges.at(-1)?.[1] ?? 0)
   if (reachedMs <= nowMs && catchUpUntilMs <= nowMs) return progress
   const untilMs = Math.max(setBackFromMs, reachedMs)
-  const reopened = reopenFutureTimes(parsed, firedRanges, nowMs)
+  const evidence = isConfirmed ? 'confirmed' : context.leadMs ? 'doubted' : 'accepted'
+  const reopened = reopenFutureTimes(parsed, firedRanges, nowMs, IDLE_MS_MAX[evidence])
   return {
     ...progress,
     sinceMs: Math.min(sinceMs, fromMs),
@@ -115,8 +117,8 @@ export function restartProgress(
   context: DecisionContext,
 ): ScheduleProgress {
   const nowMs = calendarMsOf(context)
-  const started = { ...progress, sinceMs: context.wallMs }
-  return advanceAfter(parsed, rewindProgress(parsed, started, nowMs, context), nowMs)
+  const started = { ...progress, isPaused: false, sinceMs: context.wallMs }
+  return advanceAfter(parsed, rewindProgress(parsed, started, nowMs, context, progress.isPaused), nowMs)
 }
 
 /** Returns `progress` with the next run set to the first scheduled time after `atMs` that has not fired yet. */
