@@ -1,4 +1,4 @@
-import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ManualEnvironment } from '../../../src/base/environment.ts'
 import type { HttpSender } from '../../../src/base/http-sender.ts'
 import { SERVICES } from '../../../src/extensions/services.ts'
@@ -10,7 +10,7 @@ import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { createTopics, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { RespSocket } from '../../support/clients/resp-socket.ts'
 import { SkewedEnvironment } from '../../support/fakes/skewed-environment.ts'
-import { advanceUntilSettled, nextTurn, settled } from '../../support/runtime/wait.ts'
+import { nextTurn, settled } from '../../support/runtime/wait.ts'
 
 const MONTH_MS = 30 * 86_400_000
 const PERIOD_MS = 600_000
@@ -165,8 +165,17 @@ class Cluster {
     await this.done(Promise.all(this.#hosts.map(({ broker }) => broker?.stop())))
   }
 
-  done<Value>(work: Promise<Value>): Promise<Value> {
-    return advanceUntilSettled(this.#time, work)
+  async done<Value>(work: Promise<Value>): Promise<Value> {
+    let isSettled = false
+    void Promise.allSettled([work]).then(() => {
+      isSettled = true
+    })
+    for (let turn = 1; !isSettled; turn++) {
+      // On a busy machine, a whole period could otherwise pass while a broker loads a module.
+      await (turn % 100 === 0 ? vi.dynamicImportSettled() : nextTurn())
+      this.#time.advance(5)
+    }
+    return work
   }
 
   async pass(ms: number, stepMs = 100): Promise<void> {

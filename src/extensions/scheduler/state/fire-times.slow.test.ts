@@ -54,8 +54,9 @@ class ScheduleModel {
     return policy === 'fire_all' ? newest : newest.filter((at) => nowMs - at <= windowMs)
   }
 
-  /** Sets the clock back. Consecutive future times that span over `idleMsMax` run again, except the first. */
-  setBack(nowMs: number, idleMsMax: number): void {
+  /** Sets the clock back. `skewMs` is the sum of the steps that the leader has observed. */
+  setBack(nowMs: number, skewMs: number): void {
+    const idleMsMax = Math.abs(skewMs) <= 10_000 ? MINUTE : 60 * MINUTE
     this.#handledMs = nowMs
     const future = new Set([...this.#ran].filter((at) => at > nowMs))
     this.#setBackFromMs = Math.max(this.#setBackFromMs, ...future)
@@ -116,10 +117,12 @@ it.each<MisfireSettings>([{ policy: 'fire_once' }, { policy: 'fire_all', max: 7 
       fixture.put('a', { misfire })
       const history: string[] = []
       const runIds: string[] = []
+      let skewMs = 0
       for (let step = 0; step < 10; step++) {
         const ms = Math.floor(random() ** 3 * 300 * MINUTE)
         const action = Math.floor(random() * 4)
         history.push(`${['pass', 'stop', 'jump', 'back'][action]} ${ms}`)
+        skewMs = [skewMs, 0, skewMs + ms, skewMs][action]!
         if (action === 1 || action === 2) fixture.wallMs += ms
         if (action === 1) fixture.restart()
         fixture.pass(action === 0 ? ms : 0)
@@ -129,8 +132,10 @@ it.each<MisfireSettings>([{ policy: 'fire_once' }, { policy: 'fire_all', max: 7 
         runs.push(...model.runs(fixture.wallMs, true))
         if (action === 3) {
           // Land halfway between two runs, so that the timing of the clock check does not matter.
-          fixture.wallMs = Math.floor((fixture.wallMs - ms) / MINUTE - 2) * MINUTE + 30_000
-          model.setBack(fixture.wallMs, 60 * MINUTE)
+          const toMs = Math.floor((fixture.wallMs - ms) / MINUTE - 2) * MINUTE + 30_000
+          skewMs += toMs - fixture.wallMs
+          fixture.wallMs = toMs
+          model.setBack(toMs, skewMs)
           fixture.pass(CLOCK_CHECK_MS)
         }
         runIds.push(...fixture.fired.map(({ runId }) => runId))
