@@ -122,10 +122,10 @@ function webhookOf(id: string, settings: object): Webhook {
   return { id, version: '1', definition, secrets: [], pause: null, failingSinceMs: null }
 }
 
-/** Runs a webhook worker briefly, and returns the offsets sent to each URL. */
-async function runWorker(machine: WebhookMachine): Promise<ReadonlyMap<string, ReadonlySet<number>>> {
+/** Runs a webhook worker briefly, and returns the message IDs sent to each URL. */
+async function runWorker(machine: WebhookMachine): Promise<ReadonlyMap<string, ReadonlySet<string>>> {
   const environment = new ManualEnvironment()
-  const sent = new Map<string, Set<number>>()
+  const sent = new Map<string, Set<string>>()
   const records = Array.from({ length: RECORDS }, (_, offset): SourceRecord => {
     const position = { source: SOURCE, topic: TOPIC, offset }
     return {
@@ -173,10 +173,9 @@ async function runWorker(machine: WebhookMachine): Promise<ReadonlyMap<string, R
     keyring: new Keyring(),
     sender: {
       async send({ url, headers }) {
-        const id = headers['webhook-id'] ?? ''
-        const offsets = sent.get(url) ?? new Set()
-        sent.set(url, offsets.add(Number(id.split('_').at(-1))))
-        return offsets.size === 1 ? { error: 'timeout' } : { status: 200, headers: {}, body: '' }
+        const ids = sent.get(url) ?? new Set()
+        sent.set(url, ids.add(headers['webhook-id'] ?? ''))
+        return ids.size === 1 ? { error: 'timeout' } : { status: 200, headers: {}, body: '' }
       },
       validateUrl: async () => null,
       close: async () => {},

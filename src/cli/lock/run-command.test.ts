@@ -47,12 +47,15 @@ describe('millrace lock run', () => {
   })
 
   it('terminates the program and its children if lock run itself gets SIGKILL', async () => {
-    const script = 'trap "" TERM; sleep 1000 & trap "echo terminated" TERM; echo running; wait'
+    const script = 'trap "" TERM; sleep 1000 & trap "echo terminated" TERM; echo running; wait; wait'
     const args = ['lock', 'run', 'killed', '--ttl', '4s', '--http', broker.httpUrl, '--', 'sh', '-c', script]
     const child = new Child(process.execPath, [builtFile('bin/millrace.cjs'), ...args])
     await child.waitFor('stdout', /running/)
+    // A forwarded signal shows that lock run has finished starting the program.
+    child.process.kill('SIGINT')
+    await child.waitFor('stdout', /terminated/)
     // The output ends only when every process that inherited it has exited.
-    expect((await child.kill('SIGKILL')).stdout).toBe('running\nterminated\n')
+    expect((await child.kill('SIGKILL')).stdout).toBe('running\nterminated\nterminated\n')
   })
 
   it('terminates the program and its children when the lock is lost', async () => {

@@ -1,7 +1,9 @@
+import { once } from 'node:events'
+import { connect } from 'node:net'
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js'
 import { afterEach, expect, it } from 'vitest'
 import { fakeAccessControl, NO_LISTENER_AUTH } from '../../../test/support/fakes/fake-access-control.ts'
-import { deferred } from '../../../test/support/runtime/wait.ts'
+import { deferred, nextTurn } from '../../../test/support/runtime/wait.ts'
 import { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import { ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
@@ -119,4 +121,13 @@ it('a busy client can log in while other clients hold all memory for unauthentic
   await Promise.race(responses)
   login.resolve()
   expect(await Promise.all(responses)).toContainEqual(Buffer.from('ok'))
+})
+
+it.each([0, 1, 2, 3, 4, 5])('closes %i event loop turns after a client has disconnected', async (turns) => {
+  const { listener } = await startListener(async () => Buffer.from('ok'))
+  const socket = connect(listener.port, '127.0.0.1')
+  await once(socket, 'data')
+  socket.resetAndDestroy()
+  for (let turn = 0; turn < turns; turn++) await nextTurn()
+  await expect(listener.close(0)).resolves.toBeUndefined()
 })

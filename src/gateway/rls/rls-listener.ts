@@ -129,10 +129,9 @@ export class RlsListener {
     const deadline = this.#options.environment.setTimer(timeoutMs, () => {
       for (const socket of this.#sockets) socket.destroy()
     })
-    await Promise.all([
-      new Promise<void>((resolve) => this.#server.close(() => resolve())),
-      new Promise<void>((resolve) => this.#grpc.tryShutdown(() => resolve())),
-    ])
+    // grpc-js never calls back if a client is disconnecting at this moment, so only the sockets are awaited.
+    this.#grpc.tryShutdown(() => {})
+    await new Promise((resolve) => this.#server.close(resolve))
     deadline.cancel()
   }
 

@@ -12,6 +12,8 @@ const GROUP_RESOURCE = '32'
 interface Transition {
   readonly before: BrokerSnapshot
   readonly after: BrokerSnapshot
+  /** Whether one of the requests was AlterUserScramCredentials. Snapshots do not show passwords. */
+  readonly isPasswordChange?: boolean
 }
 
 /** Returns whether the actor is authorized to cause a state change, regardless of the request used. */
@@ -66,6 +68,8 @@ export function mayChange(actor: Actor, change: Change, transition: Transition):
     case 'quota':
       return mayCluster(OPERATION.alterConfigs)
     case 'token':
+      // A password change deletes the tokens that the user requested (ADR 80).
+      if (change.after === null && mayCluster(OPERATION.alter) && transition.isPasswordChange) return true
       return mayToken(actor, change) || isDeletedWithOwner(change, transition)
     default:
       return mayCluster(OPERATION.alter)

@@ -369,14 +369,13 @@ export class KafkaRun {
     )
     client.send(Buffer.concat(pending.map(({ frame }) => frame)))
     const count = pending.filter(({ expectsResponse }) => expectsResponse).length
-    const isAboutMembers = apis.some((api) => MEMBER_APIS.has(api))
     const isDone = await this.#simulation.until(() => client.isClosed || client.frameCount >= count)
     invariant(isDone, 'a request got no response and its connection stayed open')
     // A write may become visible after its response, and has no response with acks=0.
     if (apis.includes('Produce')) await settled(WRITE_TURNS)
     const actor: Actor = { user, host: client.host, permissions: [this.#state.permissions] }
     const before = this.#state
-    await this.#checkChanges([actor], isAboutMembers)
+    await this.#checkChanges([actor], apis)
     this.#checkResponses(session, { ...actor, permissions: [before.permissions, this.#state.permissions] })
   }
 
@@ -438,16 +437,16 @@ export class KafkaRun {
   }
 
   /** Checks that each state change was authorized for one of the actors or happened in the background. */
-  async #checkChanges(actors: readonly Actor[], refreshGroups = false): Promise<void> {
+  async #checkChanges(actors: readonly Actor[], apis: readonly ApiName[] = []): Promise<void> {
     this.#checkLog()
     const { written, environment } = this.#simulation
     const hasTimePassed = environment.monotonicMs() > this.#seenMs
-    if (refreshGroups || hasTimePassed) written.add('__consumer_offsets')
+    if (hasTimePassed || apis.some((api) => MEMBER_APIS.has(api))) written.add('__consumer_offsets')
     if (written.size === 0) return
     const before = this.#state
     const after = await this.#refreshState(before)
     for (const change of changesBetween(before, after)) {
-      const transition = { before, after }
+      const transition = { before, after, isPasswordChange: apis.includes('AlterUserScramCredentials') }
       const isAuthorized =
         (hasTimePassed && isBackgroundChange(change, transition)) ||
         actors.some((actor) =>

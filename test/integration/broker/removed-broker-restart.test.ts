@@ -32,7 +32,7 @@ test.each(['running', 'offline'])(
     if (state === 'offline') await cluster.done(cluster.start(3, 3))
     await cluster.listsRunning(3)
     await cluster.stop(1, 2, 3)
-    await cluster.done(cluster.start(9, 4))
+    await cluster.done(cluster.start(9, 4, { 'peer.initial.brokers': 'h4:9192' }))
     const waiting = cluster.start(3, 3)
     await cluster.pass(1000)
     await cluster.done(Promise.all([waiting, cluster.start(1, 1), cluster.start(2, 2)]))
