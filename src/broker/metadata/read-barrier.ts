@@ -18,6 +18,7 @@ export class ReadBarrier {
   readonly #environment: Environment
   readonly #catchUp: (() => Promise<boolean>) | null
   readonly #canReachQuorum: () => boolean
+  #hasFailed = false
   #hasFailedWithoutQuorum = false
   #running: Promise<boolean> | null = null
   #queued: Promise<boolean> | null = null
@@ -51,6 +52,11 @@ export class ReadBarrier {
     return this.#queued
   }
 
+  /** Whether the image is likely to be stale: the last attempt failed, or the quorum is unreachable. */
+  get isInDoubt(): boolean {
+    return this.#hasFailed || !this.#canReachQuorum()
+  }
+
   /** Whether a majority of the metadata voters was unreachable during the last attempt, and still is. */
   get isQuorumLost(): boolean {
     this.#hasFailedWithoutQuorum &&= !this.#canReachQuorum()
@@ -59,7 +65,7 @@ export class ReadBarrier {
 
   /**
    * Like `pass`, but accepts the local image while the metadata quorum is lost. Use it for work that consumers
-   * wait for, never to delete records.
+   * wait for, never to discard a record: the voters may be running behind a network partition.
    */
   async passOrUseLocal(): Promise<boolean> {
     return this.isQuorumLost || (await this.pass()) || this.isQuorumLost
@@ -80,10 +86,15 @@ export class ReadBarrier {
   #start(catchUp: () => Promise<boolean>): Promise<boolean> {
     this.#queued = null
     const hadQuorum = this.#canReachQuorum()
-    this.#running = withTimeout(this.#environment, ATTEMPT_MS_MAX, catchUp(), false).finally(() => {
-      this.#running = null
-      this.#hasFailedWithoutQuorum = !hadQuorum && !this.#canReachQuorum()
-    })
+    this.#running = withTimeout(this.#environment, ATTEMPT_MS_MAX, catchUp(), false)
+      .then((isCurrent) => {
+        this.#hasFailed = !isCurrent
+        return isCurrent
+      })
+      .finally(() => {
+        this.#running = null
+        this.#hasFailedWithoutQuorum = !hadQuorum && !this.#canReachQuorum()
+      })
     return this.#running
   }
 }

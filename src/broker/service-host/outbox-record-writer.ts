@@ -72,6 +72,13 @@ export class EffectWriter implements EffectTargets {
     return ((await forwarded) as OutboxProduceResult | null | undefined) ?? UNAVAILABLE
   }
 
+  async isDeleted({ topicId }: PartitionId, needsBarrier: boolean): Promise<boolean | null> {
+    const { image, barrier } = this.#metadata
+    if (image.topicsById.get(topicId)?.internal) return false
+    if ((needsBarrier || barrier.isInDoubt) && !(await barrier.pass())) return null
+    return barrier.isAbsent(({ topicsById }) => topicsById.get(topicId))
+  }
+
   async #deliverLocally(
     { topicId, partition: index }: PartitionId,
     batch: Buffer,

@@ -68,8 +68,9 @@ export class LazyShareDelivery {
       counters: this.counters,
       memory: this.memory,
       settingsOf: groupSettingsLookup(options, metadata.image),
-      passBarrier: () =>
-        withTimeout(environment, BARRIER_WAIT_MS_MAX, metadata.barrier.passOrUseLocal(), false),
+      passBarrier: async () =>
+        !metadata.barrier.isQuorumLost &&
+        withTimeout(environment, BARRIER_WAIT_MS_MAX, metadata.barrier.pass(), false),
       sessionsMax: options.get('group.share.max.share.sessions'),
     })
     if (this.#isClosed) this.#delivery.close()

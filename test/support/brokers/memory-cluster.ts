@@ -1,4 +1,5 @@
 import { ManualEnvironment } from '../../../src/base/environment.ts'
+import type { Network } from '../../../src/base/network.ts'
 import { defaultApiVersionsRequest } from '../../../src/protocol/generated/connection.ts'
 import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata.ts'
 import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
@@ -46,10 +47,11 @@ export class MemoryCluster {
     return cluster
   }
 
-  /** Adds a broker. Pass `fileSystem` to reuse an existing disk. */
+  /** Adds a broker. Pass `fileSystem` to reuse an existing disk, and `network` to simulate its peer links. */
   async join(
     overrides: Readonly<Record<string, string>> = {},
     fileSystem = new MemoryFileSystem(),
+    network?: Network,
   ): Promise<Member> {
     const environment = new SkewedEnvironment(this.environment)
     const { logger, lines } = recordingLogger('info')
@@ -57,7 +59,7 @@ export class MemoryCluster {
     const joined = first === undefined ? {} : { 'peer.join': `127.0.0.1:${first.broker.peerPort}` }
     const settings = { ...this.#settings, ...joined, ...overrides }
     const services = this.#services.map((service) => service.clone())
-    const dependencies = { environment, logger, fileSystem, services }
+    const dependencies = { environment, logger, fileSystem, services, ...(network && { network }) }
     const broker = await this.done(MemoryBroker.start(settings, dependencies))
     const member = { broker, client: await broker.connect(), lines, system: environment }
     // The broker closes a connection that stays silent after it is opened.

@@ -33,11 +33,8 @@ export class DeadLetterRouter {
     if (!(await metadata.barrier.passOrUseLocal())) return NO_CONTROLLER
     const settings = this.#settingsOf(id.groupId).share.deadLetter
     const source = metadata.image.topicsById.get(id.topicId)
-    if (settings === null || source === undefined) {
-      // The partition leader knows a topic or a config that this broker may have missed.
-      const mayBeStale = source === undefined || letters.some(({ key, value }) => (key ?? value) !== null)
-      return mayBeStale && metadata.barrier.isQuorumLost ? NO_CONTROLLER : null
-    }
+    // Without a quorum, a missing config or topic may be one that this broker has not received yet.
+    if (settings === null || source === undefined) return metadata.barrier.isQuorumLost ? NO_CONTROLLER : null
     const { topic: name, owner, copiesRecord } = settings
     if (copiesRecord && !hasPayloads) return "the group's config changed"
     if (!settings.hasPrefix)

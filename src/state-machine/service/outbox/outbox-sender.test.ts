@@ -5,7 +5,7 @@ import type { Uuid } from '../../../base/uuid.ts'
 import { batchProducerEpoch } from '../../../protocol/record-batch.ts'
 import { decodeRecords } from '../../../protocol/records.ts'
 import { Outbox } from './outbox.ts'
-import { type OutboxProduceResult, OutboxSender } from './outbox-sender.ts'
+import { type EffectTargets, type OutboxProduceResult, OutboxSender } from './outbox-sender.ts'
 
 const TARGET = { topicId: 'target-topic-id!' as Uuid, partition: 0 }
 const RETRIES_MS = 20_000
@@ -18,6 +18,7 @@ function createFixture(
   acceptsReport: (reported: string) => boolean,
   results: OutboxProduceResult[] = [],
   onReport: (reported: string, outbox: Outbox) => void = () => {},
+  isDeleted: EffectTargets['isDeleted'] = async () => false,
 ) {
   const outbox = new Outbox()
   const records = ['a', 'b'].map((value) => ({ key: null, value: Buffer.from(value) }))
@@ -33,6 +34,7 @@ function createFixture(
     batchBytesMax: 1_000,
     targets: {
       newProducerId: async () => 7,
+      isDeleted,
       async deliver(_target, batch) {
         const values = decodeRecords(batch).map(({ value }) => String(value))
         sent.push(`${values.join('')} in epoch ${batchProducerEpoch(batch, 0)}`)
@@ -81,6 +83,20 @@ test('retries reporting an acknowledgement until the state machine accepts it', 
   expect(sent.length).toBe(1)
   expect(reported).toEqual(['producer', 'acknowledged', 'acknowledged', 'acknowledged'])
   expect(environment.pendingTimers).toBe(0)
+})
+
+test.each([
+  [false, 'acknowledged'],
+  [true, 'topic-deleted'],
+])('keeps sent records until a barrier shows whether their topic is deleted (%s)', async (result, report) => {
+  let isDeleted: boolean | null = null
+  const check = async (_: unknown, needsBarrier: boolean) => needsBarrier && isDeleted
+  const { environment, sent, reported } = createFixture(() => true, [], undefined, check)
+  await advance(environment)
+  expect(reported).toEqual(['producer'])
+  isDeleted = result
+  await advance(environment)
+  expect([sent.length, reported[1]]).toEqual([1, report])
 })
 
 test('retries reporting a deleted topic until the state machine accepts it, then stops sending', async () => {

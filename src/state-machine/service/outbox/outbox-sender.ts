@@ -33,6 +33,12 @@ export interface EffectTargets {
    */
   deliver(target: PartitionId, batch: Buffer): Promise<OutboxProduceResult>
   /**
+   * Resolves to whether a target's topic was deleted, or to null if that is unknown. A leader with stale metadata
+   * still commits batches to a deleted topic. Passes a metadata read barrier if `needsBarrier` is set or the
+   * metadata is in doubt. Default: false.
+   */
+  isDeleted?(target: PartitionId, needsBarrier: boolean): Promise<boolean | null>
+  /**
    * Allocates a unique producer ID whose state never expires in any partition. Resolves to null if the caller
    * should retry later.
    */
@@ -46,6 +52,8 @@ interface TargetProgress {
   committedSequence: number
   ackedSequence: number
   isSending: boolean
+  /** True until the topic is confirmed to exist, which a previous sender may have been waiting for. */
+  needsBarrier: boolean
   /** True if the target lost its producer state and the new producer epoch is not committed yet. */
   needsEpochBump: boolean
 }
@@ -63,6 +71,7 @@ interface OutboxSenderOptions {
 
 const RETRY_MS_MIN = 50
 const RETRY_MS_MAX = 5_000
+const CONFIRM_RETRY_MS = 250
 
 /**
  * Delivers the committed records of an outbox, with one batch in flight per target partition. It works like
@@ -97,6 +106,7 @@ export class OutboxSender {
       committedSequence: lastSequence,
       ackedSequence: range.deliveredSequence,
       isSending: false,
+      needsBarrier: true,
       needsEpochBump: false,
     }))
     progress.committedSequence = Math.max(progress.committedSequence, lastSequence)
@@ -195,13 +205,21 @@ export class OutboxSender {
 
   /**
    * Reports an acknowledgement, with retries. The outbox retains the records until then, and a full outbox
-   * blocks new work.
+   * blocks new work. If the topic turns out to be deleted, the state machine takes the records back (ADR 36).
    */
   async #reportAcknowledged(progress: TargetProgress): Promise<void> {
     const { target, ackedSequence } = progress
-    while (this.#isActive(progress) && progress.ackedSequence === ackedSequence) {
-      if (await this.#options.submit({ kind: 'acknowledged', target, sequence: ackedSequence })) return
-      await this.#backOff(RETRY_MS_MAX)
+    const { targets, submit } = this.#options
+    const isLatest = () => this.#isActive(progress) && progress.ackedSequence === ackedSequence
+    while (isLatest()) {
+      const isDeleted = targets.isDeleted ? await targets.isDeleted(target, progress.needsBarrier) : false
+      progress.needsBarrier = isDeleted === null
+      if (!isLatest()) return
+      if (isDeleted === false) {
+        if (await submit({ kind: 'acknowledged', target, sequence: ackedSequence })) return
+        await this.#backOff(RETRY_MS_MAX)
+      } else if (isDeleted === null || !(await this.#onTopicDeleted(progress)))
+        await this.#backOff(CONFIRM_RETRY_MS)
     }
   }
 

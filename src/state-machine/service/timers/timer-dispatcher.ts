@@ -197,8 +197,8 @@ export class TimerDispatcher {
     const { access, reschedule, lookups } = this.#options
     if (access.sourceDenial(source.topicId) !== null) return null
     const offsets = [...new Set(batch.map(({ offset }) => offset))].sort((a, b) => a - b)
-    // The metadata must be current, because the state machine relies on it to deliver or dead-letter each
-    // record irreversibly.
+    // The state machine routes each record by the metadata. Without a quorum, the metadata may be stale, so the
+    // outbox keeps the record until its target is confirmed.
     const [found, isCurrent] = await Promise.all([lookups!.find(source, offsets), lookups!.passBarrier()])
     if (found === null || !isCurrent) return null
     if (found.endOffset <= offsets.at(-1)!) return 'too-many'
