@@ -337,6 +337,16 @@ export class ClusterMember {
     return this.#membership!.ended
   }
 
+  /** Logs why this broker cannot reach a controller to register with. `reason` is the result of the attempt. */
+  readonly logRegistrationWait = (reason: string): void => {
+    const { logger } = this.#context
+    const { rejection } = this.#membership!
+    if (rejection === null)
+      logger.warn('no controller is elected; waiting for a quorum of brokers to start', { reason })
+    else
+      logger.warn('a peer rejected this broker, which will stop if a majority agrees', { reason: rejection })
+  }
+
   /**
    * Returns an error message if a peer with these feature ranges must not connect, or null if it supports all
    * locally known feature levels.
@@ -384,7 +394,7 @@ export class ClusterMember {
     const { logger, fileSystem } = this.#context
     const register = async (): Promise<void> => {
       const startCount = await recordStart(this.#clusterContext(), fileSystem)
-      await metadata.register({ endpoints, peerAddress: this.address, startCount })
+      await metadata.register({ endpoints, peerAddress: this.address, startCount }, this.logRegistrationWait)
     }
     if (metadata.image.brokers.size > 1) {
       await register()

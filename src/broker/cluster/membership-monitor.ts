@@ -81,6 +81,8 @@ export class MembershipMonitor {
    * its release is too old.
    */
   readonly ended: Promise<never>
+  /** Why a peer rejected this broker in the last round, or null if none did or another peer accepted it. */
+  rejection: string | null = null
   readonly #options: MembershipOptions
   #fail: (error: Error) => void = () => {}
   #rejectedRounds = 0
@@ -111,13 +113,13 @@ export class MembershipMonitor {
   async #check(): Promise<void> {
     const { hasController } = this.#options
     const statuses = await this.#queryPeers()
-    const rejections = statuses.filter(isRejection)
-    const isRemoved =
-      rejections.length * 2 > statuses.length && !statuses.includes('member') && !hasController()
+    const rejections = statuses.includes('member') ? [] : statuses.filter(isRejection)
+    this.rejection = rejections.length > 0 ? REASONS[rejections[0]!] : null
+    const isRemoved = rejections.length * 2 > statuses.length && !hasController()
     this.#rejectedRounds = isRemoved ? this.#rejectedRounds + 1 : 0
     if (this.#rejectedRounds < CONFIRMATION_ROUNDS || this.#task.isClosed) return
     this.close()
-    this.#fail(new NotAMemberError(REASONS[rejections[0]!]))
+    this.#fail(new NotAMemberError(this.rejection!))
   }
 
   /**

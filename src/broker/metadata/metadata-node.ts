@@ -260,13 +260,14 @@ export class MetadataNode {
    * Registers this broker process, or updates its addresses. Afterwards the image contains all earlier
    * commits, and subscribers receive the later ones. A cluster member waits until a controller is elected. A
    * single broker keeps its previous registration if its disk is too full to write a new one.
+   * @param onWait called once, if the first attempt reaches no controller
    * @throws Error if the id belongs to another broker, or if registration fails and there is no previous one
    */
-  async register(addresses = NO_ADDRESSES): Promise<void> {
+  async register(addresses = NO_ADDRESSES, onWait?: (reason: Rejection) => void): Promise<void> {
     const { options, logger } = this.#context
     const { nodeId } = options
     await this.#fencePreviousIncarnation()
-    const rejection = await this.#registerWithRetries(addresses)
+    const rejection = await this.#registerWithRetries(addresses, onWait)
     const registration = this.#image.brokers.get(nodeId)
     if (this.#isClosed) return
     if (registration === undefined)
@@ -324,8 +325,11 @@ export class MetadataNode {
    * Submits the registration, retrying while no controller is available. Returns null on success, otherwise
    * the rejection.
    */
-  async #registerWithRetries(addresses: BrokerAddresses): Promise<Rejection | null> {
-    const { environment, logger, controllerClient } = this.#context
+  async #registerWithRetries(
+    addresses: BrokerAddresses,
+    onWait?: (reason: Rejection) => void,
+  ): Promise<Rejection | null> {
+    const { environment, controllerClient } = this.#context
     for (let isFirst = true; ; isFirst = false) {
       const outcome = await this.submit(this.#registrationCommand(addresses))
       if (!('rejected' in outcome)) {
@@ -337,10 +341,7 @@ export class MetadataNode {
       const isSingleBroker = this.#leadership !== null && this.#image.brokers.size < 2
       const isFinal = controllerClient === null || (isSingleBroker && outcome.rejected === 'unavailable')
       if (isFinal || this.#isClosed) return outcome.rejected
-      if (isFirst)
-        logger.warn('no controller is elected; waiting for a quorum of brokers to start', {
-          reason: outcome.rejected,
-        })
+      if (isFirst) onWait?.(outcome.rejected)
       await sleep(environment, REGISTER_RETRY_MS)
     }
   }

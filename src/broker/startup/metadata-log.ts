@@ -94,7 +94,10 @@ export async function openMetadata(
       await member!.discoverPeers(brokers)
       member!.attachMetadata(partition, metadata, controllerClient)
     }
-    const registered = metadata.register({ endpoints: [], peerAddress: member?.address ?? null })
+    const registered = metadata.register(
+      { endpoints: [], peerAddress: member?.address ?? null },
+      member?.logRegistrationWait,
+    )
     await (member === null
       ? registered
       : repairWhileWaiting(settings, components, Promise.race([registered, member.membershipEnded])))

@@ -3,6 +3,7 @@ import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { NetworkedCluster, SESSION_MS, type Settings } from '../../support/brokers/networked-cluster.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
+import { recordingLogger } from '../../support/fakes/recording-logger.ts'
 
 const JOIN = { 'peer.join': 'h1:9192' }
 
@@ -16,11 +17,17 @@ afterEach(() => cluster.stop(...cluster.running.keys()))
 const cli = (line: string) => cluster.done(runCli(cluster.running.get(1)!.broker.port, line))
 
 /** Starts a process that the cluster fixture does not track. */
-function startStray(id: number, host: number, fileSystem: MemoryFileSystem, settings: Settings = JOIN) {
+function startStray(
+  id: number,
+  host: number,
+  fileSystem: MemoryFileSystem,
+  settings: Settings = JOIN,
+  { logger } = recordingLogger('warn'),
+) {
   const { environment, network } = cluster
   return MemoryBroker.start(
     { 'node.id': `${id}`, 'peer.listener': `h${host}:9192`, ...settings },
-    { environment, fileSystem, network: network.at(`h${host}`) },
+    { environment, logger, fileSystem, network: network.at(`h${host}`) },
   )
 }
 
@@ -56,7 +63,8 @@ test.each([2, 3])('the old disk of broker %i does not keep its replacement out',
   await cluster.pass(3000)
   await cluster.stop(id)
   let error = ''
-  const stopped = startStray(id, 4, oldDisk).catch(({ message }: Error) => {
+  const log = recordingLogger('warn')
+  const stopped = startStray(id, 4, oldDisk, JOIN, log).catch(({ message }: Error) => {
     error = message
   })
   await cluster.pass(1000)
@@ -64,6 +72,7 @@ test.each([2, 3])('the old disk of broker %i does not keep its replacement out',
   expect(error).toBe('')
   await cluster.done(stopped)
   expect(error).toMatch('with a different data directory')
+  expect(log.lines.join()).not.toMatch('no controller')
   await cluster.stop(1)
   await cluster.write(id, 't')
 })
