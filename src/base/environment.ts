@@ -18,9 +18,9 @@ export interface Environment {
    */
   expiryMs?(): number
   /**
-   * Returns the time for record timestamps, in epoch ms. See the function `latestWallMs`. Default: `wallMs`.
+   * Returns the time for record timestamps, in epoch ms. See the function `appendTimeMs`. Default: `wallMs`.
    */
-  latestWallMs?(): number
+  appendTimeMs?(producerMs: number): number
   /** Returns how far `wallMs` is ahead of the function `calendarMs`. Default: 0. */
   leadMs?(): number
   /** Returns monotonic time in fractional ms from an arbitrary origin. Use it to measure all durations. */
@@ -48,12 +48,12 @@ export function expiryMs(environment: Environment): number {
 }
 
 /**
- * The time with which records are stamped and validated, in ms since 1970. It is later than `wallMs` only
- * while the brokers have never agreed on the time, because a timestamp that is too early would let retention
- * delete the record.
+ * The time with which a producer's batch is stamped and validated, in ms since 1970. It differs from `wallMs`
+ * only while the brokers have never agreed on the time. The batch's own timestamp, `producerMs`, then selects
+ * one of their clocks (ADR 38).
  */
-export function latestWallMs(environment: Environment): number {
-  return environment.latestWallMs?.() ?? environment.wallMs()
+export function appendTimeMs(environment: Environment, producerMs: number): number {
+  return environment.appendTimeMs?.(producerMs) ?? environment.wallMs()
 }
 
 /**

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { recordingLogger } from '../../../test/support/fakes/recording-logger.ts'
 import { SkewedEnvironment } from '../../../test/support/fakes/skewed-environment.ts'
 import { promisesSettled } from '../../../test/support/runtime/wait.ts'
-import { calendarMs, expiryMs, latestWallMs, ManualEnvironment } from '../../base/environment.ts'
+import { appendTimeMs, calendarMs, expiryMs, ManualEnvironment } from '../../base/environment.ts'
 import { ClockFile } from '../../storage/directory/clock-file.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
 import { PeerRequestError, peerUnreachableError } from '../peers/peer-requests.ts'
@@ -62,7 +62,10 @@ async function startCluster(...skewDays: readonly (number | null)[]) {
     },
     times: () => mapClocks(({ environment }) => inDays(environment.wallMs())),
     calendars: () => mapClocks(({ environment }) => inDays(calendarMs(environment))),
-    stamps: () => mapClocks(({ environment }) => inDays(latestWallMs(environment))),
+    stamps: (producerDays = -365) =>
+      mapClocks(({ environment }) =>
+        inDays(appendTimeMs(environment, time.wallMs() + producerDays * DAY_MS)),
+      ),
     expiries: () =>
       mapClocks(({ environment }) => (expiryMs(environment) ? inDays(expiryMs(environment)) : PAUSED)),
     problems: () => mapClocks(({ problem }) => problem),
@@ -153,6 +156,38 @@ it('expires by the earlier and stamps by the later clock if two brokers never ag
   ])
   expect(problems()).toEqual([expect.stringContaining('s behind'), expect.stringContaining('s ahead of')])
 })
+
+it.each([[[0, 30, null]], [[0, -30, null]], [[0, 1 / 1024]], [[-30, 0, 30, null, null]]])(
+  'stamps by the clock that the producer confirms if the brokers never agreed: %j',
+  async (skewDays) => {
+    const { stamps } = await startCluster(...skewDays)
+    expect(new Set(stamps(-20_000 / DAY_MS))).toEqual(new Set([0]))
+  },
+)
+
+it('lets no producer confirm a clock that is known to be wrong', async () => {
+  expect((await startCluster(0, 0, -30)).stamps(-30)).toEqual([0, 0, 0])
+  const { start, disconnect, stamps } = await startCluster(0, 0)
+  disconnect(1)
+  await start(0, -30)
+  expect(stamps(-30)).toEqual([0, 0])
+})
+
+it.each(['running', 'restarted'])(
+  'warns once of late TTLs when a %s broker gives up a fast time',
+  async (how) => {
+    const { brokers, set, start, poll } = await startCluster(0)
+    set(0, 30)
+    await poll()
+    if (how === 'running') set(0, 0)
+    else await start(0, 0)
+    await poll(DAY_MS)
+    await poll()
+    expect(brokers[0]!.lines.filter((line) => line.includes('will end late'))).toEqual([
+      expect.stringContaining(`${30 * DAY_MS}`),
+    ])
+  },
+)
 
 it('expires nothing before a majority has confirmed the clock', async () => {
   const { start, poll, expiries, problems } = await startCluster(30, 30, null, null, null)

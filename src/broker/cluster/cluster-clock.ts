@@ -11,6 +11,8 @@ const CLOCK_REQUEST = 'clock'
 const SKEW_MS_MAX = 10_000
 /** The smallest change that counts as a clock step. Smaller changes are measurement noise or NTP slewing. */
 const STEP_MS_MIN = 1_000
+/** How far a batch's timestamp may be from the clock that it confirms. Producers retry for up to 5 minutes. */
+const PRODUCER_SKEW_MS_MAX = 300_000
 const POLL_MS = 2_000
 /**
  * Clock samples with a longer round trip are discarded. The error of a sample is at most half of its
@@ -82,8 +84,8 @@ export class ClusterClock {
    */
   #earliestSkewMs = 0
   #latestSkewMs = 0
-  /** The same for the earliest clock that is not before the stored time, or else for the stored time. */
-  #plausibleSkewMs = 0
+  /** The skews of the clocks that are not before the stored time, ascending, or else that of the stored time. */
+  #plausibleSkewsMs: readonly number[] = [0]
   #trackingSinceMs = 0
   #reportedMs: number | null = null
   #poller: PeriodicTask | null = null
@@ -109,8 +111,8 @@ export class ClusterClock {
     this.#system = system
     this.#logger = logger
     this.environment = {
-      wallMs: () => this.#timeMs('earliest'),
-      latestWallMs: () => this.#timeMs('latest'),
+      wallMs: () => this.#wallMs(),
+      appendTimeMs: (producerMs) => this.#appendTimeMs(producerMs),
       leadMs: () => this.#leadMs,
       expiryMs: () => this.#expiryMs(),
       monotonicMs: () => system.monotonicMs(),
@@ -227,19 +229,24 @@ export class ClusterClock {
     return `the system clock cannot be compared with a majority of the brokers, so ${paused}; start or unregister the offline brokers`
   }
 
-  /**
-   * Returns the cluster time. While that is unknown, returns the earliest or the latest broker clock,
-   * whichever is safe for the caller. Clocks before the stored time do not count.
-   */
-  #timeMs(ifUnknown: 'earliest' | 'latest'): number {
+  /** Returns the cluster time. While that is unknown, returns the earliest plausible broker clock. */
+  #wallMs(): number {
     const systemMs = this.#readSystemClock()
     if (this.#isSystemClockInSync) return systemMs
     if (this.#leadMs > 0) return systemMs + this.#leadMs
     if (this.#clusterOriginMs !== null) return Math.floor(this.#clusterOriginMs + this.#system.monotonicMs())
-    return (
-      systemMs +
-      (ifUnknown === 'earliest' ? this.#plausibleSkewMs : Math.max(this.#plausibleSkewMs, this.#latestSkewMs))
-    )
+    return systemMs + this.#plausibleSkewsMs[0]!
+  }
+
+  /**
+   * Returns the cluster time. While that is unknown, the producer's clock breaks the tie between the brokers.
+   * If it confirms none, the latest clock applies, because retention would delete a record that is stamped early.
+   */
+  #appendTimeMs(producerMs: number): number {
+    if (this.#clusterOriginMs !== null) return this.#wallMs()
+    const systemMs = this.#readSystemClock()
+    const timesMs = this.#plausibleSkewsMs.map((skewMs) => systemMs + skewMs)
+    return confirmedTime(timesMs, producerMs) ?? timesMs.at(-1)!
   }
 
   /**
@@ -292,7 +299,17 @@ export class ClusterClock {
     this.#latestSkewMs = Math.max(0, ...skews)
     const storedSkewMs = Math.round(this.#storedOriginMs - localOriginMs)
     const plausible = [0, ...skews].filter((ms) => ms >= storedSkewMs - SKEW_MS_MAX)
-    this.#plausibleSkewMs = plausible.length > 0 ? Math.min(...plausible) : storedSkewMs
+    this.#plausibleSkewsMs = plausible.length > 0 ? plausible.sort((a, b) => a - b) : [storedSkewMs]
+    if (clusterMs !== null) this.#reportSetBack((knownMs ?? this.#storedOriginMs) - clusterMs)
+  }
+
+  /** Warns if the cluster time has moved back, because the dates that were computed from it do not move. */
+  #reportSetBack(backMs: number): void {
+    if (backMs <= SKEW_MS_MAX) return
+    this.#logger.warn(
+      "the broker's time moved back, so counter TTLs, delayed records and retention that began while it was ahead will end late; set those TTLs again",
+      { lateMs: Math.round(backMs) },
+    )
   }
 
   /** Returns the origin that a single broker keeps because its clock was set back, or null to follow the clock. */
@@ -314,7 +331,7 @@ export class ClusterClock {
     if (leadMs === 0) this.#logger.info('stopped ignoring a backward step of the system clock')
     else
       this.#logger.warn(
-        'the system clock was set back, so delays, windows and timestamps continue from the previous time; correct the clock, or set clock.hold.ms=0 if it is right now',
+        'the system clock was set back, so delays, windows and timestamps continue from the previous time; correct the clock, or set clock.hold.ms=0 if it is right now, because counter TTLs and delayed records that outlast the hold end late',
         { behindMs: leadMs },
       )
   }
@@ -383,6 +400,13 @@ function majorityOrigin(
     return origins.filter((ms) => Math.abs(ms - originMs) <= marginMs).length > brokerCount / 2
   }
   return origins.find(hasMajority) ?? null
+}
+
+/** Returns the time that is nearest to a producer's timestamp, or null if none is near. */
+function confirmedTime(timesMs: readonly number[], producerMs: number): number | null {
+  const distanceMs = (ms: number): number => Math.abs(ms - producerMs)
+  const nearestMs = timesMs.reduce((bestMs, ms) => (distanceMs(ms) < distanceMs(bestMs) ? ms : bestMs))
+  return distanceMs(nearestMs) <= PRODUCER_SKEW_MS_MAX ? nearestMs : null
 }
 
 function formatSkew(aheadMs: number): string {

@@ -1,4 +1,4 @@
-import { expiryMs, latestWallMs } from '../../base/environment.ts'
+import { expiryMs } from '../../base/environment.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import { type CompactionCandidate, LogCompactor } from '../../storage/compaction/log-compactor.ts'
@@ -139,8 +139,10 @@ export class Compactor {
       const result = await new LogCompactor(log).run({
         endOffset: candidate.endOffset,
         nowMs,
-        // New delete horizons count from the present, even while the expiry time is held back.
-        deleteRetentionMs: config.deleteRetentionMs + latestWallMs(this.#options.environment) - nowMs,
+        // New delete horizons count from the present, even while the expiry time is held back. While
+        // expiry is paused, the present may be unknown, so a later pass sets them.
+        deleteRetentionMs:
+          nowMs === 0 ? null : config.deleteRetentionMs + this.#options.environment.wallMs() - nowMs,
         purgeEndMax,
         offsetMapBytesMax: keyBytesMax,
         bytesPerSecondMax,

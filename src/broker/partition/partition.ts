@@ -1,11 +1,12 @@
 import { type ByteSource, EMPTY_SOURCE, releaseSource } from '../../base/byte-source.ts'
-import { type Environment, latestWallMs } from '../../base/environment.ts'
+import { appendTimeMs, type Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { LockTokenLookup } from '../../model/broker/fencing-token.ts'
 import { encodeEndTransactionMarker } from '../../protocol/control-record.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import {
+  batchBaseTimestamp,
   batchIsControl,
   batchProducerEpoch,
   batchProducerId,
@@ -213,7 +214,7 @@ export class Partition {
       this.appendRejection(acknowledgement) ??
       (this.log.isLowOnSpace ? LOW_DISK_SPACE : isValidated ? null : batchSizeRejection(batch, config))
     if (rejection !== null) return rejection
-    const nowMs = latestWallMs(this.#environment)
+    const nowMs = appendTimeMs(this.#environment, batchBaseTimestamp(batch, 0))
     const validation = isValidated
       ? validated.validation
       : validateRecordsInline(batch, config, nowMs, decompressionLimitsOf(config))
@@ -266,7 +267,7 @@ export class Partition {
     const errorCode = this.checkMarker(marker)
     if (errorCode !== 0)
       return createRejection(errorCode, 'the transaction marker has a stale producer or coordinator epoch')
-    return this.appendInternal(encodeMarkerBatch(marker, latestWallMs(this.#environment)))
+    return this.appendInternal(encodeMarkerBatch(marker, this.#environment.wallMs()))
   }
 
   /**

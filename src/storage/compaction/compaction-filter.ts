@@ -50,7 +50,8 @@ type Selection = 'all' | 'some' | 'unfinished'
 /** The rules that decide when compaction may remove tombstones, markers and empty batches. */
 export interface PurgeRules {
   readonly nowMs: number
-  readonly deleteRetentionMs: number
+  /** The time from `nowMs` to new delete horizons, or null to set none. */
+  readonly deleteRetentionMs: number | null
   /** Tombstones and markers from this offset on are kept, even past the delete horizon. Default: no limit. */
   readonly purgeEndMax?: number
   /**
@@ -156,7 +157,10 @@ export class CompactionFilter {
       this.isChanged = true
       return mustRetainHeader ? this.#writeEmptyBatch(buffer, position) : -1
     }
-    const needsHorizon = (isOrphanMarker || this.#hasTombstone) && !batchHasDeleteHorizon(buffer, position)
+    const needsHorizon =
+      deleteRetentionMs !== null &&
+      (isOrphanMarker || this.#hasTombstone) &&
+      !batchHasDeleteHorizon(buffer, position)
     if (!needsHorizon && this.#retainedCount === batchRecordCount(buffer, position))
       return this.#copy(buffer, position)
     this.isChanged = true

@@ -92,22 +92,40 @@ it('keeps committed offsets if most clocks are ahead', async () => {
   expect(topics[0]!.partitions[0]!.committedOffset).toBe(7)
 }, 20_000)
 
-it('keeps tombstones if most clocks are ahead', async () => {
+async function createTable(name: string, overrides = {}) {
   const configs = { 'cleanup.policy': 'compact', 'segment.ms': '1', 'min.cleanable.dirty.ratio': '0' }
-  await cluster.createTopic('table', configs)
-  const leader = await cluster.leaderOf('table')
+  await cluster.createTopic(name, { ...configs, ...overrides })
+  const leader = await cluster.leaderOf(name)
   const put = async (key: string, value: Buffer | null) => {
     const records = [{ timestamp: cluster.environment.wallMs(), key: Buffer.from(key), value }]
-    await cluster.done(produce(leader.client, 'table', encodeBatch({ records })))
+    await cluster.done(produce(leader.client, name, encodeBatch({ records })))
     await cluster.pass(700)
   }
+  const read = async () =>
+    (await cluster.done(recordsOf(leader.client, name))).map(({ key, value }) => `${key}=${value}`)
+  return { leader, put, read }
+}
+
+it('keeps tombstones if most clocks are ahead', async () => {
+  const { leader, put, read } = await createTable('table')
   await put('deleted', null)
   await put('other', Buffer.from('1'))
   for (const { system: systemClock } of [leader, otherThan(leader)]) systemClock.skewMs = MONTH_MS
   await cluster.pass(CHECKED_MS)
   for (const value of ['2', '3']) await put('other', Buffer.from(value))
-  const records = await cluster.done(recordsOf(leader.client, 'table'))
-  expect(records.map(({ key, value }) => `${key}=${value}`)).toEqual(['deleted=null', 'other=2', 'other=3'])
+  expect(await read()).toEqual(['deleted=null', 'other=2', 'other=3'])
+}, 20_000)
+
+it('sets the delete horizon of a tombstone only when the clock is trusted', async () => {
+  const { leader, put, read } = await createTable('brief', { 'delete.retention.ms': '0' })
+  leader.system.skewMs = MONTH_MS
+  await put('deleted', null)
+  await put('other', Buffer.from('1'))
+  leader.system.skewMs = 0
+  await put('other', Buffer.from('2'))
+  expect(await read()).toContain('deleted=null')
+  await put('other', Buffer.from('3'))
+  expect(await read()).not.toContain('deleted=null')
 }, 20_000)
 
 it('deletes no records when a broker starts with a clock that is ahead, and reports the clock', async () => {

@@ -242,12 +242,18 @@ class Cluster {
     expect(await createTopics(client, [name], configs, { replicationFactor: this.#hosts.length })).toBe(0)
   }
 
+  /** Writes a record. In a cluster, also checks that the wrong clock did not stamp it. */
   async produce(topic: string, headers: { key: string; value: Buffer }[] = []): Promise<void> {
-    const batch = encodeBatch({ records: [{ timestamp: 0, key: null, value: Buffer.from('1'), headers }] })
+    const timestamp = this.#time.wallMs()
+    const batch = encodeBatch({ records: [{ timestamp, key: null, value: Buffer.from('1'), headers }] })
     for (;;)
       for (const { broker } of this.#hosts) {
         const client = await broker!.connect().catch(() => null)
-        if (client !== null && (await produce(client, topic, batch)).errorCode === 0) return
+        const written = client && (await produce(client, topic, batch))
+        if (written?.errorCode !== 0) continue
+        if (this.#hosts.length > 1)
+          expect(Math.abs(written.logAppendTimeMs - timestamp)).toBeLessThan(PERIOD_MS)
+        return
       }
   }
 

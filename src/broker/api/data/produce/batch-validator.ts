@@ -1,4 +1,4 @@
-import { type Environment, latestWallMs } from '../../../../base/environment.ts'
+import { appendTimeMs, type Environment } from '../../../../base/environment.ts'
 import { TimeSlice } from '../../../../base/time-slice.ts'
 import {
   type DecompressionLimits,
@@ -6,7 +6,12 @@ import {
   loadCodecIfNeeded,
 } from '../../../../protocol/compression.ts'
 import type { RecompressionResult } from '../../../../protocol/recompression.ts'
-import { BATCH_HEADER_BYTES, batchCompression, type Compression } from '../../../../protocol/record-batch.ts'
+import {
+  BATCH_HEADER_BYTES,
+  batchBaseTimestamp,
+  batchCompression,
+  type Compression,
+} from '../../../../protocol/record-batch.ts'
 import type { TopicConfig } from '../../../options/topic-config.ts'
 import {
   decompressionLimitsOf,
@@ -130,7 +135,7 @@ export class BatchValidator {
     const result = validateRecordsInline(
       write.batch,
       config,
-      latestWallMs(this.#environment),
+      appendTimeMs(this.#environment, batchBaseTimestamp(write.batch, 0)),
       limitsOf(bytesMax),
     )
     if (result.decompressionError?.kind === 'too-large') return null
@@ -178,7 +183,7 @@ export class BatchValidator {
     const work = {
       codec,
       level: codec === null ? undefined : config.compressionLevels[codec],
-      constraints: recordConstraintsOf(config, latestWallMs(this.#environment)),
+      constraints: recordConstraintsOf(config, appendTimeMs(this.#environment, batchBaseTimestamp(batch, 0))),
       limits,
     }
     const copy = batch.length > COPY_CHUNK_BYTES ? await this.#copyInChunks(batch) : null
