@@ -63,10 +63,8 @@ it.each(['permission', 'user'])(
   async (lost) => {
     const [user, path] = [`hook-${lost}`, `/v1/webhooks/${lost}`]
     await fixture.addUser(user, `alter webhook ${lost}`, 'all topic hook*')
-    const webhook = { url: `${fixture.receiver.url}/before`, topics: ['hook'] }
+    const webhook = { url: `${fixture.receiver.url}/`, topics: ['hook'] }
     await fixture.http('admin', 'PUT', path, webhook)
-    const { version } = await fixture.get(path)
-    expect(version).toBeDefined()
     let revoked: Promise<void> | undefined
     fixture.receiver.respond = async () => {
       revoked = revoke(lost, user, `alter webhook ${lost}`)
@@ -77,7 +75,7 @@ it.each(['permission', 'user'])(
     await send(user, path, { ...webhook, ...changes })
     expect(revoked).toBeDefined()
     await fixture.cluster.pass(1_000)
-    expect((await fixture.get(path)).version).toBe(version)
+    expect((await fixture.get(path)).url).toBe(webhook.url)
   },
 )
 
