@@ -28,7 +28,9 @@ it('delivers a record with scheduling headers when it is due, and not earlier', 
   ).toMatchObject({
     errorCode: 0,
   })
-  await fixture.pass(writtenMs + 29_999 - fixture.nowMs)
+  expect(await fixture.valuesOf('orders', 1)).toEqual([])
+  // Reads advance the clock by microseconds, so stop at the start of the last millisecond.
+  await fixture.pass(writtenMs + 29_999 - fixture.nowMs - (fixture.environment.monotonicMs() % 1))
   expect(await fixture.valuesOf('orders', 1)).toEqual([])
   await fixture.pass(2)
   const [record, ...others] = await fixture.done(recordsOf(fixture.client, 'orders', 1))
