@@ -29,6 +29,7 @@ const BELOW_STORAGE = [
   'src/protocol/records*.ts',
   'src/protocol/compression*.ts',
   'src/protocol/control-record.ts',
+  'src/protocol/producer-id-tag.ts',
   'src/protocol/record-cursor.ts',
   'src/protocol/crc32c.ts',
 ]

@@ -245,9 +245,13 @@ export class SlotPool extends MemoryPool {
     super(fixedLimits(slotCount, userPercent))
   }
 
-  /** Returns whether a user may take another slot. The first always fits, because a slot cannot be divided. */
+  /** Returns how many more slots a user may take. The first always fits, because a slot cannot be divided. */
+  freeSlotsFor(user: string | null | undefined): number {
+    const { usedBytes, freeBytes } = this.of(user)
+    return Math.max(usedBytes === 0 ? 1 : 0, Math.floor(freeBytes))
+  }
+
   hasSlotFor(user: string | null | undefined): boolean {
-    const account = this.of(user)
-    return account.usedBytes === 0 || account.fits(1)
+    return this.freeSlotsFor(user) > 0
   }
 }

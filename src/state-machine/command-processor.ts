@@ -1,6 +1,7 @@
 import { AssertionError } from '../base/assert.ts'
 import { type Environment, expiryMs } from '../base/environment.ts'
 import { errorFields } from '../base/logger.ts'
+import type { PoolLimits } from '../base/memory-pool.ts'
 import type { RoundRobin } from '../base/round-robin.ts'
 import { uuidFromRandom, uuidToString } from '../base/uuid.ts'
 import { encodeEndTransactionMarker } from '../protocol/control-record.ts'
@@ -22,6 +23,8 @@ export interface ProcessorSettings<Event> extends LogSettings<Event> {
    * requests are rejected as 'overloaded'.
    */
   readonly pendingMax?: number
+  /** The percentage that a user may take of the pending requests that other users leave free. Default: 100. */
+  readonly userPercent?: PoolLimits['userPercent'] | undefined
   /** The counters to increment when a request is rejected as 'overloaded'. */
   readonly overloads?: OverloadCounts
   /**
@@ -90,6 +93,7 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
       environment,
       log: this.#log,
       pendingMax: options.pendingMax ?? PENDING_REQUESTS_MAX,
+      userPercent: options.userPercent,
       commitTimeoutMs: options.commitTimeoutMs ?? COMMIT_TIMEOUT_MS,
       overloads: options.overloads ?? { queue: 0, share: 0 },
     })
@@ -166,7 +170,11 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
     if (rejection !== null) return Promise.resolve({ rejected: rejection })
     if (this.#machine.isOverloaded?.(command) === true) return Promise.resolve({ rejected: 'overloaded' })
     return new Promise((resolve) => {
-      const requestId = this.#requests.register(resolve, caller?.client ?? null)
+      const requestId = this.#requests.register(
+        resolve,
+        caller?.client ?? null,
+        this.#machine.userOf?.(command),
+      )
       if (requestId === null) return resolve({ rejected: 'overloaded' })
       this.#decide(command, requestId)
       if (caller !== null && this.#requests.isAwaitingReply(requestId))
@@ -191,17 +199,18 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
    * leader had newer state when the query arrived (see `PendingRequests`).
    */
   query(query: Query): Promise<Reply | Rejected> {
-    return this.#runRequest((requestId) =>
-      this.#reply(requestId, this.#machine.query!(query, this.#context())),
+    return this.#runRequest(
+      (requestId) => this.#reply(requestId, this.#machine.query!(query, this.#context())),
+      this.#machine.userOf?.(query),
     )
   }
 
   /** Registers a request that is not a command and passes its ID to `handle`, or rejects the request. */
-  #runRequest(handle: (requestId: number) => void): Promise<Reply | Rejected> {
+  #runRequest(handle: (requestId: number) => void, user?: string): Promise<Reply | Rejected> {
     const rejection = this.#checkAvailability()
     if (rejection !== null) return Promise.resolve({ rejected: rejection })
     return new Promise((resolve) => {
-      const requestId = this.#requests.register(resolve, null)
+      const requestId = this.#requests.register(resolve, null, user)
       if (requestId === null) return resolve({ rejected: 'overloaded' })
       this.#runGuarded(() => handle(requestId))
     })

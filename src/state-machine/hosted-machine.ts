@@ -62,6 +62,8 @@ export interface HostedMachine<Command, Event, Reply, Effect = never, Query = ne
    * 'overloaded', and a timer is retried.
    */
   isOverloaded?(command: Command): boolean
+  /** Returns the user whose share of the pending requests a command or query takes, if it names one. */
+  userOf?(request: Command | Query): string | undefined
   /**
    * If true, the events of one decision are never split across batches, and a decision that exceeds one batch
    * is an error.

@@ -1,6 +1,7 @@
 import { assert } from '../base/assert.ts'
 import { addTo } from '../base/collections.ts'
 import type { Environment, Timer } from '../base/environment.ts'
+import { type PoolLimits, SlotPool } from '../base/memory-pool.ts'
 import type { MachineLog } from './machine-log.ts'
 import type { Rejection } from './state-machine.ts'
 
@@ -20,7 +21,7 @@ export function isRejected(result: unknown): result is Rejected {
 export interface OverloadCounts {
   /** Requests rejected because the limit on all pending requests was reached. */
   queue: number
-  /** Requests rejected because one client had used its share of the pending requests. */
+  /** Requests rejected because one client or user had used its share of the pending requests. */
   share: number
 }
 
@@ -29,6 +30,7 @@ interface PendingRequestsOptions {
   readonly log: Pick<MachineLog, 'endOffset' | 'highWatermark' | 'confirmLeadership'>
   readonly commitTimeoutMs: number
   readonly pendingMax: number
+  readonly userPercent?: PoolLimits['userPercent'] | undefined
   readonly overloads: OverloadCounts
 }
 
@@ -38,6 +40,7 @@ type Respond<Reply> = (result: Reply | Rejected) => void
 interface PendingRequest<Reply> {
   readonly respond: Respond<Reply>
   readonly client: object | null
+  readonly chargedUser: string | undefined
   /**
    * The log end offset when the request was accepted. A commit beyond this offset proves that no other broker
    * was the leader at that time.
@@ -59,6 +62,8 @@ interface PendingRequest<Reply> {
 
 /** The fraction of the pending request limit that one client may use. */
 const CLIENT_SHARE_MAX = 1 / 8
+/** The fraction of the limit that is charged to no user, so that ordinary load needs no accounting. */
+const UNCHARGED_SHARE = 1 / 100
 /** Completed requests are trimmed from the front of the commit queue once this many have accumulated. */
 const TRIM_COUNT_MIN = 1_024
 
@@ -84,6 +89,7 @@ export class PendingRequests<Reply> {
   /** Requests whose replies are committed and wait for a quorum to confirm the leadership. */
   readonly #awaitingLeadership = new Set<PendingRequest<Reply>>()
   readonly #countByClient = new Map<object, number>()
+  #userSlots: SlotPool | null = null
   /** Fires when the oldest uncommitted reply times out. */
   #commitTimer: Timer | null = null
 
@@ -98,26 +104,26 @@ export class PendingRequests<Reply> {
   }
 
   /**
-   * Registers a request and returns its ID, or null if the total or per-client limit on pending requests is
-   * reached.
+   * Registers a request and returns its ID, or null if the limit on pending requests, or the client's or user's
+   * share of it, is reached.
    */
-  register(respond: Respond<Reply>, client: object | null): number | null {
-    if (this.count >= this.#options.pendingMax) {
-      this.#options.overloads.queue++
+  register(respond: Respond<Reply>, client: object | null, user?: string): number | null {
+    const { pendingMax, overloads } = this.#options
+    if (this.count >= pendingMax) {
+      overloads.queue++
       return null
     }
-    if (client !== null) {
-      const clientCount = this.#countByClient.get(client) ?? 0
-      if (clientCount >= Math.max(1, this.#options.pendingMax * CLIENT_SHARE_MAX)) {
-        this.#options.overloads.share++
-        return null
-      }
-      this.#countByClient.set(client, clientCount + 1)
+    const chargedUser = this.count < pendingMax * UNCHARGED_SHARE ? undefined : user
+    if (!this.#hasShareFor(client, chargedUser)) {
+      overloads.share++
+      return null
     }
+    this.#charge(client, chargedUser, 1)
     const requestId = this.#nextRequestId++
     this.#awaitingReply.set(requestId, {
       respond,
       client,
+      chargedUser,
       acceptedAtOffset: this.#options.log.endOffset,
       leadershipCheck: null,
       onComplete: null,
@@ -126,6 +132,20 @@ export class PendingRequests<Reply> {
       repliedAtMs: 0,
     })
     return requestId
+  }
+
+  #hasShareFor(client: object | null, user: string | undefined): boolean {
+    const { pendingMax, userPercent } = this.#options
+    if (client !== null && (this.#countByClient.get(client) ?? 0) >= pendingMax * CLIENT_SHARE_MAX)
+      return false
+    if (user === undefined) return true
+    this.#userSlots ??= new SlotPool(pendingMax * (1 - UNCHARGED_SHARE), userPercent)
+    return this.#userSlots.hasSlotFor(user)
+  }
+
+  #charge(client: object | null, user: string | undefined, count: 1 | -1): void {
+    if (client !== null) addTo(this.#countByClient, client, count)
+    if (user !== undefined) this.#userSlots!.of(user).add(count)
   }
 
   /** Returns true if the state machine has not replied to the request yet. */
@@ -196,7 +216,7 @@ export class PendingRequests<Reply> {
   }
 
   #complete(request: PendingRequest<Reply>, result: Reply | Rejected): void {
-    if (request.client !== null) addTo(this.#countByClient, request.client, -1)
+    this.#charge(request.client, request.chargedUser, -1)
     request.onComplete?.()
     request.respond(result)
   }

@@ -82,7 +82,10 @@ function rejectingHandlers(rejected: Rejection) {
     topic: 't',
     index: 0,
     admissions: new TransactionAdmissions(),
-    producers: { isInTransaction: () => false } as unknown as ProducerStateManager,
+    producers: {
+      isInTransaction: () => false,
+      needsTagCheck: () => false,
+    } as unknown as ProducerStateManager,
     config: { codec: null },
     replica: { checkLeader: () => 0 },
     appendRejection: () => null,

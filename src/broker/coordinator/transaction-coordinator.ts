@@ -2,6 +2,7 @@ import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { fixedLimits, MemoryPool } from '../../base/memory-pool.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { tagOfUser } from '../../model/security/producer-tags.ts'
 import type { ErrorName } from '../../protocol/error-codes.ts'
 import type { InternalTopic } from '../../state-machine/internal-topic.ts'
 import { MachineHost } from '../../state-machine/machine-host.ts'
@@ -45,8 +46,8 @@ interface TransactionCoordinatorOptions {
   readonly isVerificationEnabled: () => boolean
   /** The maximum size of a record batch in `__transaction_state`. */
   readonly batchBytesMax: number
-  /** Allocates an unused producer ID. Resolves to null if none is available now. */
-  readonly nextProducerId: () => Promise<number | null>
+  /** Allocates an unused producer ID with a user's tag. Resolves to null if none is available now. */
+  readonly nextProducerId: (tag: number) => Promise<number | null>
 }
 
 /** The retriable error for each reason why a coordinator did not process a command, or lost its reply. */
@@ -120,12 +121,10 @@ export class TransactionCoordinator implements TransactionVerifier {
     const { transactionalId } = command
     let reply = await this.host.submit(transactionalId, command)
     if (needsProducerId(reply)) {
-      const freshProducerId = await this.#options.nextProducerId()
+      const request = command as InitCommand | EndCommand
+      const freshProducerId = await this.#options.nextProducerId(tagOfUser(request.user))
       if (freshProducerId === null) return { rejected: 'unavailable' }
-      reply = await this.host.submit(transactionalId, {
-        ...(command as InitCommand | EndCommand),
-        freshProducerId,
-      })
+      reply = await this.host.submit(transactionalId, { ...request, freshProducerId })
     }
     return needsProducerId(reply)
       ? { rejected: 'unavailable' }

@@ -1,4 +1,5 @@
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { NO_TAG, taggedProducerId } from '../../protocol/producer-id-tag.ts'
 import { STATE_TOPIC_PREFIX } from '../../security/protected-topics.ts'
 import type { MetadataNode } from './metadata-node.ts'
 
@@ -16,13 +17,13 @@ export class ProducerIdAllocator {
     this.#metadata = metadata
   }
 
-  /** Returns the next producer id, or a Kafka error code if no block can be allocated now. */
-  async next(): Promise<{ readonly producerId: number } | { readonly errorCode: number }> {
+  /** Returns the next producer id with a user's tag, or a Kafka error code if no block can be allocated now. */
+  async next(tag = NO_TAG): Promise<{ readonly producerId: number } | { readonly errorCode: number }> {
     while (this.#next === this.#end) {
       const errorCode = await this.#refill()
       if (errorCode !== 0) return { errorCode }
     }
-    return { producerId: this.#next++ }
+    return { producerId: taggedProducerId(this.#next++, tag) }
   }
 
   /**

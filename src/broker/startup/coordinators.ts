@@ -53,8 +53,8 @@ export async function openCoordinators(
     targets: markerWriter,
     config: transactionConfigOf(options, metadata),
     isVerificationEnabled: dynamicOption('transaction.partition.verification.enable', options, metadata),
-    nextProducerId: async () => {
-      const allocated = await producerIds.next()
+    nextProducerId: async (tag) => {
+      const allocated = await producerIds.next(tag)
       return 'producerId' in allocated ? allocated.producerId : null
     },
   })

@@ -380,6 +380,7 @@ function createService<Command, Event, Reply, Query>(
         ...dependencies,
         name,
         metrics,
+        userPercent: dependencies.memory.userPercent,
         budget: new MemoryBudget(name, partitionCount, dependencies.memory, manifest.memorySplit),
         codec: {
           encode: (event) => code().codec.encode(event),

@@ -4,7 +4,9 @@ import fc from '../../../test/support/data/seeded-fast-check.ts'
 import { yieldingEnvironment } from '../../../test/support/fakes/yielding-environment.ts'
 import { snapshotFile } from '../../../test/support/fixtures/storage.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
+import { tagOfUser } from '../../model/security/producer-tags.ts'
 import { encodeEndTransactionMarker } from '../../protocol/control-record.ts'
+import { taggedProducerId, tagOfProducer } from '../../protocol/producer-id-tag.ts'
 import { addToSequence, MACHINE_PRODUCER_ID_MIN, stampBatch } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import { type ProducerSnapshotEntry, readProducerSnapshot } from './producer-snapshot.ts'
@@ -468,13 +470,42 @@ describe('snapshots, expiry and eviction', () => {
   })
 })
 
-it("evicts the producers of the user that has the most, so that other users' retries are still detected", () => {
-  const driver = new Driver(new ProducerStateManager({ producersMax: 50 }))
-  for (let producerId = 0; producerId < 200; producerId++) {
-    driver.produce({ producerId, sequence: 0, isTransactional: producerId === 30 })
-    driver.states.chargeTo(producerId, producerId === 0 || producerId === 20 ? 'ann' : 'mallory')
+describe('a flood of producer IDs', () => {
+  const idOf = (user: string, serial: number) => taggedProducerId(serial, tagOfUser(user))
+  const FLOODS: Record<string, (driver: Driver, serial: number) => unknown> = {
+    batches: (driver, serial) => driver.produce({ producerId: idOf('mallory', serial), sequence: 0 }),
+    markers: (driver, serial) => driver.end(idOf('mallory', serial), true),
+    'open transactions': (driver, serial) =>
+      driver.produce({ producerId: idOf('mallory', serial), sequence: 0, isTransactional: true }),
+    'untagged IDs': (driver, producerId) => driver.produce({ producerId, sequence: 0 }),
+    'forged IDs'(driver, serial) {
+      const forged = { producerId: idOf('ann', serial), sequence: 0 }
+      if (!driver.states.needsTagCheck(batchOf(forged), 0)) driver.produce(forged)
+      driver.produce({ producerId: idOf('mallory', serial), sequence: 0 })
+    },
   }
-  expect([driver.states.count, driver.states.hasOpenTransaction(30)]).toEqual([50, true])
-  for (const producerId of [0, 20])
-    expect(driver.produce({ producerId, sequence: 0 })).toEqual({ duplicateOf: producerId })
+
+  it.each(Object.entries(FLOODS))("evicts no other user's producer across restarts: %s", async (_, flood) => {
+    const driver = new Driver(new ProducerStateManager({ producersMax: 50 }))
+    const retry = () =>
+      [0, 1].map((serial) => driver.produce({ producerId: idOf('ann', serial), sequence: 0 }))
+    retry()
+    for (let serial = 2; serial < 200; serial++) {
+      flood(driver, serial)
+      if (serial % 40 !== 0) continue
+      const file = await snapshotFile(driver.states.takeSnapshot())
+      expect(await driver.states.load(file, driver.endOffset, new TimeSlice(yieldingEnvironment()))).toBe(
+        null,
+      )
+    }
+    const idle = [...driver.states.entries()].filter((entry) => entry.transactionFirstOffset < 0)
+    expect(idle.length).toBeLessThanOrEqual(50)
+    expect(retry()).toEqual([{ duplicateOf: 0 }, { duplicateOf: 1 }])
+  })
+
+  it('stays with its user after the ID jumps of many restores', () => {
+    const ids = Array.from({ length: 1_000 }, (_, restores) => idOf('ann', restores * 1.2e12))
+    expect(new Set(ids).size).toBe(ids.length)
+    expect(new Set(ids.map(tagOfProducer))).toEqual(new Set([tagOfUser('ann')]))
+  })
 })

@@ -23,7 +23,6 @@ import type { PendingProducerSnapshot } from './pending-producer-snapshot.ts'
 import type { DuplicateBatch, ProducerSlab } from './producer-slab.ts'
 import { type ProducerSnapshotEntry, visitProducerSnapshot } from './producer-snapshot.ts'
 import { ProducerTable, slabRowOf } from './producer-table.ts'
-import { ProducerUsers } from './producer-users.ts'
 
 /**
  * The result of validating a batch against its producer's state.
@@ -58,7 +57,10 @@ const IN_TRANSACTION: ProducerCheckResult = { kind: 'in-transaction' }
 
 const NONE = -1
 const PRODUCERS_MAX = 100_000
-/** The users of producers are tracked only above this part of the limit, which few partitions reach. */
+/**
+ * Below this part of the limit, a client may use any producer ID, as in Kafka. So few forged IDs cannot make
+ * their victim the user with the most.
+ */
 const CROWDED_SHARE = 1 / 10
 
 /**
@@ -86,12 +88,11 @@ export class ProducerStateManager {
    */
   #unreplicated: UnreplicatedTransaction[] = []
   #logStartOffset = 0
-  #users: ProducerUsers | null = null
 
   /**
-   * Creates the empty producer state of a partition. Above `producersMax`, the least recently active
-   * producers are evicted. Producers with an open transaction are exempt. So are the broker's own state
-   * machines, which may retry a batch after any delay.
+   * Creates the empty producer state of a partition. Above `producersMax`, the user that has the most producers
+   * loses the least recently active one. Producers with an open transaction are exempt. So are the broker's own
+   * state machines, which may retry a batch after any delay.
    */
   constructor(options: { readonly producersMax?: number } = {}) {
     this.#producersMax = options.producersMax ?? PRODUCERS_MAX
@@ -201,16 +202,14 @@ export class ProducerStateManager {
     return null
   }
 
-  /** Whether there are so many producers that the leader must call `chargeTo`. */
-  get isCrowded(): boolean {
-    return this.count >= this.#producersMax * CROWDED_SHARE
-  }
-
-  /** Records the user whose batch was appended, so that a flood of producers evicts only that user's own. */
-  chargeTo(producerId: number, user: string): void {
-    if (producerId < 0 || this.#table.find(producerId) === NONE) return
-    this.#users ??= new ProducerUsers()
-    this.#users.touch(producerId, user)
+  /**
+   * Returns whether a batch would add a producer to a crowded partition, so that the leader must check that the
+   * ID belongs to its sender. Users may share a transactional ID, whose producer ID the coordinator verifies.
+   */
+  needsTagCheck(batch: Buffer, position: number): boolean {
+    if (this.count < this.#producersMax * CROWDED_SHARE || batchIsTransactional(batch, position)) return false
+    const producerId = batchProducerId(batch, position)
+    return producerId >= 0 && this.#table.find(producerId) === NONE
   }
 
   #appendMarker(producerId: number, batch: Buffer, position: number): CompletedTransaction | null {
@@ -304,7 +303,7 @@ export class ProducerStateManager {
     const slots = this.#slotsInListOrder()
     if (timeSlice.isExpired) await timeSlice.next()
     for (const slot of slots) this.#table.touch(slot)
-    while (this.count > this.#producersMax && this.#evict()) if (timeSlice.isExpired) await timeSlice.next()
+    while (this.#freeCount < 0 && this.#evict()) if (timeSlice.isExpired) await timeSlice.next()
     return error
   }
 
@@ -353,7 +352,7 @@ export class ProducerStateManager {
       const row = slabRowOf(slot)
       if (slab.transactionFirstOffset(row) !== NONE || isPinned(slab, row)) continue
       if (nowMs - slab.lastTimestampMs(row) < expirationMs) continue
-      this.#remove(slot)
+      table.remove(slot)
       expired++
     }
     return expired
@@ -371,7 +370,6 @@ export class ProducerStateManager {
   /** Discards all producer state, for when the log is reset. */
   clear(): void {
     this.#table.clear()
-    this.#users = null
     this.#unreplicated = []
     this.#logStartOffset = 0
   }
@@ -379,37 +377,24 @@ export class ProducerStateManager {
   #findOrAddSlot(producerId: number, epoch: number): number {
     const existingSlot = this.#table.find(producerId)
     if (existingSlot !== NONE) return existingSlot
-    if (this.count >= this.#producersMax) this.#evict()
+    if (this.#freeCount <= 0) this.#evict()
     return this.#table.add(producerId, epoch)
   }
 
   /**
-   * Evicts the least recently active producer, if possible of the user that has the most. Returns false if every
-   * producer has an open transaction or is an internal state machine.
+   * The number of producers that can be added without an eviction. Open transactions count for at most half
+   * of the limit, or one user's could displace all other producers. Their coordinators' memory limits them.
    */
-  #evict(): boolean {
-    const table = this.#table
-    for (const producerId of this.#users?.ofLargestUser(table.count) ?? []) {
-      this.#users!.delete(producerId)
-      if (producerId >= MACHINE_PRODUCER_ID_MIN || this.hasOpenTransaction(producerId)) continue
-      table.remove(table.find(producerId))
-      return true
-    }
-    for (let remaining = table.count; remaining > 0; remaining--) {
-      const slot = table.oldestIdleSlot()
-      if (slot === NONE) return false
-      if (!isPinned(table.slab(slot), slabRowOf(slot))) {
-        this.#remove(slot)
-        return true
-      }
-      table.touch(slot)
-    }
-    return false
+  get #freeCount(): number {
+    const uncounted = Math.max(0, this.#table.transactionCount - Math.ceil(this.#producersMax / 2))
+    return this.#producersMax - this.count + uncounted
   }
 
-  #remove(slot: number): void {
-    this.#users?.delete(this.#table.slab(slot).producerId(slabRowOf(slot)))
-    this.#table.remove(slot)
+  /** Evicts one producer, or returns false if none is idle. */
+  #evict(): boolean {
+    const slot = this.#table.oldestIdleSlot()
+    if (slot !== NONE) this.#table.remove(slot)
+    return slot !== NONE
   }
 
   #firstOpenOffset(): number | null {

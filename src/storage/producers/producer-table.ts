@@ -1,13 +1,16 @@
+import { tagOfProducer } from '../../protocol/producer-id-tag.ts'
+import { MACHINE_PRODUCER_ID_MIN } from '../../protocol/record-batch.ts'
 import { PendingProducerSnapshot } from './pending-producer-snapshot.ts'
 import { ProducerSlab, SLAB_PRODUCERS_MAX } from './producer-slab.ts'
 import { SlotLinkedLists } from './slot-linked-lists.ts'
 
-/** The list of producers without an open transaction, least recently active first. */
-const IDLE = 0
+/** The list of the broker's own state machines. */
+const PINNED = 0
 /** The list of producers with an open transaction, ordered by its first offset. */
 const OPEN = 1
 const FREE = 2
-const LIST_COUNT = 3
+/** The first list of idle producers. Each user has one, with its least recently active producer first. */
+const FIRST_IDLE = 3
 
 const SLAB_BITS = 8
 const NONE = -1
@@ -25,12 +28,19 @@ export function slabRowOf(slot: number): number {
 export class ProducerTable {
   #slots = new Map<number, number>()
   #slabs: (ProducerSlab | null)[] = []
-  #lists = new SlotLinkedLists(LIST_COUNT)
+  #lists = new SlotLinkedLists(FIRST_IDLE)
+  /** The producer ID tag of each list of idle producers. */
+  #tags: number[] = []
   /** The number of slots allocated so far, including freed slots. */
   #slotCount = 0
 
   get count(): number {
     return this.#slots.size
+  }
+
+  /** The number of producers with an open transaction. */
+  get transactionCount(): number {
+    return this.#lists.length(OPEN)
   }
 
   /** Returns the producer's slot, or −1 if the producer is unknown. */
@@ -46,7 +56,7 @@ export class ProducerTable {
     this.#ensureCapacity(slot)
     this.writableSlab(slot).initRow(slabRowOf(slot), producerId, epoch)
     this.#slots.set(producerId, slot)
-    this.#lists.append(IDLE, slot)
+    this.#lists.append(this.#listOf(this.slab(slot), slabRowOf(slot)), slot)
     return slot
   }
 
@@ -54,7 +64,7 @@ export class ProducerTable {
   remove(slot: number): void {
     const slab = this.writableSlab(slot)
     const row = slabRowOf(slot)
-    this.#lists.remove(listOf(slab, row), slot)
+    this.#lists.remove(this.#listOf(slab, row), slot)
     this.#slots.delete(slab.producerId(row))
     slab.free(row)
     if (slab.producerCount === 0) this.#slabs[slot >> SLAB_BITS] = null
@@ -84,7 +94,7 @@ export class ProducerTable {
 
   /** Moves the producer to the end of its list, which marks it as the most recent. */
   touch(slot: number): void {
-    const list = listOf(this.slab(slot), slabRowOf(slot))
+    const list = this.#listOf(this.slab(slot), slabRowOf(slot))
     this.#lists.remove(list, slot)
     this.#lists.append(list, slot)
   }
@@ -93,17 +103,21 @@ export class ProducerTable {
   setTransaction(slot: number, firstOffset: number): void {
     const slab = this.writableSlab(slot)
     const row = slabRowOf(slot)
-    this.#lists.remove(listOf(slab, row), slot)
+    this.#lists.remove(this.#listOf(slab, row), slot)
     slab.setTransactionFirstOffset(row, firstOffset)
-    this.#lists.append(listOf(slab, row), slot)
+    this.#lists.append(this.#listOf(slab, row), slot)
   }
 
   /**
-   * Returns the slot of the least recently active producer without an open transaction, or −1 if there is
-   * none.
+   * Returns the slot of the longest-idle producer of the user that has the most idle producers, or −1 if there
+   * is none. Producers with an open transaction and the broker's own state machines are never idle.
    */
   oldestIdleSlot(): number {
-    return this.#lists.first(IDLE)
+    if (this.#tags.length === 0) return NONE
+    let longest = FIRST_IDLE
+    for (let list = FIRST_IDLE; list < FIRST_IDLE + this.#tags.length; list++)
+      if (this.#lists.length(list) > this.#lists.length(longest)) longest = list
+    return this.#lists.first(longest)
   }
 
   /** Returns the slot of the producer with the oldest open transaction, or −1 if there is none. */
@@ -129,7 +143,8 @@ export class ProducerTable {
   clear(): void {
     this.#slots = new Map()
     this.#slabs = []
-    this.#lists = new SlotLinkedLists(LIST_COUNT)
+    this.#lists = new SlotLinkedLists(FIRST_IDLE)
+    this.#tags = []
     this.#slotCount = 0
   }
 
@@ -146,8 +161,15 @@ export class ProducerTable {
     while (capacity <= row) capacity *= 2
     this.#slabs[index] = slab === null ? new ProducerSlab(capacity) : slab.copy(capacity)
   }
-}
 
-function listOf(slab: ProducerSlab, row: number): number {
-  return slab.transactionFirstOffset(row) === NONE ? IDLE : OPEN
+  #listOf(slab: ProducerSlab, row: number): number {
+    if (slab.transactionFirstOffset(row) !== NONE) return OPEN
+    const producerId = slab.producerId(row)
+    if (producerId >= MACHINE_PRODUCER_ID_MIN) return PINNED
+    const tag = tagOfProducer(producerId)
+    const index = this.#tags.indexOf(tag)
+    if (index !== NONE) return FIRST_IDLE + index
+    this.#tags.push(tag)
+    return this.#lists.addList()
+  }
 }

@@ -15,11 +15,24 @@ const NO_LINKS = new Int32Array(0)
 export class SlotLinkedLists {
   readonly #first: number[]
   readonly #last: number[]
+  readonly #lengths: number[]
   #links = NO_LINKS
 
   constructor(listCount: number) {
     this.#first = new Array<number>(listCount).fill(NONE)
     this.#last = new Array<number>(listCount).fill(NONE)
+    this.#lengths = new Array<number>(listCount).fill(0)
+  }
+
+  /** Adds an empty list after the existing ones, and returns its number. */
+  addList(): number {
+    this.#first.push(NONE)
+    this.#last.push(NONE)
+    return this.#lengths.push(0) - 1
+  }
+
+  length(list: number): number {
+    return this.#lengths[list]!
   }
 
   first(list: number): number {
@@ -37,6 +50,7 @@ export class SlotLinkedLists {
     this.#links[slot * LINKS_PER_SLOT + PREVIOUS] = last
     this.#links[slot * LINKS_PER_SLOT + NEXT] = NONE
     this.#last[list] = slot
+    this.#lengths[list]!++
     if (last === NONE) this.#first[list] = slot
     else this.#links[last * LINKS_PER_SLOT + NEXT] = slot
   }
@@ -45,6 +59,7 @@ export class SlotLinkedLists {
   remove(list: number, slot: number): void {
     const next = this.#links[slot * LINKS_PER_SLOT + NEXT]!
     const previous = this.#links[slot * LINKS_PER_SLOT + PREVIOUS]!
+    this.#lengths[list]!--
     if (previous === NONE) this.#first[list] = next
     else this.#links[previous * LINKS_PER_SLOT + NEXT] = next
     if (next === NONE) this.#last[list] = previous

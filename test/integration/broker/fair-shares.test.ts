@@ -17,6 +17,7 @@ import {
   WebhookStore,
 } from '../../../src/extensions/webhooks/state/webhook-store.ts'
 import { defaultFetchRequest } from '../../../src/protocol/generated/produce-fetch.ts'
+import { PendingRequests } from '../../../src/state-machine/pending-requests.ts'
 import { ServicePort } from '../../../src/state-machine/service/define-service.ts'
 import { MemoryBudget } from '../../../src/state-machine/service/memory-budget.ts'
 import type { EventCodec } from '../../../src/state-machine/state-machine.ts'
@@ -33,10 +34,10 @@ const half = () => 50
 /** Takes one more unit of a shared capacity for a user's resource. Returns false if that is rejected. */
 type Take = (user: string, resource: string, index: number) => boolean
 
-function createMemory() {
+function createMemory(bytes = BYTES) {
   const config = {
-    totalBytes: () => BYTES,
-    storageBytes: () => BYTES,
+    totalBytes: () => bytes,
+    storageBytes: () => bytes,
     fraction: () => 1,
     userPercent: half,
     resourcePercent: () => 80,
@@ -57,6 +58,16 @@ function queues(take: (fixture: SchedulerFixture, queue: string) => boolean): ()
 function enqueue(fixture: SchedulerFixture, queue: string, payloadBytes: number, length = 1): boolean {
   const jobs = Array.from({ length }, () => ({ payload: '1'.repeat(payloadBytes) }))
   return fixture.execute({ kind: 'enqueue', queue, jobs }).kind === 'enqueued'
+}
+
+/** Returns a function with which a user's worker requests up to 1,000 jobs of a queue, and gets its reply index. */
+function workersOf(fixture: SchedulerFixture) {
+  fixture.execute({ kind: 'put-queue', queue: 'q', settings: {} })
+  return (principal: string, index: number, waitMs = 0) => {
+    fixture.context = { principal }
+    const take = { id: `${principal} ${index}`, owner: '', leaseMs: 30_000, countMax: 1_000, waitMs }
+    return fixture.submit({ kind: 'poll', queue: 'q', reports: [], take })
+  }
 }
 
 /** The capacities that are divided between users, and also between the resources of one user. */
@@ -98,6 +109,26 @@ const PER_USER: Record<string, () => Take> = {
     const waiting = new WaitingWorkers(half)
     return (user, _resource, index) =>
       waiting.add({ queue: 'q', user, request: `${user} ${index}` } as Waiter)
+  },
+  'running jobs of a queue'() {
+    const fixture = new SchedulerFixture(0, createMemory(1_000 * BYTES))
+    const take = workersOf(fixture)
+    return (user, _resource, index) => {
+      enqueue(fixture, 'q', 1, 1_000)
+      const reply = fixture.replies[take(user, index)]
+      return reply?.kind === 'polled' && reply.jobs.length > 0
+    }
+  },
+  'pending requests of a service'() {
+    const requests = new PendingRequests({
+      environment: new ManualEnvironment(),
+      log: { endOffset: 0, highWatermark: 0, confirmLeadership: () => null },
+      commitTimeoutMs: 1,
+      pendingMax: 1_000,
+      userPercent: half,
+      overloads: { queue: 0, share: 0 },
+    })
+    return (user) => requests.register(() => {}, null, user) !== null
   },
   'waiters of a lock'() {
     const machine = new LockMachine(0, limitedMemory(100 * BYTES, 50).state)
@@ -161,6 +192,21 @@ it.each(Object.entries(PER_RESOURCE))(
     expect(fill(take, 'ann', 'first')).toBeLessThan(10 * fill(take, 'ann', 'second'))
   },
 )
+
+it('offers a job to a worker that waits behind a user with no share of the running jobs left', () => {
+  const fixture = new SchedulerFixture(0, createMemory(1_000 * BYTES))
+  const take = workersOf(fixture)
+  for (let index = 0; index < 5; index++) {
+    enqueue(fixture, 'q', 1, 1_000)
+    take('bob', index)
+  }
+  const waiting = ['bob', 'ann'].map((user) => take(user, 5, 1_000))
+  enqueue(fixture, 'q', 1)
+  expect(waiting.map((index) => fixture.replies[index])).toMatchObject([
+    undefined,
+    { jobs: [{ attempt: 1 }] },
+  ])
+})
 
 /** Returns the last event, as a new coordinator reads it after compaction. */
 function lastStored<Event>(events: readonly Event[], codec: EventCodec<Event>): Event {

@@ -135,7 +135,7 @@ export class ProducerModel {
   #evict(): void {
     const idle = [...this.#producers].filter(([, producer]) => producer.transactionFirstOffset < 0)
     idle.sort(([, left], [, permission]) => left.wroteAt - permission.wroteAt)
-    if (idle.length > 0) this.#producers.delete(idle[0]![0])
+    if (idle.length >= Math.max(1, this.#producersMax >> 1)) this.#producers.delete(idle[0]![0])
   }
 }
 

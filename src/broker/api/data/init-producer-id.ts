@@ -1,3 +1,4 @@
+import { tagOfUser } from '../../../model/security/producer-tags.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { TransactionCoordinator } from '../../coordinator/transaction-coordinator.ts'
 import type { Handler } from '../../net/handler.ts'
@@ -6,8 +7,8 @@ import { transactionErrorCode } from '../transactions/error-codes.ts'
 
 /** Allocates producer IDs. An ID is never reused, even across broker restarts. */
 export interface ProducerIdSource {
-  /** Resolves to a new producer ID, or to a Kafka error code if none can be allocated now. */
-  next(): Promise<{ readonly producerId: number } | { readonly errorCode: number }>
+  /** Resolves to a new producer ID with a user's tag, or to a Kafka error code if none can be allocated now. */
+  next(tag: number): Promise<{ readonly producerId: number } | { readonly errorCode: number }>
 }
 
 const NO_PRODUCER = { throttleTimeMs: 0, producerId: -1, producerEpoch: -1 }
@@ -32,7 +33,7 @@ export function initProducerIdHandler(
     if (transactionalId === '' || producerId < 0 !== producerEpoch < 0)
       return { ...NO_PRODUCER, errorCode: ERROR_CODES.INVALID_REQUEST }
     if (transactionalId === null) {
-      const allocated = await ids.next()
+      const allocated = await ids.next(tagOfUser(connection.principal.name))
       if ('errorCode' in allocated) return { ...NO_PRODUCER, errorCode: allocated.errorCode }
       return { throttleTimeMs: 0, errorCode: 0, producerId: allocated.producerId, producerEpoch: 0 }
     }

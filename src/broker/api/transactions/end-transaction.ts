@@ -15,11 +15,12 @@ const NEW_EPOCH_SINCE = 5
  * - 5: the response includes the producer epoch for the next transaction (G8).
  */
 export function endTxnHandler({ transactions }: TransactionApiPorts): Handler<'EndTxn'> {
-  return async (request, { apiVersion }) => {
+  return async (request, { apiVersion, connection }) => {
     const response = defaultEndTxnResponse()
     const reply = await transactions.submit({
       kind: 'end',
       freshProducerId: null,
+      user: connection.principal.name,
       transactionalId: request.transactionalId,
       producerId: request.producerId,
       producerEpoch: request.producerEpoch,

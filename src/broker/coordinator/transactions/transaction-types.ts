@@ -123,6 +123,8 @@ interface VerifyPartitionsCommand extends Omit<AddPartitionsCommand, 'kind' | 'c
 /** An EndTxn request, which commits or aborts the transaction. */
 export interface EndCommand extends TransactionalProducerId {
   readonly kind: 'end'
+  /** The user that gets the next producer ID, if the epochs are exhausted. */
+  readonly user?: string
   readonly isCommit: boolean
   readonly clientVersion: number
   readonly freshProducerId: number | null

@@ -21,8 +21,6 @@ import { RECEIPT_RETENTION_MS, RECEIPTS_MAX } from './leases/report-receipts.ts'
 import type { Allowance, WorkSource } from './leases/work-source.ts'
 import { jobEvents, LEASE_BYTES, type Queue, type QueueStore } from './queue-store.ts'
 
-/** The maximum number of running jobs per queue. It bounds the time that deleting the queue takes. */
-const RUNNING_JOBS_MAX = 10_000
 const EXPIRED_ERROR = 'the lease expired because the worker did not renew it while processing the job'
 
 /** The changes that a batch of reports makes to one queue. */
@@ -69,7 +67,7 @@ export class JobLeases implements WorkSource {
 
   hasWork(name: string): boolean {
     const queue = this.#queues.get(name)
-    return queue !== undefined && queue.jobs.count('waiting') > 0 && queue.leases.size < RUNNING_JOBS_MAX
+    return queue !== undefined && queue.jobs.count('waiting') > 0
   }
 
   *lease(name: string, lease: Lease, allowance: Allowance, context: ServiceContext): Steps<LeasedJob[]> {
@@ -77,10 +75,10 @@ export class JobLeases implements WorkSource {
     let countMax = Math.min(
       allowance.count,
       queue.jobs.count('waiting'),
-      RUNNING_JOBS_MAX - queue.leases.size,
+      queue.leaseSlots.freeSlotsFor(lease.user),
     )
-    // Leases use the pool's reserve. One job can run even without it, so that a full queue always drains.
-    const countMin = queue.leases.size === 0 ? 1 : 0
+    // Leases use the pool's reserve. Each user can run one job without it, so that a full queue always drains.
+    const countMin = queue.leaseSlots.of(lease.user).usedBytes === 0 ? 1 : 0
     while (countMax > countMin && !this.#queues.memoryOf(queue.stored).canGrow(countMax * LEASE_BYTES))
       countMax >>= 1
     const jobs = queue.jobs

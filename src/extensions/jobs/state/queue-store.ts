@@ -1,6 +1,6 @@
 import { textBytes } from '../../../base/byte-account.ts'
-import { addTo, getOrCreate, groupBy } from '../../../base/collections.ts'
-import type { MemoryAccount } from '../../../base/memory-pool.ts'
+import { addTo, groupBy } from '../../../base/collections.ts'
+import { type MemoryAccount, SlotPool } from '../../../base/memory-pool.ts'
 import { SortedStringSet } from '../../../base/sorted-string-set.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
@@ -16,6 +16,8 @@ import { type ReceiptsEvent, ReportReceipts } from './leases/report-receipts.ts'
 export const JOB_BYTES = 92
 /** The additional memory of a running job: its lease and timer. */
 export const LEASE_BYTES = 1_500
+/** The maximum number of running jobs per queue. It bounds the time that deleting the queue takes. */
+const RUNNING_JOBS_MAX = 10_000
 /** The estimated memory of an empty queue, excluding strings. */
 const QUEUE_BYTES = 5_000
 /** Job numbers are given to queues in ranges of this size, so that a number alone identifies the queue. */
@@ -61,6 +63,8 @@ export interface Queue {
   readonly jobs: JobTable
   /** The leases of the running jobs, by job ID. */
   readonly leases: Map<string, Lease>
+  /** Divides the limit on running jobs between the users of the workers. */
+  readonly leaseSlots: SlotPool
   /** The number of jobs in each of the queue's ranges of job numbers. */
   readonly ranges: Map<number, number>
   /** The highest job number that this leader has issued, or 0. A new leader starts a new range. */
@@ -161,7 +165,15 @@ export class QueueStore implements ValueCapability {
   #save(stored: StoredQueue): void {
     let queue = this.get(stored.name)
     if (queue === undefined) {
-      queue = { stored, jobs: new JobTable(), leases: new Map(), ranges: new Map(), lastNumber: 0 }
+      const leaseSlots = new SlotPool(RUNNING_JOBS_MAX, this.#memory.backlog.limits.userPercent)
+      queue = {
+        stored,
+        jobs: new JobTable(),
+        leases: new Map(),
+        leaseSlots,
+        ranges: new Map(),
+        lastNumber: 0,
+      }
       this.#queues.set(stored.name, queue)
       this.#names.add(stored.name)
     } else this.#charge(queue, -1)
@@ -208,13 +220,15 @@ export class QueueStore implements ValueCapability {
       if (queue.ranges.has(range)) this.#queueOfRange.set(range, queue)
       else this.#queueOfRange.delete(range)
     }
-    if (isRunning(job)) getOrCreate(queue.leases, jobIdOf(job), () => LOST_LEASE)
-    else if (growth <= 0) this.#removeLease(queue, jobIdOf(job))
+    if (isRunning(job)) {
+      if (!queue.leases.has(jobIdOf(job))) this.#setLease(queue, jobIdOf(job), LOST_LEASE)
+    } else if (growth <= 0) this.#removeLease(queue, jobIdOf(job))
   }
 
   #setLease(queue: Queue, id: string, lease: Lease): void {
     this.#removeLease(queue, id)
     queue.leases.set(id, lease)
+    queue.leaseSlots.of(lease.user).add(1)
     this.#leaseIndex.add(id, lease)
   }
 
@@ -222,6 +236,7 @@ export class QueueStore implements ValueCapability {
     const lease = queue.leases.get(id)
     if (lease === undefined) return
     queue.leases.delete(id)
+    queue.leaseSlots.of(lease.user).add(-1)
     this.#leaseIndex.remove(id, lease)
   }
 

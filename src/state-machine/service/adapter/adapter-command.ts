@@ -117,7 +117,7 @@ export type AdapterReply =
   | FenceRejection
 
 export type AdapterQuery<Query> =
-  | { readonly kind: 'query'; readonly query: Query }
+  | { readonly kind: 'query'; readonly query: Query; readonly principal?: string }
   | { readonly kind: 'position'; readonly source: PartitionId }
   /** Returns the offset up to which `source` must be consumed, or the limits of all sources. */
   | { readonly kind: 'limits'; readonly source?: PartitionId }

@@ -129,6 +129,10 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     return this.#values === null ? undefined : this.memory.disk.usedBytes
   }
 
+  userOf(request: AdapterCommand<Command> | AdapterQuery<Query>): string | undefined {
+    return request.kind === 'command' || request.kind === 'query' ? request.principal : undefined
+  }
+
   isOverloaded(command: AdapterCommand<Command>): boolean {
     const { kind } = command
     if (kind === 'consume') {

@@ -12,7 +12,7 @@ import type { EventCodec } from '../../state-machine.ts'
 import { adapterCodec } from '../adapter/adapter-event.ts'
 import { PoisonPills } from '../adapter/poison-pills.ts'
 import { InputClient } from '../input/input-client.ts'
-import { MemoryBudget } from '../memory-budget.ts'
+import { MemoryBudget, type MemoryConfig } from '../memory-budget.ts'
 import {
   fenceProblem,
   isFenceRejection,
@@ -46,6 +46,8 @@ export interface ServiceRouterOptions<Command, Event, Reply, Query>
   readonly lockTokensOf?: LockTokenLookup
   /** The service's memory budget. Default: unlimited. */
   readonly budget?: MemoryBudget
+  /** Each user's share of a partition's pending requests. Default: 100. */
+  readonly userPercent?: MemoryConfig['userPercent']
 }
 
 /**
@@ -172,9 +174,8 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
   async query(key: string, query: Query, principal?: string): Promise<Reply | Rejected> {
     const leaderless = this.#leaderlessPartitionOf(key)
     if (leaderless !== null) await this.#waitForLeader(leaderless)
-    return (await this.partitions.query(key, { kind: 'query', query }, queueOf(key, principal))) as
-      | Reply
-      | Rejected
+    const request = { kind: 'query', query, ...(principal === undefined ? {} : { principal }) } as const
+    return (await this.partitions.query(key, request, queueOf(key, principal))) as Reply | Rejected
   }
 
   close(): void {

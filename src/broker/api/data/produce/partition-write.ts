@@ -1,3 +1,4 @@
+import { hasForeignTag } from '../../../../model/security/producer-tags.ts'
 import { ERROR_CODES } from '../../../../protocol/error-codes.ts'
 import { batchProducerId, type Compression } from '../../../../protocol/record-batch.ts'
 import type { BatchRejection, ValidatedBatch } from '../../../partition/batch-validation.ts'
@@ -21,6 +22,11 @@ const LEADER_CHANGED: BatchRejection = {
   errorCode: ERROR_CODES.NOT_LEADER_OR_FOLLOWER,
   message: 'the leader of the partition changed while the request was being processed',
   recordErrors: [],
+}
+
+const FOREIGN_PRODUCER_ID: ProduceRejection = {
+  errorCode: ERROR_CODES.INVALID_PRODUCER_ID_MAPPING,
+  message: 'the producer id was not issued to this user; create a new producer',
 }
 
 /** The error that a producer receives for a batch that was not appended. */
@@ -87,6 +93,7 @@ export class PartitionWrite implements OffsetWaiter {
    * await before calling `append` again.
    */
   append(): Promise<unknown> | null {
+    if (!this.isRejected && this.#chargesOtherUser()) this.reject(FOREIGN_PRODUCER_ID)
     if (this.isRejected) return null
     const response = this.#response
     const { partition } = this
@@ -117,8 +124,6 @@ export class PartitionWrite implements OffsetWaiter {
       if (PRODUCER_STATE_ERRORS.has(appended.errorCode)) this.#confirmRejection()
       return null
     }
-    if (partition.producers.isCrowded)
-      partition.producers.chargeTo(batchProducerId(this.batch, 0), this.#responseBuilder.user)
     response.baseOffset = appended.baseOffset
     response.logAppendTimeMs = appended.logAppendTimeMs
     this.#endOffset = appended.endOffset
@@ -126,6 +131,14 @@ export class PartitionWrite implements OffsetWaiter {
     const { minInsyncReplicas } = partition
     partition.replica.whenReached(acknowledgement, appended.endOffset, timeoutMs, this, minInsyncReplicas)
     return null
+  }
+
+  #chargesOtherUser(): boolean {
+    const { partition, batch } = this
+    return (
+      partition.producers.needsTagCheck(batch, 0) &&
+      hasForeignTag(batchProducerId(batch, 0), this.#responseBuilder.user)
+    )
   }
 
   /**

@@ -53,7 +53,7 @@ function start(config: TopicConfig = CONFIG, { appendMs = 0, partitionCount = 5 
       environment.advance(appendMs)
       return { errorCode: 0, baseOffset: 0, endOffset: 1, logAppendTimeMs: -1 }
     },
-    producers: { isCrowded: false },
+    producers: { needsTagCheck: () => false },
     replica: {
       isLeaderForClients: true,
       whenReached: (_: unknown, _end: number, _ms: number, waiter: { onComplete(errorCode: number): void }) =>

@@ -51,10 +51,16 @@ export class WorkDispatcher<RunEvent> {
   *offer(queue: string, context: ServiceContext): Steps<void, RunEvent> {
     yield* this.#maintenance.sweep(queue, context)
     let cost = 0
+    const usersWithoutSlots = new Set<string | null>()
     for (const waiter of this.#waiting.of(queue)) {
+      if (usersWithoutSlots.has(waiter.user)) continue
       if (cost >= STEP_COST_MAX) return yield { events: [], timers: this.#waiting.offerTimers(queue) }
       const leased = yield* this.#lease(waiter, context)
-      if (leased.length === 0) return
+      if (leased.length === 0) {
+        if (!this.#jobs.hasWork(queue)) return
+        usersWithoutSlots.add(waiter.user)
+        continue
+      }
       yield this.#reply(waiter, leased)
       cost += WAITER_COST + sumBy(leased, costOf)
     }
