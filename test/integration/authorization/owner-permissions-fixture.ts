@@ -24,7 +24,6 @@ interface Body {
   readonly detail?: string
   readonly id?: string
   readonly url?: string
-  readonly version?: unknown
   readonly token?: number
   readonly waiting?: number
   readonly holders?: readonly object[]
