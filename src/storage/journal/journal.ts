@@ -402,6 +402,7 @@ export class Journal {
   async #tryWrite(write: () => Promise<void>): Promise<void> {
     try {
       await write()
+      if (this.#exhaustionError === null) return
       this.#exhaustionError = null
       this.#options.health.clearExhaustion(this.path)
     } catch (error) {
