@@ -235,16 +235,23 @@ export class JobWorkload {
    * Retries a request until it succeeds, and returns the response body, or null for a GET of an unknown
    * resource. Throws if the response is a permanent error.
    */
-  async #call<Body>(request: JobRequest): Promise<Body> {
-    for (; ; await this.#environment.sleep(RETRY_BACKOFF_MS)) {
+  async #call<Body>(firstRequest: JobRequest): Promise<Body> {
+    for (let request = firstRequest; ; await this.#environment.sleep(RETRY_BACKOFF_MS)) {
       const reply = await this.send(request)
       if (reply === null || reply.status === 503) continue
       if (reply.status < 300) return reply.body as Body
       if (reply.status === 404 && request.method === 'GET') return null as Body
       const problem = JSON.stringify(reply.body)
-      if (!TRANSIENT_PROBLEMS.test(problem))
+      if (problem.includes('low on disk space')) request = this.#withNewKey(request)
+      else if (!TRANSIENT_PROBLEMS.test(problem))
         throw new Error(`${request.method} ${request.path} failed: ${problem}`)
     }
+  }
+
+  /** Replaces the Idempotency-Key of a rejected request, because the old key would return the same response. */
+  #withNewKey(request: JobRequest): JobRequest {
+    const slot = request.idempotencyKey?.split(':')[1]
+    return slot === undefined ? request : { ...request, idempotencyKey: this.#nextKey(slot) }
   }
 
   #nextKey(slot: string): string {

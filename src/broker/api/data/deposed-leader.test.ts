@@ -28,6 +28,7 @@ function createLeader(isStillLeader: boolean) {
   const partition = {
     log: { startOffset: 0, endOffset: 5, appendRejection: () => null },
     config: { codec: null },
+    producers: { needsTagCheck: () => false },
     recentRejections: new RecentRejections(environment),
     appendRejection: () => null,
     append: () => ({ errorCode: OUT_OF_ORDER_SEQUENCE_NUMBER, message: null, recordErrors: [] }),
