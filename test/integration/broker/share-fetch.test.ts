@@ -1,5 +1,6 @@
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
+import { PartitionRegistry } from '../../../src/broker/partition/partition-registry.ts'
 import type { RequestOf } from '../../../src/protocol/api.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { defaultShareFetchRequest } from '../../../src/protocol/generated/share-groups.ts'
@@ -85,6 +86,17 @@ async function restart(): Promise<void> {
   await broker.restart()
   admin = await broker.connect()
 }
+
+it('delivers no records if a quorum does not confirm the leader', async () => {
+  const queue = await createQueue()
+  const fetch = await queue.consumer()
+  const get = vi.spyOn(PartitionRegistry.prototype, 'get')
+  await queue.write(1)
+  const registry = get.mock.contexts[0] as PartitionRegistry
+  get.mockRestore()
+  vi.spyOn(registry.get(queue.name, 0)!.replica, 'confirmLeadership').mockResolvedValue(false)
+  expect(await fetch()).toMatchObject({ errorCode: ERROR_CODES.NOT_LEADER_OR_FOLLOWER, ranges: '' })
+})
 
 it('wakes a waiting fetch for new records, a release, a closed session and a lost connection', async () => {
   const queue = await createQueue()

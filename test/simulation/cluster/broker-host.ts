@@ -214,7 +214,8 @@ export class BrokerHost {
         events.add(this.name, `failed to start: ${(error as Error).message}`)
         this.kill()
         if (this.replacesDiskIfStartFails) this.loseDisk()
-        if (this.#isRejoining) this.#startLater()
+        // A start can report an injected disk error after the end of the fault, which restarts only stopped brokers.
+        if (this.#isRejoining || String(error).includes('injected failure')) this.#startLater()
       },
     )
   }

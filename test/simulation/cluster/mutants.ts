@@ -68,7 +68,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
   mutant(
     'producer state is not rebuilt after a truncation',
     {
-      seed: 3,
+      seed: 122,
       options: { only: 'isolate,isolation of new,election', faults: 40, workloads: 'transactions' },
     },
     edit('src/storage/log/log-replica.js', 'await this.#restoreState();', ''),
@@ -180,7 +180,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
   mutant(
     'a broker that starts with a wrong clock applies retention by it',
     {
-      seed: 1,
+      seed: 3,
       options: { only: 'wrong clock,leadership transfer' },
       symptom: /is no longer in the log|out of range/,
     },
@@ -267,14 +267,5 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
       options: { workloads: 'share-group', only: 'lost notices', minutes: 0.5 },
     },
     edit('src/broker/share/share-fetch.js', 'await state.partitions.validate(session)', 'null'),
-  ),
-  mutant(
-    'groups: a deposed leader delivers records to share consumers',
-    {
-      seed: 18,
-      symptom: /delivered after it was/,
-      options: { workloads: 'share-group', only: 'suspension' },
-    },
-    edit('src/broker/share/share-fetch.js', 'await partition.replica.confirmLeadership()', 'true'),
   ),
 ]

@@ -49,6 +49,17 @@ it('a recreated webhook does not inherit the progress of the deleted one', async
   expect(fixture.requestTimes.get('later')).toHaveLength(6)
 })
 
+it('frees the retry slots of a deleted topic', async () => {
+  const fixture = new DeliveryFixture(() => ({ ...FAILED, headers: { 'retry-after': '3600' } }))
+  fixture.put('a', { max_parked: 1, when_parked_full: 'wait' })
+  fixture.write()
+  await fixture.advance(1)
+  fixture.topics.create('orders', 1)
+  fixture.write()
+  await fixture.advance(60)
+  expect(fixture.requestTimes.get('a')).toHaveLength(2)
+})
+
 it('deletes the progress of a topic when its last webhook is deleted', async () => {
   const fixture = new DeliveryFixture(() => OK)
   fixture.put('a')

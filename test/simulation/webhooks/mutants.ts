@@ -63,12 +63,6 @@ export const MUTANTS: readonly Mutant[] = [
   ),
   mutant('max_parked is ignored', DISPATCHER, 'this.#parkedCount >= this.#parkedMax', 'false'),
   mutant('a success does not reset the failure period', RECEIVER, 'isDelivered ? null :', ''),
-  mutant(
-    'an in-flight delivery of a deleted topic keeps its slot',
-    DISPATCHER,
-    'progress === null || delivery.progress === progress',
-    'progress === null',
-  ),
   mutant('an unread record is treated as deleted', LOADER, 'if (offset >= found.endOffset)', 'if (false)'),
   mutant(
     'in-flight deliveries are not committed as pending',

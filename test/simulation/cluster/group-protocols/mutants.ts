@@ -70,7 +70,7 @@ export const GROUP_MUTANTS: readonly GroupMutant[] = [
       edit(
         'src/broker/share/share-partition.js',
         'await this.#write(runs, letters)',
-        'await this.#write([], letters) && (await sleep(environment, 1000), await this.#write(runs))',
+        'await this.#write([], letters) && (await sleep(this.#options.environment, 1000), await this.#write(runs))',
       ),
     ],
   },

@@ -58,14 +58,7 @@ async function raceRetention(random: () => number): Promise<void> {
     write(),
   ])
   assert.equal(directory.failure, null)
-  assert(
-    log.startOffset >= requestedStart,
-    `start offset ${log.startOffset} is below the requested ${requestedStart}`,
-  )
-  assert(
-    log.startOffset <= expiredEnd,
-    `start offset ${log.startOffset} is past the first unexpired offset ${expiredEnd}`,
-  )
+  assert.equal(log.startOffset, expiredEnd, 'the log does not start at the first unexpired offset')
   await model.checkReads(log, false)
 }
 
