@@ -61,6 +61,15 @@ export function listOf<Type>(schema: PeerSchema<Type>, lengthMax: number): PeerS
     Array.isArray(value) && value.length <= lengthMax && value.every((element) => schema(element))
 }
 
+/** Returns a schema for a response that has exactly one result for each of a request's `items`. */
+export function onePerItem<Type>(
+  schema: PeerSchema<Type>,
+  items: readonly unknown[],
+): PeerSchema<readonly Type[]> {
+  const isList = listOf(schema, items.length)
+  return (value): value is readonly Type[] => isList(value) && value.length === items.length
+}
+
 /** Returns a schema for a field that may be absent. */
 export function optional<Type>(schema: PeerSchema<Type>): PeerSchema<Type | undefined> {
   return either(oneOf(undefined), schema)

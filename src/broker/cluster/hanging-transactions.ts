@@ -1,5 +1,5 @@
 import { scanInBackground } from '../../base/background-scan.ts'
-import { integerInRange, listOf } from '../../base/peer-schemas.ts'
+import { boundedString, integerInRange, listOf, objectOf } from '../../base/peer-schemas.ts'
 import { TRANSACTION_TOPIC } from '../metadata/internal-topics.ts'
 import type { Partition } from '../partition/partition.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
@@ -36,6 +36,11 @@ interface TrackedTransactions {
   /** The result of `keyOf` for each partition of each unfinished transaction. */
   readonly keys: readonly string[]
 }
+
+const isResponse = objectOf<TrackedTransactions>({
+  servedCount: integerInRange(0),
+  keys: listOf(boundedString(Number.POSITIVE_INFINITY), Number.POSITIVE_INFINITY),
+})
 
 interface Options extends Pick<ClusterContext, 'registry' | 'metadata' | 'environment'> {
   readonly transactions: TransactionTracker
@@ -86,7 +91,7 @@ export class HangingTransactions {
     const { peers, registry } = this.#options
     if (node === registry.nodeId) return this.#trackedLocally(producerIds)
     const response = peers && (await tryRequest(peers, node, REQUEST, producerIds, REQUEST_MS_MAX))
-    return (response as TrackedTransactions | undefined) ?? { servedCount: 0, keys: [] }
+    return isResponse(response) ? response : { servedCount: 0, keys: [] }
   }
 
   #trackedLocally(producerIds: readonly number[]): TrackedTransactions {

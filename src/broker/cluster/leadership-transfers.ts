@@ -1,6 +1,14 @@
 import { chunksOf } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
-import { type Infer, integerInRange, isUuid, listOf, objectOf } from '../../base/peer-schemas.ts'
+import {
+  type Infer,
+  integerInRange,
+  isUuid,
+  listOf,
+  objectOf,
+  oneOf,
+  onePerItem,
+} from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
 import { isReplicaId, nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -36,7 +44,8 @@ const isRequest = objectOf({
  * - `retry`: the transfer is not possible now, but may be later.
  * - `ineligible`: the successor is disconnected or is missing committed records.
  */
-type TransferOutcome = 'transferred' | 'already-leader' | 'retry' | 'ineligible'
+type TransferOutcome = Infer<typeof isOutcome>
+const isOutcome = oneOf('transferred', 'already-leader', 'retry', 'ineligible')
 
 type Peers = Pick<PeerNetwork, 'serve' | 'request' | 'isConnected'>
 type Partitions = Pick<PartitionRegistry, 'nodeId' | 'getById'>
@@ -73,7 +82,9 @@ export class LeadershipTransfers {
       const remainingMs = Math.max(1, Math.ceil(deadlineMs - this.#environment.monotonicMs()))
       const request: Infer<typeof isRequest> = { transfers: chunk, timeoutMs: remainingMs }
       const response = await tryRequest(this.#peers, node, REQUEST, request, remainingMs)
-      outcomes.push(...((response as TransferOutcome[] | undefined) ?? chunk.map(() => 'retry' as const)))
+      outcomes.push(
+        ...(onePerItem(isOutcome, chunk)(response) ? response : chunk.map(() => 'retry' as const)),
+      )
     }
     return outcomes
   }

@@ -1,7 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
-import { oneOf } from '../../base/peer-schemas.ts'
+import { integerInRange, listOf, objectOf, oneOf } from '../../base/peer-schemas.ts'
 import { PeriodicTask } from '../../base/timing.ts'
-import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
+import { isReplicaId, nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { QuorumReplica, QuorumState } from '../metadata/quorum-state.ts'
 import type { Partition } from '../partition/partition.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
@@ -10,6 +10,24 @@ import { PeerRequestRejection } from '../peers/peer-requests.ts'
 const REQUEST = 'metadata-quorum'
 const REQUEST_MS_MAX = 5000
 const POLL_INTERVAL_MS = 500
+
+const isTime = (value: unknown): value is number => Number.isFinite(value)
+const isReplicaList = listOf(
+  objectOf<QuorumReplica>({
+    replica: isReplicaId,
+    endOffset: integerInRange(-1),
+    lastContactMs: isTime,
+    caughtUpMs: isTime,
+  }),
+  Number.POSITIVE_INFINITY,
+)
+const isResponse = objectOf<QuorumState>({
+  leader: isReplicaId,
+  leaderEpoch: integerInRange(0),
+  highWatermark: integerInRange(0),
+  voters: isReplicaList,
+  observers: isReplicaList,
+})
 
 interface FollowerTimes {
   lastContactMs: number
@@ -71,7 +89,7 @@ export class MetadataQuorumMonitor {
     const { leader } = this.#partition.replica.consensus
     if (localState !== null || leader === null || this.#peers === null) return localState
     const response = await tryRequest(this.#peers, nodeOfReplica(leader), REQUEST, null, REQUEST_MS_MAX)
-    return (response as QuorumState | undefined) ?? null
+    return isResponse(response) ? response : null
   }
 
   /**

@@ -1,15 +1,14 @@
 import type { Environment } from '../../base/environment.ts'
-import { boundedString, integerInRange, objectOf } from '../../base/peer-schemas.ts'
+import { anyValue, integerInRange, objectOf } from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
-import type { MetadataCommand, MetadataOutcome, TopicOutcome } from '../metadata/metadata-command.ts'
-import type { TopicImage } from '../metadata/metadata-image.ts'
+import type { MetadataCommand } from '../metadata/metadata-command.ts'
 import type { ControllerClient, ControllerResult, MetadataNode } from '../metadata/metadata-node.ts'
-import type { PartitionImage } from '../metadata/partition-image.ts'
 import type { Consensus } from '../partition/consensus.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
 import { PeerRequestError, PeerRequestRejection } from '../peers/peer-requests.ts'
 import { isMetadataCommand } from './metadata-command-schema.ts'
+import { decodeOutcome, encodeOutcome, isOutcomeOf } from './metadata-outcome-codec.ts'
 
 const REQUEST = 'metadata'
 const REQUEST_MS_MAX = 30_000
@@ -94,55 +93,20 @@ export class PeerControllerClient implements ControllerClient {
 
   async #forward(node: number, command: MetadataCommand): Promise<ControllerResult> {
     const response = await this.#peers.request(node, REQUEST, command, REQUEST_MS_MAX)
-    if (!isResponse(response) || response.outcome.kind !== command.kind)
+    if (!isResponse(response) || !isOutcomeOf(command, response.outcome))
       throw new PeerRequestError(
         'rejected',
         'the controller sent an invalid response to a metadata change',
         'invalid-response',
       )
-    return { outcome: decodeOutcome(response.outcome as MetadataOutcome), endOffset: response.endOffset }
+    return { outcome: decodeOutcome(response.outcome), endOffset: response.endOffset }
   }
 }
 
-const isResponse = objectOf({ outcome: objectOf({ kind: boundedString(100) }), endOffset: integerInRange(0) })
+const isResponse = objectOf({ outcome: anyValue, endOffset: integerInRange(0) })
 
 /** Whether the controller may have executed the command despite the error. */
 function isOutcomeUnknown({ failure, rejection }: PeerRequestError): boolean {
   if (failure === 'rejected') return rejection !== 'not-leader' && rejection !== 'loading'
   return failure !== 'unreachable' && failure !== 'overloaded'
-}
-
-/**
- * The wire format of a topic in a command outcome. It carries only the first partition, since the caller
- * needs just the partition count and replication factor.
- */
-interface WireTopic extends Omit<TopicImage, 'configs' | 'partitions'> {
-  readonly configs: readonly (readonly [string, string])[]
-  readonly partitionCount: number
-  readonly partition: PartitionImage
-}
-
-type WireTopicOutcome = Omit<TopicOutcome, 'topic'> & { readonly topic: WireTopic | null }
-
-function encodeOutcome(outcome: MetadataOutcome): unknown {
-  if (!('topics' in outcome) || outcome.kind === 'adopt-topics') return outcome
-  const topics = outcome.topics.map(({ topic, ...rest }): WireTopicOutcome => {
-    if (topic === null) return { ...rest, topic }
-    const { partitions, configs, ...fields } = topic
-    const encoded = { ...fields, configs: [...configs], partitionCount: partitions.length }
-    return { ...rest, topic: { ...encoded, partition: partitions[0]! } }
-  })
-  return { ...outcome, topics }
-}
-
-function decodeOutcome(outcome: MetadataOutcome): MetadataOutcome {
-  if (!('topics' in outcome) || outcome.kind === 'adopt-topics') return outcome
-  const encoded = outcome.topics as unknown as readonly WireTopicOutcome[]
-  const topics = encoded.map(({ topic, ...rest }): TopicOutcome => {
-    if (topic === null) return { ...rest, topic }
-    const { configs, partitionCount, partition, ...fields } = topic
-    const partitions = Array.from({ length: partitionCount }, (_, index) => ({ ...partition, index }))
-    return { ...rest, topic: { ...fields, configs: new Map(configs), partitions } }
-  })
-  return { ...outcome, topics }
 }

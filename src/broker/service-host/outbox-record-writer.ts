@@ -1,3 +1,4 @@
+import { either, integerInRange, nullOr, objectOf, oneOf } from '../../base/peer-schemas.ts'
 import {
   batchBytes,
   batchProducerEpoch,
@@ -30,6 +31,10 @@ function isValidBatch(value: unknown): value is Buffer {
 }
 
 const UNAVAILABLE: OutboxProduceResult = { kind: 'unavailable' }
+const isResult = either(
+  objectOf({ kind: oneOf('committed', 'topic-deleted', 'unavailable') }),
+  objectOf({ kind: oneOf('out-of-order'), lastSequence: nullOr(integerInRange(-1)) }),
+)
 
 /**
  * Writes effects (records that state machines produce for other partitions), forwarding them if another
@@ -69,7 +74,8 @@ export class EffectWriter implements EffectTargets {
         ? null
         : this.#calls?.request(DELIVER_EFFECT_REQUEST, topic, partition, batch, topicId)
     if (forwarded === null || forwarded === undefined) return this.#deliverLocally(target, batch)
-    return ((await forwarded) as OutboxProduceResult | null | undefined) ?? UNAVAILABLE
+    const response = await forwarded
+    return isResult(response) ? response : UNAVAILABLE
   }
 
   async isDeleted({ topicId }: PartitionId, needsBarrier: boolean): Promise<boolean | null> {
