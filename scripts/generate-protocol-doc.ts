@@ -151,10 +151,10 @@ producers, consumers, all group protocols, transactions, ACLs, the admin client 
 
 | Result | Tests |
 | --- | --- |
-| Passed | 590 |
+| Passed | 589 |
 | Failed only on the text of a message | 25 |
 | Failed only on an order that the protocol leaves open | 2 |
-| Failed because the runner cannot provide a config object or meter of Kafka's JVM | 3 |
+| Failed because the runner cannot provide a config object or meter of Kafka's JVM, or an unreachable address | 4 |
 | Failed on an intended difference, listed below | 47 |
 | Skipped, because the test calls Kafka's internal classes | 38 |
 
