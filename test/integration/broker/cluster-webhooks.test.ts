@@ -38,8 +38,11 @@ it('any broker can list, test and replay a webhook, whichever broker delivers it
         ({ offsets } = await request(member, 'POST', `/${id}/replay`, { since: '2020-01-01T00:00:00Z' }))
       expect(offsets).toBe(1)
       let attempts: unknown[] = []
-      while (attempts.length <= count)
-        attempts = (await request(member, 'GET', `/${id}/attempts`))['attempts'] as unknown[]
+      while (attempts.length <= count) {
+        const page = await request(member, 'GET', `/${id}/attempts`)
+        // The first delivery creates the history topic, which is unavailable until it has a leader.
+        if (page['type'] !== 'urn:millrace:problem:not-ready') attempts = page['attempts'] as unknown[]
+      }
       expect(new Set(attempts.map((attempt) => (attempt as { message: string }).message)).size).toBe(1)
     }
     count++
