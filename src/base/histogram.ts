@@ -25,6 +25,12 @@ export class Histogram {
     return count
   }
 
+  /** Adds the values of a histogram that has the same bounds. */
+  add(other: Histogram): void {
+    for (const [index, count] of other.counts.entries()) this.counts[index]! += count
+    this.sum += other.sum
+  }
+
   record(value: number): void {
     const { bounds, counts } = this
     let index = 0

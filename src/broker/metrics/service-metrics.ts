@@ -1,3 +1,5 @@
+import { getOrCreate } from '../../base/collections.ts'
+import { Histogram } from '../../base/histogram.ts'
 import type { MemoryLevel } from '../../base/memory-pool.ts'
 import type { RunningService } from '../../state-machine/service/define-service.ts'
 import type { MemoryUsage } from '../../state-machine/service/memory-budget.ts'
@@ -5,7 +7,7 @@ import { LIMIT_CONFIGS } from '../../state-machine/service/memory-budget.ts'
 import type { ServiceMetric } from '../../state-machine/service/status/service-metric.ts'
 import type { ServiceStatus } from '../../state-machine/service/status/service-status.ts'
 import type { MetricFamily, MetricSample, Series } from './metric-family.ts'
-import { counterBy, gaugeBy, metricsPer } from './metric-family.ts'
+import { counterBy, gaugeBy, histogramSamples, metricsPer } from './metric-family.ts'
 import { OVERFLOW_LABEL } from './topic-metrics.ts'
 
 type ServiceMetricProvider = Pick<ServiceStatus, 'metrics' | 'samples'>
@@ -16,8 +18,22 @@ const SERIES_MAX = 100
 /** Returns the metrics that the built-in services define themselves. */
 export function serviceMetrics(services: Iterable<ServiceMetricProvider>): MetricFamily[] {
   return [...services].flatMap((service) =>
-    service.metrics.map((metric) => ({ ...metric, read: createBoundedReader(service, metric) })),
+    service.metrics.map((metric) => ({
+      ...metric,
+      read:
+        metric.type === 'histogram'
+          ? () => readHistograms(service, metric)
+          : createBoundedReader(service, metric),
+    })),
   )
+}
+
+/** Reads a histogram, and merges the samples that have the same labels. The service must bound their number. */
+function* readHistograms(service: ServiceMetricProvider, { name }: ServiceMetric): Iterable<MetricSample> {
+  const merged = new Map<string, Histogram>()
+  for (const { labels, histogram } of service.samples(name))
+    getOrCreate(merged, JSON.stringify(labels), () => new Histogram(histogram!.bounds)).add(histogram!)
+  for (const [labels, histogram] of merged) yield* histogramSamples(JSON.parse(labels), histogram, 1)
 }
 
 /**

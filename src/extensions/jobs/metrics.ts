@@ -1,26 +1,71 @@
 import { metricsByField, type ServiceMetric } from '../../state-machine/service/status/service-metric.ts'
 
+/** The histogram buckets for the wait and run times of jobs. */
+export const DURATION_BOUNDS_SECONDS = [0.01, 0.05, 0.25, 1, 2.5, 10, 30, 60, 300, 900, 3_600, 21_600]
+
 export const JOBS_METRIC: ServiceMetric = {
   name: 'millrace_jobs',
   type: 'gauge',
   labels: ['queue', 'state'],
-  isBounded: true,
   help: 'Number of jobs in each queue and state. Finished jobs count until retention removes them.',
 }
 
-export const JOB_COUNTERS = metricsByField({
-  enqueuedJobs: ['millrace_jobs_enqueued_total', 'counter', 'Jobs added to queues, without duplicates.'],
-  completedJobs: ['millrace_jobs_completed_total', 'counter', 'Jobs that workers completed.'],
-  droppedResults: [
-    'millrace_jobs_results_dropped_total',
-    'counter',
-    'Completed jobs whose result was not stored, because the queue had no disk space.',
-  ],
-  retriedJobs: ['millrace_jobs_retried_total', 'counter', 'Failed attempts at jobs that had attempts left.'],
-  failedJobs: ['millrace_jobs_failed_total', 'counter', 'Jobs that failed permanently.'],
-  expiredJobs: [
-    'millrace_jobs_lease_expired_total',
-    'counter',
-    'Attempts at jobs that failed because the worker did not renew its lease.',
-  ],
-})
+export const JOB_COUNTERS = metricsByField(
+  {
+    enqueued: ['millrace_jobs_enqueued_total', 'counter', 'Jobs added to queues, without duplicates.'],
+    completed: ['millrace_jobs_completed_total', 'counter', 'Jobs that workers completed.'],
+    failed: ['millrace_jobs_failed_total', 'counter', 'Jobs that failed permanently.'],
+    cancelled: ['millrace_jobs_cancelled_total', 'counter', 'Jobs that were cancelled.'],
+    retried: ['millrace_jobs_retried_total', 'counter', 'Failed attempts at jobs that had attempts left.'],
+    timedOut: ['millrace_jobs_timed_out_total', 'counter', 'Attempts at jobs that exceeded their timeout.'],
+    leaseLost: [
+      'millrace_jobs_lease_expired_total',
+      'counter',
+      'Attempts at jobs that ended because the worker did not renew its lease.',
+    ],
+    resultDropped: [
+      'millrace_jobs_results_dropped_total',
+      'counter',
+      'Completed jobs whose result was not stored, because the queue had no disk space.',
+    ],
+  },
+  ['queue'],
+)
+
+export const QUEUE_GAUGES = metricsByField(
+  {
+    oldestWaitingMs: [
+      'millrace_jobs_oldest_waiting_seconds',
+      'gauge',
+      'How long the oldest waiting job has been available to workers, or 0 if no job waits.',
+    ],
+    workerCount: ['millrace_jobs_workers', 'gauge', 'Number of workers that wait for a job or hold a lease.'],
+    isPaused: ['millrace_jobs_queue_paused', 'gauge', '1 if the queue is paused.'],
+    isStalled: [
+      'millrace_jobs_queue_stalled',
+      'gauge',
+      '1 if jobs wait, but none has started for 1 minute without workers, or for 15 minutes with busy workers.',
+    ],
+  },
+  ['queue'],
+)
+
+export const JOB_HISTOGRAMS = metricsByField(
+  {
+    waitTime: [
+      'millrace_jobs_wait_seconds',
+      'histogram',
+      'Time from when a job became available until an attempt started.',
+    ],
+    runTime: ['millrace_jobs_run_seconds', 'histogram', 'Duration of attempts at jobs.'],
+  },
+  ['queue'],
+)
+
+/** All metrics of the job queues. `queueSamples` bounds their series. */
+export const JOB_METRICS: readonly ServiceMetric[] = [
+  JOBS_METRIC,
+  ...JOB_COUNTERS,
+  ...QUEUE_GAUGES,
+  ...JOB_HISTOGRAMS,
+].map((metric) => ({ ...metric, isBounded: true }))

@@ -1,8 +1,24 @@
-import { exactObject, type FieldsOf, integer, string } from '../../endpoint/json-schemas.ts'
+import { AMOUNT_MAX, type LimitDefinition } from '../../base/rate/limit-definition.ts'
+import {
+  enumOf,
+  exactObject,
+  type FieldsOf,
+  integer,
+  type JsonOf,
+  number,
+  string,
+} from '../../endpoint/json-schemas.ts'
 import { autoCreatedTopicPermissions } from '../../model/security/owner.ts'
 import type { Permission } from '../../model/security/permissions.ts'
 
 export const YEAR_MS = 366 * 86_400_000
+
+/** The maximum number of running jobs per queue. It bounds the time that deleting the queue takes. */
+export const RUNNING_JOBS_MAX = 10_000
+/** The maximum nesting of a payload or result. Deeper JSON can overflow the stack of a client's parser. */
+export const VALUE_DEPTH_MAX = 128
+/** The bounds of the timeout of an attempt, in milliseconds. */
+export const TIMEOUT_BOUNDS = { minimum: 1, maximum: 30 * 86_400_000 } as const
 
 export const RETRY_SCHEMA = exactObject('Retry', {
   description:
@@ -23,13 +39,66 @@ export const RETRY_SCHEMA = exactObject('Retry', {
       'The maximum delay between retries of a failed job or schedule run, in milliseconds. Default: 1 hour.',
       { minimum: 0, maximum: YEAR_MS },
     ),
+    jitter: number(
+      'The largest fraction by which a retry delay is shortened at random, so that failed jobs do not all retry together. Default: 0.5.',
+      { minimum: 0, maximum: 1 },
+    ),
+    stalls: integer(
+      "How often a job or schedule run can lose its worker's lease without using an attempt. A lease that is lost during an outage of the queue's leader never counts. Default: 1.",
+      { minimum: 0, maximum: 100 },
+    ),
   },
   required: [],
 })
 
+const RATE_LIMIT = exactObject('JobRateLimit', {
+  description: 'A limit on how many attempts start per window.',
+  properties: {
+    limit: integer('The number of attempts that can start per window.', { minimum: 1, maximum: AMOUNT_MAX }),
+    window: string('The duration of the window, such as `1s` or `1m`.', { maxLength: 20 }),
+    algorithm: enumOf(
+      ['sliding_window', 'fixed_window', 'token_bucket', 'leaky_bucket'],
+      'The rate-limiting algorithm. Default: `sliding_window`, which never exceeds the limit in any window.',
+    ),
+    burst: integer(
+      'The number of attempts that can start at once. Default: `limit` for `token_bucket`, and 1 for `leaky_bucket`.',
+      { minimum: 1, maximum: AMOUNT_MAX },
+    ),
+  },
+  required: ['limit', 'window'],
+})
+
+export type JobRateLimit = JsonOf<typeof RATE_LIMIT>
+
+export function isSameRate(a: JobRateLimit | undefined, b: JobRateLimit | undefined): boolean {
+  return (['limit', 'window', 'algorithm', 'burst'] as const).every((field) => a?.[field] === b?.[field])
+}
+
+/** Converts a queue's rate limit to the rate limiter's form. */
+export function toLimitDefinition({
+  algorithm = 'sliding_window',
+  ...fields
+}: JobRateLimit): LimitDefinition {
+  return { ...fields, algorithm, ...(algorithm === 'sliding_window' && { rounding: 'conservative' }) }
+}
+
 /** The schemas of a job queue's settings. Settings are stored as sent, so these are also the disk format. */
 export const QUEUE_FIELDS = {
   retry: RETRY_SCHEMA,
+  timeout_ms: integer(
+    'An attempt at a job or schedule run fails after this many milliseconds, unless the job has its own timeout. Default: no timeout.',
+    TIMEOUT_BOUNDS,
+  ),
+  concurrency: integer('The maximum number of running jobs and schedule runs, across all workers.', {
+    minimum: 1,
+    maximum: RUNNING_JOBS_MAX,
+  }),
+  rate_limit: RATE_LIMIT,
+  group_concurrency: integer('The maximum number of running jobs of each group, across all workers.', {
+    minimum: 1,
+    maximum: RUNNING_JOBS_MAX,
+  }),
+  group_rate_limit: RATE_LIMIT,
   dead_letter: string('The dead-letter topic for jobs that fail permanently.', {
     minLength: 1,
     maxLength: 249,

@@ -9,7 +9,7 @@ import {
   string,
 } from '../../endpoint/json-schemas.ts'
 import type { Owner } from '../../model/security/owner.ts'
-import { RETRY_SCHEMA, YEAR_MS } from '../jobs/queue-settings.ts'
+import { RETRY_SCHEMA, VALUE_DEPTH_MAX, YEAR_MS } from '../jobs/queue-settings.ts'
 import { DIALECT_NAMES } from './cron/dialect.ts'
 import { nextRun } from './cron/next-run.ts'
 import { parseSchedule } from './cron/parse-schedule.ts'
@@ -84,11 +84,15 @@ const TARGET = exactObject('ScheduleTarget', {
       maxLength: 200,
     }),
     worker: string(
-      'The name of a job queue, which need not exist. Each run of the schedule is leased to one of the workers that take jobs from it.',
+      'The name of an existing job queue. Each run of the schedule is leased to one of the workers that take jobs from it.',
       { minLength: 1, maxLength: 200 },
     ),
     key: { type: ['string', 'null'], maxLength: TEXT_LENGTH_MAX },
     value: { type: ['string', 'null'], maxLength: TEXT_LENGTH_MAX },
+    payload: {
+      description:
+        "For a `worker` target: the JSON value that the handler receives, like a job's payload. Default: null.",
+    },
     headers: {
       type: 'object',
       maxProperties: 100,
@@ -100,7 +104,7 @@ const TARGET = exactObject('ScheduleTarget', {
   required: [],
 })
 
-/** The schemas of a schedule's fields. Definitions are stored as sent, so these are also the disk format. */
+/** The schemas of a schedule's fields. Definitions are stored as sent, except for `target.payload`, so these are also the disk format. */
 export const SCHEDULE_FIELDS = {
   pattern: string(
     'When the schedule runs: a cron expression, or a shorthand such as `@daily`, `@every 90m`, `@at 2026-12-24T18:00:00Z` or `@manually`.',
@@ -171,16 +175,21 @@ export interface NamedSchedule {
 
 /** The maximum size of a schedule definition, serialized as JSON. */
 const DEFINITION_BYTES_MAX = 100_000
+/** The maximum number of JSON values in a payload. It bounds the time that listing schedules takes. */
+const PAYLOAD_VALUES_MAX = 1_000
 
 /**
  * Validates a schedule definition. Converts its run limit to an end time, so that the state machine never has
- * to count the runs.
+ * to count the runs. Stores a payload as JSON text in `target.value`, because its objects would take far more
+ * memory.
  */
 export function validateSchedule(
   id: string,
   definition: ScheduleDefinition,
   zones: TimeZoneCache,
 ): NamedSchedule | ScheduleError {
+  const payloadError = validatePayload(definition.target.payload)
+  if (payloadError !== null) return new ScheduleError(`target.payload ${payloadError}`)
   if (Buffer.byteLength(JSON.stringify(definition)) > DEFINITION_BYTES_MAX)
     return new ScheduleError(
       `the schedule definition exceeds the maximum of ${DEFINITION_BYTES_MAX} bytes of JSON`,
@@ -197,7 +206,22 @@ export function validateSchedule(
     return new ScheduleError(
       'a schedule with depends_on runs after its dependencies, so its pattern must be @manually (no run times of its own)',
     )
-  return { id, definition, endMs: schedule.endMs === Number.POSITIVE_INFINITY ? null : schedule.endMs }
+  const { payload, ...target } = definition.target
+  return {
+    id,
+    definition:
+      payload === undefined
+        ? definition
+        : { ...definition, target: { ...target, value: JSON.stringify(payload) } },
+    endMs: schedule.endMs === Number.POSITIVE_INFINITY ? null : schedule.endMs,
+  }
+}
+
+/** Returns a stored definition as the client sent it. See `validateSchedule`. */
+export function toSentDefinition(definition: ScheduleDefinition): ScheduleDefinition {
+  const { value, ...target } = definition.target
+  if (target.worker === undefined || value == null) return definition
+  return { ...definition, target: { ...target, payload: JSON.parse(value) } }
 }
 
 /** Parses the run times of a definition that `validateSchedule` has accepted. */
@@ -246,15 +270,33 @@ function parse(
 const WORKER_ONLY_FIELDS = ['overlap', 'priority', 'retry', 'deadline_ms'] as const
 
 function validateTarget(definition: ScheduleDefinition): string | null {
-  const { topic, webhook, worker, key } = definition.target
+  const { topic, webhook, worker, key, value, payload } = definition.target
   if ([topic, webhook, worker].filter((item) => item !== undefined).length !== 1)
     return "a schedule's target must have exactly one of topic, webhook and worker"
-  if (worker !== undefined)
+  if (worker !== undefined) {
+    if (value !== undefined)
+      return 'a worker target takes a JSON payload: use target.payload instead of target.value'
     return key === undefined ? null : 'in a schedule, target.key cannot be used with a worker target'
+  }
+  if (payload !== undefined) return 'target.payload requires a worker target: use target.value for a record'
   const field = WORKER_ONLY_FIELDS.find((item) => definition[item] !== undefined)
   return field === undefined
     ? null
     : `the schedule field ${field} requires a worker target, because only a worker reports each run's outcome; other runs complete as soon as their record is written`
+}
+
+/** Returns why a parsed payload cannot be stored exactly, or null. */
+function validatePayload(payload: unknown): string | null {
+  let values = [payload]
+  for (let [depth, count] = [0, 0]; values.length > 0; depth++) {
+    count += values.length
+    if (depth > VALUE_DEPTH_MAX) return `is nested more than ${VALUE_DEPTH_MAX} levels deep`
+    if (count > PAYLOAD_VALUES_MAX) return `has more than ${PAYLOAD_VALUES_MAX} values`
+    if (values.some((value) => typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER))
+      return 'has a number beyond 2^53, which would lose precision: send it as a string'
+    values = values.flatMap((value) => (typeof value === 'object' ? Object.values(value ?? {}) : []))
+  }
+  return null
 }
 
 function validateDependsOn(id: string, dependencies: ScheduleDependencies | undefined): string | null {

@@ -1,7 +1,7 @@
 import { RUNS_TOPIC } from '../../model/formats/runs-topic.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../model/formats/scheduled-webhook-records.ts'
 import type { HostingManifest } from '../../state-machine/service/define-service.ts'
-import { JOB_COUNTERS, JOBS_METRIC } from '../jobs/metrics.ts'
+import { JOB_METRICS } from '../jobs/metrics.ts'
 import { SCHEDULER_METRICS } from './metrics.ts'
 
 /** The cron scheduler. Its one partition stores all schedules and job queues. */
@@ -33,7 +33,7 @@ export const schedulerManifest = {
     intro: 'The broker that leads the scheduler reports these metrics.',
   },
   memorySplit: { backlog: 70, outbox: 4.5, responses: 2.4, fences: 0.3 },
-  metrics: [...SCHEDULER_METRICS, ...JOB_COUNTERS, JOBS_METRIC],
+  metrics: [...SCHEDULER_METRICS, ...JOB_METRICS],
 } satisfies HostingManifest
 
 declare module '../../model/security/access-control.ts' {

@@ -7,7 +7,7 @@ import type { Decision, DecisionContext, TimerChange } from '../state-machine.ts
 import type { TimerQueue } from '../timers/timer-queue.ts'
 import type { PartitionMemory } from './memory-budget.ts'
 import type { Actor, ClientAccess, DefinitionStatus, DenialChecks, DenialOf } from './service-access.ts'
-import type { ServiceSample } from './status/service-metric.ts'
+import type { ScrapeTime, ServiceSample } from './status/service-metric.ts'
 
 /** Identifies a partition by topic ID. A topic that is deleted and re-created has a different ID. */
 export interface PartitionId {
@@ -376,7 +376,7 @@ export interface TopicCapability<Event> {
 /** Reports a state machine's state to operators. */
 export interface StatusCapability {
   /** Returns the current values of one of the manifest's `metrics`, at scrape time. */
-  samples(metric: string): Iterable<ServiceSample>
+  samples(metric: string, time: ScrapeTime): Iterable<ServiceSample>
   /**
    * Lists the state machine's definitions (such as schedules or webhooks) and why each is paused, for logging
    * and a metric. Iteration may span several event loop iterations.

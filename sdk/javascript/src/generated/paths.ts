@@ -2350,10 +2350,12 @@ export type ScheduleTarget = {
   "topic"?: string
   /** The name of the webhook that each run of the schedule sends a record to. */
   "webhook"?: string
-  /** The name of a job queue, which need not exist. Each run of the schedule is leased to one of the workers that take jobs from it. */
+  /** The name of an existing job queue. Each run of the schedule is leased to one of the workers that take jobs from it. */
   "worker"?: string
   "key"?: string | null
   "value"?: string | null
+  /** For a `worker` target: the JSON value that the handler receives, like a job's payload. Default: null. */
+  "payload"?: unknown
   /** Headers for the record that each schedule run writes, in addition to those that the scheduler adds, such as `run-id`. */
   "headers"?: {
     [name: string]: string
@@ -2368,6 +2370,10 @@ export type Retry = {
   "delay_ms"?: number
   /** The maximum delay between retries of a failed job or schedule run, in milliseconds. Default: 1 hour. */
   "delay_max_ms"?: number
+  /** The largest fraction by which a retry delay is shortened at random, so that failed jobs do not all retry together. Default: 0.5. */
+  "jitter"?: number
+  /** How often a job or schedule run can lose its worker's lease without using an attempt. A lease that is lost during an outage of the queue's leader never counts. Default: 1. */
+  "stalls"?: number
 }
 
 /** A schedule that must run before this one, and its required outcome. */
@@ -2620,6 +2626,8 @@ export type JobCounts = {
   "waiting": number
   /** The number of jobs that wait for their delay or for a retry. */
   "delayed": number
+  /** The number of jobs that wait for their dependencies. */
+  "blocked": number
   /** The number of jobs that are leased to workers. */
   "running": number
   /** The number of jobs that succeeded. */
@@ -2630,12 +2638,45 @@ export type JobCounts = {
   "cancelled": number
 }
 
+/** Whether the jobs of a queue are being processed. */
+export type QueueStatus = {
+  /** True if an operator has paused the queue, so that no job or schedule run starts. */
+  "paused": boolean
+  /** The number of workers, by `owner`, that wait for a job or hold a lease. */
+  "workers": number
+  /** How long the oldest waiting job has been available, to within a second. Null if no job waits. */
+  "oldest_waiting_ms": number | null
+  /** True if jobs wait, but none has started for 1 minute without workers, or for 15 minutes with busy workers. */
+  "stalled": boolean
+}
+
+/** A limit on how many attempts start per window. */
+export type JobRateLimit = {
+  /** The number of attempts that can start per window. */
+  "limit": number
+  /** The duration of the window, such as `1s` or `1m`. */
+  "window": string
+  /** The rate-limiting algorithm. Default: `sliding_window`, which never exceeds the limit in any window. */
+  "algorithm"?: "sliding_window" | "fixed_window" | "token_bucket" | "leaky_bucket"
+  /** The number of attempts that can start at once. Default: `limit` for `token_bucket`, and 1 for `leaky_bucket`. */
+  "burst"?: number
+}
+
 /** A job queue with its settings and job counts. */
 export type Queue = {
   /** The queue name: up to 200 letters, digits, dots, hyphens and underscores. */
   "name": string
   "counts": JobCounts
+  "status": QueueStatus
   "retry"?: Retry
+  /** An attempt at a job or schedule run fails after this many milliseconds, unless the job has its own timeout. Default: no timeout. */
+  "timeout_ms"?: number
+  /** The maximum number of running jobs and schedule runs, across all workers. */
+  "concurrency"?: number
+  "rate_limit"?: JobRateLimit
+  /** The maximum number of running jobs of each group, across all workers. */
+  "group_concurrency"?: number
+  "group_rate_limit"?: JobRateLimit
   /** The dead-letter topic for jobs that fail permanently. */
   "dead_letter"?: string
   /** How long a finished job can be looked up, in milliseconds. Default: 7 days. */
@@ -2661,6 +2702,14 @@ export type QueuePage = {
 /** The settings of a job queue. All are optional. */
 export type QueueSettings = {
   "retry"?: Retry
+  /** An attempt at a job or schedule run fails after this many milliseconds, unless the job has its own timeout. Default: no timeout. */
+  "timeout_ms"?: number
+  /** The maximum number of running jobs and schedule runs, across all workers. */
+  "concurrency"?: number
+  "rate_limit"?: JobRateLimit
+  /** The maximum number of running jobs of each group, across all workers. */
+  "group_concurrency"?: number
+  "group_rate_limit"?: JobRateLimit
   /** The dead-letter topic for jobs that fail permanently. */
   "dead_letter"?: string
   /** How long a finished job can be looked up, in milliseconds. Default: 7 days. */
@@ -2673,6 +2722,10 @@ export type QueueSettings = {
   "name"?: string
   /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
   "counts"?: {
+    [name: string]: unknown
+  }
+  /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
+  "status"?: {
     [name: string]: unknown
   }
   /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
@@ -2689,8 +2742,18 @@ export type NewJob = {
   "delay_ms"?: number
   /** Workers receive jobs with a higher priority first. */
   "priority"?: number
-  /** If a job with this deduplication ID is unfinished, or was enqueued within the queue's deduplication window, that job is returned and no job is added. */
+  /** If a job with this deduplication ID is unfinished, or was enqueued within the queue's deduplication window, that job is returned and no job is added. A cancelled job does not count. */
   "deduplication_id"?: string
+  /** Each attempt fails after this many milliseconds. Default: the queue's `timeout_ms`. */
+  "timeout_ms"?: number
+  /** The job's group, such as a customer. Groups take turns, and can have their own limits. */
+  "group"?: string
+  /** The jobs in the same queue that must complete before this job starts. Give their IDs, or in a batch, `#N` for the earlier job with index N. */
+  "depends_on"?: (string)[]
+  /** The W3C `traceparent` of the job's producer. The broker passes it on to the worker. */
+  "traceparent"?: string
+  /** The W3C `tracestate` that belongs to `traceparent`. */
+  "tracestate"?: string
 }
 
 /** The job is stored in the queue. */
@@ -2701,14 +2764,14 @@ export type EnqueuedJob = {
   "duplicate": boolean
 }
 
-/** A job without its payload, result and error. */
-export type JobSummary = {
+/** A job with its payload and last error. */
+export type ListedJob = {
   /** The ID of the job. Treat it as an opaque string. */
   "id": string
   /** The name of the queue that holds the job. */
   "queue": string
-  /** The state of the job. A job that waits for a retry is `delayed`. */
-  "state": "waiting" | "delayed" | "running" | "completed" | "failed" | "cancelled"
+  /** The state of the job. A job that waits for a retry is `delayed`, and one that waits for its dependencies is `blocked`. */
+  "state": "waiting" | "delayed" | "blocked" | "running" | "completed" | "failed" | "cancelled"
   /** Workers receive jobs with a higher priority first. */
   "priority": number
   /** The number of attempts at the job started so far. */
@@ -2723,12 +2786,28 @@ export type JobSummary = {
   "owner": string | null
   /** True if the job is being cancelled and its worker should stop. */
   "stopping": boolean
+  /** The job's own timeout per attempt, or null. */
+  "timeout_ms": number | null
+  /** The error message of the job's last attempt, or null. */
+  "error": string | null
+  /** The class of that error, or null. */
+  "error_type": string | null
+  /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
+  "payload": unknown
+  /** The job's group, such as a customer. Groups take turns, and can have their own limits. */
+  "group"?: string
+  /** The IDs of the jobs that must complete before this job starts. */
+  "depends_on"?: (string)[]
+  /** The W3C `traceparent` of the job's producer. The broker passes it on to the worker. */
+  "traceparent"?: string
+  /** The W3C `tracestate` that belongs to `traceparent`. */
+  "tracestate"?: string
 }
 
-/** A page of jobs. */
+/** A page of jobs. It can be short or empty although `next` is set, because each request scans a limited part of the queue. */
 export type JobPage = {
-  /** The jobs, without their payloads. */
-  "jobs": (JobSummary)[]
+  /** The jobs. The one that was enqueued last comes first. */
+  "jobs": (ListedJob)[]
   /** Pass this value as `cursor` to get the next page. Null on the last page. */
   "next": string | null
 }
@@ -2745,14 +2824,94 @@ export type EnqueuedJobs = {
   "jobs": (EnqueuedJob)[]
 }
 
-/** A job with its payload and outcome. */
+/** The failed jobs whose last error has the same class. */
+export type JobErrorGroup = {
+  /** The class of the error. Empty if the worker reported none. */
+  "error_type": string
+  /** The number of failed jobs. */
+  "count": number
+  /** The error message of the job that failed last. */
+  "error": string
+  /** The ID of the job. Treat it as an opaque string. */
+  "job_id": string
+  /** When that job failed, as an RFC 3339 timestamp. */
+  "failed_at": string
+}
+
+/** A queue's failed jobs, grouped by the class of their error. */
+export type JobErrors = {
+  /** The 20 most frequent classes among the last 10,000 failed jobs. */
+  "errors": (JobErrorGroup)[]
+  /** The number of failed jobs that `errors` does not count. */
+  "other": number
+}
+
+/** An action, and the filter that selects its jobs. Without a filter, it applies to all jobs. */
+export type BulkJobAction = {
+  /** What to do with each job. `promote` runs a delayed job now. */
+  "action": "retry" | "cancel" | "promote" | "delete"
+  /** Select only jobs in this state. */
+  "state"?: "waiting" | "delayed" | "blocked" | "running" | "completed" | "failed" | "cancelled"
+  /** Select only the job with this ID. */
+  "id"?: string
+  /** Select only jobs whose payload, group, trace ID, last error or result contains this text, in any case. */
+  "search"?: string
+  /** Select only jobs whose last attempt had an error of this class. */
+  "error_type"?: string
+  /** Select only jobs that were enqueued at or after this RFC 3339 timestamp. */
+  "since"?: string
+  /** Select only jobs that were enqueued before this RFC 3339 timestamp. */
+  "until"?: string
+  /** The `next` value of the previous page. Omit it for the first page. */
+  "cursor"?: string
+}
+
+/** The outcome of one step of a bulk action. */
+export type BulkJobResult = {
+  /** The number of jobs that this step changed. */
+  "changed": number
+  /** The number of selected jobs whose state did not allow the action. */
+  "skipped": number
+  /** The number of jobs, in any state, that later steps will scan. */
+  "remaining": number
+  /** Repeat the request with this value as `cursor`. Null when the action is complete. */
+  "next": string | null
+}
+
+/** One attempt at a job. */
+export type JobAttempt = {
+  /** The number of the attempt. A lost lease that uses no attempt repeats the number. */
+  "attempt": number
+  /** How the attempt ended, or `running`. */
+  "outcome": "running" | "completed" | "failed" | "timed-out" | "lease-lost" | "cancelled"
+  /** The worker. Empty if the job did not start because of a dependency. */
+  "owner": string
+  /** When the attempt started, as an RFC 3339 timestamp. */
+  "started_at": string
+  /** When the attempt ended, or null if it is running. */
+  "ended_at": string | null
+  /** The error message, or null. */
+  "error": string | null
+  /** The class of the error, or null. */
+  "error_type": string | null
+  /** The errors that caused it, or null. */
+  "error_cause": string | null
+  /** The stack trace, or null. */
+  "error_stack": string | null
+  /** The last progress that the handler reported, in percent, or null. */
+  "progress": number | null
+  /** The last lines that the handler logged, separated by line feeds. */
+  "log": string
+}
+
+/** A job with its payload, result and attempts. */
 export type Job = {
   /** The ID of the job. Treat it as an opaque string. */
   "id": string
   /** The name of the queue that holds the job. */
   "queue": string
-  /** The state of the job. A job that waits for a retry is `delayed`. */
-  "state": "waiting" | "delayed" | "running" | "completed" | "failed" | "cancelled"
+  /** The state of the job. A job that waits for a retry is `delayed`, and one that waits for its dependencies is `blocked`. */
+  "state": "waiting" | "delayed" | "blocked" | "running" | "completed" | "failed" | "cancelled"
   /** Workers receive jobs with a higher priority first. */
   "priority": number
   /** The number of attempts at the job started so far. */
@@ -2767,12 +2926,52 @@ export type Job = {
   "owner": string | null
   /** True if the job is being cancelled and its worker should stop. */
   "stopping": boolean
-  /** The error of the most recent failed attempt at the job, or null. */
+  /** The job's own timeout per attempt, or null. */
+  "timeout_ms": number | null
+  /** The error message of the job's last attempt, or null. */
   "error": string | null
+  /** The class of that error, or null. */
+  "error_type": string | null
   /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
   "payload": unknown
   /** The JSON value that the worker returned, or null if the job has not completed. */
   "result": unknown
+  /** The last 10 attempts that ended, oldest first, and then the running attempt. */
+  "attempts": (JobAttempt)[]
+  /** The job's group, such as a customer. Groups take turns, and can have their own limits. */
+  "group"?: string
+  /** The IDs of the jobs that must complete before this job starts. */
+  "depends_on"?: (string)[]
+  /** The W3C `traceparent` of the job's producer. The broker passes it on to the worker. */
+  "traceparent"?: string
+  /** The W3C `tracestate` that belongs to `traceparent`. */
+  "tracestate"?: string
+}
+
+/** A job without its payload, result and error. */
+export type JobSummary = {
+  /** The ID of the job. Treat it as an opaque string. */
+  "id": string
+  /** The name of the queue that holds the job. */
+  "queue": string
+  /** The state of the job. A job that waits for a retry is `delayed`, and one that waits for its dependencies is `blocked`. */
+  "state": "waiting" | "delayed" | "blocked" | "running" | "completed" | "failed" | "cancelled"
+  /** Workers receive jobs with a higher priority first. */
+  "priority": number
+  /** The number of attempts at the job started so far. */
+  "attempt": number
+  /** When the job was enqueued, as an RFC 3339 timestamp. */
+  "enqueued_at": string
+  /** When a delayed job becomes available to workers. Null in other states. */
+  "due_at": string | null
+  /** When the job finished, or null if it is unfinished. */
+  "ended_at": string | null
+  /** The worker that holds the lease on a running job. Null in other states. */
+  "owner": string | null
+  /** True if the job is being cancelled and its worker should stop. */
+  "stopping": boolean
+  /** The job's own timeout per attempt, or null. */
+  "timeout_ms": number | null
 }
 
 /** A worker's request to lease the next available jobs. */
@@ -2781,7 +2980,7 @@ export type TakeJobsRequest = {
   "request_id"?: string
   /** A name for this worker process, such as its host name. Shown with the work that it holds. */
   "owner"?: string
-  /** The lease duration in milliseconds. The attempt fails unless the worker renews the lease or reports the outcome within this time. */
+  /** The lease duration in milliseconds. The attempt ends unless the worker renews the lease or reports the outcome within this time. */
   "lease_ms"?: number
   /** The maximum number of jobs to lease. You receive fewer if their payloads are large. */
   "max_jobs"?: number
@@ -2799,7 +2998,17 @@ export type LeasedJob = {
   "attempt": number
   /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
   "payload": unknown
-  /** The name of the schedule, if this is a schedule run. The payload is the schedule's `target.value`. */
+  /** The job's group, such as a customer. Groups take turns, and can have their own limits. */
+  "group"?: string
+  /** The IDs of the jobs that must complete before this job starts. */
+  "depends_on"?: (string)[]
+  /** The W3C `traceparent` of the job's producer. The broker passes it on to the worker. */
+  "traceparent"?: string
+  /** The W3C `tracestate` that belongs to `traceparent`. */
+  "tracestate"?: string
+  /** The timeout of this attempt, in milliseconds. Stop the work when it has passed. */
+  "timeout_ms"?: number
+  /** The name of the schedule, if this is a schedule run. The payload is the schedule's `target.payload`. */
   "schedule_id"?: string
   /** The time for which a schedule run was planned. */
   "scheduled_for"?: string
@@ -2821,12 +3030,24 @@ export type JobReport = {
   "id": string
   /** The fencing token of a worker's lease on a job. Each new lease on a job has a larger token. */
   "token": number
-  /** `renew` extends the lease by its original duration. `complete` and `fail` end the attempt. `release` returns the job to the queue without using an attempt. */
-  "action": "renew" | "complete" | "fail" | "release"
+  /** `renew` extends the lease by its original duration. `complete` and `fail` end the attempt. `release` returns the job to the queue without using an attempt. `abandon` has the effect of an expired lease: send it if you have stopped the work because you could not renew. */
+  "action": "renew" | "complete" | "fail" | "release" | "abandon"
   /** For `complete`: the result of the job, any JSON value of up to 256 KiB. */
   "result"?: unknown
-  /** For `fail`: a description of the failure. A long description is truncated. */
+  /** For `fail`: the error message. It is truncated to 10,000 characters. */
   "error"?: string
+  /** For `fail`: the class of the error, by which failed jobs are grouped. Use `JobTimeout` for a timeout. It is truncated to 200 characters. */
+  "error_type"?: string
+  /** For `fail`: the errors that caused this one. It is truncated to 4,000 characters. */
+  "error_cause"?: string
+  /** For `fail`: the stack trace. It is truncated to 8,000 characters. */
+  "error_stack"?: string
+  /** For `release`: how long to snooze the job, in milliseconds. Default: 0. */
+  "delay_ms"?: number
+  /** The attempt's progress in percent. A report with `progress` or `log` replaces both. */
+  "progress"?: number
+  /** All log lines of the attempt so far, separated by line feeds. The last 4,000 characters are kept. */
+  "log"?: string
   /** For `fail`: if false, the job fails permanently even if attempts remain. Default: true. */
   "retryable"?: boolean
 }
@@ -2837,7 +3058,7 @@ export type NextJobsRequest = {
   "request_id"?: string
   /** A name for this worker process, such as its host name. Shown with the work that it holds. */
   "owner"?: string
-  /** The lease duration in milliseconds. The attempt fails unless the worker renews the lease or reports the outcome within this time. */
+  /** The lease duration in milliseconds. The attempt ends unless the worker renews the lease or reports the outcome within this time. */
   "lease_ms"?: number
   /** The maximum number of jobs to lease. You receive fewer if their payloads are large. */
   "max_jobs"?: number
@@ -2852,7 +3073,7 @@ export type JobReports = {
 
 /** The outcome of one report on a job. */
 export type JobReportResult = {
-  /** `ok`: the report was accepted. `stopping`: the lease was renewed, but the job is being cancelled. `lease-lost`: the report was rejected, because the token is stale. `result-too-large`: the report was rejected and you still hold the lease. `result-dropped`: the job is completed, but the queue had no disk space for its result. */
+  /** `ok`: the report was accepted. `stopping`: the job is being cancelled, and its lease was not extended. `lease-lost`: the report was rejected, because the token is stale. `result-too-large`: the report was rejected and you still hold the lease. `result-dropped`: the job is completed, but the queue had no disk space for its result. */
   "status": "ok" | "stopping" | "lease-lost" | "result-too-large" | "result-dropped"
 }
 
@@ -6055,6 +6276,8 @@ export interface Paths {
         "cursor"?: string
         /** The maximum number of queues per page. */
         "limit"?: number
+        /** `failing` returns only queues that have failed jobs or are stalled. */
+        "only"?: "failing"
       }; header?: never; path?: never; cookie?: never }
       requestBody?: never
       responses: {
@@ -6140,12 +6363,74 @@ export interface Paths {
       }
     }
   }
+  "/v1/queues/{queue}/pause": {
+    get?: never
+    put?: never
+    /** Pause a job queue */
+    post: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path: {
+        /** The queue name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "queue": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Queue } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/queues/{queue}/resume": {
+    get?: never
+    put?: never
+    /** Resume a job queue */
+    post: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path: {
+        /** The queue name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "queue": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Queue } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
   "/v1/queues/{queue}/jobs": {
     /** List the jobs of a queue */
     get: {
       parameters: { query?: {
-        /** Return only jobs in this state. */
-        "state"?: "waiting" | "delayed" | "running" | "completed" | "failed" | "cancelled"
+        /** Select only jobs in this state. */
+        "state"?: "waiting" | "delayed" | "blocked" | "running" | "completed" | "failed" | "cancelled"
+        /** Select only the job with this ID. */
+        "id"?: string
+        /** Select only jobs whose payload, group, trace ID, last error or result contains this text, in any case. */
+        "search"?: string
+        /** Select only jobs whose last attempt had an error of this class. */
+        "error_type"?: string
+        /** Select only jobs that were enqueued at or after this RFC 3339 timestamp. */
+        "since"?: string
+        /** Select only jobs that were enqueued before this RFC 3339 timestamp. */
+        "until"?: string
         /** The `next` value of the previous page. Omit it for the first page. */
         "cursor"?: string
         /** The maximum number of jobs per page. */
@@ -6212,6 +6497,51 @@ export interface Paths {
     }
     delete?: never
   }
+  "/v1/queues/{queue}/job-errors": {
+    /** Group the failed jobs of a queue by error */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The name of the queue. */
+        "queue": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": JobErrors } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/queues/{queue}/job-actions": {
+    get?: never
+    put?: never
+    /** Retry, cancel, promote or delete the jobs that match a filter */
+    post: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path: {
+        /** The name of the queue. */
+        "queue": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": BulkJobAction } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": BulkJobResult } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
   "/v1/queues/{queue}/jobs/{id}": {
     /** Get a job */
     get: {
@@ -6231,7 +6561,29 @@ export interface Paths {
     }
     put?: never
     post?: never
-    delete?: never
+    /** Delete a job */
+    delete: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path: {
+        /** The name of the queue. */
+        "queue": string
+        /** The ID of the job. Treat it as an opaque string. */
+        "id": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": JobSummary } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
   }
   "/v1/queues/{queue}/jobs/{id}/cancel": {
     get?: never
@@ -6265,6 +6617,34 @@ export interface Paths {
     get?: never
     put?: never
     /** Retry a job */
+    post: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path: {
+        /** The name of the queue. */
+        "queue": string
+        /** The ID of the job. Treat it as an opaque string. */
+        "id": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": JobSummary } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/queues/{queue}/jobs/{id}/promote": {
+    get?: never
+    put?: never
+    /** Run a delayed job now */
     post: {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */

@@ -1,9 +1,13 @@
 import type { HttpResponse } from '../../../endpoint/http-route.ts'
-import type { JobSummary, LeasedJob } from '../state/job-commands.ts'
+import type { JobSummary, LeasedJob, StoredAttempt, StoredJob } from '../state/job-commands.ts'
+import { type AttemptProgress, type AttemptRecord, decodeValue, type JobHeader } from '../state/job-values.ts'
 
-/** Returns the JSON representation of a job, without its payload, result and error. */
+const RESULT_DROPPED_ERROR =
+  "the job completed, but its result was dropped because the queue had no disk space: shorten the queue's retention, add disk space or raise service.storage.bytes"
+
+/** Returns the JSON representation of a job, without the fields that are stored on disk. */
 export function jobSummaryJson(queue: string, job: JobSummary) {
-  const { id, state, priority, attempt, enqueuedMs, dueMs, endedMs, owner, isStopping } = job
+  const { id, state, priority, attempt, enqueuedMs, dueMs, endedMs, owner, isStopping, timeoutMs } = job
   return {
     id,
     queue,
@@ -15,20 +19,74 @@ export function jobSummaryJson(queue: string, job: JobSummary) {
     ended_at: endedMs === null ? null : formatTime(endedMs),
     owner,
     stopping: isStopping,
+    timeout_ms: timeoutMs,
+  }
+}
+
+/** Returns the JSON text of a job. With `attempts`, it also has the result. */
+export function jobText(
+  queue: string,
+  { job, payload, last }: StoredJob,
+  attempts?: readonly StoredAttempt[],
+): string {
+  const [header, payloadText] = decodeValue<JobHeader>(payload?.text)
+  const [{ error = null, errorType = null }, result] = decodeValue<AttemptRecord>(last?.text)
+  const fields = {
+    ...jobSummaryJson(queue, job),
+    ...headerJson(header),
+    error: job.isResultDropped ? RESULT_DROPPED_ERROR : error,
+    error_type: errorType,
+    attempts: attempts?.map((attempt) => attemptJson(attempt, job)),
+  }
+  return objectText(fields, { payload: payloadText || null, ...(attempts && { result: result || null }) })
+}
+
+function headerJson({ group, dependsOn, traceparent, tracestate }: JobHeader) {
+  return { group, depends_on: dependsOn, traceparent, tracestate }
+}
+
+function attemptJson({ record, progress }: StoredAttempt, job: JobSummary) {
+  const fields: Partial<AttemptRecord> =
+    'text' in record ? decodeValue<AttemptRecord>(record.text)[0] : record
+  const [{ progress: percent = null, log = '' }] = decodeValue<AttemptProgress>(progress.text)
+  return {
+    attempt: fields.attempt ?? job.attempt,
+    // A record is missing only after a log repair.
+    outcome: fields.outcome ?? ('text' in record ? 'lease-lost' : 'running'),
+    owner: fields.owner ?? '',
+    started_at: formatTime(fields.startedMs ?? job.enqueuedMs),
+    ended_at: fields.endedMs === undefined ? null : formatTime(fields.endedMs),
+    error: fields.error ?? null,
+    error_type: fields.errorType ?? null,
+    error_cause: fields.errorCause ?? null,
+    error_stack: fields.errorStack ?? null,
+    progress: percent,
+    log,
   }
 }
 
 /** Returns the JSON text of an array of leased jobs. */
 export function leasedJobsText(jobs: readonly LeasedJob[]): string {
-  const texts = jobs.map(({ id, token, attempt, payload, schedule }) => {
-    const run = schedule && {
-      schedule_id: schedule.id,
-      scheduled_for: formatTime(schedule.scheduledMs),
-      headers: schedule.headers,
-    }
-    return objectText({ id, token, attempt, ...run }, { payload: payload.text })
+  const texts = jobs.map(({ id, token, attempt, payload, timeoutMs, schedule }) => {
+    const [header, payloadText] = decodeValue<JobHeader>(payload.text)
+    const origin = schedule
+      ? {
+          schedule_id: schedule.id,
+          scheduled_for: formatTime(schedule.scheduledMs),
+          headers: schedule.headers,
+        }
+      : headerJson(header)
+    return objectText(
+      { id, token, attempt, timeout_ms: timeoutMs, ...origin },
+      { payload: payloadText || null },
+    )
   })
   return `[${texts.join()}]`
+}
+
+/** Creates a 200 response from JSON text. */
+export function jsonTextResponse(text: string): HttpResponse<never> {
+  return { status: 200, contentType: 'application/json', body: `${text}\n` }
 }
 
 /** Creates a 200 response from `fields`, and from `rawFields`, whose values are JSON text already. */
@@ -36,7 +94,7 @@ export function rawJsonResponse(
   fields: object,
   rawFields: Record<string, string | null>,
 ): HttpResponse<never> {
-  return { status: 200, contentType: 'application/json', body: `${objectText(fields, rawFields)}\n` }
+  return jsonTextResponse(objectText(fields, rawFields))
 }
 
 function objectText(fields: object, rawFields: Record<string, string | null>): string {
@@ -45,6 +103,6 @@ function objectText(fields: object, rawFields: Record<string, string | null>): s
   return `{${members}}`
 }
 
-function formatTime(ms: number): string {
+export function formatTime(ms: number): string {
   return new Date(ms).toISOString()
 }

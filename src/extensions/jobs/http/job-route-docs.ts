@@ -1,8 +1,9 @@
 const OF_QUEUE = { queue: 'emails' }
 const OF_JOB = { ...OF_QUEUE, id: '262144-87zln' }
 const SETTINGS = { retry: { attempts: 5 }, dead_letter: 'emails.dlq' }
-const COUNTS = { waiting: 2, delayed: 0, running: 1, completed: 14, failed: 0, cancelled: 0 }
-const QUEUE = { name: 'emails', ...SETTINGS, counts: COUNTS }
+const COUNTS = { waiting: 2, delayed: 0, blocked: 0, running: 1, completed: 14, failed: 0, cancelled: 0 }
+const STATUS = { paused: false, workers: 1, oldest_waiting_ms: 1_200, stalled: false }
+const QUEUE = { name: 'emails', ...SETTINGS, counts: COUNTS, status: STATUS }
 const PAYLOAD = { to: 'ann@example.com' }
 const ENQUEUED = { id: '262144-87zln', duplicate: false }
 const ENDED_AT = '2026-12-24T12:00:01.000Z'
@@ -16,6 +17,21 @@ const JOB = {
   ended_at: null,
   owner: null,
   stopping: false,
+  timeout_ms: null,
+}
+const LISTED_JOB = { ...JOB, error: null, error_type: null, payload: PAYLOAD }
+const ATTEMPT = {
+  attempt: 1,
+  outcome: 'completed',
+  owner: 'host-1',
+  started_at: JOB.enqueued_at,
+  ended_at: ENDED_AT,
+  error: null,
+  error_type: null,
+  error_cause: null,
+  error_stack: null,
+  progress: 100,
+  log: 'connected to the mail server',
 }
 
 /** The OpenAPI documentation of the routes for queues and jobs, by operation ID. */
@@ -44,10 +60,23 @@ export const JOB_ROUTE_DOCS = {
     responses: { 200: 'The queue was deleted. The body is its last state.' },
     example: { parameters: OF_QUEUE, response: QUEUE },
   },
+  pauseQueue: {
+    summary: 'Pause a job queue',
+    description:
+      'Stops leasing jobs and schedule runs to workers. Running jobs continue, and you can still enqueue.',
+    responses: { 200: 'The queue is paused.' },
+    example: { parameters: OF_QUEUE, response: { ...QUEUE, status: { ...STATUS, paused: true } } },
+  },
+  resumeQueue: {
+    summary: 'Resume a job queue',
+    description: 'Leases the jobs and schedule runs of a paused queue to workers again.',
+    responses: { 200: 'The queue is not paused.' },
+    example: { parameters: OF_QUEUE, response: QUEUE },
+  },
   enqueueJob: {
     summary: 'Enqueue a job',
     description:
-      'Adds a job to an existing queue, and responds when the job is durable. Fails with `queue-not-found` (404) or `payload-too-large` (413).',
+      'Adds a job to an existing queue, and responds when the job is durable. Fails with `queue-not-found` (404), `invalid-dependency` (400) or `payload-too-large` (413).',
     example: {
       parameters: OF_QUEUE,
       request: { payload: PAYLOAD, deduplication_id: 'welcome-ann' },
@@ -66,38 +95,81 @@ export const JOB_ROUTE_DOCS = {
   listJobs: {
     summary: 'List the jobs of a queue',
     description:
-      'Returns the unfinished jobs of a queue and the finished jobs that it still retains, without their payloads.',
-    example: { parameters: OF_QUEUE, response: { jobs: [JOB], next: null } },
+      'Returns the unfinished jobs of a queue and the finished jobs that it still retains, newest first. A search has no index: follow `next` until it is null.',
+    example: { parameters: OF_QUEUE, response: { jobs: [LISTED_JOB], next: null } },
+  },
+  listJobErrors: {
+    summary: 'Group the failed jobs of a queue by error',
+    description:
+      'Counts the failed jobs by the class of their last error. To get the jobs of one class, list them with `error_type`.',
+    example: {
+      parameters: OF_QUEUE,
+      response: {
+        errors: [
+          {
+            error_type: 'TypeError',
+            count: 600,
+            error: 'TypeError: fetch failed',
+            job_id: OF_JOB.id,
+            failed_at: ENDED_AT,
+          },
+        ],
+        other: 0,
+      },
+    },
+  },
+  changeJobs: {
+    summary: 'Retry, cancel, promote or delete the jobs that match a filter',
+    description:
+      'Runs one step of a bulk action, which changes up to 500 jobs, oldest first. Repeat the request with `cursor` until `next` is null. Jobs that are enqueued after the first step are not affected. You also need `delete` on the queue to delete jobs, and `write` for the other actions.',
+    example: {
+      parameters: OF_QUEUE,
+      request: { action: 'retry', state: 'failed', error_type: 'TypeError' },
+      response: { changed: 500, skipped: 0, remaining: 100, next: '262643-262744' },
+    },
   },
   getJob: {
     summary: 'Get a job',
     description:
-      "Returns a job with its payload, result and error. Fails with `job-not-found` (404) once the queue's retention has removed the job.",
+      "Returns a job with its payload, result and attempts. Fails with `job-not-found` (404) once the queue's retention has removed the job.",
     example: {
       parameters: OF_JOB,
       response: {
-        ...JOB,
+        ...LISTED_JOB,
         state: 'completed',
         attempt: 1,
         ended_at: ENDED_AT,
-        error: null,
-        payload: PAYLOAD,
         result: 'sent',
+        attempts: [ATTEMPT],
       },
     },
   },
   cancelJob: {
     summary: 'Cancel a job',
     description:
-      'Cancels an unfinished job. If the job is running, its worker receives `stopping` at the next renewal. Fails with `job-state-conflict` (409) if the job has completed or failed.',
+      'Cancels an unfinished job. If the job is running, its worker receives `stopping` at the next renewal, and the job ends within one lease. Fails with `job-state-conflict` (409) if the job has completed or failed.',
     responses: { 200: 'The job was cancelled, or is stopping.' },
     example: { parameters: OF_JOB, response: { ...JOB, state: 'cancelled', ended_at: ENDED_AT } },
   },
   retryJob: {
     summary: 'Retry a job',
     description:
-      'Returns a failed or cancelled job to its queue. Fails with `job-state-conflict` (409) in any other state.',
+      'Returns a failed or cancelled job to its queue. Fails with `job-state-conflict` (409) in any other state, or if one of its dependencies has failed.',
     responses: { 200: 'The job is back in the queue.' },
+    example: { parameters: OF_JOB, response: JOB },
+  },
+  promoteJob: {
+    summary: 'Run a delayed job now',
+    description:
+      "Ends a job's delay, retry backoff or snooze. Fails with `job-state-conflict` (409) unless the job is delayed.",
+    responses: { 200: 'The job is available to workers.' },
+    example: { parameters: OF_JOB, response: JOB },
+  },
+  deleteJob: {
+    summary: 'Delete a job',
+    description:
+      'Deletes a job in any state. Its worker loses the lease, and jobs that still wait for it fail.',
+    responses: { 200: 'The job was deleted. The body is its last state.' },
     example: { parameters: OF_JOB, response: JOB },
   },
   takeJobs: {

@@ -1,22 +1,23 @@
+import { sumBy } from '../../../base/collections.ts'
 import type { RawJson } from '../../../base/json-syntax.ts'
-import { bindRoutes, defineRoute, type RequestOf, resourceAccess } from '../../../endpoint/define-route.ts'
+import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
 import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
-import { string, type Validated } from '../../../endpoint/json-schemas.ts'
-import type { JobReport, NewJob } from '../state/job-commands.ts'
-import { jobSummaryJson, leasedJobsText, rawJsonResponse } from './job-json.ts'
+import type { Validated } from '../../../endpoint/json-schemas.ts'
+import { VALUE_DEPTH_MAX } from '../queue-settings.ts'
+import type { JobAction, JobReport, NewJob } from '../state/job-commands.ts'
+import { truncateError } from '../state/leases/attempts.ts'
+import { jobSummaryJson, jobText, jsonTextResponse, leasedJobsText, rawJsonResponse } from './job-json.ts'
 import { JOB_ROUTE_DOCS } from './job-route-docs.ts'
 import {
   ENQUEUED_JOB_SCHEMA,
   ENQUEUED_JOBS_SCHEMA,
   JOB_BATCH_SCHEMA,
   JOB_ID,
-  JOB_PAGE_SCHEMA,
   type JOB_REPORT_SCHEMA,
   JOB_REPORTS_SCHEMA,
   JOB_SCHEMA,
   JOB_SUMMARY_SCHEMA,
-  JOBS_QUERY,
   LEASED_JOBS_SCHEMA,
   NEW_JOB_SCHEMA,
   type NEXT_JOBS_SCHEMA,
@@ -24,35 +25,33 @@ import {
   TAKE_JOBS_SCHEMA,
   VALUE_BYTES_MAX,
 } from './job-schemas.ts'
+import { SEARCH_ROUTES } from './job-search-routes.ts'
 import { jobProblem, jobsUnavailableProblem } from './problems.ts'
+import { OF_QUEUE, type QueueRequest, queueAccess } from './queue-access.ts'
 import type { QueueFacade } from './queue-facade.ts'
 
-/** The maximum nesting of a payload or result. Deeper JSON can overflow the stack of a client's parser. */
-const VALUE_DEPTH_MAX = 128
 const TAKE_ID_BYTES = 12
+/** The maximum number of dependencies in one request. It bounds the time that storing them takes. */
+const REQUEST_DEPENDENCIES_MAX = 5_000
+/** The number of characters that are kept of each part of a report. */
+const LENGTHS_MAX = { errorType: 200, errorCause: 4_000, errorStack: 8_000, log: 4_000 }
 
-// The name has no pattern, because the `target.worker` of a schedule has none.
-const OF_QUEUE = { queue: string('The name of the queue.', { maxLength: 200 }) }
-const queueAccess = resourceAccess('queue', 'queue', {
-  parameters: OF_QUEUE,
-  rawJsonFields: ['payload', 'result'],
-})
 const jobAccess = resourceAccess('queue', 'queue', {
   parameters: { ...OF_QUEUE, id: JOB_ID },
   rawJsonFields: [],
 })
-
-type QueueRequest = RequestOf<typeof OF_QUEUE>
 
 /** Returns the HTTP routes that enqueue, manage and lease jobs. */
 export function jobRoutes(queues: QueueFacade): readonly HttpRoute[] {
   return bindRoutes('Jobs', JOB_ROUTE_DOCS, queues, {
     enqueueJob,
     enqueueJobs,
-    listJobs,
+    ...SEARCH_ROUTES,
     getJob,
     cancelJob: changeRoute('cancel'),
     retryJob: changeRoute('retry'),
+    promoteJob: changeRoute('promote'),
+    deleteJob: changeRoute('delete'),
     takeJobs,
     reportJobs,
   })
@@ -74,6 +73,10 @@ const enqueueJobs = defineRoute('POST', '/v1/queues/:queue/job-batches', {
   responseSchemas: { 200: ENQUEUED_JOBS_SCHEMA },
   async handle(request, queues: QueueFacade) {
     const jobs = request.body.jobs.map((job, index) => toNewJob(job, `jobs[${index}]`))
+    if (sumBy(jobs, ({ dependsOn }) => dependsOn?.length ?? 0) > REQUEST_DEPENDENCIES_MAX) {
+      const detail = `the jobs have more than ${REQUEST_DEPENDENCIES_MAX} dependencies in total: split the batch`
+      return jobProblem('invalid-dependency', detail)
+    }
     return jsonResponse(200, { jobs: await enqueue(queues, request, jobs) })
   },
 })
@@ -97,9 +100,21 @@ function toNewJob(job: Validated<typeof NEW_JOB_SCHEMA>, label: string): NewJob 
     const detail = `the payload of ${label} is nested ${depth} levels deep, but the maximum is ${VALUE_DEPTH_MAX}`
     failWith(jobProblem('bad-request', detail))
   }
-  const { delay_ms: delayMs, priority, deduplication_id: deduplicationId } = job
+  const { delay_ms: delayMs, priority, deduplication_id: deduplicationId, timeout_ms: timeoutMs } = job
+  const { group, depends_on: dependsOn, traceparent, tracestate } = job
+  requireUnicode(group, `the group of ${label}`)
   requireUnicode(deduplicationId, `the deduplication_id of ${label}`)
-  return { payload: bytes.toString(), delayMs, priority, deduplicationId }
+  return {
+    payload: bytes.toString(),
+    delayMs,
+    priority,
+    deduplicationId,
+    timeoutMs,
+    group,
+    dependsOn,
+    traceparent,
+    tracestate,
+  }
 }
 
 /** Ends the request if an ID has no UTF-8 form. Forwarding to the leader would make different IDs equal. */
@@ -108,45 +123,31 @@ function requireUnicode(id: string | undefined, label: string): void {
     failWith(jobProblem('bad-request', `${label} has an unpaired surrogate: use valid Unicode`))
 }
 
-const listJobs = defineRoute('GET', '/v1/queues/:queue/jobs', {
-  ...queueAccess('read'),
-  query: JOBS_QUERY,
-  responseSchemas: { 200: JOB_PAGE_SCHEMA },
-  async handle(request, queues: QueueFacade) {
-    const { queue } = request.parameters
-    const { state = null, cursor: after, limit } = request.query
-    const page = await queues.query({ kind: 'list-jobs', queue, state, after, limit }, 'jobs', request)
-    return jsonResponse(200, { jobs: page.jobs.map((job) => jobSummaryJson(queue, job)), next: page.next })
-  },
-})
-
 const getJob = defineRoute('GET', '/v1/queues/:queue/jobs/:id', {
   ...jobAccess('read'),
   responseSchemas: { 200: JOB_SCHEMA },
   async handle(request, queues: QueueFacade) {
     const { queue, id } = request.parameters
-    const { job, payload, result, error } = await queues.query(
-      { kind: 'show-job', queue, id },
-      'job',
-      request,
-    )
-    return rawJsonResponse(
-      { ...jobSummaryJson(queue, job), error: error.text },
-      { payload: payload.text, result: result.text },
-    )
+    const reply = await queues.query({ kind: 'show-job', queue, id }, 'job', request)
+    return jsonTextResponse(jobText(queue, reply, reply.attempts))
   },
 })
 
-function changeRoute(action: 'cancel' | 'retry') {
-  return defineRoute('POST', `/v1/queues/:queue/jobs/:id/${action}`, {
-    ...jobAccess('write'),
-    responseSchemas: { 200: JOB_SUMMARY_SCHEMA },
-    async handle(request, queues: QueueFacade) {
-      const { queue, id } = request.parameters
-      const { job } = await queues.submit({ kind: `${action}-job`, queue, id }, 'job-changed', request)
-      return jsonResponse(200, jobSummaryJson(queue, job))
+function changeRoute(action: JobAction) {
+  const isDelete = action === 'delete'
+  return defineRoute(
+    isDelete ? 'DELETE' : 'POST',
+    `/v1/queues/:queue/jobs/:id${isDelete ? '' : `/${action}`}`,
+    {
+      ...jobAccess(isDelete ? 'delete' : 'write'),
+      responseSchemas: { 200: JOB_SUMMARY_SCHEMA },
+      async handle(request, queues: QueueFacade) {
+        const { queue, id } = request.parameters
+        const { job } = await queues.submit({ kind: 'change-job', action, queue, id }, 'job-changed', request)
+        return jsonResponse(200, jobSummaryJson(queue, job))
+      },
     },
-  })
+  )
 }
 
 const takeJobs = defineRoute('POST', '/v1/queues/:queue/take', {
@@ -179,10 +180,16 @@ const reportJobs = defineRoute('POST', '/v1/queues/:queue/reports', {
 
 /** Converts a report of a request. Returns null if its result exceeds a limit. */
 function toReport(report: Validated<typeof JOB_REPORT_SCHEMA>): JobReport | null {
-  const { id, token, action, error, retryable: isRetryable } = report
+  const { id, token, action, error, retryable: isRetryable, delay_ms: delayMs, progress } = report
   const result = report.result as RawJson | undefined
   if (result && (result.bytes.length > VALUE_BYTES_MAX || result.depth > VALUE_DEPTH_MAX)) return null
-  return { id, token, action, result: result?.bytes.toString(), error, isRetryable }
+  const log = report.log?.slice(-LENGTHS_MAX.log)
+  if (action !== 'fail')
+    return { id, token, action, result: result?.bytes.toString(), delayMs, progress, log }
+  const errorType = report.error_type && truncateError(report.error_type, LENGTHS_MAX.errorType)
+  const errorCause = report.error_cause?.slice(0, LENGTHS_MAX.errorCause)
+  const errorStack = report.error_stack?.slice(0, LENGTHS_MAX.errorStack)
+  return { id, token, action, error, errorType, errorCause, errorStack, isRetryable, progress, log }
 }
 
 /**

@@ -7,13 +7,19 @@ import {
   integer,
   NEXT_PAGE_SCHEMA,
   nonNegativeInteger,
+  nullableInteger,
+  nullableNumber,
   nullableString,
+  number,
   object,
   pageLimit,
   string,
   withOptional,
+  withRequirement,
 } from '../../../endpoint/json-schemas.ts'
-import { JOB_STATES } from '../state/job-commands.ts'
+import { TIMEOUT_BOUNDS, YEAR_MS } from '../queue-settings.ts'
+import { JOB_ACTIONS, JOB_STATES } from '../state/job-commands.ts'
+import { ATTEMPT_OUTCOMES } from '../state/job-values.ts'
 
 /** The maximum size of a job's payload or result, as JSON text. */
 export const VALUE_BYTES_MAX = 256 * 1024
@@ -22,6 +28,8 @@ const BATCH_JOBS_MAX = 1_000
 /** The maximum duration of a long poll. It is limited because requests forwarded between brokers time out. */
 const WAIT_MS_MAX = 10_000
 const DAY_MS = 86_400_000
+/** The maximum number of dependencies of one job. */
+const DEPENDENCIES_MAX = 1_000
 
 export const JOB_ID = string('The ID of the job. Treat it as an opaque string.', { maxLength: 300 })
 const TOKEN = integer(
@@ -34,13 +42,36 @@ const PAYLOAD = {
   description: 'The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly.',
 } as const
 
+const GROUP = string(
+  "The job's group, such as a customer. Groups take turns, and can have their own limits.",
+  {
+    minLength: 1,
+    maxLength: 200,
+  },
+)
+const TRACE_CONTEXT = {
+  traceparent: withRequirement(
+    string("The W3C `traceparent` of the job's producer. The broker passes it on to the worker.", {
+      pattern: '^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$',
+    }),
+    'be a W3C traceparent, such as 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01',
+  ),
+  tracestate: string('The W3C `tracestate` that belongs to `traceparent`.', { maxLength: 512 }),
+} as const
+/** The optional fields that a job has had since it was enqueued. */
+const HEADER_FIELDS = {
+  group: GROUP,
+  depends_on: arrayOf(JOB_ID, 'The IDs of the jobs that must complete before this job starts.'),
+  ...TRACE_CONTEXT,
+} as const
+
 export const NEW_JOB_SCHEMA = exactObject('NewJob', {
   description: 'A job to enqueue.',
   properties: {
     payload: PAYLOAD,
     delay_ms: integer('How long to wait before a worker can take the job, in milliseconds.', {
       minimum: 0,
-      maximum: 366 * DAY_MS,
+      maximum: YEAR_MS,
       default: 0,
     }),
     priority: integer('Workers receive jobs with a higher priority first.', {
@@ -49,8 +80,18 @@ export const NEW_JOB_SCHEMA = exactObject('NewJob', {
       default: 0,
     }),
     deduplication_id: string(
-      "If a job with this deduplication ID is unfinished, or was enqueued within the queue's deduplication window, that job is returned and no job is added.",
+      "If a job with this deduplication ID is unfinished, or was enqueued within the queue's deduplication window, that job is returned and no job is added. A cancelled job does not count.",
       { minLength: 1, maxLength: 200 },
+    ),
+    timeout_ms: integer(
+      "Each attempt fails after this many milliseconds. Default: the queue's `timeout_ms`.",
+      TIMEOUT_BOUNDS,
+    ),
+    ...HEADER_FIELDS,
+    depends_on: arrayOf(
+      JOB_ID,
+      'The jobs in the same queue that must complete before this job starts. Give their IDs, or in a batch, `#N` for the earlier job with index N.',
+      { maxItems: DEPENDENCIES_MAX },
     ),
   },
   required: ['payload'],
@@ -82,7 +123,10 @@ export const ENQUEUED_JOBS_SCHEMA = object('EnqueuedJobs', {
 const JOB_FIELDS = {
   id: JOB_ID,
   queue: string('The name of the queue that holds the job.'),
-  state: enumOf(JOB_STATES, 'The state of the job. A job that waits for a retry is `delayed`.'),
+  state: enumOf(
+    JOB_STATES,
+    'The state of the job. A job that waits for a retry is `delayed`, and one that waits for its dependencies is `blocked`.',
+  ),
   priority: integer('Workers receive jobs with a higher priority first.', { minimum: 0, maximum: 9 }),
   attempt: nonNegativeInteger('The number of attempts at the job started so far.'),
   enqueued_at: string('When the job was enqueued, as an RFC 3339 timestamp.'),
@@ -90,6 +134,7 @@ const JOB_FIELDS = {
   ended_at: nullableString('When the job finished, or null if it is unfinished.'),
   owner: nullableString('The worker that holds the lease on a running job. Null in other states.'),
   stopping: boolean('True if the job is being cancelled and its worker should stop.'),
+  timeout_ms: nullableInteger("The job's own timeout per attempt, or null."),
 } as const
 
 export const JOB_SUMMARY_SCHEMA = object('JobSummary', {
@@ -97,27 +142,118 @@ export const JOB_SUMMARY_SCHEMA = object('JobSummary', {
   properties: JOB_FIELDS,
 })
 
-export const JOB_SCHEMA = object('Job', {
-  description: 'A job with its payload and outcome.',
+const LISTED_FIELDS = {
+  ...JOB_FIELDS,
+  error: nullableString("The error message of the job's last attempt, or null."),
+  error_type: nullableString('The class of that error, or null.'),
+  payload: PAYLOAD,
+} as const
+
+const LISTED_JOB = object('ListedJob', {
+  description: 'A job with its payload and last error.',
+  ...withOptional(HEADER_FIELDS, LISTED_FIELDS),
+})
+
+const ATTEMPT = object('JobAttempt', {
+  description: 'One attempt at a job.',
   properties: {
-    ...JOB_FIELDS,
-    error: nullableString('The error of the most recent failed attempt at the job, or null.'),
-    payload: PAYLOAD,
-    result: { description: 'The JSON value that the worker returned, or null if the job has not completed.' },
+    attempt: nonNegativeInteger(
+      'The number of the attempt. A lost lease that uses no attempt repeats the number.',
+    ),
+    outcome: enumOf(['running', ...ATTEMPT_OUTCOMES], 'How the attempt ended, or `running`.'),
+    owner: string('The worker. Empty if the job did not start because of a dependency.'),
+    started_at: string('When the attempt started, as an RFC 3339 timestamp.'),
+    ended_at: nullableString('When the attempt ended, or null if it is running.'),
+    error: nullableString('The error message, or null.'),
+    error_type: nullableString('The class of the error, or null.'),
+    error_cause: nullableString('The errors that caused it, or null.'),
+    error_stack: nullableString('The stack trace, or null.'),
+    progress: nullableNumber('The last progress that the handler reported, in percent, or null.'),
+    log: string('The last lines that the handler logged, separated by line feeds.'),
   },
 })
 
+export const JOB_SCHEMA = object('Job', {
+  description: 'A job with its payload, result and attempts.',
+  ...withOptional(HEADER_FIELDS, {
+    ...LISTED_FIELDS,
+    result: { description: 'The JSON value that the worker returned, or null if the job has not completed.' },
+    attempts: arrayOf(
+      ATTEMPT,
+      'The last 10 attempts that ended, oldest first, and then the running attempt.',
+    ),
+  }),
+})
+
+/** The conditions that select jobs, all of which must hold. */
+export const JOB_FILTER = {
+  state: enumOf(JOB_STATES, 'Select only jobs in this state.'),
+  id: string('Select only the job with this ID.', { maxLength: 300 }),
+  search: string(
+    'Select only jobs whose payload, group, trace ID, last error or result contains this text, in any case.',
+    { minLength: 1, maxLength: 300 },
+  ),
+  error_type: string('Select only jobs whose last attempt had an error of this class.', { maxLength: 200 }),
+  since: string('Select only jobs that were enqueued at or after this RFC 3339 timestamp.'),
+  until: string('Select only jobs that were enqueued before this RFC 3339 timestamp.'),
+} as const
+
+const JOB_CURSOR = withRequirement(
+  { ...CURSOR_SCHEMA, pattern: '^([0-9]{1,14}-[0-9]{1,14})?$' },
+  'be the `next` value of an earlier response',
+)
+
 export const JOBS_QUERY = {
-  state: enumOf(JOB_STATES, 'Return only jobs in this state.'),
-  cursor: CURSOR_SCHEMA,
+  ...JOB_FILTER,
+  cursor: JOB_CURSOR,
   limit: pageLimit('The maximum number of jobs per page.'),
 } as const
 
 export const JOB_PAGE_SCHEMA = object('JobPage', {
-  description: 'A page of jobs.',
+  description:
+    'A page of jobs. It can be short or empty although `next` is set, because each request scans a limited part of the queue.',
   properties: {
-    jobs: arrayOf(JOB_SUMMARY_SCHEMA, 'The jobs, without their payloads.'),
+    jobs: arrayOf(LISTED_JOB, 'The jobs. The one that was enqueued last comes first.'),
     next: NEXT_PAGE_SCHEMA,
+  },
+})
+
+export const BULK_ACTION_SCHEMA = exactObject('BulkJobAction', {
+  description: 'An action, and the filter that selects its jobs. Without a filter, it applies to all jobs.',
+  properties: {
+    action: enumOf(JOB_ACTIONS, 'What to do with each job. `promote` runs a delayed job now.'),
+    ...JOB_FILTER,
+    cursor: JOB_CURSOR,
+  },
+  required: ['action'],
+})
+
+export const BULK_RESULT_SCHEMA = object('BulkJobResult', {
+  description: 'The outcome of one step of a bulk action.',
+  properties: {
+    changed: nonNegativeInteger('The number of jobs that this step changed.'),
+    skipped: nonNegativeInteger('The number of selected jobs whose state did not allow the action.'),
+    remaining: nonNegativeInteger('The number of jobs, in any state, that later steps will scan.'),
+    next: nullableString('Repeat the request with this value as `cursor`. Null when the action is complete.'),
+  },
+})
+
+const ERROR_GROUP = object('JobErrorGroup', {
+  description: 'The failed jobs whose last error has the same class.',
+  properties: {
+    error_type: string('The class of the error. Empty if the worker reported none.'),
+    count: nonNegativeInteger('The number of failed jobs.'),
+    error: string('The error message of the job that failed last.'),
+    job_id: JOB_ID,
+    failed_at: string('When that job failed, as an RFC 3339 timestamp.'),
+  },
+})
+
+export const JOB_ERRORS_SCHEMA = object('JobErrors', {
+  description: "A queue's failed jobs, grouped by the class of their error.",
+  properties: {
+    errors: arrayOf(ERROR_GROUP, 'The 20 most frequent classes among the last 10,000 failed jobs.'),
+    other: nonNegativeInteger('The number of failed jobs that `errors` does not count.'),
   },
 })
 
@@ -136,7 +272,7 @@ export const NEXT_JOBS_SCHEMA = exactObject('NextJobsRequest', {
       },
     ),
     lease_ms: integer(
-      'The lease duration in milliseconds. The attempt fails unless the worker renews the lease or reports the outcome within this time.',
+      'The lease duration in milliseconds. The attempt ends unless the worker renews the lease or reports the outcome within this time.',
       { minimum: 1_000, maximum: DAY_MS, default: 30_000 },
     ),
     max_jobs: integer('The maximum number of jobs to lease. You receive fewer if their payloads are large.', {
@@ -165,8 +301,10 @@ const LEASED_JOB = object('LeasedJob', {
   description: 'A job or schedule run that is leased to a worker.',
   ...withOptional(
     {
+      ...HEADER_FIELDS,
+      timeout_ms: integer('The timeout of this attempt, in milliseconds. Stop the work when it has passed.'),
       schedule_id: string(
-        "The name of the schedule, if this is a schedule run. The payload is the schedule's `target.value`.",
+        "The name of the schedule, if this is a schedule run. The payload is the schedule's `target.payload`.",
       ),
       scheduled_for: string('The time for which a schedule run was planned.'),
       headers: {
@@ -195,11 +333,27 @@ export const JOB_REPORT_SCHEMA = exactObject('JobReport', {
     id: JOB_ID,
     token: TOKEN,
     action: enumOf(
-      ['renew', 'complete', 'fail', 'release'],
-      '`renew` extends the lease by its original duration. `complete` and `fail` end the attempt. `release` returns the job to the queue without using an attempt.',
+      ['renew', 'complete', 'fail', 'release', 'abandon'],
+      '`renew` extends the lease by its original duration. `complete` and `fail` end the attempt. `release` returns the job to the queue without using an attempt. `abandon` has the effect of an expired lease: send it if you have stopped the work because you could not renew.',
     ),
     result: { description: 'For `complete`: the result of the job, any JSON value of up to 256 KiB.' },
-    error: string('For `fail`: a description of the failure. A long description is truncated.'),
+    error: string('For `fail`: the error message. It is truncated to 10,000 characters.'),
+    error_type: string(
+      'For `fail`: the class of the error, by which failed jobs are grouped. Use `JobTimeout` for a timeout. It is truncated to 200 characters.',
+    ),
+    error_cause: string('For `fail`: the errors that caused this one. It is truncated to 4,000 characters.'),
+    error_stack: string('For `fail`: the stack trace. It is truncated to 8,000 characters.'),
+    delay_ms: integer('For `release`: how long to snooze the job, in milliseconds. Default: 0.', {
+      minimum: 0,
+      maximum: YEAR_MS,
+    }),
+    progress: number("The attempt's progress in percent. A report with `progress` or `log` replaces both.", {
+      minimum: 0,
+      maximum: 100,
+    }),
+    log: string(
+      'All log lines of the attempt so far, separated by line feeds. The last 4,000 characters are kept.',
+    ),
     retryable: boolean(
       'For `fail`: if false, the job fails permanently even if attempts remain. Default: true.',
     ),
@@ -223,7 +377,7 @@ const REPORT_RESULT = object('JobReportResult', {
   properties: {
     status: enumOf(
       ['ok', 'stopping', 'lease-lost', 'result-too-large', 'result-dropped'],
-      '`ok`: the report was accepted. `stopping`: the lease was renewed, but the job is being cancelled. `lease-lost`: the report was rejected, because the token is stale. `result-too-large`: the report was rejected and you still hold the lease. `result-dropped`: the job is completed, but the queue had no disk space for its result.',
+      '`ok`: the report was accepted. `stopping`: the job is being cancelled, and its lease was not extended. `lease-lost`: the report was rejected, because the token is stale. `result-too-large`: the report was rejected and you still hold the lease. `result-dropped`: the job is completed, but the queue had no disk space for its result.',
     ),
   },
 })

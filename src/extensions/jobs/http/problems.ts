@@ -12,6 +12,8 @@ export const jobProblem = defineProblems({
   'payload-too-large': { status: 413, title: 'The job payload is too large' },
   'too-many-queues': { status: 409, title: 'Too many queues' },
   'too-many-jobs': { status: 409, title: 'Too many jobs' },
+  'too-many-groups': { status: 409, title: 'Too many groups of jobs' },
+  'invalid-dependency': { status: 400, title: 'Invalid job dependency' },
   'too-many-workers': { status: 503, title: 'Too many workers are waiting' },
   'invalid-target': { status: 409, title: 'Cannot write to the dead-letter topic' },
   'not-ready': { status: 503, title: 'Job queues are temporarily unavailable' },

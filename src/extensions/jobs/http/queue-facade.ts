@@ -4,7 +4,7 @@ import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import type { JobCommand, JobQuery, JobReply, JobReport, TakeRequest } from '../state/job-commands.ts'
-import { queueNotFound } from '../state/job-queues.ts'
+import { queueNotFound } from '../state/job-rejections.ts'
 import { jobProblem, jobsUnavailableProblem } from './problems.ts'
 import { withReplyMemory } from './reply-memory.ts'
 

@@ -1,11 +1,16 @@
+import { LIMIT_FIELDS, validateFields, validateLimitDefinition } from '../../../base/rate/limit-definition.ts'
 import { parseVersionCondition } from '../../../endpoint/conditional-requests.ts'
-import { bindRoutes, resourceAccess } from '../../../endpoint/define-route.ts'
-import type { HttpRoute } from '../../../endpoint/http-route.ts'
+import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
+import { failWith } from '../../../endpoint/http-problem.ts'
+import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
+import { enumOf } from '../../../endpoint/json-schemas.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
-import { queueOwnerPermissions } from '../queue-settings.ts'
+import { type QueueSettings, queueOwnerPermissions, toLimitDefinition } from '../queue-settings.ts'
 import type { QueueState } from '../state/job-commands.ts'
+import { RATE_SCOPES } from '../state/limits/rate-usage.ts'
 import { JOB_ROUTE_DOCS } from './job-route-docs.ts'
+import { jobProblem } from './problems.ts'
 import type { QueueFacade } from './queue-facade.ts'
 import { QUEUE_NAME, QUEUE_PAGE_SCHEMA, QUEUE_SCHEMA, QUEUE_SETTINGS_SCHEMA } from './queue-schemas.ts'
 
@@ -16,6 +21,8 @@ export function queueRoutes(queues: QueueFacade): readonly HttpRoute[] {
     getQueue: crud.get,
     putQueue: { ...crud.put, isBodyOptional: true },
     deleteQueue: crud.delete,
+    pauseQueue: pauseRoute('pause'),
+    resumeQueue: pauseRoute('resume'),
   })
 }
 
@@ -23,8 +30,9 @@ const listQueues = defineListRoute('/v1/queues', {
   plural: 'queues',
   resourceType: 'queue',
   schema: QUEUE_PAGE_SCHEMA,
-  async read(queues: QueueFacade, page, request) {
-    const { states, hasMore } = await queues.query({ kind: 'list-queues', page }, 'queues', request)
+  only: enumOf(['failing'], '`failing` returns only queues that have failed jobs or are stalled.'),
+  async read(queues: QueueFacade, page, request, only) {
+    const { states, hasMore } = await queues.query({ kind: 'list-queues', page, only }, 'queues', request)
     return { items: states, next: hasMore ? states.at(-1)!.name : null }
   },
   nameOf: ({ name }) => name,
@@ -44,7 +52,15 @@ const crud = defineCrudRoutes('/v1/queues/:queue', {
   },
   async save(request, queues) {
     const { queue } = request.parameters
-    const { name: _name, counts: _counts, owner: _owner, blocked_reason: _reason, ...settings } = request.body
+    const {
+      name: _name,
+      counts: _counts,
+      status: _status,
+      owner: _owner,
+      blocked_reason: _reason,
+      ...settings
+    } = request.body
+    validateRateLimits(settings)
     const owner = queues.port.authorize(request, queueOwnerPermissions({ name: queue, settings }))
     const command = { kind: 'put-queue', queue, settings, owner, ...parseVersionCondition(request) } as const
     const { state, isNew } = await queues.submit(command, 'queue', request)
@@ -60,6 +76,34 @@ const crud = defineCrudRoutes('/v1/queues/:queue', {
   },
 })
 
-function queueJson({ name, settings, counts, owner, denial }: QueueState) {
-  return { name, ...settings, counts, ...ownershipFields(owner, denial) }
+function pauseRoute(action: 'pause' | 'resume') {
+  return defineRoute('POST', `/v1/queues/:queue/${action}`, {
+    ...access('alter'),
+    responseSchemas: { 200: QUEUE_SCHEMA },
+    async handle(request, queues: QueueFacade) {
+      const command = { kind: 'pause-queue', ...request.parameters, isPaused: action === 'pause' } as const
+      return jsonResponse(200, queueJson((await queues.submit(command, 'queue', request)).state))
+    },
+  })
+}
+
+/** Ends the request if the rate limiter would reject one of a queue's rate limits. */
+function validateRateLimits(settings: QueueSettings): void {
+  for (const scope of RATE_SCOPES) {
+    const definition = settings[scope] && toLimitDefinition(settings[scope])
+    const error =
+      definition && (validateFields(definition, LIMIT_FIELDS) ?? validateLimitDefinition(definition))
+    if (error) failWith(jobProblem('bad-request', `in ${scope}, ${error}`))
+  }
+}
+
+function queueJson({ name, settings, counts, status, owner, denial }: QueueState) {
+  const { isPaused: paused, workerCount: workers, oldestWaitingMs, isStalled: stalled } = status
+  return {
+    name,
+    ...settings,
+    counts,
+    status: { paused, workers, oldest_waiting_ms: oldestWaitingMs, stalled },
+    ...ownershipFields(owner, denial),
+  }
 }

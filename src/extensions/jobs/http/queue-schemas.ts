@@ -1,9 +1,11 @@
 import {
   arrayOf,
+  boolean,
   definitionName,
   exactObject,
   NEXT_PAGE_SCHEMA,
   nonNegativeInteger,
+  nullableInteger,
   object,
   ownershipProperties,
   string,
@@ -21,6 +23,7 @@ export const QUEUE_SETTINGS_SCHEMA = exactObject('QueueSettings', {
     ...QUEUE_FIELDS,
     name: string(IGNORED),
     counts: { type: 'object', description: IGNORED },
+    status: { type: 'object', description: IGNORED },
     owner: string(IGNORED),
     blocked_reason: string(IGNORED),
   },
@@ -32,6 +35,7 @@ const COUNTS = object('JobCounts', {
   properties: {
     waiting: nonNegativeInteger('The number of jobs that are available to workers.'),
     delayed: nonNegativeInteger('The number of jobs that wait for their delay or for a retry.'),
+    blocked: nonNegativeInteger('The number of jobs that wait for their dependencies.'),
     running: nonNegativeInteger('The number of jobs that are leased to workers.'),
     completed: nonNegativeInteger('The number of jobs that succeeded.'),
     failed: nonNegativeInteger('The number of jobs that failed permanently.'),
@@ -39,11 +43,25 @@ const COUNTS = object('JobCounts', {
   },
 })
 
+const STATUS = object('QueueStatus', {
+  description: 'Whether the jobs of a queue are being processed.',
+  properties: {
+    paused: boolean('True if an operator has paused the queue, so that no job or schedule run starts.'),
+    workers: nonNegativeInteger('The number of workers, by `owner`, that wait for a job or hold a lease.'),
+    oldest_waiting_ms: nullableInteger(
+      'How long the oldest waiting job has been available, to within a second. Null if no job waits.',
+    ),
+    stalled: boolean(
+      'True if jobs wait, but none has started for 1 minute without workers, or for 15 minutes with busy workers.',
+    ),
+  },
+})
+
 export const QUEUE_SCHEMA = object('Queue', {
   description: 'A job queue with its settings and job counts.',
   ...withOptional(
     { ...QUEUE_FIELDS, ...ownershipProperties('writing dead letters') },
-    { name: QUEUE_NAME, counts: COUNTS },
+    { name: QUEUE_NAME, counts: COUNTS, status: STATUS },
   ),
 })
 

@@ -2,6 +2,7 @@ import { ByteBudget } from '../../../base/byte-budget.ts'
 import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import type { JobCommand, JobQuery } from '../state/job-commands.ts'
+import { SCAN_BYTES_MAX } from '../state/job-queries.ts'
 import { TAKE_BYTES_MAX } from '../state/leases/work-source.ts'
 import { VALUE_BYTES_MAX } from './job-schemas.ts'
 import { jobsUnavailableProblem } from './problems.ts'
@@ -44,9 +45,10 @@ function replyBytesMax(message: JobCommand | JobQuery): number {
       // `countMax` is no bound, because a repeated request returns the leases of the first.
       return message.take?.waitMs === 0 ? TAKE_BYTES_MAX : 0
     case 'show-job':
-      return 2 * VALUE_BYTES_MAX
+    case 'list-errors':
+      return 4 * VALUE_BYTES_MAX
     case 'list-jobs':
-      return message.limit * LIST_ENTRY_BYTES
+      return message.limit * LIST_ENTRY_BYTES + (message.values ? SCAN_BYTES_MAX + 2 * VALUE_BYTES_MAX : 0)
     case 'list-queues':
       return message.page.limit * LIST_ENTRY_BYTES
     default:

@@ -3,19 +3,36 @@ import type { VersionCondition } from '../../../endpoint/version-condition.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { StoredValue } from '../../../state-machine/service/service-machine.ts'
 import type { QueueSettings } from '../queue-settings.ts'
+import type { AttemptError, AttemptProgress, JobHeader } from './job-values.ts'
 
-/** The states of a job. A job that waits for a retry is `delayed`. The last three are finished. */
-export const JOB_STATES = ['waiting', 'delayed', 'running', 'completed', 'failed', 'cancelled'] as const
+/**
+ * The states of a job. A job that waits for a retry is `delayed`, and one that waits for its dependencies is
+ * `blocked`. The last three are finished.
+ */
+export const JOB_STATES = [
+  'waiting',
+  'delayed',
+  'blocked',
+  'running',
+  'completed',
+  'failed',
+  'cancelled',
+] as const
 export type JobState = (typeof JOB_STATES)[number]
 
-/** A job to enqueue. */
-export interface NewJob {
+/** What an operator can do with a job. `promote` ends its delay. */
+export const JOB_ACTIONS = ['retry', 'cancel', 'promote', 'delete'] as const
+export type JobAction = (typeof JOB_ACTIONS)[number]
+
+/** A job to enqueue. In `dependsOn`, `#N` refers to the earlier job with index N in the same command. */
+export interface NewJob extends JobHeader {
   /** JSON text. */
   readonly payload: string
   readonly delayMs?: number | undefined
   /** From 0 (the default) to 9. Workers receive higher priorities first. */
   readonly priority?: number | undefined
   readonly deduplicationId?: string | undefined
+  readonly timeoutMs?: number | undefined
 }
 
 /** A worker's request to lease jobs and schedule runs. */
@@ -31,17 +48,17 @@ export interface TakeRequest {
 }
 
 /** A worker's report on a job or schedule run that it has leased. */
-export interface JobReport {
+export interface JobReport extends AttemptError, AttemptProgress {
   readonly id: string
   readonly token: number
-  readonly action: 'renew' | 'complete' | 'fail' | 'release'
+  /** `abandon` means that the worker has stopped, because it could not renew the lease in time. */
+  readonly action: 'renew' | 'complete' | 'fail' | 'release' | 'abandon'
   /** JSON text. */
   readonly result?: string | undefined
-  readonly error?: string | undefined
   /** If false, `fail` is permanent even if attempts remain. */
   readonly isRetryable?: boolean | undefined
   /** How long a job stays delayed after `release`. Default: 0. */
-  readonly delayMs?: number
+  readonly delayMs?: number | undefined
 }
 
 /**
@@ -59,9 +76,18 @@ export type JobCommand = { readonly queue: string } & (
       readonly condition?: VersionCondition | undefined
     }
   | { readonly kind: 'delete-queue'; readonly condition?: VersionCondition | undefined }
+  | { readonly kind: 'pause-queue'; readonly isPaused: boolean }
   /** Adds all of the jobs or none. */
   | { readonly kind: 'enqueue'; readonly jobs: readonly NewJob[] }
-  | { readonly kind: 'cancel-job' | 'retry-job'; readonly id: string }
+  | { readonly kind: 'change-job'; readonly action: JobAction; readonly id: string }
+  /** Applies an action to the jobs of a scan's page that are still in `state`. `next` is from that page. */
+  | {
+      readonly kind: 'change-jobs'
+      readonly action: JobAction
+      readonly ids: readonly string[]
+      readonly state: JobState | undefined
+      readonly next: number | null
+    }
   /** Applies a worker's reports in order, and then leases more work to it. */
   | { readonly kind: 'poll'; readonly reports: readonly JobReport[]; readonly take?: TakeRequest | undefined }
   /** Withdraws the `take` of a `poll`. If it was already granted, its work becomes available again. */
@@ -70,8 +96,15 @@ export type JobCommand = { readonly queue: string } & (
 
 /** A command from one of the timers of a queue. */
 export type DispatchCommand =
-  /** Fails the attempt at a job or run because its lease expired. */
-  | { readonly kind: 'expire'; readonly queue: string; readonly id: string; readonly token: number }
+  /** Ends the attempt at a job or run, because its lease expired or it timed out. */
+  | {
+      readonly kind: 'expire'
+      readonly queue: string
+      readonly id: string
+      readonly token: number
+      readonly leaseMs: number
+      readonly isTimeout: boolean
+    }
   /** Ends a worker's long poll after its wait time. */
   | { readonly kind: 'wait-timeout'; readonly queue: string; readonly request: string }
   /** Leases any available work to the waiting workers. */
@@ -92,16 +125,40 @@ export type DispatchCommand =
 
 export type JobQuery =
   | { readonly kind: 'show-queue'; readonly queue: string }
-  | { readonly kind: 'list-queues'; readonly page: PageRequest }
+  | { readonly kind: 'list-queues'; readonly page: PageRequest; readonly only?: 'failing' | undefined }
   | { readonly kind: 'show-job'; readonly queue: string; readonly id: string }
-  /** `after` is the `next` of the previous page, or empty. A null `state` lists all jobs. */
-  | {
-      readonly kind: 'list-jobs'
-      readonly queue: string
-      readonly state: JobState | null
-      readonly after: string
-      readonly limit: number
-    }
+  | { readonly kind: 'list-errors'; readonly queue: string }
+  | JobScan
+
+/** One bounded step of a scan over the jobs with a number from `after` to `before`, both exclusive. */
+export interface JobScan {
+  readonly kind: 'list-jobs'
+  readonly queue: string
+  readonly after: number
+  readonly before: number
+  /** Default: the newest job comes first. */
+  readonly isOldestFirst?: boolean
+  readonly limit: number
+  /** The stored values to return: payloads and last errors, or also results. Default: none. */
+  readonly values?: 'errors' | 'results'
+  readonly state?: JobState | undefined
+  readonly errorType?: string | undefined
+  /** Bounds the enqueue time. `untilMs` is exclusive. */
+  readonly sinceMs?: number | undefined
+  readonly untilMs?: number | undefined
+  readonly id?: string | undefined
+}
+
+/** The health of a job queue, as its leader sees it. */
+export interface QueueStatus {
+  readonly isPaused: boolean
+  /** The number of different workers that wait for a job or hold a lease. */
+  readonly workerCount: number
+  /** How long the oldest waiting job has been available. Null if no job waits. */
+  readonly oldestWaitingMs: number | null
+  /** Whether jobs wait, but none has started for a long time. */
+  readonly isStalled: boolean
+}
 
 /** A job queue's settings and the number of its jobs in each state. */
 export interface QueueState {
@@ -111,6 +168,7 @@ export interface QueueState {
   /** A unique ID that changes whenever the settings change. */
   readonly version: string
   readonly counts: Readonly<Record<JobState, number>>
+  readonly status: QueueStatus
   /** Why the owner may not write the queue's dead letters, which then wait. Null if nothing is denied. */
   readonly denial: string | null
 }
@@ -129,6 +187,23 @@ export interface JobSummary {
   /** The worker that holds the lease. Null unless the job is running. */
   readonly owner: string | null
   readonly isStopping: boolean
+  /** The job's own timeout per attempt. */
+  readonly timeoutMs: number | null
+  readonly isResultDropped: boolean
+}
+
+/** A job with the stored values that were requested. See `job-values.ts` for their form. */
+export interface StoredJob {
+  readonly job: JobSummary
+  readonly payload?: StoredValue
+  /** The record of the last attempt that has ended. */
+  readonly last?: StoredValue | undefined
+}
+
+/** One attempt in a job's history. A running attempt has a lease instead of a record. */
+export interface StoredAttempt {
+  readonly record: StoredValue | { readonly owner: string; readonly startedMs: number }
+  readonly progress: StoredValue
 }
 
 /** A job or schedule run as its worker receives it. */
@@ -136,8 +211,9 @@ export interface LeasedJob {
   readonly id: string
   readonly token: number
   readonly attempt: number
-  /** JSON text. For a schedule run, it encodes the target's `value`. */
+  /** See `encodeValue`. The header is a `JobHeader`. */
   readonly payload: StoredValue
+  readonly timeoutMs?: number | undefined
   /** Set for a schedule run. */
   readonly schedule?: {
     readonly id: string
@@ -152,30 +228,49 @@ export type JobRejection =
   | 'job-not-found'
   | 'job-state-conflict'
   | 'invalid-target'
+  | 'invalid-dependency'
   | 'too-many-queues'
   | 'too-many-jobs'
+  | 'too-many-groups'
   | 'too-many-workers'
 
 export type JobReply =
   /** The version precondition of a command failed. */
   | { readonly kind: 'version-conflict'; readonly error: string }
   | { readonly kind: 'job-rejected'; readonly reason: JobRejection; readonly detail: string }
-  /** The reply to `put-queue` and `show-queue`. For `delete-queue`, it has the state before the deletion. */
+  /** The reply to a command or query for a queue. For `delete-queue`, it has the state before the deletion. */
   | { readonly kind: 'queue'; readonly state: QueueState; readonly isNew: boolean }
   | { readonly kind: 'queues'; readonly states: readonly QueueState[]; readonly hasMore: boolean }
   /** One ID for each job of an `enqueue`. `duplicates` has the indexes of the jobs that already existed. */
   | { readonly kind: 'enqueued'; readonly ids: readonly string[]; readonly duplicates: readonly number[] }
-  /** The reply to `cancel-job` and `retry-job`. */
+  /** The reply to `change-job`. For `delete`, it has the state before the deletion. */
   | { readonly kind: 'job-changed'; readonly job: JobSummary }
-  /** The reply to `show-job`. `payload` and `result` are JSON text. */
+  /** The reply to `change-jobs`. `next` is the job number after which the scan must continue. */
   | {
-      readonly kind: 'job'
-      readonly job: JobSummary
-      readonly payload: StoredValue
-      readonly result: StoredValue
-      readonly error: StoredValue
+      readonly kind: 'jobs-changed'
+      readonly changedCount: number
+      readonly skippedCount: number
+      readonly next: number | null
     }
-  | { readonly kind: 'jobs'; readonly jobs: readonly JobSummary[]; readonly next: string | null }
+  /** The reply to `show-job`, with the oldest attempt first. */
+  | ({ readonly kind: 'job'; readonly attempts: readonly StoredAttempt[] } & StoredJob)
+  /**
+   * The reply to `list-jobs`. `next` is the number of the last scanned job, or null if the scan is complete.
+   * `newest` is the highest job number in the queue.
+   */
+  | {
+      readonly kind: 'jobs'
+      readonly jobs: readonly StoredJob[]
+      readonly next: number | null
+      readonly newest: number
+      readonly unscannedCount: number
+    }
+  /** The reply to `list-errors`: the failed jobs by error type, each with the one that failed last. */
+  | {
+      readonly kind: 'errors'
+      readonly errors: readonly (StoredJob & { readonly count: number })[]
+      readonly failedCount: number
+    }
   /** The reply to `poll`, with one status for each report. */
   | {
       readonly kind: 'polled'

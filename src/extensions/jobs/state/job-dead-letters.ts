@@ -9,7 +9,8 @@ import {
 } from '../../../state-machine/service/service-machine.ts'
 import { queueOwnerPermissions } from '../queue-settings.ts'
 import type { JobDecision } from './job-decision.ts'
-import { type Job, jobIdOf, outcomeKey, payloadKey } from './job-row.ts'
+import { type Job, jobIdOf } from './job-row.ts'
+import { type AttemptRecord, decodeValue, type JobHeader, payloadKey, recordKey } from './job-values.ts'
 import { jobEvents, type Queue, type StoredQueue } from './queue-store.ts'
 import { deadLetterEffect, ERROR_HEADER } from './topic-effects.ts'
 
@@ -34,19 +35,19 @@ export function writeDeadLetters(queue: Queue, timerId: number, context: Service
   let freeBytes = STEP_BYTES_MAX
   const jobs = queue.jobs.first('dead-lettering', STEP_LETTERS_MAX, (job) => {
     const hasSpace = freeBytes > 0
-    freeBytes -= job.payloadBytes + job.outcomeBytes
+    freeBytes -= job.payloadBytes + (queue.jobs.attempts.get(recordKey(job, 1))?.bytes ?? 0)
     return hasSpace
   })
   const failed = jobs.map((job): Job => ({ ...job, stage: 'failed' }))
   if (settings.dead_letter === undefined) return { events: jobEvents(queue, failed) }
   const texts = context.tryReadValues(
-    jobs.flatMap((job) => [payloadKey(job), outcomeKey(job)]),
+    jobs.flatMap((job) => [payloadKey(job), recordKey(job, 1)]),
     timerId,
   )
   if (texts === undefined) return NO_CHANGE
   const effects: Effect[] = []
   for (const [index, job] of jobs.entries()) {
-    const record = deadLetter(name, job, texts[2 * index] ?? '', texts[2 * index + 1] ?? '')
+    const record = deadLetter(name, job, texts[2 * index], texts[2 * index + 1])
     const effect = deadLetterEffect(settings.dead_letter, record, owner, context)
     if (context.isBlocked(effect.target, effect.user)) break
     effects.push(effect)
@@ -54,12 +55,22 @@ export function writeDeadLetters(queue: Queue, timerId: number, context: Service
   return { events: jobEvents(queue, failed.slice(0, effects.length)), effects }
 }
 
-function deadLetter(queue: string, job: Job, payload: string, error: string): EffectRecord {
+function deadLetter(
+  queue: string,
+  job: Job,
+  payloadText?: string | null,
+  recordText?: string | null,
+): EffectRecord {
+  const [header, payload] = decodeValue<JobHeader>(payloadText)
+  const [{ error = '' }] = decodeValue<AttemptRecord>(recordText)
   const id = jobIdOf(job)
   const headers = [
     textHeader('job-id', id),
     textHeader('job-attempts', String(job.attempt)),
     textHeader(ERROR_HEADER, error),
+    ...(['traceparent', 'tracestate'] as const).flatMap((name) =>
+      header[name] ? textHeader(name, header[name]) : [],
+    ),
     textHeader(QUEUE_HEADER, queue),
   ]
   return { key: Buffer.from(id), value: Buffer.from(payload), headers }

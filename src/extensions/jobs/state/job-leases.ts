@@ -1,16 +1,17 @@
-import {
-  NO_CHANGE,
-  type ServiceContext,
-  type ValueWrite,
-} from '../../../state-machine/service/service-machine.ts'
+import { NO_CHANGE, type ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import { QUEUE_DEFAULTS } from '../queue-settings.ts'
+import { JobChanges } from './job-changes.ts'
 import type { JobReport, LeasedJob, ReportStatus } from './job-commands.ts'
 import type { JobDecision, JobTimer, Steps } from './job-decision.ts'
-import { isRunning, type Job, jobIdOf, outcomeKey, payloadKey } from './job-row.ts'
+import { availableIn, isRunning, type Job, jobIdOf, STATE_OF_STAGE } from './job-row.ts'
+import { type AttemptError, type AttemptRecord, encodeValue, payloadKey, progressKey } from './job-values.ts'
 import {
   cancelLeaseTimer,
+  type ExpireCommand,
   hasAttemptsLeft,
-  leaseTimer,
+  INTERRUPTION_ERRORS,
+  type Interruption,
+  isFree,
   repeatedReportStatus,
   retryDelayMs,
   SHORT_ERROR_LENGTH,
@@ -19,42 +20,26 @@ import {
 import { isHeldBy, type Lease, type LeaseIndex } from './leases/lease-index.ts'
 import { RECEIPT_RETENTION_MS, RECEIPTS_MAX } from './leases/report-receipts.ts'
 import type { Allowance, WorkSource } from './leases/work-source.ts'
+import { chooseJobs, startEvents } from './limits/start-limits.ts'
 import { jobEvents, LEASE_BYTES, type Queue, type QueueStore } from './queue-store.ts'
 
-const EXPIRED_ERROR = 'the lease expired because the worker did not renew it while processing the job'
-
-/** The changes that a batch of reports makes to one queue. */
-class Changes {
-  readonly jobs = new Map<string, Job>()
-  readonly timers: JobTimer[] = []
-  readonly values: ValueWrite[] = []
-
-  /** Ends a job's lease. `outcome` replaces its stored result or error. */
-  endLease(id: string, job: Job, outcome?: string): void {
-    this.jobs.set(id, outcome === undefined ? job : { ...job, outcomeBytes: Buffer.byteLength(outcome) })
-    this.timers.push(cancelLeaseTimer(id))
-    if (outcome) this.values.push({ key: outcomeKey(job), text: outcome })
-  }
-
-  toDecision(queue: Queue): JobDecision {
-    return { events: jobEvents(queue, [...this.jobs.values()]), timers: this.timers, values: this.values }
-  }
+/** Returns the timeout of each attempt at a job, or undefined if it has none. */
+export function timeoutMsOf({ stored }: Queue, job: Job): number | undefined {
+  return job.timeoutMs || stored.settings.timeout_ms
 }
 
 /** Leases jobs to workers, and applies the outcome of each attempt. */
 export class JobLeases implements WorkSource {
   readonly #queues: QueueStore
   readonly #index: LeaseIndex
-  /** The outcomes of attempts since this broker became the leader. */
-  readonly counts = { completedJobs: 0, failedJobs: 0, retriedJobs: 0, expiredJobs: 0, droppedResults: 0 }
 
   constructor(queues: QueueStore, index: LeaseIndex) {
     this.#queues = queues
     this.#index = index
   }
 
-  hasQueue(name: string): boolean {
-    return this.#queues.get(name) !== undefined
+  leasesOf(name: string): ReadonlyMap<string, Lease> {
+    return this.#queues.get(name)?.leases ?? new Map()
   }
 
   retainsCompleted(name: string): boolean {
@@ -72,122 +57,183 @@ export class JobLeases implements WorkSource {
 
   *lease(name: string, lease: Lease, allowance: Allowance, context: ServiceContext): Steps<LeasedJob[]> {
     const queue = this.#queues.get(name)!
-    let countMax = Math.min(
-      allowance.count,
-      queue.jobs.count('waiting'),
-      queue.leaseSlots.freeSlotsFor(lease.user),
+    const jobs = chooseJobs(queue, this.#countMax(queue, lease, allowance), allowance, context).map(
+      (job): Job => ({ ...job, stage: 'running', attempt: job.attempt + 1 }),
     )
-    // Leases use the pool's reserve. Each user can run one job without it, so that a full queue always drains.
-    const countMin = queue.leaseSlots.of(lease.user).usedBytes === 0 ? 1 : 0
-    while (countMax > countMin && !this.#queues.memoryOf(queue.stored).canGrow(countMax * LEASE_BYTES))
-      countMax >>= 1
-    const jobs = queue.jobs
-      .first('waiting', countMax, (job) => allowance.take(job.payloadBytes))
-      .map((job): Job => ({ ...job, stage: 'running', attempt: job.attempt + 1 }))
-    const leased = jobs.map((job) => leasedJob(job, lease, context))
+    if (jobs.length === 0) return []
+    for (const { atMs } of jobs) queue.stats.waitTime.record(Math.max(0, context.wallMs - atMs) / 1_000)
+    const groups = jobs.map(({ group }) => group).filter(Boolean)
     yield {
-      events: jobEvents(queue, jobs, lease),
-      timers: leased.map(({ id }) => leaseTimer(name, id, lease)),
+      events: [
+        ...jobEvents(queue, jobs, lease),
+        ...startEvents(queue, 'group_rate_limit', groups, context.wallMs),
+      ],
     }
-    return leased
+    yield { events: [], timers: jobs.map((job) => this.#timer(queue, job, lease, context)) }
+    return jobs.map((job) => leasedJob(queue, job, lease, context))
+  }
+
+  /** Returns how many more jobs a user may run, given the slots and the memory of the queue. */
+  #countMax(queue: Queue, { user }: Lease, allowance: Allowance): number {
+    let countMax = Math.min(allowance.count, queue.jobs.count('waiting'), queue.leaseSlots.freeSlotsFor(user))
+    // Leases use the pool's reserve. Each user can run one job without it, so that a full queue always drains.
+    // The usage of a group's rate limit outlives the lease, so it must first expire.
+    const usage = queue.rates.group_rate_limit
+    const countMin = queue.leaseSlots.of(user).usedBytes === 0 && !usage?.memoryBytes ? 1 : 0
+    const jobBytes = LEASE_BYTES + (usage?.rowBytes ?? 0)
+    while (countMax > countMin && !this.#queues.memoryOf(queue.stored).canGrow(countMax * jobBytes))
+      countMax >>= 1
+    return countMax
+  }
+
+  #timer(queue: Queue, job: Job, lease: Lease, { monotonicMs }: ServiceContext): JobTimer {
+    return this.#index.timer(queue.stored.name, jobIdOf(job), lease, timeoutMsOf(queue, job), monotonicMs)
   }
 
   describe(name: string, id: string, context: ServiceContext): LeasedJob {
     const queue = this.#queues.get(name)!
-    return leasedJob(queue.jobs.find(id)!, queue.leases.get(id)!, context)
+    return leasedJob(queue, queue.jobs.find(id)!, queue.leases.get(id)!, context)
   }
 
   *report(
     name: string,
     user: string | null,
     reports: readonly JobReport[],
+    lossOf: (token: number) => Interruption,
     context: ServiceContext,
   ): Steps<ReportStatus[]> {
     const queue = this.#queues.get(name)
     if (queue === undefined) return reports.map(() => 'lease-lost')
-    const changes = new Changes()
-    const statuses = reports.map((report) => this.#report(queue, user, report, changes, context.wallMs))
-    yield changes.toDecision(queue)
+    const changes = new JobChanges(queue, context.wallMs)
+    const statuses = reports.map((report): ReportStatus => {
+      const { id, token, action } = report
+      const job = changes.find(id)
+      if (job === undefined) return 'lease-lost'
+      if (job.isResultDropped && action === 'complete' && token === job.reportedToken) return 'result-dropped'
+      const lease = queue.leases.get(id)
+      if (!isRunning(job) || lease === undefined || !isHeldBy(lease, user, token))
+        return repeatedReportStatus(report, STATE_OF_STAGE[job.stage] === 'completed', job.reportedToken)
+      this.#index.confirm(lease.request)
+      this.#storeProgress(changes, job, report)
+      if (action === 'renew') return this.#renew(changes, job, lease, context)
+      changes.timers.push(cancelLeaseTimer(id))
+      if (action === 'complete') return this.#complete(changes, job, lease, report)
+      if (action === 'release') release(changes, job, report.delayMs ?? 0)
+      else if (action === 'abandon') interrupt(changes, job, lease, lossOf(token), context)
+      else this.#fail(changes, job, lease, report, context)
+      return 'ok'
+    })
+    yield changes.toDecision()
     return statuses
   }
 
-  #report(
-    queue: Queue,
-    user: string | null,
-    report: JobReport,
-    changes: Changes,
-    wallMs: number,
-  ): ReportStatus {
-    const { id, token, action, result = '' } = report
-    const job = changes.jobs.get(id) ?? queue.jobs.find(id)
-    if (job === undefined) return 'lease-lost'
-    if (job.isResultDropped && action === 'complete' && token === job.reportedToken) return 'result-dropped'
-    const lease = queue.leases.get(id)
-    if (!isRunning(job) || lease === undefined || !isHeldBy(lease, user, token))
-      return repeatedReportStatus(report, job.stage === 'completed', job.reportedToken)
-    this.#index.confirm(lease.request)
-    const isStopping = job.stage === 'stopping'
-    switch (action) {
-      case 'renew':
-        // The renewal is logged, so that a deposed leader cannot acknowledge it.
-        changes.jobs.set(id, job)
-        changes.timers.push(leaseTimer(queue.stored.name, id, lease))
-        return isStopping ? 'stopping' : 'ok'
-      case 'release': {
-        const delayMs = isStopping ? 0 : (report.delayMs ?? 0)
-        const stage = isStopping ? 'cancelled' : delayMs > 0 ? 'delayed' : 'waiting'
-        changes.endLease(id, { ...job, stage, attempt: job.attempt - 1, atMs: wallMs + delayMs })
-        return 'ok'
-      }
-      case 'complete': {
-        // The work is done. Rejecting the report would repeat it, and keep the queue from freeing any space.
-        const isResultDropped = !this.#queues.canStore(queue, result)
-        this.counts.completedJobs++
-        if (isResultDropped) this.counts.droppedResults++
-        const completed: Job = {
-          ...job,
-          stage: 'completed',
-          atMs: wallMs,
-          reportedToken: token,
-          isResultDropped,
-        }
-        changes.endLease(id, completed, isResultDropped ? '' : result)
-        return isResultDropped ? 'result-dropped' : 'ok'
-      }
-      case 'fail': {
-        const error = truncateError(report.error)
-        const failed = this.#failAttempt(queue, { ...job, reportedToken: token }, wallMs, report.isRetryable)
-        changes.endLease(
-          id,
-          failed,
-          this.#queues.canStore(queue, error) ? error : truncateError(error, SHORT_ERROR_LENGTH),
-        )
-        return 'ok'
-      }
-    }
+  /** Replaces the progress of the running attempt. The log lines are dropped if there is no disk space. */
+  #storeProgress(changes: JobChanges, job: Job, { action, progress, log }: JobReport): void {
+    if (action === 'release' || (progress === undefined && log === undefined)) return
+    const text = encodeValue({ progress, log })
+    changes.store(
+      progressKey(job, 0),
+      this.#queues.canStore(changes.queue, text) ? text : encodeValue({ progress }),
+    )
   }
 
-  expire(name: string, id: string, token: number, { wallMs }: ServiceContext): JobDecision {
+  #renew(changes: JobChanges, job: Job, lease: Lease, context: ServiceContext): ReportStatus {
+    // The renewal is logged, so that a deposed leader cannot acknowledge it.
+    changes.set(job)
+    // A cancelled job ends with its current lease, even if its handler never returns.
+    if (job.stage === 'stopping') return 'stopping'
+    changes.timers.push(this.#timer(changes.queue, job, lease, context))
+    return 'ok'
+  }
+
+  #complete(changes: JobChanges, job: Job, lease: Lease, { token, result = '' }: JobReport): ReportStatus {
+    // The work is done. Rejecting the report would repeat it, and keep the queue from freeing any space.
+    const isResultDropped = !this.#queues.canStore(changes.queue, result)
+    if (isResultDropped) changes.queue.stats.counts.resultDropped++
+    const ended = changes.addRecord(job, lease, 'completed', null, isResultDropped ? '' : result)
+    changes.finish({ ...ended, reportedToken: token, isResultDropped }, 'completed')
+    return isResultDropped ? 'result-dropped' : 'ok'
+  }
+
+  #fail(changes: JobChanges, job: Job, lease: Lease, report: JobReport, context: ServiceContext): void {
+    const { token, errorType, errorCause, errorStack, isRetryable = true } = report
+    const full = { error: truncateError(report.error), errorType, errorCause, errorStack }
+    const fits = this.#queues.canStore(changes.queue, [full.error, errorCause, errorStack].join(''))
+    const error = fits ? full : { error: truncateError(full.error, SHORT_ERROR_LENGTH), errorType }
+    const outcome = errorType === INTERRUPTION_ERRORS.timeout.errorType ? 'timed-out' : 'failed'
+    failAttempt(changes, { ...job, reportedToken: token }, lease, { outcome, error, isRetryable }, context)
+  }
+
+  expire(
+    { queue: name, id, token }: ExpireCommand,
+    cause: Interruption,
+    context: ServiceContext,
+  ): JobDecision {
     const queue = this.#queues.get(name)
-    if (queue?.leases.get(id)?.token !== token) return NO_CHANGE
-    this.counts.expiredJobs++
-    const changes = new Changes()
-    changes.endLease(id, this.#failAttempt(queue, queue.jobs.find(id)!, wallMs), EXPIRED_ERROR)
-    return changes.toDecision(queue)
-  }
-
-  /** Returns a job after a failed attempt: delayed for a retry, cancelled, or failed permanently. */
-  #failAttempt({ stored: { settings } }: Queue, job: Job, wallMs: number, isRetryable = true): Job {
-    if (job.stage === 'stopping') return { ...job, stage: 'cancelled', atMs: wallMs }
-    if (isRetryable && hasAttemptsLeft(job.attempt, settings.retry)) {
-      this.counts.retriedJobs++
-      return { ...job, stage: 'delayed', atMs: wallMs + retryDelayMs(job.attempt, settings.retry) }
-    }
-    this.counts.failedJobs++
-    return { ...job, stage: settings.dead_letter === undefined ? 'failed' : 'dead-lettering', atMs: wallMs }
+    const lease = queue?.leases.get(id)
+    if (queue === undefined || lease?.token !== token) return NO_CHANGE
+    const changes = new JobChanges(queue, context.wallMs)
+    interrupt(changes, queue.jobs.find(id)!, lease, cause, context)
+    return changes.toDecision()
   }
 }
 
-function leasedJob(job: Job, { token }: Lease, context: ServiceContext): LeasedJob {
-  return { id: jobIdOf(job), token, attempt: job.attempt, payload: context.readValue(payloadKey(job), true) }
+/** Returns a job to its queue after `delayMs`, as if the attempt had not started. */
+function release(changes: JobChanges, job: Job, delayMs: number): void {
+  const released = { ...job, attempt: job.attempt - 1 }
+  changes.store(progressKey(job, 0), '')
+  if (job.stage === 'stopping') changes.finish(released, 'cancelled')
+  else changes.set(availableIn(released, delayMs, changes.wallMs))
+}
+
+/** Ends an attempt for which the worker has reported no outcome. */
+function interrupt(
+  changes: JobChanges,
+  job: Job,
+  lease: Lease,
+  cause: Interruption,
+  context: ServiceContext,
+): void {
+  const error = INTERRUPTION_ERRORS[cause]
+  const outcome = cause === 'timeout' ? 'timed-out' : 'lease-lost'
+  if (outcome === 'lease-lost') changes.queue.stats.counts.leaseLost++
+  if (job.stage === 'stopping' || !isFree(cause, job.stallCount, changes.queue.stored.settings.retry)) {
+    failAttempt(changes, job, lease, { outcome, error, isRetryable: true }, context)
+    return
+  }
+  const stallCount = job.stallCount + Number(cause === 'stall')
+  const ended = changes.addRecord(job, lease, outcome, error)
+  changes.set(availableIn({ ...ended, attempt: job.attempt - 1, stallCount }, 0, changes.wallMs))
+}
+
+interface Failure {
+  readonly outcome: AttemptRecord['outcome']
+  readonly error: AttemptError
+  readonly isRetryable: boolean
+}
+
+/** Records a failed attempt. The job is then delayed for a retry, cancelled, or failed permanently. */
+function failAttempt(
+  changes: JobChanges,
+  job: Job,
+  lease: Lease,
+  failure: Failure,
+  context: ServiceContext,
+): void {
+  const { stats, stored } = changes.queue
+  const { retry } = stored.settings
+  const outcome = job.stage === 'stopping' ? 'cancelled' : failure.outcome
+  const ended = changes.addRecord(job, lease, outcome, failure.error)
+  if (outcome === 'timed-out') stats.counts.timedOut++
+  if (outcome === 'cancelled') changes.finish(ended, 'cancelled')
+  else if (!failure.isRetryable || !hasAttemptsLeft(job.attempt, retry)) changes.finish(ended, 'failed')
+  else {
+    stats.counts.retried++
+    changes.set(availableIn(ended, retryDelayMs(job.attempt, retry, context.random()), changes.wallMs))
+  }
+}
+
+function leasedJob(queue: Queue, job: Job, { token }: Lease, context: ServiceContext): LeasedJob {
+  const payload = context.readValue(payloadKey(job), true)
+  return { id: jobIdOf(job), token, attempt: job.attempt, payload, timeoutMs: timeoutMsOf(queue, job) }
 }

@@ -1,13 +1,11 @@
-import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { DefinitionStatus, DenialOf } from '../../../state-machine/service/service-access.ts'
 import {
   type EffectRecord,
   replyWith,
   type ServiceContext,
 } from '../../../state-machine/service/service-machine.ts'
-import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
+import type { ScrapeTime, ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import type { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
-import { JOB_COUNTERS, JOBS_METRIC } from '../metrics.ts'
 import type { DispatchCommand, JobCommand, JobQuery, JobReply } from './job-commands.ts'
 import { queueDenialReason, queueOfDeadLetter } from './job-dead-letters.ts'
 import type { JobDecision, Steps } from './job-decision.ts'
@@ -18,11 +16,13 @@ import type { WaitingWorkers } from './leases/waiting-workers.ts'
 import { WorkDispatcher } from './leases/work-dispatcher.ts'
 import type { WorkSource } from './leases/work-source.ts'
 import { QueueMaintenance } from './queue-maintenance.ts'
-import { QueueStore } from './queue-store.ts'
+import { QueueMonitor } from './queue-monitor.ts'
+import type { QueueStore } from './queue-store.ts'
 import { rerouteDeadLetter } from './topic-effects.ts'
 
 /** The state that the job queues share with the schedule runs in the same partition. */
 interface SharedState<RunEvent> {
+  readonly queues: QueueStore
   readonly runs: WorkSource<RunEvent>
   readonly timers: NamedTimers
   readonly index: LeaseIndex
@@ -34,25 +34,20 @@ interface SharedState<RunEvent> {
  * concerns one queue. `RunEvent` is the type of the events with which the host changes its schedule runs.
  */
 export class JobMachine<RunEvent> {
-  readonly store: QueueStore
   readonly maintenance: QueueMaintenance
+  readonly #store: QueueStore
+  readonly #monitor: QueueMonitor
   readonly #queues: JobQueues
-  readonly #leases: JobLeases
   readonly #dispatcher: WorkDispatcher<RunEvent>
 
-  constructor(memory: PartitionMemory, { runs, timers, index, waiting }: SharedState<RunEvent>) {
-    this.store = new QueueStore(memory, index)
-    this.maintenance = new QueueMaintenance(this.store, timers)
-    this.#queues = new JobQueues(this.store, this.maintenance)
-    this.#leases = new JobLeases(this.store, index)
-    this.#dispatcher = new WorkDispatcher(
-      runs,
-      this.#leases,
-      this.maintenance,
-      waiting,
-      index,
-      this.store.receipts,
-    )
+  constructor(shared: SharedState<RunEvent>) {
+    const { queues, runs, timers, index, waiting } = shared
+    this.#store = queues
+    this.maintenance = new QueueMaintenance(queues, timers, index, runs)
+    this.#monitor = new QueueMonitor(queues, runs, waiting)
+    this.#queues = new JobQueues(queues, this.maintenance, this.#monitor)
+    const jobs = new JobLeases(queues, index)
+    this.#dispatcher = new WorkDispatcher({ ...shared, jobs, maintenance: this.maintenance })
   }
 
   *decide(
@@ -60,6 +55,7 @@ export class JobMachine<RunEvent> {
     requestId: number,
     context: ServiceContext,
   ): Steps<void, RunEvent> {
+    this.maintenance.detectOutage((command.kind === 'continue-poll' ? command.poll : command).queue, context)
     switch (command.kind) {
       case 'poll':
         return yield* this.#dispatcher.poll(
@@ -75,7 +71,7 @@ export class JobMachine<RunEvent> {
         yield replyWith(requestId, { kind: 'polled', statuses: [], jobs: [] })
         break
       case 'expire':
-        yield this.#dispatcher.sourceOf(command.id).expire(command.queue, command.id, command.token, context)
+        yield this.#dispatcher.expire(command, context)
         break
       case 'expire-receipts':
         return yield { events: [{ ...command, kind: 'receipts', added: null }] }
@@ -88,7 +84,7 @@ export class JobMachine<RunEvent> {
       case 'offer':
         break
       default:
-        yield this.#queues.decide(command, requestId, context)
+        yield* this.#queues.decide(command, requestId, context)
     }
     // An idle worker's lease is committed together with the change that made the work available.
     yield* this.#dispatcher.offer(command.queue, context)
@@ -102,18 +98,16 @@ export class JobMachine<RunEvent> {
   undeliverable(record: EffectRecord, context: ServiceContext): JobDecision | null {
     const queue = queueOfDeadLetter(record)
     if (queue === undefined) return null
-    const { settings, owner } = this.store.get(queue)?.stored ?? {}
+    const { settings, owner } = this.#store.get(queue)?.stored ?? {}
     return rerouteDeadLetter(settings?.dead_letter, record, owner, context)
   }
 
   *statuses(denialOf: DenialOf): Iterable<DefinitionStatus> {
-    for (const { stored } of [...this.store.from()])
+    for (const { stored } of [...this.#store.from()])
       yield [`queue ${stored.name}`, queueDenialReason(stored, denialOf)]
   }
 
-  samples(metric: string): Iterable<ServiceSample> {
-    if (metric === JOBS_METRIC.name) return this.#queues.samples()
-    const counts = { ...this.#leases.counts, enqueuedJobs: this.#queues.enqueuedCount }
-    return [{ labels: {}, value: counts[JOB_COUNTERS.find(({ name }) => name === metric)!.field] }]
+  samples(metric: string, time: ScrapeTime): Iterable<ServiceSample> {
+    return this.#monitor.samples(metric, time)
   }
 }

@@ -1,16 +1,18 @@
 import type { JobState } from './job-commands.ts'
 
 /**
- * The stages of a job, each with the state that clients see. Rows store the index, and listing requires the
- * stages of a state to be adjacent.
+ * The stages of a job, each with the state that clients see. Rows store the index.
  */
 export const STATE_OF_STAGE = {
   waiting: 'waiting',
   delayed: 'delayed',
+  blocked: 'blocked',
   running: 'running',
   /** Cancelled while running. */
   stopping: 'running',
   completed: 'completed',
+  /** Completed and past its retention, but a dependent job may still read its result. */
+  pinned: 'completed',
   failed: 'failed',
   /** Failed, and exempt from retention until its dead letter is in the outbox. */
   'dead-lettering': 'failed',
@@ -35,15 +37,22 @@ export interface Job {
   readonly tag: number
   readonly stage: Stage
   readonly priority: number
+  /** A keyed 40-bit hash of the job's group, or 0 if it has none. */
+  readonly group: number
+  /** The job's own timeout per attempt, or 0. */
+  readonly timeoutMs: number
   readonly attempt: number
+  /** The number of lost leases that used no attempt. */
+  readonly stallCount: number
+  /** The sequence number of the running or next attempt in the job's history. See `nextSequence`. */
+  readonly sequence: number
   readonly enqueuedMs: number
-  /** When a delayed job is due, or when a finished job ended. */
+  /** When an unfinished job is or was due, or when a finished job ended. */
   readonly atMs: number
+  /** The full duration of the latest delay. It bounds the wait after a clock has stepped back. */
+  readonly delayMs: number
   readonly payloadOffset: number
   readonly payloadBytes: number
-  /** The outcome is the result of a completed job, and otherwise the last error. It has 0 bytes if absent. */
-  readonly outcomeOffset: number
-  readonly outcomeBytes: number
   /** Whether the job completed while there was no disk space for its result. */
   readonly isResultDropped: boolean
   /** The token of the last accepted `complete` or `fail`, or 0. */
@@ -62,12 +71,15 @@ const AT = {
   atMs: 18,
   payloadOffset: 24,
   payloadBytes: 30,
-  outcomeOffset: 33,
-  outcomeBytes: 39,
-  reportedToken: 42,
-  hash: 50,
+  group: 33,
+  timeoutMs: 38,
+  delayMs: 42,
+  stallCount: 47,
+  sequence: 48,
+  reportedToken: 49,
+  hash: 57,
 } as const
-export const ROW_BYTES = 62
+export const ROW_BYTES = 69
 /** The bit of the `priority` byte that stores `isResultDropped`. */
 const RESULT_DROPPED = 0x80
 export const TAG_COUNT = 2 ** 24
@@ -86,8 +98,11 @@ export function decodeJob(rows: Buffer, at: number): Job {
     atMs: rows.readUIntBE(at + AT.atMs, 6),
     payloadOffset: rows.readUIntBE(at + AT.payloadOffset, 6),
     payloadBytes: rows.readUIntBE(at + AT.payloadBytes, 3),
-    outcomeOffset: rows.readUIntBE(at + AT.outcomeOffset, 6),
-    outcomeBytes: rows.readUIntBE(at + AT.outcomeBytes, 3),
+    group: rows.readUIntBE(at + AT.group, 5),
+    timeoutMs: rows.readUInt32BE(at + AT.timeoutMs),
+    delayMs: rows.readUIntBE(at + AT.delayMs, 5),
+    stallCount: rows[at + AT.stallCount]!,
+    sequence: rows[at + AT.sequence]!,
     reportedToken: rows.readDoubleBE(at + AT.reportedToken),
     hash: hash === 0 ? null : [hash, rows.readInt32BE(at + AT.hash + 4), rows.readInt32BE(at + AT.hash + 8)],
   }
@@ -107,8 +122,11 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
     rows.writeUIntBE(Math.floor(job.atMs), at + AT.atMs, 6)
     rows.writeUIntBE(job.payloadOffset, at + AT.payloadOffset, 6)
     rows.writeUIntBE(job.payloadBytes, at + AT.payloadBytes, 3)
-    rows.writeUIntBE(job.outcomeOffset, at + AT.outcomeOffset, 6)
-    rows.writeUIntBE(job.outcomeBytes, at + AT.outcomeBytes, 3)
+    rows.writeUIntBE(job.group, at + AT.group, 5)
+    rows.writeUInt32BE(job.timeoutMs, at + AT.timeoutMs)
+    rows.writeUIntBE(Math.floor(job.delayMs), at + AT.delayMs, 5)
+    rows[at + AT.stallCount] = job.stallCount
+    rows[at + AT.sequence] = job.sequence
     rows.writeDoubleBE(job.reportedToken, at + AT.reportedToken)
     for (let word = 0; word < 3; word++) rows.writeInt32BE(job.hash?.[word] ?? 0, at + AT.hash + 4 * word)
     at += ROW_BYTES
@@ -116,32 +134,18 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
   return rows
 }
 
-/** Returns the key under which a job's payload is stored on disk. */
-export function payloadKey({ number }: Job): number {
-  return 2 * number
+/** Reads one field of the row at the position `at`, which is faster than decoding the row. */
+export const ROW_FIELDS = {
+  number: (rows: Buffer, at: number) => rows.readUIntBE(at + AT.number, 6),
+  stage: (rows: Buffer, at: number) => STAGES[rows[at + AT.stage]!]!,
+  enqueuedMs: (rows: Buffer, at: number) => rows.readUIntBE(at + AT.enqueuedMs, 6),
+  /** Undefined if the payload was removed. */
+  payloadOffset: (rows: Buffer, at: number) =>
+    rows.readUIntBE(at + AT.payloadBytes, 3) === 0 ? undefined : rows.readUIntBE(at + AT.payloadOffset, 6),
 }
 
-/** Returns the key under which a job's result or error is stored on disk. */
-export function outcomeKey({ number }: Job): number {
-  return 2 * number + 1
-}
-
-export function jobNumberOfKey(key: number): number {
-  return Math.floor(key / 2)
-}
-
-/** Reads the log offset of a job's stored value from its row. Returns undefined if it has no such value. */
-export function readValueOffset(rows: Buffer, at: number, key: number): number | undefined {
-  const position = valuePosition(at, key)
-  return rows.readUIntBE(position + 6, 3) === 0 ? undefined : rows.readUIntBE(position, 6)
-}
-
-export function writeValueOffset(rows: Buffer, at: number, key: number, offset: number): void {
-  rows.writeUIntBE(offset, valuePosition(at, key), 6)
-}
-
-function valuePosition(at: number, key: number): number {
-  return at + (key % 2 === 0 ? AT.payloadOffset : AT.outcomeOffset)
+export function writePayloadOffset(rows: Buffer, at: number, offset: number): void {
+  rows.writeUIntBE(offset, at + AT.payloadOffset, 6)
 }
 
 /** Returns the ID by which clients know a job. Unlike a run ID, it has no `@`. */
@@ -160,5 +164,10 @@ export function isRunning({ stage }: Job): boolean {
 }
 
 export function isFinished(job: Job): boolean {
-  return job.stage !== 'waiting' && job.stage !== 'delayed' && !isRunning(job)
+  return job.stage !== 'waiting' && job.stage !== 'delayed' && job.stage !== 'blocked' && !isRunning(job)
+}
+
+/** Returns the job as available to workers after `delayMs`. */
+export function availableIn(job: Job, delayMs: number, wallMs: number): Job {
+  return { ...job, stage: delayMs > 0 ? 'delayed' : 'waiting', atMs: wallMs + delayMs, delayMs }
 }

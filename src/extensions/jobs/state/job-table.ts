@@ -1,5 +1,7 @@
-import { isSameList } from '../../../base/collections.ts'
-import type { JobState } from './job-commands.ts'
+import { addTo, isSameList } from '../../../base/collections.ts'
+import { AttemptIndex } from './attempt-index.ts'
+import { DEPENDENCY_BYTES, DependencyIndex } from './dependencies/dependency-index.ts'
+import { JOB_STATES, type JobScan, type JobState } from './job-commands.ts'
 import {
   type DeduplicationHash,
   decodeJob,
@@ -7,17 +9,26 @@ import {
   type Job,
   jobIdOf,
   jobNumberOfId,
-  jobNumberOfKey,
   ROW_BYTES,
-  readValueOffset,
+  ROW_FIELDS,
   STAGES,
   STATE_OF_STAGE,
   type Stage,
-  writeValueOffset,
+  writePayloadOffset,
 } from './job-row.ts'
+import { jobNumberOfKey, slotOfKey } from './job-values.ts'
+import { GROUP_BYTES, JobGroups } from './limits/job-groups.ts'
 import { SortedRows } from './sorted-rows.ts'
 
+/** The memory of a job's row and its entry in the order index, including the unused space in their blocks. */
+export const JOB_BYTES = 89
+/** The additional memory of a job with a deduplication ID. */
+export const HASH_BYTES = 11
+/** The memory of one second in which waiting jobs became available. */
+const SECOND_BYTES = 40
 const PRIORITY_MAX = 9
+/** The maximum number of rows that one step of a scan visits, which takes a few milliseconds. */
+const SCAN_ROWS_MAX = 100_000
 
 // Reused for each lookup.
 /** Layout: job number (6 bytes). */
@@ -33,20 +44,38 @@ const HASH_KEY = Buffer.alloc(10)
  * leave it, so it serves as the priority queue, the delay timers and the retention list.
  */
 export class JobTable {
+  readonly attempts = new AttemptIndex()
+  readonly dependencies = new DependencyIndex()
+  readonly groups = new JobGroups()
   readonly #rows = new SortedRows(NUMBER_KEY.length, ROW_BYTES)
   readonly #order = new SortedRows(ORDER_KEY.length)
   readonly #hashes = new SortedRows(HASH_KEY.length)
   readonly #counts = STAGES.map(() => 0)
-  #size = 0
-  #valueBytes = 0
+  /** The number of waiting jobs by the Unix second in which they became available. */
+  readonly #waitingBySecond = new Map<number, number>()
+  #rowBytes = 0
+  #payloadBytes = 0
 
-  get size(): number {
-    return this.#size
+  get memoryBytes(): number {
+    return (
+      this.#rowBytes +
+      this.attempts.memoryBytes +
+      this.dependencies.size * DEPENDENCY_BYTES +
+      this.groups.size * GROUP_BYTES +
+      this.#waitingBySecond.size * SECOND_BYTES
+    )
   }
 
-  /** The size of all payloads, results and errors on disk. */
-  get valueBytes(): number {
-    return this.#valueBytes
+  /** The size of all payloads and attempts on disk. */
+  get diskBytes(): number {
+    return this.#payloadBytes + this.attempts.diskBytes
+  }
+
+  /** Returns when the oldest waiting job became available, rounded down to a second, or else infinity. */
+  waitingSinceMs(): number {
+    let oldest = Number.POSITIVE_INFINITY
+    for (const second of this.#waitingBySecond.keys()) oldest = Math.min(oldest, second)
+    return oldest * 1_000
   }
 
   count(stage: Stage): number {
@@ -60,7 +89,7 @@ export class JobTable {
   }
 
   countsByState(): Record<JobState, number> {
-    const counts = { waiting: 0, delayed: 0, running: 0, completed: 0, failed: 0, cancelled: 0 }
+    const counts = Object.fromEntries(JOB_STATES.map((state) => [state, 0])) as Record<JobState, number>
     for (const stage of STAGES) {
       const state = STATE_OF_STAGE[stage]
       if (state !== null) counts[state] += this.count(stage)
@@ -70,6 +99,10 @@ export class JobTable {
 
   get(number: number): Job | undefined {
     return this.#rows.get(numberKey(number), decodeJob)
+  }
+
+  stageOf(number: number): Stage {
+    return this.#rows.get(numberKey(number), ROW_FIELDS.stage) ?? 'removed'
   }
 
   /** Returns the job with an ID from a client, unless retention has removed it. */
@@ -100,14 +133,70 @@ export class JobTable {
     return this.#inOrder(orderKey(stage, 0, 0), countMax, (job) => job.stage === stage && accepts(job))
   }
 
-  /** Returns a page of the jobs in one state or in all states. `cursor` is the previous `next`, or empty. */
-  page(state: JobState | null, cursor: string, limit: number): { jobs: Job[]; next: string | null } {
-    const from = orderKey(state ?? 'waiting', 0, 0)
-    from.write(cursor, 'base64url')
-    const jobs = this.#inOrder(from, limit + 1, ({ stage }) =>
-      state === null ? stage !== 'tombstone' : STATE_OF_STAGE[stage] === state,
+  /** Like `first`, for the waiting jobs of one group that follow the job `last`. */
+  waitingOf(group: number, last: Job | undefined, countMax: number, accepts: (job: Job) => boolean): Job[] {
+    const from = last
+      ? orderKey('waiting', rankOf(last), last.number + 1)
+      : orderKey('waiting', group * 256, 0)
+    return this.#inOrder(
+      from,
+      countMax,
+      (job) => job.stage === 'waiting' && job.group === group && accepts(job),
     )
-    return { jobs, next: jobs.length > limit ? orderKeyOf(jobs.pop()!).toString('base64url') : null }
+  }
+
+  /** Returns up to `countMax` jobs of a finished stage. The job that ended last comes first. */
+  lastEnded(stage: Stage, countMax: number): Job[] {
+    const jobs: Job[] = []
+    const count = Math.min(countMax, this.count(stage))
+    STAGE_END_KEY[0] = STAGES.indexOf(stage) + 1
+    if (count > 0)
+      this.#order.scan(
+        STAGE_END_KEY,
+        -1,
+        (keys, at) => jobs.push(this.get(keys.readUIntBE(at + 7, 6))!) < count,
+      )
+    return jobs
+  }
+
+  /**
+   * Passes the jobs in a scan's range, state and time span to `visit`, until it returns false or the step has
+   * visited enough rows. Returns the number of the last visited row, or null if the range is complete.
+   */
+  scan(query: Omit<JobScan, 'kind' | 'queue' | 'limit'>, visit: (job: Job) => boolean): number | null {
+    const { after, before, isOldestFirst, state, sinceMs = 0, untilMs = Number.POSITIVE_INFINITY } = query
+    if (state !== undefined && this.countsByState()[state] === 0) return null
+    let leftCount = Math.min(SCAN_ROWS_MAX, this.countBetween(after, before))
+    let last = 0
+    if (leftCount === 0) return null
+    this.#rows.scan(numberKey(isOldestFirst ? after + 1 : before), isOldestFirst ? 1 : -1, (rows, at) => {
+      const rowState = STATE_OF_STAGE[ROW_FIELDS.stage(rows, at)]
+      const hasState = rowState !== null && rowState === (state ?? rowState)
+      const enqueuedMs = hasState ? ROW_FIELDS.enqueuedMs(rows, at) : Number.NaN
+      const isMatch = enqueuedMs >= sinceMs && enqueuedMs < untilMs
+      if ((!isMatch || visit(decodeJob(rows, at))) && --leftCount > 0) return true
+      last = ROW_FIELDS.number(rows, at)
+      return false
+    })
+    const restCount = isOldestFirst ? this.countBetween(last, before) : this.countBetween(after, last)
+    return restCount > 0 ? last : null
+  }
+
+  /** Counts the rows with a number from `after` to `before`, both exclusive. */
+  countBetween(after: number, before: number): number {
+    return after + 1 >= before
+      ? 0
+      : this.#rows.countBetween(Buffer.from(numberKey(after + 1)), numberKey(before))
+  }
+
+  /** Returns the highest number of a job, or 0. */
+  newestNumber(): number {
+    let newest = 0
+    this.#rows.scan(NUMBER_KEY.fill(0xff), -1, (rows, at) => {
+      newest = ROW_FIELDS.number(rows, at)
+      return false
+    })
+    return newest
   }
 
   #inOrder(from: Buffer, countMax: number, accepts: (job: Job) => boolean): Job[] {
@@ -121,15 +210,15 @@ export class JobTable {
   set(job: Job, row: Buffer): number {
     const before = this.get(job.number)
     const isKept = job.stage !== 'removed'
-    if (before !== undefined) {
-      this.#order.delete(orderKeyOf(before))
-      this.#tally(before, -1)
-    }
+    if (before !== undefined) this.#order.delete(orderKeyOf(before))
     if (isKept) {
       this.#rows.set(row)
       this.#order.set(orderKeyOf(job))
       this.#tally(job, 1)
     } else this.#rows.delete(row)
+    if (before !== undefined) this.#tally(before, -1)
+    if (STATE_OF_STAGE[job.stage] === null) this.attempts.removeJob(job.number)
+    this.dependencies.onChanged(job)
     const hash = isKept ? job.hash : null
     if (before?.hash?.[0] !== hash?.[0]) {
       if (before?.hash) this.#hashes.delete(hashKey(before.hash, job.number))
@@ -138,18 +227,22 @@ export class JobTable {
     return Number(isKept) - Number(before !== undefined)
   }
 
-  #tally({ stage, payloadBytes, outcomeBytes }: Job, sign: 1 | -1): void {
-    this.#size += sign
-    this.#counts[STAGES.indexOf(stage)]! += sign
-    this.#valueBytes += sign * (payloadBytes + outcomeBytes)
+  #tally(job: Job, sign: 1 | -1): void {
+    this.#counts[STAGES.indexOf(job.stage)]! += sign
+    this.#rowBytes += sign * (job.hash === null ? JOB_BYTES : JOB_BYTES + HASH_BYTES)
+    this.#payloadBytes += sign * job.payloadBytes
+    this.groups.tally(job, sign)
+    if (job.stage === 'waiting') addTo(this.#waitingBySecond, Math.floor(job.atMs / 1_000), sign)
   }
 
   valueOffset(key: number): number | undefined {
-    return this.#rows.get(numberKey(jobNumberOfKey(key)), (rows, at) => readValueOffset(rows, at, key))
+    if (slotOfKey(key) > 0) return this.attempts.get(key)?.offset
+    return this.#rows.get(numberKey(jobNumberOfKey(key)), ROW_FIELDS.payloadOffset)
   }
 
   setValueOffset(key: number, offset: number): void {
-    this.#rows.get(numberKey(jobNumberOfKey(key)), (rows, at) => writeValueOffset(rows, at, key, offset))
+    if (slotOfKey(key) > 0) this.attempts.setOffset(key, offset)
+    else this.#rows.get(numberKey(jobNumberOfKey(key)), (rows, at) => writePayloadOffset(rows, at, offset))
   }
 }
 
@@ -163,7 +256,7 @@ function orderKeyOf(job: Job): Buffer {
 }
 
 function rankOf(job: Job): number {
-  if (job.stage === 'waiting') return PRIORITY_MAX - job.priority
+  if (job.stage === 'waiting') return job.group * 256 + PRIORITY_MAX - job.priority
   if (job.stage === 'tombstone') return job.enqueuedMs
   return isRunning(job) ? 0 : job.atMs
 }

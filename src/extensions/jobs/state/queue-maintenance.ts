@@ -3,14 +3,21 @@ import { NO_CHANGE, type ServiceContext } from '../../../state-machine/service/s
 import { END_OF_ITERATION } from '../../../state-machine/state-machine.ts'
 import { ClockJumpDetector } from '../../../state-machine/timers/clock-jump-detector.ts'
 import type { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
-import { QUEUE_DEFAULTS, type QueueSettings } from '../queue-settings.ts'
+import { QUEUE_DEFAULTS } from '../queue-settings.ts'
 import { holdsDeduplicationId, windowEndMs } from './deduplication.ts'
+import { resolveDependencies } from './dependencies/resolve-dependencies.ts'
+import { JobChanges } from './job-changes.ts'
 import { writeDeadLetters } from './job-dead-letters.ts'
 import type { JobDecision, JobTimer, Steps } from './job-decision.ts'
-import { isRunning, type Job, jobIdOf } from './job-row.ts'
-import { BLOCKED_RETRY_MS, leaseTimer, retryDelayMs } from './leases/attempts.ts'
+import { timeoutMsOf } from './job-leases.ts'
+import { availableIn, isRunning, type Job, jobIdOf } from './job-row.ts'
+import { BLOCKED_RETRY_MS } from './leases/attempts.ts'
+import type { LeaseIndex } from './leases/lease-index.ts'
+import type { WorkSource } from './leases/work-source.ts'
 import { jobEvents, type Queue, type QueueStore } from './queue-store.ts'
 
+/** The time between sweeps of a queue that has leases. A sweep that is this much late indicates an outage. */
+export const LEASE_WATCH_MS = 1_000
 /** The maximum number of jobs that one step visits, which takes about a millisecond. */
 const STEP_JOBS_MAX = 250
 /** The longest time between sweeps of a queue that waits for a time. It limits the effect of a clock step. */
@@ -29,26 +36,53 @@ interface QueueTimers {
   /** Set while dead letters are being written. */
   deadLetterTimerId: number | null
   readonly clock: ClockJumpDetector
+  /** The end of the last failover or pause of this broker, and the highest token at that time. */
+  outage: { readonly endMs: number; readonly token: number }
 }
 
 /**
- * Does the background work of job queues in bounded steps: delays, retention, dead letters, and recovery from
- * a failover or a clock step. Jobs need no timers of their own, because each stage is sorted by time.
+ * Does the background work of job queues in bounded steps: delays, dependencies, retention, dead letters, and
+ * recovery from a failover or a clock step. Jobs need no timers of their own, because each stage is sorted by time.
  */
 export class QueueMaintenance {
   readonly #queues: QueueStore
   readonly #wallTimers: NamedTimers
+  readonly #index: LeaseIndex
+  readonly #runs: Pick<WorkSource, 'leasesOf'>
   readonly #timers = new Map<string, QueueTimers>()
 
-  constructor(queues: QueueStore, wallTimers: NamedTimers) {
+  constructor(
+    queues: QueueStore,
+    wallTimers: NamedTimers,
+    index: LeaseIndex,
+    runs: Pick<WorkSource, 'leasesOf'>,
+  ) {
     this.#queues = queues
     this.#wallTimers = wallTimers
+    this.#index = index
+    this.#runs = runs
   }
 
   /** Returns the timers that start the recovery of each queue on a new leader. */
-  resume(): JobTimer[] {
-    const recoveries = Array.from(this.#queues.from(), (queue) => recoveryTimer(queue, 0))
+  resume({ monotonicMs }: ServiceContext): JobTimer[] {
+    const recoveries = Array.from(this.#queues.from(), (queue) => {
+      this.#timersOf(queue.stored.name).outage = { endMs: monotonicMs, token: this.#index.lastToken }
+      return recoveryTimer(queue, 0)
+    })
     return [...recoveries, ...this.#queues.receipts.resume()]
+  }
+
+  /** Detects that this broker was frozen or could not write. Call it before each command for a queue. */
+  detectOutage(name: string, { monotonicMs }: ServiceContext): void {
+    const timers = this.#timers.get(name)
+    if (timers !== undefined && monotonicMs > timers.sweepAtMs + LEASE_WATCH_MS)
+      timers.outage = { endMs: monotonicMs, token: this.#index.lastToken }
+  }
+
+  /** Returns the monotonic time at which the last outage ended, or null if the lease `token` is newer. */
+  outageEndMs(name: string, token: number): number | null {
+    const outage = this.#timers.get(name)?.outage
+    return outage !== undefined && token <= outage.token ? outage.endMs : null
   }
 
   /** Discards the timers of a queue that is being deleted. */
@@ -70,17 +104,35 @@ export class QueueMaintenance {
   *sweep(name: string, context: ServiceContext): Steps {
     const queue = this.#queues.get(name)
     if (queue === undefined) return
+    const { jobs, rates, stats } = queue
     const timers = this.#timersOf(name)
+    stats.lastStartMs ??= context.monotonicMs
     if (timers.clock.check(context) !== null) yield { events: [], timers: [recoveryTimer(queue, 0)] }
+    if (jobs.dependencies.hasWork) {
+      const changes = new JobChanges(queue, context.wallMs)
+      resolveDependencies(changes)
+      yield changes.toDecision()
+    }
     const { changed, waitMs } = planSweep(queue, context)
     if (changed.length > 0) yield { events: jobEvents(queue, changed) }
-    const hasDeadLetters = queue.jobs.count('dead-lettering') > 0
-    if (hasDeadLetters) timers.deadLetterTimerId ??= this.#wallTimers.add(0, DEAD_LETTER_TIMER_PREFIX + name)
-    else this.#cancelDeadLetterTimer(timers)
-    if (!hasDeadLetters && waitMs === Number.POSITIVE_INFINITY) return
-    const delayMs = Math.min(waitMs, hasDeadLetters ? BLOCKED_RETRY_MS : SWEEP_INTERVAL_MS_MAX)
-    if (context.monotonicMs + delayMs >= timers.sweepAtMs) return
-    timers.sweepAtMs = context.monotonicMs + delayMs
+    const expired = rates.group_rate_limit?.expire(context.wallMs)
+    if (expired?.change)
+      yield { events: [{ kind: 'rate-usage', queue: name, scope: 'group_rate_limit', ...expired.change }] }
+    let delayMs = jobs.dependencies.hasWork ? 0 : Math.min(waitMs, expired?.waitMs ?? waitMs)
+    if (jobs.count('dead-lettering') > 0) {
+      timers.deadLetterTimerId ??= this.#wallTimers.add(0, DEAD_LETTER_TIMER_PREFIX + name)
+      delayMs = Math.min(delayMs, BLOCKED_RETRY_MS)
+    } else this.#cancelDeadLetterTimer(timers)
+    if (queue.leases.size + this.#runs.leasesOf(name).size > 0) delayMs = Math.min(delayMs, LEASE_WATCH_MS)
+    yield* this.sweepWithin(queue, delayMs, context)
+  }
+
+  /** Ensures that a queue is swept, and its work offered to workers, after at most `waitMs`. */
+  *sweepWithin(queue: Queue, waitMs: number, { monotonicMs }: ServiceContext): Steps {
+    const timers = this.#timersOf(queue.stored.name)
+    const delayMs = Math.min(waitMs, SWEEP_INTERVAL_MS_MAX)
+    if (waitMs === Number.POSITIVE_INFINITY || monotonicMs + delayMs >= timers.sweepAtMs) return
+    timers.sweepAtMs = monotonicMs + delayMs
     yield { events: [], timers: [sweepTimer(queue, delayMs)] }
   }
 
@@ -95,16 +147,16 @@ export class QueueMaintenance {
    * Visits the next jobs with a number above `after`. Restarts their leases, and corrects times that a clock
    * set while it was ahead.
    */
-  recover(name: string, after: number, { wallMs }: ServiceContext): JobDecision {
+  recover(name: string, after: number, { wallMs, monotonicMs }: ServiceContext): JobDecision {
     const queue = this.#queues.get(name)
     if (queue === undefined) return NO_CHANGE
     const jobs = queue.jobs.after(after, STEP_JOBS_MAX)
-    const timers = jobs
-      .filter(isRunning)
-      .map(jobIdOf)
-      .map((id) => leaseTimer(name, id, queue.leases.get(id)!))
+    const timers = jobs.filter(isRunning).map((job) => {
+      const id = jobIdOf(job)
+      return this.#index.timer(name, id, queue.leases.get(id)!, timeoutMsOf(queue, job), monotonicMs)
+    })
     if (jobs.length === STEP_JOBS_MAX) timers.push(recoveryTimer(queue, jobs.at(-1)!.number))
-    const corrected = jobs.flatMap((job) => clampTimes(job, queue.stored.settings, wallMs) ?? [])
+    const corrected = jobs.flatMap((job) => clampTimes(job, wallMs) ?? [])
     return { events: jobEvents(queue, corrected), timers }
   }
 
@@ -113,6 +165,7 @@ export class QueueMaintenance {
       sweepAtMs: Number.POSITIVE_INFINITY,
       deadLetterTimerId: null,
       clock: new ClockJumpDetector(),
+      outage: { endMs: 0, token: -1 },
     }))
   }
 
@@ -143,16 +196,22 @@ function planSweep(
       if (leftMs > 0) waitMs = Math.min(waitMs, leftMs)
       return leftMs <= 0
     })
-  for (const job of overdue('delayed', ({ atMs }) => atMs - wallMs))
-    changed.push({ ...job, stage: 'waiting' })
+  for (const job of overdue('delayed', ({ atMs }) => atMs - wallMs)) changed.push(availableIn(job, 0, wallMs))
   for (const stage of RETAINED_STAGES) {
     let surplus = jobs.count(stage) - countMax
     // After the clock has stepped back, older jobs sort last. They must not displace the newest results.
     if (surplus > 0) surplus -= Math.min(countMax, jobs.countEndedAfter(stage, wallMs))
     for (const job of overdue(stage, ({ atMs }) => (surplus-- > 0 ? 0 : atMs + retentionMs - expiryMs))) {
+      // Its dependents must first see how the job has ended.
+      if (jobs.dependencies.finished.has(job.number)) continue
+      const isPinned = stage === 'completed' && jobs.dependencies.hasDependents(job.number)
       const isNeeded = holdsDeduplicationId(job, settings, wallMs)
       if (isNeeded) waitMs = Math.min(waitMs, windowEndMs(job, settings) - wallMs)
-      changed.push({ ...job, stage: isNeeded ? 'tombstone' : 'removed', payloadBytes: 0, outcomeBytes: 0 })
+      changed.push(
+        isPinned
+          ? { ...job, stage: 'pinned' }
+          : { ...job, stage: isNeeded ? 'tombstone' : 'removed', payloadBytes: 0 },
+      )
     }
   }
   for (const job of overdue('tombstone', (tombstone) => windowEndMs(tombstone, settings) - wallMs))
@@ -164,10 +223,9 @@ function planSweep(
  * Returns a job whose delay and deduplication window start now, if they start in the future, or else null. An
  * end time stays: if this clock is the wrong one, retention would remove the job once the clock is corrected.
  */
-function clampTimes(job: Job, { retry }: QueueSettings, wallMs: number): Job | null {
-  const { stage, attempt, enqueuedMs, atMs } = job
-  const delayMs = attempt === 0 ? atMs - enqueuedMs : retryDelayMs(attempt, retry)
-  const atMsMax = stage === 'delayed' ? wallMs + delayMs : atMs
+function clampTimes(job: Job, wallMs: number): Job | null {
+  const { stage, delayMs, enqueuedMs, atMs } = job
+  const atMsMax = stage === 'delayed' || stage === 'blocked' ? wallMs + delayMs : atMs
   const aheadMs = Math.max(enqueuedMs - wallMs, atMs - atMsMax)
   if (aheadMs <= CLOCK_SKEW_MS_MAX) return null
   return { ...job, enqueuedMs: Math.min(enqueuedMs, wallMs), atMs: Math.min(atMs, atMsMax) }

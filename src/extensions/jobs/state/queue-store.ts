@@ -6,23 +6,29 @@ import type { Owner } from '../../../model/security/owner.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { ValueCapability } from '../../../state-machine/service/service-machine.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
-import type { QueueSettings } from '../queue-settings.ts'
-import { decodeJob, encodeJobs, isRunning, type Job, jobIdOf, jobNumberOfKey, ROW_BYTES } from './job-row.ts'
+import { isSameRate, type QueueSettings, RUNNING_JOBS_MAX } from '../queue-settings.ts'
+import { type AttemptValue, encodeAttemptValues } from './attempt-index.ts'
+import type { JobDependencies } from './dependencies/dependency-index.ts'
+import { decodeJob, encodeJobs, isRunning, type Job, jobIdOf, ROW_BYTES } from './job-row.ts'
 import { JobTable } from './job-table.ts'
+import { jobNumberOfKey } from './job-values.ts'
 import type { Lease, LeaseIndex } from './leases/lease-index.ts'
 import { type ReceiptsEvent, ReportReceipts } from './leases/report-receipts.ts'
+import { RATE_SCOPES, type RateChange, type RateScope, RateUsage } from './limits/rate-usage.ts'
+import { QueueHasher } from './queue-hasher.ts'
+import { QueueStats } from './queue-stats.ts'
 
-/** The memory of a job's row and index entries, including the unused space in their blocks. */
-export const JOB_BYTES = 92
 /** The additional memory of a running job: its lease and timer. */
 export const LEASE_BYTES = 1_500
-/** The maximum number of running jobs per queue. It bounds the time that deleting the queue takes. */
-const RUNNING_JOBS_MAX = 10_000
 /** The estimated memory of an empty queue, excluding strings. */
-const QUEUE_BYTES = 5_000
+const QUEUE_BYTES = 10_000
+/** The memory of the largest usage of a queue's own rate limit. */
+const RATE_BYTES_MAX = 3_000
 /** Job numbers are given to queues in ranges of this size, so that a number alone identifies the queue. */
 const RANGE_SIZE = 2 ** 16
 const CHECKPOINT_EVENT_JOBS = 500
+/** A checkpoint event ends with the job that takes it past this many attempt values and dependencies. */
+const CHECKPOINT_EVENT_DETAILS = 2_000
 /** A result or error up to this size is always stored. It adds no more to the log than the job's rows. */
 const TINY_OUTCOME_BYTES = 128
 /** A result or error up to this size is stored while the disk has no space for any queue. */
@@ -36,8 +42,10 @@ export interface StoredQueue {
   readonly settings: QueueSettings
   readonly owner?: Owner | undefined
   readonly version: string
-  /** The random key of the queue's deduplication hashes. It is never sent to a client. */
+  /** The random key of the queue's hashes. It is never sent to a client. */
   readonly hashKey: string
+  /** Not a setting, so that an application that saves its queues at startup does not resume them. */
+  readonly isPaused?: boolean | undefined
 }
 
 /** The log events that change job queues. */
@@ -46,6 +54,7 @@ export type QueueEvent =
   | { readonly kind: 'queue-deleted'; readonly queue: string }
   | JobsEvent
   | ReceiptsEvent
+  | ({ readonly kind: 'rate-usage'; readonly queue: string; readonly scope: RateScope } & RateChange)
   /** Records the last range of job numbers in use, and the highest fencing token. Written by checkpoints. */
   | { readonly kind: 'job-counters'; readonly range: number; readonly token: number }
 
@@ -55,12 +64,19 @@ interface JobsEvent {
   readonly queue: string
   readonly rows: Buffer
   readonly leases?: readonly (readonly [lease: Lease, jobIds: readonly string[]])[]
+  /** The changed values of the jobs' attempts. See `AttemptIndex`. */
+  readonly attempts?: Buffer
+  readonly dependencies?: readonly JobDependencies[]
 }
 
 /** A job queue in memory. Only `QueueStore` changes it. */
 export interface Queue {
   stored: StoredQueue
   readonly jobs: JobTable
+  readonly hasher: QueueHasher
+  readonly stats: QueueStats
+  /** The usage of the rate limits that the queue has. It starts again when a limit changes. */
+  readonly rates: { [Scope in RateScope]?: RateUsage | undefined }
   /** The leases of the running jobs, by job ID. */
   readonly leases: Map<string, Lease>
   /** Divides the limit on running jobs between the users of the workers. */
@@ -80,7 +96,8 @@ export function jobEvents({ stored }: Queue, jobs: readonly Job[], lease?: Lease
 
 /** Returns the estimated memory of a queue without its jobs. */
 export function queueBytes(stored: StoredQueue): number {
-  return QUEUE_BYTES + 2 * textBytes(JSON.stringify(stored))
+  const rateBytes = stored.settings.rate_limit === undefined ? 0 : RATE_BYTES_MAX
+  return QUEUE_BYTES + rateBytes + 2 * textBytes(JSON.stringify(stored))
 }
 
 /** The in-memory store of job queues. A queue's memory and disk space are charged to its owner. */
@@ -133,7 +150,7 @@ export class QueueStore implements ValueCapability {
     return this.#memory.disk.of(owner?.name).resource(`queue ${name}`)
   }
 
-  /** Returns whether a queue has the disk space for a job's result or error. */
+  /** Returns whether a queue has the disk space for a job's result, error or progress. */
   canStore({ stored }: Queue, outcome: string): boolean {
     const bytes = Buffer.byteLength(outcome)
     const isLowOnSpace = !this.#memory.disk.fitsLocally(1)
@@ -147,13 +164,15 @@ export class QueueStore implements ValueCapability {
     if (stored.owner?.name === queue.stored.owner?.name) return null
     return (
       this.memoryOf(stored).transferRejection(queueBytes(stored) + jobBytesOf(queue)) ??
-      this.diskOf(stored).transferRejection(queue.jobs.valueBytes)
+      this.diskOf(stored).transferRejection(queue.jobs.diskBytes)
     )
   }
 
   apply(event: QueueEvent): void {
     if (event.kind === 'jobs') this.#applyJobs(event)
     else if (event.kind === 'receipts') this.receipts.apply(event)
+    else if (event.kind === 'rate-usage')
+      this.#change(event.queue, ({ rates }) => rates[event.scope]?.apply(event))
     else if (event.kind === 'queue-saved') this.#save(event.queue)
     else if (event.kind === 'queue-deleted') this.#delete(event.queue)
     else {
@@ -169,6 +188,9 @@ export class QueueStore implements ValueCapability {
       queue = {
         stored,
         jobs: new JobTable(),
+        hasher: new QueueHasher(stored.hashKey),
+        stats: new QueueStats(),
+        rates: {},
         leases: new Map(),
         leaseSlots,
         ranges: new Map(),
@@ -177,6 +199,13 @@ export class QueueStore implements ValueCapability {
       this.#queues.set(stored.name, queue)
       this.#names.add(stored.name)
     } else this.#charge(queue, -1)
+    const before = queue.stored.settings
+    for (const scope of RATE_SCOPES) {
+      const limit = stored.settings[scope]
+      if (!queue.rates[scope] || !isSameRate(limit, before[scope]))
+        queue.rates[scope] = limit && new RateUsage(limit)
+    }
+    if (stored.version !== queue.stored.version) queue.jobs.groups.resumeAll()
     queue.stored = stored
     this.#charge(queue, 1)
   }
@@ -193,23 +222,32 @@ export class QueueStore implements ValueCapability {
 
   #charge(queue: Queue, sign: 1 | -1): void {
     this.memoryOf(queue.stored).add(sign * (queueBytes(queue.stored) + jobBytesOf(queue)))
-    this.diskOf(queue.stored).add(sign * queue.jobs.valueBytes)
+    this.diskOf(queue.stored).add(sign * queue.jobs.diskBytes)
   }
 
-  #applyJobs({ queue: name, rows, leases = [] }: JobsEvent): void {
+  /** Changes a queue if it exists, and charges the difference to its owner. */
+  #change(name: string, change: (queue: Queue) => void): void {
+    const queue = this.get(name)
+    if (queue === undefined) return
+    const [memoryBytes, diskBytes] = [jobBytesOf(queue), queue.jobs.diskBytes]
+    change(queue)
+    this.memoryOf(queue.stored).add(jobBytesOf(queue) - memoryBytes)
+    this.diskOf(queue.stored).add(queue.jobs.diskBytes - diskBytes)
+  }
+
+  #applyJobs({ queue: name, rows, leases = [], attempts, dependencies = [] }: JobsEvent): void {
     const jobs: Job[] = []
     for (let at = 0; at < rows.length; at += ROW_BYTES) jobs.push(decodeJob(rows, at))
     // The counters also advance for an unknown queue, which may be deleted before a checkpoint reaches it.
     for (const { number } of jobs) this.#lastRange = Math.max(this.#lastRange, rangeOf(number))
     for (const [{ token }] of leases) this.#leaseIndex.observeToken(token)
-    const queue = this.get(name)
-    if (queue === undefined) return
-    const [memoryBytes, diskBytes] = [jobBytesOf(queue), queue.jobs.valueBytes]
-    for (const [lease, ids] of leases) for (const id of ids) this.#setLease(queue, id, lease)
-    for (const [index, job] of jobs.entries())
-      this.#setJob(queue, job, rows.subarray(index * ROW_BYTES, (index + 1) * ROW_BYTES))
-    this.memoryOf(queue.stored).add(jobBytesOf(queue) - memoryBytes)
-    this.diskOf(queue.stored).add(queue.jobs.valueBytes - diskBytes)
+    this.#change(name, (queue) => {
+      for (const [lease, ids] of leases) for (const id of ids) this.#setLease(queue, id, lease)
+      if (attempts !== undefined) queue.jobs.attempts.apply(attempts)
+      for (const entry of dependencies) queue.jobs.dependencies.set(entry)
+      for (const [index, job] of jobs.entries())
+        this.#setJob(queue, job, rows.subarray(index * ROW_BYTES, (index + 1) * ROW_BYTES))
+    })
   }
 
   #setJob(queue: Queue, job: Job, row: Buffer): void {
@@ -247,21 +285,46 @@ export class QueueStore implements ValueCapability {
       // Later jobs follow the queue's event in the log.
       const lastNumber = queue.lastNumber || (this.#lastRange + 1) * RANGE_SIZE
       yield { kind: 'queue-saved', queue: queue.stored }
+      for (const scope of RATE_SCOPES) {
+        const usage = queue.rates[scope]
+        for (const change of usage?.checkpoint() ?? [])
+          if (this.get(name) === queue && queue.rates[scope] === usage)
+            yield { kind: 'rate-usage', queue: name, scope, ...change }
+      }
       for (let after = 0; after < lastNumber && this.get(name) === queue; ) {
         const jobs = queue.jobs.after(after, CHECKPOINT_EVENT_JOBS)
         if (jobs.length === 0) break
-        const leases = groupBy(jobs.filter(isRunning).map(jobIdOf), (id) => queue.leases.get(id)!)
-        yield { kind: 'jobs', queue: name, rows: encodeJobs(jobs), leases: [...leases] }
-        after = jobs.at(-1)!.number
+        const event = checkpointEvent(queue, jobs)
+        yield event
+        after = jobs[event.rows.length / ROW_BYTES - 1]!.number
       }
     }
   }
+}
+
+/** Returns the event that restores the first of these jobs, and as many of the others as fit. */
+function checkpointEvent(queue: Queue, candidates: readonly Job[]): JobsEvent {
+  const jobs: Job[] = []
+  const attempts: AttemptValue[] = []
+  const dependencies: JobDependencies[] = []
+  let dependencyCount = 0
+  for (const job of candidates) {
+    jobs.push(job)
+    if (job.sequence > 0 || isRunning(job)) attempts.push(...queue.jobs.attempts.of(job.number))
+    const numbers = queue.jobs.dependencies.dependenciesOf(job.number)
+    if (numbers.length > 0) dependencies.push([job.number, numbers])
+    dependencyCount += numbers.length
+    if (attempts.length + dependencyCount > CHECKPOINT_EVENT_DETAILS) break
+  }
+  const leases = groupBy(jobs.filter(isRunning).map(jobIdOf), (id) => queue.leases.get(id)!)
+  const details = { leases: [...leases], attempts: encodeAttemptValues(attempts), dependencies }
+  return { kind: 'jobs', queue: queue.stored.name, rows: encodeJobs(jobs), ...details }
 }
 
 function rangeOf(jobNumber: number): number {
   return Math.floor(jobNumber / RANGE_SIZE)
 }
 
-function jobBytesOf({ jobs, leases }: Queue): number {
-  return jobs.size * JOB_BYTES + leases.size * LEASE_BYTES
+function jobBytesOf({ jobs, leases, rates }: Queue): number {
+  return jobs.memoryBytes + leases.size * LEASE_BYTES + (rates.group_rate_limit?.memoryBytes ?? 0)
 }

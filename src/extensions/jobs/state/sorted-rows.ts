@@ -66,6 +66,24 @@ export class SortedRows {
     return rows
   }
 
+  /**
+   * Visits the rows from `key` onwards, or if `direction` is -1, the rows before `key` in reverse. Stops and
+   * returns false when `visit` does.
+   */
+  scan(key: Buffer, direction: 1 | -1, visit: (bytes: Buffer, position: number) => boolean): boolean {
+    this.#seek(key)
+    const step = direction * this.#rowBytes
+    let position = this.#position + Math.min(0, step)
+    for (let index = this.#index, block = this.#blocks[index]; block !== undefined; ) {
+      for (const { bytes, end } = block; position >= 0 && position < end; position += step)
+        if (!visit(bytes, position)) return false
+      index += direction
+      block = this.#blocks[index]
+      position = step > 0 ? 0 : (block?.end ?? 0) + step
+    }
+    return true
+  }
+
   /** Counts the rows from the key `first` up to, but excluding, the key `end`. */
   countBetween(first: Buffer, end: Buffer): number {
     this.#seek(first)
@@ -87,6 +105,10 @@ export class SortedRows {
       block.end += this.#rowBytes
     }
     block.bytes.set(row, this.#position)
+  }
+
+  clear(): void {
+    this.#blocks.splice(0, this.#blocks.length, { bytes: Buffer.allocUnsafeSlow(BLOCK_BYTES_MIN), end: 0 })
   }
 
   /** Removes the row with this key, if there is one. */

@@ -11,7 +11,13 @@ import { defineCrudRoutes, defineListRoute } from '../../../state-machine/servic
 import { dueTime } from '../cron/next-run.ts'
 import { ScheduleError } from '../cron/schedule-error.ts'
 import { TimeZoneCache } from '../cron/time-zone-cache.ts'
-import { type NamedSchedule, nextRuns, parseStoredSchedule, validateSchedule } from '../definition.ts'
+import {
+  type NamedSchedule,
+  nextRuns,
+  parseStoredSchedule,
+  toSentDefinition,
+  validateSchedule,
+} from '../definition.ts'
 import { scheduleOwnerPermissions } from '../permissions.ts'
 import { runJson } from '../run-json.ts'
 import type { ScheduleState } from '../state/commands.ts'
@@ -238,7 +244,7 @@ function scheduleBody({ schedule, blockedReason, isDenied, lastRun }: ScheduleSt
   const formatTime = (ms: number | null) => (ms === null ? null : formatRunTime(ms))
   return {
     id: schedule.id,
-    ...schedule.definition,
+    ...toSentDefinition(schedule.definition),
     state: {
       paused: isPaused || isDenied === true,
       next: formatTime(nextMs),

@@ -137,7 +137,7 @@ describe('a schedule', () => {
     const backMs = NOON + 60_000
     const seconds = (from: number, to: number) => secondsAfter(backMs, from, to)
     expect(fixture.newRuns('a')).toEqual(seconds(1, 11))
-    expect([...fixture.machine.samples('millrace_schedule_clock_set_back_total')][0]!.value).toBe(1)
+    expect(fixture.samples('millrace_schedule_clock_set_back_total')[0]!.value).toBe(1)
     fixture.restart()
     fixture.pass(3 * HOUR)
     // The runs from 15:00:30 to 15:01:00 already fired while the clock was three hours ahead.

@@ -12,7 +12,7 @@ import {
   type TopicCapability,
   type ValueCapability,
 } from '../../../state-machine/service/service-machine.ts'
-import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
+import type { ScrapeTime, ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import type { Steps } from '../../jobs/state/job-decision.ts'
@@ -60,13 +60,13 @@ export class SchedulerMachine
       new LeaseIndex(tokenFloor),
       new WaitingWorkers(memory.backlog.limits.userPercent),
     ]
-    this.#stores = new SchedulerStores(timers, index, memory.state)
+    this.#stores = new SchedulerStores(timers, index, memory)
     this.#leases = new RunLeases(this.#stores, index, waiting)
     this.#starter = new RunStarter(this.#stores, this.#leases)
     this.#editor = new ScheduleEditor(this.#stores, this.#starter)
     this.#clock = new ClockRecovery(this.#stores, this.#leases)
-    this.#jobs = new JobMachine(memory, { runs: this.#leases, timers, index, waiting })
-    this.values = this.#jobs.store
+    this.#jobs = new JobMachine({ queues: this.#stores.queues, runs: this.#leases, timers, index, waiting })
+    this.values = this.#stores.queues
   }
 
   decide(command: SchedulerCommand, requestId: number, context: ServiceContext): SchedulerDecision {
@@ -95,18 +95,22 @@ export class SchedulerMachine
 
   resume(context: ServiceContext): SchedulerDecision {
     this.#clock.observe(context)
-    const timers = [...this.#leases.resume(), ...this.#jobs.maintenance.resume(), ...this.#clock.resume()]
+    const timers = [
+      ...this.#leases.resume(context),
+      ...this.#jobs.maintenance.resume(context),
+      ...this.#clock.resume(),
+    ]
     return { events: [], timers }
   }
 
   apply(event: SchedulerEvent): void {
-    if ('queue' in event || event.kind === 'job-counters') this.#jobs.store.apply(event)
+    if ('queue' in event || event.kind === 'job-counters') this.#stores.queues.apply(event)
     else this.#stores.apply(event)
   }
 
   *checkpoint(): Generator<SchedulerEvent, void, undefined> {
     yield* this.#stores.checkpoint()
-    yield* this.#jobs.store.checkpoint()
+    yield* this.#stores.queues.checkpoint()
   }
 
   timerName(timerId: number): string | undefined {
@@ -141,9 +145,9 @@ export class SchedulerMachine
     yield* this.#jobs.statuses(denialOf)
   }
 
-  samples(metric: string): Iterable<ServiceSample> {
+  samples(metric: string, time: ScrapeTime): Iterable<ServiceSample> {
     const field = SCHEDULER_METRICS.find(({ name }) => name === metric)?.field
-    if (field === undefined) return this.#jobs.samples(metric)
+    if (field === undefined) return this.#jobs.samples(metric, time)
     const counts = {
       ...this.#starter.counts,
       lateness: this.#starter.counts.latenessMs / 1_000,

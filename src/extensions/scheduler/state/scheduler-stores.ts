@@ -1,6 +1,7 @@
-import type { MemoryPool } from '../../../base/memory-pool.ts'
+import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
 import type { LeaseIndex } from '../../jobs/state/leases/lease-index.ts'
+import { QueueStore } from '../../jobs/state/queue-store.ts'
 import type { RunHistoryEvent, SchedulerEvent } from './commands.ts'
 import { DependencyChecker } from './dag/dependency-checker.ts'
 import { RunHistory } from './runs/run-history.ts'
@@ -14,14 +15,17 @@ export class SchedulerStores {
   readonly timers: NamedTimers
   readonly schedules: ScheduleStore
   readonly runs: RunStore
+  /** The job queues, through which workers receive runs. */
+  readonly queues: QueueStore
   readonly history: RunHistory
   readonly dependencyChecker: DependencyChecker
   readonly parsedSchedules = new ParsedScheduleCache()
   readonly formatTime = createCachedTimeFormatter()
 
-  constructor(timers: NamedTimers, index: LeaseIndex, memory: MemoryPool) {
+  constructor(timers: NamedTimers, index: LeaseIndex, memory: PartitionMemory) {
+    this.queues = new QueueStore(memory, index)
     this.timers = timers
-    this.schedules = new ScheduleStore(timers, memory)
+    this.schedules = new ScheduleStore(timers, memory.state)
     this.runs = new RunStore(timers, index)
     this.history = new RunHistory(this.runs, this.formatTime)
     this.dependencyChecker = new DependencyChecker(this.schedules, this.parsedSchedules)

@@ -6,7 +6,7 @@ import type { ServiceMetric, ServiceSample } from './service-metric.ts'
 interface ServiceStatusOptions {
   readonly metrics?: readonly ServiceMetric[]
   readonly access: ServiceAccess
-  readonly environment: { monotonicMs(): number }
+  readonly environment: { monotonicMs(): number; wallMs(): number }
 }
 
 /** Collects a service's metrics and paused definitions from the partitions that this broker leads. */
@@ -25,7 +25,9 @@ export class ServiceStatus {
 
   /** Yields a metric's samples from all partitions that this broker leads. */
   *samples(metric: string): Iterable<ServiceSample> {
-    for (const { machine } of this.#host.machines()) yield* machine.status!.samples(metric)
+    const { environment } = this.#options
+    const time = { wallMs: environment.wallMs(), monotonicMs: environment.monotonicMs() }
+    for (const { machine } of this.#host.machines()) yield* machine.status!.samples(metric, time)
   }
 
   /** Yields the usage of each memory pool of the partitions that this broker leads. */

@@ -1,12 +1,14 @@
 import { backoffMs } from '../../../../base/backoff.ts'
 import type { QueueSettings } from '../../queue-settings.ts'
-import type { JobReport, ReportStatus } from '../job-commands.ts'
+import type { DispatchCommand, JobReport, ReportStatus } from '../job-commands.ts'
 import type { JobTimer } from '../job-decision.ts'
-import type { Lease } from './lease-index.ts'
+import type { AttemptError } from '../job-values.ts'
 
 const DEFAULT_ATTEMPTS = 3
 const DEFAULT_RETRY_MS = 10_000
 const DEFAULT_RETRY_MS_MAX = 3_600_000
+const DEFAULT_JITTER = 0.5
+const DEFAULT_STALLS = 1
 const ERROR_LENGTH_MAX = 10_000
 /** The length to which a worker's error message is truncated if the owner has no space left for it. */
 export const SHORT_ERROR_LENGTH = 100
@@ -21,10 +23,34 @@ export function hasAttemptsLeft(attempt: number, retry: RetryPolicy): boolean {
   return attempt < (retry?.attempts ?? DEFAULT_ATTEMPTS)
 }
 
-/** Returns the exponential backoff after the failed attempt with this number. */
-export function retryDelayMs(attempt: number, retry: RetryPolicy = {}): number {
+/**
+ * Why the broker ends an attempt: it timed out, its lease expired, or its lease expired after the queue's
+ * leader was unavailable.
+ */
+export type Interruption = 'timeout' | 'stall' | 'outage'
+
+/** Returns whether an interruption uses no attempt. `stallCount` counts the earlier free stalls. */
+export function isFree(cause: Interruption, stallCount: number, retry: RetryPolicy): boolean {
+  return cause === 'outage' || (cause === 'stall' && stallCount < (retry?.stalls ?? DEFAULT_STALLS))
+}
+
+export const INTERRUPTION_ERRORS = {
+  timeout: { errorType: 'JobTimeout', error: 'the attempt exceeded its timeout' },
+  stall: {
+    errorType: 'LeaseExpired',
+    error: 'the lease expired because the worker did not renew it in time',
+  },
+  outage: { errorType: 'LeaseExpired', error: "the lease expired after the queue's leader was unavailable" },
+} as const satisfies Record<Interruption, AttemptError>
+
+/**
+ * Returns the exponential backoff after the failed attempt with this number. `random` is in [0, 1), and 0 gives
+ * the longest delay.
+ */
+export function retryDelayMs(attempt: number, retry: RetryPolicy = {}, random = 0): number {
   const { delay_ms: delayMs = DEFAULT_RETRY_MS, delay_max_ms: delayMsMax = DEFAULT_RETRY_MS_MAX } = retry
-  return backoffMs(Math.max(0, attempt - 1), delayMs, Math.max(delayMs, delayMsMax))
+  const fullMs = backoffMs(Math.max(0, attempt - 1), delayMs, Math.max(delayMs, delayMsMax))
+  return Math.ceil(fullMs * (1 - random * (retry.jitter ?? DEFAULT_JITTER)))
 }
 
 /** Shortens a worker's error message. The result is a copy, because a slice would retain the whole string. */
@@ -44,17 +70,14 @@ export function repeatedReportStatus(
   return token === reportedToken && action === (isCompleted ? 'complete' : 'fail') ? 'ok' : 'lease-lost'
 }
 
+export type ExpireCommand = Extract<DispatchCommand, { kind: 'expire' }>
+
 /**
- * Returns the timer that fails the attempt at a job or schedule run when its lease expires. Expiries are
- * time-sliced, because all leases of a crashed worker expire together.
+ * Returns the timer that ends the attempt at a job or schedule run. Expiries are time-sliced, because all leases
+ * of a crashed worker expire together.
  */
-export function leaseTimer(queue: string, id: string, { leaseMs, token }: Lease): JobTimer {
-  return {
-    key: `lease ${id}`,
-    delayMs: leaseMs,
-    queue: `leases ${queue}`,
-    command: { kind: 'expire', queue, id, token },
-  }
+export function expiryTimer(command: ExpireCommand, delayMs: number): JobTimer {
+  return { key: `lease ${command.id}`, delayMs, queue: `leases ${command.queue}`, command }
 }
 
 export function cancelLeaseTimer(id: string): JobTimer {

@@ -1,4 +1,9 @@
 import { getOrCreate } from '../../../../base/collections.ts'
+import type { JobTimer } from '../job-decision.ts'
+import { expiryTimer } from './attempts.ts'
+
+/** The time that a worker gets to report a timeout itself, with the handler's stack and last log lines. */
+const TIMEOUT_GRACE_MS = 2_000
 
 /** A worker's lease on a job or schedule run. */
 export interface Lease {
@@ -8,6 +13,8 @@ export interface Lease {
   /** The name that the worker gave itself. */
   readonly owner: string
   readonly leaseMs: number
+  /** When the attempt started, in Unix milliseconds. */
+  readonly startedMs?: number | undefined
   /** Identifies the request that took the lease, including its retries. */
   readonly request?: string | undefined
 }
@@ -23,6 +30,8 @@ interface Grant {
   readonly tokens: Map<string, number>
   /** The ID by which the request can be withdrawn, until the worker may have received the leases. */
   takeId: string | null
+  /** The monotonic time from which this leader counts the timeouts of the attempts. */
+  startMs?: number
 }
 
 /** Issues the fencing tokens of all jobs and schedule runs, and indexes their live leases by request. */
@@ -56,6 +65,25 @@ export class LeaseIndex {
     if (grant.tokens.size > 0) return
     this.confirm(request)
     this.#grants.delete(request)
+  }
+
+  /**
+   * Returns the timer that ends an attempt when its lease expires or it times out, whichever comes first. The
+   * lease must have been added. A new leader restarts both durations, so no clock step can shorten them.
+   */
+  timer(
+    queue: string,
+    id: string,
+    lease: Lease,
+    timeoutMs: number | undefined,
+    monotonicMs: number,
+  ): JobTimer {
+    const { token, leaseMs, request = '' } = lease
+    const grant = this.#grants.get(request) ?? { startMs: monotonicMs }
+    grant.startMs ??= monotonicMs
+    const leftMs = grant.startMs + (timeoutMs ?? Number.POSITIVE_INFINITY) + TIMEOUT_GRACE_MS - monotonicMs
+    const command = { kind: 'expire', queue, id, token, leaseMs, isTimeout: leftMs <= leaseMs } as const
+    return expiryTimer(command, Math.max(0, Math.min(leaseMs, leftMs)))
   }
 
   /** Returns the IDs of the jobs and runs that a request still holds. */

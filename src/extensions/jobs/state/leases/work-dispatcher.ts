@@ -7,10 +7,12 @@ import {
 import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
 import type { DispatchCommand, JobReport, LeasedJob, ReportStatus } from '../job-commands.ts'
 import type { JobDecision, Steps } from '../job-decision.ts'
-import { jobRejection, queueNotFound } from '../job-queues.ts'
-import type { QueueMaintenance } from '../queue-maintenance.ts'
+import { jobRejection, queueNotFound } from '../job-rejections.ts'
+import { startCountMax, startEvents } from '../limits/start-limits.ts'
+import { LEASE_WATCH_MS, type QueueMaintenance } from '../queue-maintenance.ts'
+import type { QueueStore } from '../queue-store.ts'
+import { type ExpireCommand, expiryTimer, type Interruption } from './attempts.ts'
 import type { LeaseIndex } from './lease-index.ts'
-import type { ReportReceipts } from './report-receipts.ts'
 import type { Waiter, WaitingWorkers } from './waiting-workers.ts'
 import { Allowance, type WorkSource } from './work-source.ts'
 
@@ -21,30 +23,35 @@ import { Allowance, type WorkSource } from './work-source.ts'
 const STEP_COST_MAX = 500
 const RUN_COST = 50
 const WAITER_COST = 10
+/** How long after an outage a worker gets to send the reports that it could not deliver. */
+const RECONNECT_MS_MAX = 10_000
+
+/** The parts of a `JobMachine` that its dispatcher uses. */
+interface DispatcherParts<RunEvent> {
+  readonly runs: WorkSource<RunEvent>
+  readonly jobs: WorkSource
+  readonly queues: QueueStore
+  readonly maintenance: QueueMaintenance
+  readonly waiting: WaitingWorkers
+  readonly index: LeaseIndex
+}
 
 /** Connects workers with jobs and schedule runs. Runs are leased first, so a backlog cannot delay a schedule. */
 export class WorkDispatcher<RunEvent> {
   readonly #runs: WorkSource<RunEvent>
   readonly #jobs: WorkSource
+  readonly #queues: QueueStore
   readonly #maintenance: QueueMaintenance
   readonly #waiting: WaitingWorkers
   readonly #index: LeaseIndex
-  readonly #receipts: ReportReceipts
 
-  constructor(
-    runs: WorkSource<RunEvent>,
-    jobs: WorkSource,
-    maintenance: QueueMaintenance,
-    waiting: WaitingWorkers,
-    index: LeaseIndex,
-    receipts: ReportReceipts,
-  ) {
+  constructor({ runs, jobs, queues, maintenance, waiting, index }: DispatcherParts<RunEvent>) {
     this.#runs = runs
     this.#jobs = jobs
+    this.#queues = queues
     this.#maintenance = maintenance
     this.#waiting = waiting
     this.#index = index
-    this.#receipts = receipts
   }
 
   /** Leases available work to a queue's waiting workers, in arrival order. Call it after each change. */
@@ -89,9 +96,8 @@ export class WorkDispatcher<RunEvent> {
         command,
       })
     }
-    // A run keeps its lease if its schedule gets another target, so a report can succeed without a queue.
-    const exists = this.#jobs.hasQueue(queue) || this.#runs.hasQueue(queue)
-    if (!exists && statuses.every((status) => status === 'lease-lost'))
+    // A run keeps its lease if its queue is deleted, so a report can succeed without a queue.
+    if (this.#queues.get(queue) === undefined && statuses.every((status) => status === 'lease-lost'))
       return yield replyWith(requestId, queueNotFound(queue))
     if (take === undefined) return yield replyWith(requestId, { kind: 'polled', statuses, jobs: [] })
     const request = take.retryId === undefined ? take.id : JSON.stringify([queue, user, take.retryId])
@@ -112,20 +118,54 @@ export class WorkDispatcher<RunEvent> {
     yield replyWith(requestId, jobRejection('too-many-workers', detail))
   }
 
-  *#lease({ queue, user, take, request }: Waiter, context: ServiceContext): Steps<LeasedJob[], RunEvent> {
-    const lease = {
-      token: this.#index.lastToken + 1,
-      user,
-      owner: take.owner,
-      leaseMs: take.leaseMs,
-      request,
-    }
-    const allowance = new Allowance(take.countMax)
+  /** Leases as much work to a worker as it has requested and the queue's limits allow. */
+  *#lease(
+    { queue: name, user, take, request }: Waiter,
+    context: ServiceContext,
+  ): Steps<LeasedJob[], RunEvent> {
+    const queue = this.#queues.get(name)
+    if (queue === undefined || !(this.#jobs.hasWork(name) || this.#runs.hasWork(name))) return []
+    const { wallMs: startedMs } = context
+    const { owner, leaseMs, countMax } = take
+    const lease = { token: this.#index.lastToken + 1, user, owner, leaseMs, startedMs, request }
+    const allowance = new Allowance(
+      Math.min(countMax, startCountMax(queue, this.#runs.leasesOf(name).size, startedMs)),
+    )
     const leased: LeasedJob[] = []
     for (const source of [this.#runs, this.#jobs])
-      if (source.hasWork(queue)) leased.push(...(yield* source.lease(queue, lease, allowance, context)))
-    if (leased.length > 0) this.#index.allowWithdrawal(request, take.id)
+      if (allowance.count > 0 && source.hasWork(name))
+        leased.push(...(yield* source.lease(name, lease, allowance, context)))
+    if (leased.length === 0) {
+      const waitMs = queue.rates.rate_limit?.waitMs(0, startedMs) || allowance.retryMs
+      yield* this.#maintenance.sweepWithin(queue, waitMs, context)
+      return leased
+    }
+    this.#index.allowWithdrawal(request, take.id)
+    queue.stats.lastStartMs = context.monotonicMs
+    if (queue.rates.rate_limit)
+      yield {
+        events: startEvents(
+          queue,
+          'rate_limit',
+          leased.map(() => 0),
+          startedMs,
+        ),
+      }
+    yield* this.#maintenance.sweepWithin(queue, LEASE_WATCH_MS, context)
     return leased
+  }
+
+  /** Ends an attempt whose timer has fired, unless its worker has had no time to report since an outage. */
+  expire(command: ExpireCommand, context: ServiceContext): JobDecision<RunEvent> {
+    const { queue, id, token, leaseMs, isTimeout } = command
+    const outageEndMs = this.#maintenance.outageEndMs(queue, token) ?? Number.NEGATIVE_INFINITY
+    const leftMs = outageEndMs + Math.min(leaseMs, RECONNECT_MS_MAX) - context.monotonicMs
+    if (leftMs > 0) return timerOnly(expiryTimer(command, leftMs))
+    return this.sourceOf(id).expire(command, isTimeout ? 'timeout' : this.#lossOf(queue, token), context)
+  }
+
+  #lossOf(queue: string, token: number): Interruption {
+    return this.#maintenance.outageEndMs(queue, token) === null ? 'stall' : 'outage'
   }
 
   /** Renews and returns the leases that an earlier attempt at the same request took. */
@@ -158,13 +198,13 @@ export class WorkDispatcher<RunEvent> {
     const statuses = yield* this.#report(queue, user, reports, context)
     const needsReceipt = ({ id, action }: JobReport) =>
       action === 'complete' ? !this.sourceOf(id).retainsCompleted(queue) : action !== 'renew'
-    const earlierStatusOf = (report: JobReport) => this.#receipts.statusOf({ queue, user }, report)
+    const earlierStatusOf = (report: JobReport) => this.#queues.receipts.statusOf({ queue, user }, report)
     const accepted = reports
       .map((report, index) => [report, statuses[index]!] as const)
       .filter(
         ([report, status]) => status !== 'lease-lost' && needsReceipt(report) && !earlierStatusOf(report),
       )
-    if (accepted.length > 0) yield this.#receipts.add({ queue, user }, accepted)
+    if (accepted.length > 0) yield this.#queues.receipts.add({ queue, user }, accepted)
     return statuses.map((status, index) =>
       status === 'lease-lost' ? (earlierStatusOf(reports[index]!) ?? status) : status,
     )
@@ -177,9 +217,10 @@ export class WorkDispatcher<RunEvent> {
     context: ServiceContext,
   ): Steps<ReportStatus[], RunEvent> {
     const statuses: ReportStatus[] = []
+    const lossOf = (token: number) => this.#lossOf(queue, token)
     for (const [source, indexes] of groupBy(reports.keys(), (index) => this.sourceOf(reports[index]!.id))) {
       const own = indexes.map((index) => reports[index]!)
-      for (const [at, status] of (yield* source.report(queue, user, own, context)).entries())
+      for (const [at, status] of (yield* source.report(queue, user, own, lossOf, context)).entries())
         statuses[indexes[at]!] = status
     }
     return statuses

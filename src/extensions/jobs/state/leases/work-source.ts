@@ -1,6 +1,7 @@
 import type { ServiceContext } from '../../../../state-machine/service/service-machine.ts'
 import type { JobReport, LeasedJob, ReportStatus } from '../job-commands.ts'
 import type { JobDecision, Steps } from '../job-decision.ts'
+import type { ExpireCommand, Interruption } from './attempts.ts'
 import type { Lease } from './lease-index.ts'
 
 /** The maximum size of the payloads that one request leases. Any single payload is smaller. */
@@ -9,6 +10,8 @@ export const TAKE_BYTES_MAX = 1024 * 1024
 /** How much more work one request may lease. */
 export class Allowance {
   count: number
+  /** The time after which a group's rate limit allows more jobs than this request got. */
+  retryMs = Number.POSITIVE_INFINITY
   #bytes = TAKE_BYTES_MAX
 
   constructor(count: number) {
@@ -29,7 +32,8 @@ export class Allowance {
  * so no method may touch the work of another.
  */
 export interface WorkSource<RunEvent = never> {
-  hasQueue(queue: string): boolean
+  /** Returns the live leases on a queue's work, by job or run ID. */
+  leasesOf(queue: string): ReadonlyMap<string, Lease>
   hasWork(queue: string): boolean
   /** Leases the next available work. Requires `hasWork`. */
   lease(
@@ -42,13 +46,14 @@ export interface WorkSource<RunEvent = never> {
   describe(queue: string, id: string, context: ServiceContext): LeasedJob | undefined
   /** Returns whether completed work stays long enough to confirm a repeated report without a receipt. */
   retainsCompleted(queue: string): boolean
-  /** Applies a user's reports in order, and returns one status for each. */
+  /** Applies a user's reports in order, and returns one status for each. `lossOf` classifies an `abandon`. */
   report(
     queue: string,
     user: string | null,
     reports: readonly JobReport[],
+    lossOf: (token: number) => Interruption,
     context: ServiceContext,
   ): Steps<ReportStatus[], RunEvent>
-  /** Fails the current attempt, if `token` still holds the lease. */
-  expire(queue: string, id: string, token: number, context: ServiceContext): JobDecision<RunEvent>
+  /** Ends the current attempt, if the command's token still holds the lease. */
+  expire(command: ExpireCommand, cause: Interruption, context: ServiceContext): JobDecision<RunEvent>
 }

@@ -47,7 +47,7 @@ it('reports a conflicting change to an indirect dependency, and counts missed ru
   expect(stateOf('c').blockedReason).toEqual(BLOCKED)
   fixture.restart()
   fixture.pass(HOUR)
-  expect([...fixture.machine.samples('millrace_schedule_missed_total')]).toEqual([{ labels: {}, value: 2 }])
+  expect(fixture.samples('millrace_schedule_missed_total')).toEqual([{ labels: {}, value: 2 }])
   fixture.put('root', { pattern: '0 * * * *' })
   fixture.pass(HOUR)
   expect(stateOf('c')).toMatchObject({ blockedReason: null, schedule: { progress: { runs: 2, missed: 2 } } })

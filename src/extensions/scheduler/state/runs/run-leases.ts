@@ -2,11 +2,15 @@ import { NO_CHANGE, type ServiceContext } from '../../../../state-machine/servic
 import type { NamedTimers } from '../../../../state-machine/timers/named-timers.ts'
 import type { JobReport, LeasedJob, ReportStatus } from '../../../jobs/state/job-commands.ts'
 import type { JobDecision, JobTimer, Steps } from '../../../jobs/state/job-decision.ts'
+import { encodeValue } from '../../../jobs/state/job-values.ts'
 import {
   BLOCKED_RETRY_MS,
   cancelLeaseTimer,
+  type ExpireCommand,
   hasAttemptsLeft,
-  leaseTimer,
+  INTERRUPTION_ERRORS,
+  type Interruption,
+  isFree,
   repeatedReportStatus,
   retryDelayMs,
   SHORT_ERROR_LENGTH,
@@ -15,6 +19,7 @@ import {
 import { isHeldBy, type Lease, type LeaseIndex } from '../../../jobs/state/leases/lease-index.ts'
 import type { WaitingWorkers } from '../../../jobs/state/leases/waiting-workers.ts'
 import type { Allowance, WorkSource } from '../../../jobs/state/leases/work-source.ts'
+import type { QueueStore } from '../../../jobs/state/queue-store.ts'
 import type { ScheduleTarget } from '../../definition.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
 import type { ScheduleStore, StoredSchedule } from '../schedules/schedule-store.ts'
@@ -36,8 +41,6 @@ import {
 
 /** The maximum number of runs that one request leases. It bounds the size of their history records. */
 const TAKE_RUNS_MAX = 20
-const EXPIRED_ERROR =
-  'the lease expired because the worker did not renew it while processing the schedule run'
 
 type RunDecision = JobDecision<RunEvent>
 
@@ -45,13 +48,19 @@ type RunDecision = JobDecision<RunEvent>
 export class RunLeases implements WorkSource<RunEvent> {
   readonly #schedules: ScheduleStore
   readonly #runs: RunStore
+  readonly #queues: QueueStore
   readonly #timers: NamedTimers
   readonly #index: LeaseIndex
   readonly #waiting: WaitingWorkers
 
-  constructor({ schedules, runs, timers }: SchedulerStores, index: LeaseIndex, waiting: WaitingWorkers) {
+  constructor(
+    { schedules, runs, queues, timers }: SchedulerStores,
+    index: LeaseIndex,
+    waiting: WaitingWorkers,
+  ) {
     this.#schedules = schedules
     this.#runs = runs
+    this.#queues = queues
     this.#timers = timers
     this.#index = index
     this.#waiting = waiting
@@ -81,8 +90,8 @@ export class RunLeases implements WorkSource<RunEvent> {
     return { ...activated, events: [...others.map(runUpdatedEvent), ...activated.events] }
   }
 
-  hasQueue(worker: string): boolean {
-    return this.#schedules.targetsWorker(worker)
+  leasesOf(worker: string): ReadonlyMap<string, Lease> {
+    return this.#runs.leasesOf(worker)
   }
 
   retainsCompleted(): boolean {
@@ -93,19 +102,25 @@ export class RunLeases implements WorkSource<RunEvent> {
     return this.#runs.hasAvailable(worker)
   }
 
-  *lease(worker: string, lease: Lease, allowance: Allowance): Steps<LeasedJob[], RunEvent> {
+  *lease(
+    worker: string,
+    lease: Lease,
+    allowance: Allowance,
+    context: ServiceContext,
+  ): Steps<LeasedJob[], RunEvent> {
     const runs: WorkerRun[] = []
     for (const run of this.#runs.availableTo(worker)) {
       const bytes = Buffer.byteLength(JSON.stringify(this.#targetOf(run.id)))
       if (runs.length === TAKE_RUNS_MAX || !allowance.take(bytes)) break
       runs.push(withState(run, 'running', { ...lease, attempt: run.work.attempt + 1 }))
     }
-    yield { events: runs.map(runUpdatedEvent), timers: runs.map(runLeaseTimer) }
+    yield { events: runs.map(runUpdatedEvent) }
+    yield { events: [], timers: runs.map((run) => this.#leaseTimer(run, context)) }
     return runs.map(({ id }) => this.describe(worker, id)!)
   }
 
   describe(worker: string, id: string): LeasedJob | undefined {
-    const { worker: current, value = null, headers = {} } = this.#targetOf(id)
+    const { worker: current, value, headers = {} } = this.#targetOf(id)
     if (current !== worker) return undefined
     const { scheduledMs, work } = this.#runs.getWorkerRun(id)!
     const schedule = { id: scheduleIdOfRun(id), scheduledMs, headers }
@@ -113,7 +128,8 @@ export class RunLeases implements WorkSource<RunEvent> {
       id,
       token: work.token,
       attempt: work.attempt,
-      payload: { text: JSON.stringify(value) },
+      payload: { text: encodeValue(null, value ?? 'null') },
+      timeoutMs: this.#timeoutMsOf(worker),
       schedule,
     }
   }
@@ -122,6 +138,7 @@ export class RunLeases implements WorkSource<RunEvent> {
     worker: string,
     user: string | null,
     reports: readonly JobReport[],
+    lossOf: (token: number) => Interruption,
     context: ServiceContext,
   ): Steps<ReportStatus[], RunEvent> {
     const statuses: ReportStatus[] = []
@@ -131,21 +148,52 @@ export class RunLeases implements WorkSource<RunEvent> {
       else if (run.state !== 'running' || !isHeldBy(run.work, user, report.token))
         statuses.push(repeatedReportStatus(report, run.state === 'completed', run.work.reportedToken))
       else {
-        yield this.#applyReport(run, report, context)
+        yield this.#applyReport(run, report, lossOf, context)
         statuses.push(report.action === 'renew' && run.work.isCancelled ? 'stopping' : 'ok')
       }
     }
     return statuses
   }
 
-  expire(_worker: string, id: string, token: number, context: ServiceContext): RunDecision {
-    const run = this.#findLeasedRun(id, token)
-    return run === undefined ? NO_CHANGE : this.#failAttempt(run, EXPIRED_ERROR, context)
+  expire({ id, token }: ExpireCommand, cause: Interruption, context: ServiceContext): RunDecision {
+    const run = this.#runs.getWorkerRun(id)
+    return run?.state === 'running' && run.work.token === token
+      ? this.#interrupt(run, cause, context)
+      : NO_CHANGE
+  }
+
+  #interrupt(run: WorkerRun, cause: Interruption, context: ServiceContext): RunDecision {
+    const { stallCount = 0 } = run.work
+    if (!isFree(cause, stallCount, this.#scheduleOf(run.id).definition.retry))
+      return this.#failAttempt(run, INTERRUPTION_ERRORS[cause].error, context)
+    return this.#release(
+      withState(run, run.state, { stallCount: stallCount + Number(cause === 'stall') }),
+      0,
+      context,
+    )
+  }
+
+  /** Makes a run available again after `delayMs`, without using an attempt. */
+  #release(run: WorkerRun, delayMs: number, context: ServiceContext): RunDecision {
+    const released = withState(run, 'available', { attempt: run.work.attempt - 1, delayMs })
+    if (run.work.isCancelled) return this.#finishRun(released, 'cancelled', null, context)
+    const timers = [cancelLeaseTimer(run.id)]
+    if (delayMs === 0) return { events: [runUpdatedEvent(released)], timers }
+    return { ...postpone(released, context.wallMs + delayMs, run.work.error), timers }
+  }
+
+  #timeoutMsOf(worker: string): number | undefined {
+    return this.#queues.get(worker)?.stored.settings.timeout_ms
+  }
+
+  #leaseTimer({ id, work }: WorkerRun, { monotonicMs }: ServiceContext): JobTimer {
+    return this.#index.timer(work.worker, id, work, this.#timeoutMsOf(work.worker), monotonicMs)
   }
 
   #applyReport(
     run: WorkerRun,
-    { action, token, error, isRetryable }: JobReport,
+    { action, token, error = '', errorCause, isRetryable, delayMs = 0 }: JobReport,
+    lossOf: (token: number) => Interruption,
     context: ServiceContext,
   ): RunDecision {
     this.#index.confirm(run.work.request)
@@ -153,28 +201,33 @@ export class RunLeases implements WorkSource<RunEvent> {
     switch (action) {
       case 'renew':
         // The renewal is logged for failover: a new leader that has the event starts its lease timer no
-        // earlier than the renewal.
-        return { events: [runUpdatedEvent(run)], timers: [runLeaseTimer(run)] }
+        // earlier than the renewal. A cancelled run ends with its current lease.
+        return {
+          events: [runUpdatedEvent(run)],
+          timers: run.work.isCancelled ? [] : [this.#leaseTimer(run, context)],
+        }
       case 'complete':
         return this.#finishRun(reported, 'completed', null, context)
       case 'fail':
         return this.#failAttempt(
           reported,
-          this.#truncateIfOutOfMemory(run, truncateError(error)),
+          this.#truncateIfOutOfMemory(
+            run,
+            truncateError(errorCause ? `${error}\ncaused by: ${errorCause}` : error),
+          ),
           context,
           isRetryable,
         )
-      case 'release': {
-        const released = withState(run, 'available', { attempt: run.work.attempt - 1 })
-        if (run.work.isCancelled) return this.#finishRun(released, 'cancelled', null, context)
-        return { events: [runUpdatedEvent(released)], timers: [cancelLeaseTimer(run.id)] }
-      }
+      case 'release':
+        return this.#release(run, delayMs, context)
+      case 'abandon':
+        return this.#interrupt(run, lossOf(token), context)
     }
   }
 
   /** Returns the timers that restart every lease with its full duration on a new leader. */
-  resume(): JobTimer[] {
-    return Array.from(this.#runs.running(), runLeaseTimer)
+  resume(context: ServiceContext): JobTimer[] {
+    return Array.from(this.#runs.running(), (run) => this.#leaseTimer(run, context))
   }
 
   /** Handles a run's timer: starts the next attempt, or ends the run if its deadline has passed. */
@@ -203,8 +256,8 @@ export class RunLeases implements WorkSource<RunEvent> {
     const events: RunEvent[] = []
     for (const run of this.#runs.runsOf(id)) {
       if (!isActiveRun(run)) continue
-      const { attempt, retryMs, deadlineMs } = run.work
-      const retryMsMax = wallMs + Math.max(BLOCKED_RETRY_MS, retryDelayMs(attempt, definition.retry))
+      const { attempt, retryMs, deadlineMs, delayMs = 0 } = run.work
+      const retryMsMax = wallMs + Math.max(BLOCKED_RETRY_MS, delayMs, retryDelayMs(attempt, definition.retry))
       const deadlineMsMax = wallMs + (definition.deadline_ms ?? Number.POSITIVE_INFINITY)
       const isLate = (retryMs ?? 0) > retryMsMax || (deadlineMs ?? 0) > deadlineMsMax
       if (!isLate) continue
@@ -223,11 +276,6 @@ export class RunLeases implements WorkSource<RunEvent> {
     return fits ? error : truncateError(error, SHORT_ERROR_LENGTH)
   }
 
-  #findLeasedRun(id: string, token: number): WorkerRun | undefined {
-    const run = this.#runs.getWorkerRun(id)
-    return run?.state === 'running' && run.work.token === token ? run : undefined
-  }
-
   #scheduleOf(runId: string): StoredSchedule {
     return this.#schedules.get(scheduleIdOfRun(runId))!
   }
@@ -244,7 +292,7 @@ export class RunLeases implements WorkSource<RunEvent> {
     const { attempt, deadlineMs, isCancelled } = run.work
     if (isCancelled) return this.#finishRun(run, 'cancelled', error, context)
     const { retry } = this.#scheduleOf(run.id).definition
-    const retryMs = context.wallMs + retryDelayMs(attempt, retry)
+    const retryMs = context.wallMs + retryDelayMs(attempt, retry, context.random())
     if (!isRetryable || !hasAttemptsLeft(attempt, retry) || (deadlineMs !== null && retryMs >= deadlineMs))
       return this.#finishRun(run, 'failed', error, context)
     return { ...postpone(run, retryMs, error), timers: [cancelLeaseTimer(run.id)] }
@@ -304,10 +352,6 @@ function postpone(run: WorkerRun, retryMs: number, error: string | null): RunDec
 
 function runUpdatedEvent(run: WorkerRun): RunEvent {
   return { kind: 'run-updated', schedule: scheduleIdOfRun(run.id), run }
-}
-
-function runLeaseTimer({ id, work }: WorkerRun): JobTimer {
-  return leaseTimer(work.worker, id, work)
 }
 
 function withState(run: WorkerRun, state: RunState, change: Partial<WorkerRun['work']>): WorkerRun {

@@ -59,6 +59,10 @@ export function runEffect(
   return isBlocked ? OUTBOX_FULL_REASON : effect
 }
 
+export function missingQueueReason(queue: string): string {
+  return `target queue ${queue} does not exist: create it first`
+}
+
 /** Returns why a schedule cannot write to its target topic or dead-letter topic, or null if it can. */
 export function checkTargetTopics(
   { id, definition, owner }: NamedSchedule,

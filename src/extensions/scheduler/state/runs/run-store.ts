@@ -47,6 +47,10 @@ interface WorkState extends Lease {
   readonly priority: number
   /** The number of attempts started so far. */
   readonly attempt: number
+  /** The number of lost leases that used no attempt. */
+  readonly stallCount?: number
+  /** The duration of the latest snooze. */
+  readonly delayMs?: number
   /** The token of the last accepted `complete` or `fail`. */
   readonly reportedToken?: number
   /** Whether the worker has been signalled to stop. */
@@ -100,6 +104,7 @@ interface RunList {
   readonly byteLength: number
 }
 
+const NO_LEASES: ReadonlyMap<string, Lease> = new Map()
 const EMPTY_RUN_LIST: RunList = createRunList([])
 
 /** The in-memory store of each schedule's unfinished runs and most recently finished runs. */
@@ -108,6 +113,8 @@ export class RunStore {
   readonly #runs = new StateMap<string, RunList>()
   /** The queue of runs that can be leased, for each worker group. The entries come from `queueKeyOf`. */
   readonly #available = new Map<string, SortedStringSet>()
+  /** The leases of the running runs, by worker group and run ID. */
+  readonly #leases = new Map<string, Map<string, Lease>>()
   /** The pending timer of each run, by run ID. */
   readonly #timerIds = new Map<string, number>()
   readonly #leaseIndex: LeaseIndex
@@ -150,6 +157,10 @@ export class RunStore {
   getWorkerRun(id: string): WorkerRun | undefined {
     const run = this.get(id)
     return run?.work === undefined ? undefined : (run as WorkerRun)
+  }
+
+  leasesOf(worker: string): ReadonlyMap<string, Lease> {
+    return this.#leases.get(worker) ?? NO_LEASES
   }
 
   hasAvailable(worker: string): boolean {
@@ -234,8 +245,11 @@ export class RunStore {
       run !== null && isActiveRun(run) ? run : null,
     )
     this.#leaseIndex.observeToken(after?.work?.token ?? 0)
-    if (activeBefore?.state === 'running') this.#leaseIndex.remove(activeBefore.id, activeBefore.work)
-    if (activeAfter?.state === 'running') this.#leaseIndex.add(activeAfter.id, activeAfter.work)
+    const [leased, stillLeased] = [activeBefore, activeAfter].map((run) =>
+      run?.state === 'running' ? run : null,
+    )
+    // A renewal keeps its entries, and with them the start of its timeout.
+    if (leased?.work.token !== stillLeased?.work.token) this.#replaceLease(leased, stillLeased)
     if (activeBefore?.state === 'available') {
       const queue = this.#available.get(activeBefore.work.worker)!
       queue.delete(queueKeyOf(activeBefore))
@@ -247,6 +261,18 @@ export class RunStore {
     }
     const [oldMs, wakeMs] = [before, after].map((run) => (run ? runWakeTimeMs(run) : null))
     if (oldMs !== wakeMs) this.#setTimer((after ?? before)!.id, wakeMs ?? null)
+  }
+
+  #replaceLease(before?: WorkerRun | null, after?: WorkerRun | null): void {
+    if (before) {
+      this.#leaseIndex.remove(before.id, before.work)
+      const leases = this.#leases.get(before.work.worker)!
+      if (leases.delete(before.id) && leases.size === 0) this.#leases.delete(before.work.worker)
+    }
+    if (after) {
+      this.#leaseIndex.add(after.id, after.work)
+      getOrCreate(this.#leases, after.work.worker, () => new Map()).set(after.id, after.work)
+    }
   }
 
   /** Sets the timers of a schedule's unfinished runs again, because `leadMs` may have grown. */

@@ -10,7 +10,7 @@ beforeEach(() => {
 })
 
 const at = (ms: number) => `@at ${new Date(ms).toISOString()}`
-const metric = (name: string) => [...fixture.machine.samples(`millrace_schedule_${name}_total`)][0]!.value
+const metric = (name: string) => fixture.samples(`millrace_schedule_${name}_total`)[0]!.value
 
 it.each([
   [at(NOON), NOON],

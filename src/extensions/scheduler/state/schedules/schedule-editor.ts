@@ -11,7 +11,12 @@ import {
   scheduleNotFound,
 } from '../commands.ts'
 import { validateDependencyGraph } from '../dag/dependencies.ts'
-import { checkTargetTopics, describeSchedule, scheduleDenialReason } from '../runs/run-output.ts'
+import {
+  checkTargetTopics,
+  describeSchedule,
+  missingQueueReason,
+  scheduleDenialReason,
+} from '../runs/run-output.ts'
 import { formatRunTime, runIdOf } from '../runs/run-record.ts'
 import type { RunStarter } from '../runs/run-starter.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
@@ -85,6 +90,9 @@ export class ScheduleEditor {
         scheduleDenialReason(named, context.denialOf) === null ? checkTargetTopics(named, context) : null
       if (targetError !== null)
         return reject(requestId, 'invalid-target', `schedule ${named.id}: ${targetError}`)
+      const { worker } = named.definition.target
+      if (worker !== undefined && this.#stores.queues.get(worker) === undefined)
+        return reject(requestId, 'invalid-target', `schedule ${named.id}: ${missingQueueReason(worker)}`)
       const stored = this.#toStoredSchedule(named, existing, context)
       const schedule = resolvePastRun(stored, existing, this.#stores.parsedSchedules, calendarMsOf(context))
       if (typeof schedule === 'string') return reject(requestId, 'bad-request', schedule)

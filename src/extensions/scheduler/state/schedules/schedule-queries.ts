@@ -6,7 +6,7 @@ import {
   type ScheduleState,
   scheduleNotFound,
 } from '../commands.ts'
-import { describeSchedule } from '../runs/run-output.ts'
+import { describeSchedule, missingQueueReason } from '../runs/run-output.ts'
 import { isActiveRun } from '../runs/run-store.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
 import type { StoredSchedule } from './schedule-store.ts'
@@ -36,7 +36,10 @@ export function querySchedules(
 }
 
 function describe(stores: SchedulerStores, schedule: StoredSchedule, context: ServiceContext): ScheduleState {
-  const state = describeSchedule(schedule, context, stores.dependencyChecker)
+  let state = describeSchedule(schedule, context, stores.dependencyChecker)
+  const { worker } = schedule.definition.target
+  if (state.blockedReason === null && worker !== undefined && stores.queues.get(worker) === undefined)
+    state = { ...state, blockedReason: missingQueueReason(worker) }
   const lastRun = stores.runs
     .runsOf(schedule.id)
     .findLast((run) => !isActiveRun(run) || run.work?.error != null)

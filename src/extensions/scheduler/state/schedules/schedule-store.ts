@@ -1,5 +1,4 @@
 import { textBytes } from '../../../../base/byte-account.ts'
-import { addTo } from '../../../../base/collections.ts'
 import type { MemoryAccount, MemoryPool } from '../../../../base/memory-pool.ts'
 import type { PageRequest } from '../../../../base/page-collector.ts'
 import { SortedStringSet } from '../../../../base/sorted-string-set.ts'
@@ -181,8 +180,6 @@ export class ScheduleStore {
   readonly #timers: NamedTimers
   readonly #entries = new StateMap<string, Entry>()
   readonly #names = new SortedStringSet()
-  /** The number of schedules that target each worker queue. */
-  readonly #workerTargets = new Map<string, number>()
   /** The index from each schedule to the schedules that depend on it. */
   readonly dependents = new DependencyGraph()
 
@@ -198,10 +195,6 @@ export class ScheduleStore {
   /** Returns the schedule names in sorted order, starting at `first`. */
   namesFrom(first: string): Iterable<string> {
     return this.#names.from(first)
-  }
-
-  targetsWorker(worker: string): boolean {
-    return this.#workerTargets.has(worker)
   }
 
   *all(): Iterable<StoredSchedule> {
@@ -258,10 +251,9 @@ export class ScheduleStore {
       this.#setEntry({ ...existing.schedule, progress: event.progress }, existing.byteLength)
   }
 
-  /** Counts a schedule towards its owner's memory and its worker queue, or stops counting it. */
+  /** Counts a schedule towards its owner's memory, or stops counting it. */
   #charge({ schedule, byteLength }: Omit<Entry, 'timerId'>, sign: 1 | -1): void {
-    const { id, owner, definition } = schedule
-    if (definition.target.worker !== undefined) addTo(this.#workerTargets, definition.target.worker, sign)
+    const { id, owner } = schedule
     this.#memory.of(owner?.name).add(sign * byteLength)
     this.#runMemoryOf(schedule).add(sign * (this.#runBytes.get(id) ?? 0))
   }

@@ -1,0 +1,168 @@
+import { sumBy } from '../../../base/collections.ts'
+import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
+import { defineRoute } from '../../../endpoint/define-route.ts'
+import { failWith } from '../../../endpoint/http-problem.ts'
+import { jsonResponse } from '../../../endpoint/http-route.ts'
+import type { FieldsOf } from '../../../endpoint/json-schemas.ts'
+import type { JobScan, StoredJob } from '../state/job-commands.ts'
+import { SCAN_BYTES_MAX } from '../state/job-queries.ts'
+import { jobNumberOfId } from '../state/job-row.ts'
+import { type AttemptRecord, decodeValue, type JobHeader } from '../state/job-values.ts'
+import { formatTime, jobText, rawJsonResponse } from './job-json.ts'
+import {
+  BULK_ACTION_SCHEMA,
+  BULK_RESULT_SCHEMA,
+  JOB_ERRORS_SCHEMA,
+  type JOB_FILTER,
+  JOB_PAGE_SCHEMA,
+  JOBS_QUERY,
+} from './job-schemas.ts'
+import { jobProblem } from './problems.ts'
+import { type QueueRequest, queueAccess } from './queue-access.ts'
+import type { QueueFacade } from './queue-facade.ts'
+
+/** The maximum number of scan steps per request: 2 million rows, or the values of 10,000 jobs. */
+const STEPS_MAX = 20
+/** The number of jobs that one step of a text search or bulk action handles. */
+const STEP_JOBS = 500
+/** Larger than every job number. */
+const NUMBER_END = 2 ** 46
+
+type Filter = FieldsOf<typeof JOB_FILTER> & { readonly cursor: string }
+
+const listJobs = defineRoute('GET', '/v1/queues/:queue/jobs', {
+  ...queueAccess('read'),
+  query: JOBS_QUERY,
+  responseSchemas: { 200: JOB_PAGE_SCHEMA },
+  async handle(request, queues: QueueFacade) {
+    const { limit } = request.query
+    const { jobs, next } = await findJobs(queues, request, request.query, { limit, values: 'errors' })
+    const texts = jobs.map((job) => jobText(request.parameters.queue, job))
+    return rawJsonResponse({ next: next && `0-${next}` }, { jobs: `[${texts.join()}]` })
+  },
+})
+
+const changeJobs = defineRoute('POST', '/v1/queues/:queue/job-actions', {
+  // The counts reveal what the payloads contain.
+  ...queueAccess('read'),
+  body: BULK_ACTION_SCHEMA,
+  responseSchemas: { 200: BULK_RESULT_SCHEMA },
+  extraPermissions: ({ body, parameters }) => [
+    { operation: body.action === 'delete' ? 'delete' : 'write', type: 'queue', name: parameters.queue },
+  ],
+  async handle(request, queues: QueueFacade) {
+    const { action, state } = request.body
+    const found = await findJobs(queues, request, request.body, { limit: STEP_JOBS, isOldestFirst: true })
+    const ids = found.jobs.map(({ job }) => job.id)
+    const command = {
+      kind: 'change-jobs',
+      ...request.parameters,
+      action,
+      ids,
+      state,
+      next: found.next,
+    } as const
+    // The position is part of the reply, so a retry with an Idempotency-Key continues at the right job.
+    const { changedCount, skippedCount, next } = await queues.submit(command, 'jobs-changed', request)
+    return jsonResponse(200, {
+      changed: changedCount,
+      skipped: skippedCount,
+      remaining: next === null ? 0 : found.unscannedCount,
+      next: next === null ? null : `${next}-${found.before}`,
+    })
+  },
+})
+
+const listJobErrors = defineRoute('GET', '/v1/queues/:queue/job-errors', {
+  ...queueAccess('read'),
+  responseSchemas: { 200: JOB_ERRORS_SCHEMA },
+  async handle(request, queues: QueueFacade) {
+    const reply = await queues.query({ kind: 'list-errors', ...request.parameters }, 'errors', request)
+    const errors = reply.errors.map(({ job, last, count }) => {
+      const [{ errorType = '', error = '' }] = decodeValue<AttemptRecord>(last?.text)
+      return { error_type: errorType, count, error, job_id: job.id, failed_at: formatTime(job.endedMs!) }
+    })
+    return jsonResponse(200, { errors, other: reply.failedCount - sumBy(errors, ({ count }) => count) })
+  },
+})
+
+/** The HTTP routes that find jobs by a filter. */
+export const SEARCH_ROUTES = { listJobs, listJobErrors, changeJobs }
+
+/**
+ * Scans a queue in steps, until it has found `limit` jobs or done the work that one request may. `next` is the
+ * number of the last scanned job, and `before` excludes the jobs that are enqueued after the scan has started.
+ */
+async function findJobs(
+  queues: QueueFacade,
+  request: QueueRequest,
+  filter: Filter,
+  options: Pick<JobScan, 'limit' | 'values' | 'isOldestFirst'>,
+) {
+  const { search: text, id, state, error_type: errorType, cursor } = filter
+  const [sinceMs, untilMs] = [parseTime('since', filter.since), parseTime('until', filter.until)]
+  const query = {
+    kind: 'list-jobs',
+    ...request.parameters,
+    ...options,
+    id,
+    state,
+    errorType,
+    sinceMs,
+    untilMs,
+  } as const
+  let [after = 0, before = NUMBER_END] = cursor === '' ? [] : cursor.split('-').map(Number)
+  const jobs: StoredJob[] = []
+  let bytes = 0
+  for (let stepCount = 1; ; stepCount++) {
+    const freeCount = options.limit - jobs.length
+    const step =
+      text === undefined ? { limit: freeCount } : ({ limit: STEP_JOBS, values: 'results' } as const)
+    const page = await queues.query({ ...query, ...step, after, before }, 'jobs', request)
+    const matches = text === undefined ? page.jobs : page.jobs.filter((job) => containsText(job, text))
+    jobs.push(...matches.slice(0, freeCount))
+    bytes += sumBy(matches, ({ payload, last }) => (payload?.text?.length ?? 0) + (last?.text?.length ?? 0))
+    const next = matches.length > freeCount ? jobNumberOfId(jobs.at(-1)!.job.id) : page.next
+    before = Math.min(before, page.newest + 1)
+    if (
+      next === null ||
+      jobs.length === options.limit ||
+      bytes >= SCAN_BYTES_MAX / 2 ||
+      stepCount === STEPS_MAX
+    )
+      return { jobs, next, before, unscannedCount: page.unscannedCount }
+    if (options.isOldestFirst) after = next
+    else before = next
+    await new TimeSlice(queues.port.environment!).next()
+  }
+}
+
+function parseTime(name: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  return parseRfc3339(text) ?? failWith(jobProblem('bad-request', `${name} must ${TIMESTAMP_REQUIREMENT}`))
+}
+
+function containsText({ payload, last }: StoredJob, text: string): boolean {
+  const [{ group, traceparent }, payloadText] = decodeValue<JobHeader>(payload?.text)
+  const [{ error, errorType, errorCause, errorStack }, result] = decodeValue<AttemptRecord>(last?.text)
+  const parts = [
+    unescapeJson(payloadText),
+    unescapeJson(result),
+    group,
+    traceparent,
+    error,
+    errorType,
+    errorCause,
+    errorStack,
+  ]
+  const lowerCase = text.toLowerCase()
+  return parts.some((part) => part?.toLowerCase().includes(lowerCase))
+}
+
+/** Replaces the optional escapes in JSON text, which some serializers use for all non-ASCII characters. */
+function unescapeJson(json: string): string {
+  return json.replace(/(?:\\u[0-9a-fA-F]{4}|\\\/)+|\\\\/g, (escapes) =>
+    escapes === '\\\\' ? escapes : JSON.parse(`"${escapes}"`),
+  )
+}

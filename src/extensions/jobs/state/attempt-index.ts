@@ -1,0 +1,88 @@
+import { jobNumberOfKey, payloadKey, slotOfKey } from './job-values.ts'
+import { SortedRows } from './sorted-rows.ts'
+
+/** The location of an attempt's record or progress on disk. */
+export interface AttemptValue {
+  readonly key: number
+  readonly offset: number
+  /** The size of the value. In an event, 0 removes the value. */
+  readonly bytes: number
+  /** A keyed hash of the error type, or 0 if the value has no error. */
+  readonly errorHash: number
+}
+
+/** Layout of a row: job number (6 bytes), slot (1), offset (6), size (3), error hash (4). */
+const ROW_BYTES = 20
+const KEY = Buffer.alloc(7)
+/** The memory of a row, including the unused space in its block. */
+const VALUE_MEMORY_BYTES = 22
+
+export function encodeAttemptValues(values: readonly AttemptValue[]): Buffer {
+  const rows = Buffer.allocUnsafe(values.length * ROW_BYTES)
+  let at = 0
+  for (const { key, offset, bytes, errorHash } of values) {
+    rows.set(rowKey(key), at)
+    rows.writeUIntBE(offset, at + 7, 6)
+    rows.writeUIntBE(bytes, at + 13, 3)
+    rows.writeInt32BE(errorHash, at + 16)
+    at += ROW_BYTES
+  }
+  return rows
+}
+
+/** Finds the attempt history of a queue's jobs on disk. A job that never ran has no rows here. */
+export class AttemptIndex {
+  readonly #rows = new SortedRows(KEY.length, ROW_BYTES)
+  memoryBytes = 0
+  diskBytes = 0
+
+  get(key: number): AttemptValue | undefined {
+    return this.#rows.get(rowKey(key), decodeRow)
+  }
+
+  of(number: number): AttemptValue[] {
+    return this.#rows.range(rowKey(payloadKey({ number })), 6, Number.POSITIVE_INFINITY, decodeRow)
+  }
+
+  setOffset(key: number, offset: number): void {
+    this.#rows.get(rowKey(key), (rows, at) => rows.writeUIntBE(offset, at + 7, 6))
+  }
+
+  /** Applies the output of `encodeAttemptValues`. */
+  apply(rows: Buffer): void {
+    for (let at = 0; at < rows.length; at += ROW_BYTES) {
+      const { key, bytes } = decodeRow(rows, at)
+      const before = this.get(key)
+      if (before !== undefined) this.#remove(before)
+      if (bytes === 0) continue
+      this.#rows.set(rows.subarray(at, at + ROW_BYTES))
+      this.memoryBytes += VALUE_MEMORY_BYTES
+      this.diskBytes += bytes
+    }
+  }
+
+  removeJob(number: number): void {
+    for (const value of this.of(number)) this.#remove(value)
+  }
+
+  #remove({ key, bytes }: AttemptValue): void {
+    this.#rows.delete(rowKey(key))
+    this.memoryBytes -= VALUE_MEMORY_BYTES
+    this.diskBytes -= bytes
+  }
+}
+
+function rowKey(key: number): Buffer {
+  KEY.writeUIntBE(jobNumberOfKey(key), 0, 6)
+  KEY[6] = slotOfKey(key)
+  return KEY
+}
+
+function decodeRow(rows: Buffer, at: number): AttemptValue {
+  return {
+    key: payloadKey({ number: rows.readUIntBE(at, 6) }) + rows[at + 6]!,
+    offset: rows.readUIntBE(at + 7, 6),
+    bytes: rows.readUIntBE(at + 13, 3),
+    errorHash: rows.readInt32BE(at + 16),
+  }
+}

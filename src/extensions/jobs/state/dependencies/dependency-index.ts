@@ -1,0 +1,78 @@
+import { isFinished, type Job } from '../job-row.ts'
+import { SortedRows } from '../sorted-rows.ts'
+
+/** The numbers of a job and of the jobs that it depends on. */
+export type JobDependencies = readonly [dependent: number, dependencies: readonly number[]]
+
+/** The memory of one dependency: two rows, and an entry in a work list. */
+export const DEPENDENCY_BYTES = 70
+/** Layout: two job numbers of 6 bytes. */
+const PAIR = Buffer.alloc(12)
+
+/**
+ * The dependencies between the jobs of one queue. A job keeps its dependencies until it completes or is removed,
+ * so that it can be retried.
+ */
+export class DependencyIndex {
+  readonly #byDependent = new SortedRows(PAIR.length)
+  readonly #byDependency = new SortedRows(PAIR.length)
+  /** The jobs that may have to start, end, be unpinned or lose their dependencies. */
+  readonly unchecked = new Set<number>()
+  /** The finished jobs whose dependents must be checked, each with the last dependent that was. */
+  readonly finished = new Map<number, number>()
+  size = 0
+
+  get hasWork(): boolean {
+    return this.unchecked.size + this.finished.size > 0
+  }
+
+  dependenciesOf(number: number, countMax = Number.POSITIVE_INFINITY): number[] {
+    return this.size === 0 ? [] : this.#byDependent.range(pair(number, 0), 6, countMax, secondOf)
+  }
+
+  /** Returns up to `countMax` of a job's dependents that have a number above `after`. */
+  dependentsOf(number: number, countMax: number, after = 0): number[] {
+    return this.size === 0 ? [] : this.#byDependency.range(pair(number, after + 1), 6, countMax, secondOf)
+  }
+
+  hasDependents(number: number): boolean {
+    return this.dependentsOf(number, 1).length > 0
+  }
+
+  /** Replaces the dependencies of a job. */
+  set([dependent, dependencies]: JobDependencies): void {
+    for (const dependency of this.dependenciesOf(dependent)) {
+      this.#byDependent.delete(pair(dependent, dependency))
+      this.#byDependency.delete(pair(dependency, dependent))
+      this.size--
+      if (!this.hasDependents(dependency)) this.unchecked.add(dependency)
+    }
+    for (const dependency of dependencies) {
+      this.#byDependent.set(pair(dependent, dependency))
+      this.#byDependency.set(pair(dependency, dependent))
+      this.size++
+    }
+  }
+
+  /** Updates the work lists for a job's new row. */
+  onChanged(job: Job): void {
+    const { number, stage } = job
+    if (stage === 'blocked' || stage === 'pinned') this.unchecked.add(number)
+    else if (this.size === 0) this.unchecked.delete(number)
+    else if (isFinished(job)) {
+      if (this.hasDependents(number)) this.finished.set(number, 0)
+      if (this.dependenciesOf(number, 1).length > 0) this.unchecked.add(number)
+      else this.unchecked.delete(number)
+    }
+  }
+}
+
+function pair(first: number, second: number): Buffer {
+  PAIR.writeUIntBE(first, 0, 6)
+  PAIR.writeUIntBE(second, 6, 6)
+  return PAIR
+}
+
+function secondOf(rows: Buffer, at: number): number {
+  return rows.readUIntBE(at + 6, 6)
+}

@@ -1,0 +1,71 @@
+import type { JobChanges } from '../job-changes.ts'
+import type { JobState } from '../job-commands.ts'
+import { availableIn, type Job, jobIdOf, STATE_OF_STAGE } from '../job-row.ts'
+
+/** The work of one step, counted in dependencies. It takes a few milliseconds. */
+const STEP_COST_MAX = 5_000
+const JOB_COST = 20
+
+/** Checks some of the jobs in a queue's dependency work lists. */
+export function resolveDependencies(changes: JobChanges): void {
+  const { unchecked, finished } = changes.queue.jobs.dependencies
+  let cost = 0
+  for (const [number, after] of finished) {
+    const dependents = changes.queue.jobs.dependencies.dependentsOf(number, STEP_COST_MAX / JOB_COST, after)
+    for (const dependent of dependents) {
+      cost += check(dependent, changes)
+      finished.set(number, dependent)
+      if (cost >= STEP_COST_MAX) return
+    }
+    finished.delete(number)
+  }
+  for (const number of unchecked) {
+    unchecked.delete(number)
+    cost += check(number, changes)
+    if (cost >= STEP_COST_MAX) return
+  }
+}
+
+/**
+ * Returns what a job's dependencies allow: `completed` if all have completed, and `blocked` if it must wait.
+ * Otherwise, the state is the one that the job inherits, and `reason` names the dependency.
+ */
+export function dependencyState(
+  dependencies: readonly number[],
+  changes: JobChanges,
+): { readonly state: JobState; readonly reason?: string } {
+  let isBlocked = false
+  for (const number of dependencies) {
+    const state = STATE_OF_STAGE[changes.stageOf(number)]
+    if (state === null)
+      return { state: 'failed', reason: 'one of its dependencies has expired or was deleted' }
+    if (state === 'failed' || state === 'cancelled')
+      return { state, reason: `its dependency ${jobIdOf(changes.get(number)!)} is ${state}` }
+    isBlocked ||= state !== 'completed'
+  }
+  return { state: isBlocked ? 'blocked' : 'completed' }
+}
+
+/** Brings one job in line with its dependencies and dependents, and returns the cost of that. */
+function check(number: number, changes: JobChanges): number {
+  const index = changes.queue.jobs.dependencies
+  const stage = changes.stageOf(number)
+  const dependencies = index.dependenciesOf(number)
+  const state = STATE_OF_STAGE[stage]
+  if (stage === 'blocked') unblock(changes.get(number)!, dependencies, changes)
+  else if (dependencies.length > 0 && (state === 'completed' || state === null))
+    changes.setDependencies(number, [])
+  if (stage === 'pinned' && !index.hasDependents(number))
+    changes.set({ ...changes.get(number)!, stage: 'completed' })
+  return JOB_COST + dependencies.length
+}
+
+function unblock(job: Job, dependencies: readonly number[], changes: JobChanges): void {
+  const { wallMs } = changes
+  const { state, reason } = dependencyState(dependencies, changes)
+  if (state === 'completed') changes.set(availableIn(job, Math.max(0, job.atMs - wallMs), wallMs))
+  if (state !== 'failed' && state !== 'cancelled') return
+  const errorType = state === 'failed' ? 'DependencyFailed' : 'DependencyCancelled'
+  const error = `the job did not start, because ${reason}`
+  changes.finish(changes.addRecord(job, undefined, state, { error, errorType }), state)
+}

@@ -1,0 +1,93 @@
+import { replyWith } from '../../../state-machine/service/service-machine.ts'
+import { dependencyState } from './dependencies/resolve-dependencies.ts'
+import type { JobChanges } from './job-changes.ts'
+import type { JobAction, JobCommand } from './job-commands.ts'
+import type { JobDecision } from './job-decision.ts'
+import { summarize } from './job-queries.ts'
+import { jobNotFound, jobRejection } from './job-rejections.ts'
+import {
+  availableIn,
+  isFinished,
+  isRunning,
+  type Job,
+  jobIdOf,
+  jobNumberOfId,
+  STATE_OF_STAGE,
+} from './job-row.ts'
+import { cancelLeaseTimer } from './leases/attempts.ts'
+import { GROUPS_MAX } from './limits/job-groups.ts'
+
+/** A bulk action ends its step after it has checked this many dependencies. */
+const STEP_DEPENDENCIES_MAX = 10_000
+
+/** Each function applies an operator's action to a job, or returns why the job's state does not allow it. */
+const ACTIONS: Record<JobAction, (job: Job, changes: JobChanges) => string | null> = {
+  retry(job, changes) {
+    const state = STATE_OF_STAGE[job.stage]
+    if (state !== 'failed' && state !== 'cancelled') return 'only a failed or cancelled job can be retried'
+    const { groups, dependencies } = changes.queue.jobs
+    if (groups.isNew(job.group) && groups.size >= GROUPS_MAX)
+      return `at most ${GROUPS_MAX} groups can have unfinished jobs`
+    const upstream = dependencyState(dependencies.dependenciesOf(job.number), changes)
+    if (upstream.reason !== undefined) return `it cannot start, because ${upstream.reason}`
+    const retried = availableIn({ ...job, attempt: 0, stallCount: 0 }, 0, changes.wallMs)
+    changes.set(upstream.state === 'blocked' ? { ...retried, stage: 'blocked' } : retried)
+    return null
+  },
+  cancel(job, changes) {
+    if (isRunning(job)) changes.set({ ...job, stage: 'stopping' })
+    else if (!isFinished(job)) changes.finish(job, 'cancelled')
+    else if (job.stage !== 'cancelled') return 'only an unfinished job can be cancelled'
+    return null
+  },
+  promote(job, changes) {
+    if (job.stage !== 'delayed') return 'only a delayed job can be promoted'
+    changes.set(availableIn(job, 0, changes.wallMs))
+    return null
+  },
+  delete(job, changes) {
+    if (isRunning(job)) changes.timers.push(cancelLeaseTimer(jobIdOf(job)))
+    changes.set({ ...job, stage: 'removed', payloadBytes: 0 })
+    return null
+  },
+}
+
+/** Applies an operator's action to one job. */
+export function changeJob(
+  changes: JobChanges,
+  command: Extract<JobCommand, { kind: 'change-job' }>,
+  requestId: number,
+): JobDecision {
+  const { id, action } = command
+  const job = changes.find(id)
+  if (job === undefined) return replyWith(requestId, jobNotFound(command))
+  const conflict = ACTIONS[action](job, changes)
+  if (conflict !== null) {
+    const detail = `job ${id} is ${STATE_OF_STAGE[job.stage]}: ${conflict}`
+    return replyWith(requestId, jobRejection('job-state-conflict', detail))
+  }
+  const reply = { kind: 'job-changed', job: summarize(changes.queue, changes.find(id) ?? job) } as const
+  return { ...changes.toDecision(), replies: [{ requestId, reply }] }
+}
+
+/** Applies an operator's action to many jobs, oldest first, so that a job is retried before its dependents. */
+export function changeJobs(
+  changes: JobChanges,
+  { ids, action, state, next }: Extract<JobCommand, { kind: 'change-jobs' }>,
+  requestId: number,
+): JobDecision {
+  let doneCount = 0
+  for (let cost = 0; doneCount < ids.length && cost < STEP_DEPENDENCIES_MAX; doneCount++) {
+    const job = changes.find(ids[doneCount]!)
+    if (job === undefined || (state !== undefined && STATE_OF_STAGE[job.stage] !== state)) continue
+    ACTIONS[action](job, changes)
+    cost += changes.queue.jobs.dependencies.dependenciesOf(job.number).length
+  }
+  const reply = {
+    kind: 'jobs-changed',
+    changedCount: changes.size,
+    skippedCount: doneCount - changes.size,
+    next: doneCount < ids.length ? jobNumberOfId(ids[doneCount - 1]!) : next,
+  } as const
+  return { ...changes.toDecision(), replies: [{ requestId, reply }] }
+}

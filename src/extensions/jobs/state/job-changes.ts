@@ -1,0 +1,105 @@
+import type { ValueWrite } from '../../../state-machine/service/service-machine.ts'
+import { type AttemptValue, encodeAttemptValues } from './attempt-index.ts'
+import type { JobDependencies } from './dependencies/dependency-index.ts'
+import type { JobDecision, JobTimer } from './job-decision.ts'
+import { encodeJobs, type Job, jobIdOf, jobNumberOfId, STATE_OF_STAGE, type Stage } from './job-row.ts'
+import {
+  type AttemptError,
+  type AttemptRecord,
+  encodeValue,
+  HISTORY_ATTEMPTS_MAX,
+  nextSequence,
+  progressKey,
+  recordKey,
+} from './job-values.ts'
+import type { Lease } from './leases/lease-index.ts'
+import type { Queue } from './queue-store.ts'
+
+/** Collects the changes that one step makes to the jobs of a queue. Its lookups include those changes. */
+export class JobChanges {
+  readonly queue: Queue
+  readonly wallMs: number
+  readonly timers: JobTimer[] = []
+  readonly values: ValueWrite[] = []
+  readonly #jobs = new Map<number, Job>()
+  readonly #attempts: AttemptValue[] = []
+  readonly #dependencies: JobDependencies[] = []
+
+  constructor(queue: Queue, wallMs: number) {
+    this.queue = queue
+    this.wallMs = wallMs
+  }
+
+  get size(): number {
+    return this.#jobs.size
+  }
+
+  get(number: number): Job | undefined {
+    return this.#jobs.get(number) ?? this.queue.jobs.get(number)
+  }
+
+  /** Returns the job with an ID from a client, unless it was removed. */
+  find(id: string): Job | undefined {
+    const job = this.get(jobNumberOfId(id))
+    return job !== undefined && STATE_OF_STAGE[job.stage] !== null && jobIdOf(job) === id ? job : undefined
+  }
+
+  stageOf(number: number): Stage {
+    return this.#jobs.get(number)?.stage ?? this.queue.jobs.stageOf(number)
+  }
+
+  set(job: Job): void {
+    this.#jobs.set(job.number, job)
+  }
+
+  /** Ends a job in a finished state. */
+  finish(job: Job, state: 'completed' | 'failed' | 'cancelled'): void {
+    const hasDeadLetter = state === 'failed' && this.queue.stored.settings.dead_letter !== undefined
+    this.queue.stats.counts[state]++
+    this.set({ ...job, stage: hasDeadLetter ? 'dead-lettering' : state, atMs: this.wallMs })
+  }
+
+  setDependencies(dependent: number, dependencies: readonly number[]): void {
+    this.#dependencies.push([dependent, dependencies])
+  }
+
+  /**
+   * Stores the record of the attempt that held `lease`, and removes the oldest one from a full history. Without
+   * a lease, the record explains why the job did not start. Returns the job to pass to `set` or `finish`.
+   */
+  addRecord(
+    job: Job,
+    lease: Lease | undefined,
+    outcome: AttemptRecord['outcome'],
+    error: AttemptError | null,
+    result = '',
+  ): Job {
+    const { wallMs: endedMs, queue } = this
+    const { owner = '', startedMs = endedMs } = lease ?? {}
+    if (lease !== undefined) queue.stats.runTime.record(Math.max(0, endedMs - startedMs) / 1_000)
+    const text = encodeValue({ attempt: job.attempt, owner, startedMs, endedMs, outcome, ...error }, result)
+    this.store(recordKey(job, 0), text, error === null ? 0 : queue.hasher.errorType(error.errorType))
+    if (job.sequence >= HISTORY_ATTEMPTS_MAX)
+      for (const keyOf of [recordKey, progressKey]) this.store(keyOf(job, HISTORY_ATTEMPTS_MAX), '')
+    return { ...job, sequence: nextSequence(job) }
+  }
+
+  /** Stores a value of an attempt. An empty text removes the value. */
+  store(key: number, text: string, errorHash = 0): void {
+    this.#attempts.push({ key, offset: 0, bytes: Buffer.byteLength(text), errorHash })
+    if (text !== '') this.values.push({ key, text })
+  }
+
+  toDecision(): JobDecision {
+    const { timers, values } = this
+    if (this.#jobs.size + this.#dependencies.length === 0) return { events: [], timers }
+    const event = {
+      kind: 'jobs',
+      queue: this.queue.stored.name,
+      rows: encodeJobs([...this.#jobs.values()]),
+      ...(this.#attempts.length > 0 && { attempts: encodeAttemptValues(this.#attempts) }),
+      ...(this.#dependencies.length > 0 && { dependencies: this.#dependencies }),
+    } as const
+    return { events: [event], timers, values }
+  }
+}

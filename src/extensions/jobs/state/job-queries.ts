@@ -1,0 +1,89 @@
+import { groupBy } from '../../../base/collections.ts'
+import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
+import type { JobReply, JobScan, JobSummary, StoredAttempt, StoredJob } from './job-commands.ts'
+import { isFinished, type Job, jobIdOf, STATE_OF_STAGE } from './job-row.ts'
+import { HISTORY_ATTEMPTS_MAX, payloadKey, progressKey, recordKey } from './job-values.ts'
+import type { Queue } from './queue-store.ts'
+
+/** A step of a scan ends with the job that takes its stored values past this size. */
+export const SCAN_BYTES_MAX = 1024 * 1024
+/** The maximum number of jobs whose error type one query looks up. */
+const ERROR_LOOKUPS_MAX = 10_000
+/** The maximum number of error types in a reply. */
+export const ERROR_TYPES_MAX = 20
+
+/** Returns a job with its payload and the history of its attempts. */
+export function showJob(queue: Queue, job: Job, { readValue }: ServiceContext): JobReply {
+  const attempts: StoredAttempt[] = []
+  for (let age = Math.min(job.sequence, HISTORY_ATTEMPTS_MAX); age > 0; age--)
+    attempts.push({ record: readValue(recordKey(job, age)), progress: readValue(progressKey(job, age)) })
+  const last = job.sequence > 0 ? readValue(recordKey(job, 1)) : undefined
+  const lease = queue.leases.get(jobIdOf(job))
+  if (lease !== undefined) {
+    const { owner, startedMs = job.atMs } = lease
+    attempts.push({ record: { owner, startedMs }, progress: readValue(progressKey(job, 0)) })
+  }
+  return { kind: 'job', job: summarize(queue, job), payload: readValue(payloadKey(job)), last, attempts }
+}
+
+/** Runs one step of a scan. An unreadable value is left out, so that it does not hide the other jobs. */
+export function scanJobs(queue: Queue, query: JobScan, { readValue }: ServiceContext): JobReply {
+  const { jobs: table, hasher } = queue
+  const { errorType, id, values, limit, isOldestFirst } = query
+  const only = id === undefined ? null : (table.find(id)?.number ?? 0)
+  const after = only === null ? query.after : Math.max(query.after, only - 1)
+  const before = only === null ? query.before : Math.min(query.before, only + 1)
+  const errorHash = errorType === undefined ? undefined : hasher.errorType(errorType)
+  const jobs: StoredJob[] = []
+  let [bytes, visitCount] = [0, 0]
+  const next = table.scan({ ...query, after, before }, (job) => {
+    const record = job.sequence > 0 ? table.attempts.get(recordKey(job, 1)) : undefined
+    if (errorHash !== undefined && record?.errorHash !== errorHash) return ++visitCount < ERROR_LOOKUPS_MAX
+    const summary = summarize(queue, job)
+    if (values === undefined) return jobs.push({ job: summary }) < limit
+    const isNeeded = record !== undefined && (record.errorHash !== 0 || values === 'results')
+    bytes += job.payloadBytes + (isNeeded ? record.bytes : 0)
+    const last = isNeeded ? readValue(record.key, true) : undefined
+    return (
+      jobs.push({ job: summary, payload: readValue(payloadKey(job), true), last }) < limit &&
+      bytes < SCAN_BYTES_MAX
+    )
+  })
+  const unscannedCount =
+    next === null ? 0 : isOldestFirst ? table.countBetween(next, before) : table.countBetween(after, next)
+  return { kind: 'jobs', jobs, next, newest: table.newestNumber(), unscannedCount }
+}
+
+/** Groups the most recently failed jobs by the type of their last error, the most frequent type first. */
+export function groupErrors(queue: Queue, { readValue }: ServiceContext): JobReply {
+  const { jobs } = queue
+  const recent = jobs.lastEnded('dead-lettering', ERROR_LOOKUPS_MAX)
+  recent.push(...jobs.lastEnded('failed', ERROR_LOOKUPS_MAX - recent.length))
+  const errors = [...groupBy(recent, (job) => jobs.attempts.get(recordKey(job, 1))?.errorHash).values()]
+    .sort((a, b) => b.length - a.length)
+    .slice(0, ERROR_TYPES_MAX)
+    .map(([job, ...others]) => ({
+      job: summarize(queue, job!),
+      last: readValue(recordKey(job!, 1), true),
+      count: 1 + others.length,
+    }))
+  return { kind: 'errors', errors, failedCount: jobs.countsByState().failed }
+}
+
+export function summarize({ leases }: Queue, job: Job): JobSummary {
+  const { stage, priority, attempt, enqueuedMs, atMs, timeoutMs, isResultDropped } = job
+  const id = jobIdOf(job)
+  return {
+    id,
+    state: STATE_OF_STAGE[stage]!,
+    priority,
+    attempt,
+    enqueuedMs,
+    dueMs: stage === 'delayed' ? atMs : null,
+    endedMs: isFinished(job) ? atMs : null,
+    owner: leases.get(id)?.owner ?? null,
+    isStopping: stage === 'stopping',
+    timeoutMs: timeoutMs || null,
+    isResultDropped,
+  }
+}

@@ -1,0 +1,113 @@
+import { isFinished, isRunning, type Job } from '../job-row.ts'
+import { SortedRows } from '../sorted-rows.ts'
+
+/** The maximum number of groups with unfinished jobs in one queue. It bounds the work of a settings change. */
+export const GROUPS_MAX = 100_000
+/** The memory of a group: its counts and its place in the rotation. */
+export const GROUP_BYTES = 200
+/** The maximum number of throttled groups that rejoin the rotation at once. */
+const WAKE_GROUPS_MAX = 1_000
+/** Layout: wake time (6 bytes), group (5). */
+const WAKE_KEY = Buffer.alloc(11)
+
+/** The unfinished jobs of one group. The jobs without a group form the group 0. */
+export interface Group {
+  readonly id: number
+  unfinishedCount: number
+  waitingCount: number
+  runningCount: number
+  /** The monotonic time at which the group rejoins the rotation, or 0 if it is not throttled. */
+  wakeMs: number
+}
+
+/** The groups of one queue, and the round-robin order in which they start jobs. */
+export class JobGroups {
+  readonly #groups = new Map<number, Group>()
+  readonly #ungrouped = createGroup(0)
+  /** Holds every group that can start a job, and possibly others. */
+  readonly #rotation = new Set<Group>()
+  #cursor = this.#rotation.values()
+  readonly #throttled = new SortedRows(WAKE_KEY.length)
+
+  get size(): number {
+    return this.#groups.size
+  }
+
+  /** The number of groups that share the next starts. */
+  get rotationSize(): number {
+    return this.#rotation.size
+  }
+
+  /** Returns whether a job of this group would add a group. */
+  isNew(id: number): boolean {
+    return id !== 0 && !this.#groups.has(id)
+  }
+
+  /** Counts a job's new row with `sign` 1, and then its old row with -1. */
+  tally(job: Job, sign: 1 | -1): void {
+    if (isFinished(job)) return
+    if (this.isNew(job.group)) this.#groups.set(job.group, createGroup(job.group))
+    const group = this.#groups.get(job.group) ?? this.#ungrouped
+    group.unfinishedCount += sign
+    if (job.stage === 'waiting') group.waitingCount += sign
+    else if (isRunning(job)) group.runningCount += sign
+    if (group.waitingCount > 0 && group.wakeMs === 0) this.#rotation.add(group)
+    if (group.unfinishedCount > 0 || group === this.#ungrouped) return
+    this.#unthrottle(group)
+    this.#rotation.delete(group)
+    this.#groups.delete(group.id)
+  }
+
+  /** Returns the group whose turn it is, or undefined if no group can start a job. */
+  next(): Group | undefined {
+    const { value } = this.#cursor.next()
+    if (value !== undefined) return value
+    this.#cursor = this.#rotation.values()
+    return this.#cursor.next().value
+  }
+
+  /** Takes a group out of the rotation until the monotonic time `wakeMs`, or else until one of its jobs changes. */
+  suspend(group: Group, wakeMs = 0): void {
+    this.#rotation.delete(group)
+    group.wakeMs = Math.ceil(wakeMs)
+    if (wakeMs > 0) this.#throttled.set(wakeKey(group))
+  }
+
+  /** Returns throttled groups to the rotation if their time has come, and returns the time until the next. */
+  wake(monotonicMs: number): number {
+    if (this.#groups.size === 0) return Number.POSITIVE_INFINITY
+    for (let count = 0; ; count++) {
+      const [group] = this.#throttled.range(WAKE_KEY.fill(0), 0, 1, (keys, at) =>
+        this.#groups.get(keys.readUIntBE(at + 6, 5)),
+      )
+      const leftMs = (group?.wakeMs ?? Number.POSITIVE_INFINITY) - monotonicMs
+      if (leftMs > 0 || count === WAKE_GROUPS_MAX) return Math.max(0, leftMs)
+      this.#unthrottle(group!)
+      this.#rotation.add(group!)
+    }
+  }
+
+  /** Returns all groups to the rotation, because their limits have changed. */
+  resumeAll(): void {
+    this.#throttled.clear()
+    for (const group of this.#groups.values()) {
+      group.wakeMs = 0
+      this.#rotation.add(group)
+    }
+  }
+
+  #unthrottle(group: Group): void {
+    if (group.wakeMs > 0) this.#throttled.delete(wakeKey(group))
+    group.wakeMs = 0
+  }
+}
+
+function createGroup(id: number): Group {
+  return { id, unfinishedCount: 0, waitingCount: 0, runningCount: 0, wakeMs: 0 }
+}
+
+function wakeKey({ wakeMs, id }: Group): Buffer {
+  WAKE_KEY.writeUIntBE(wakeMs, 0, 6)
+  WAKE_KEY.writeUIntBE(id, 6, 5)
+  return WAKE_KEY
+}

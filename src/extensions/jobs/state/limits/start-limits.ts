@@ -1,0 +1,74 @@
+import { countBy } from '../../../../base/collections.ts'
+import type { DecisionContext } from '../../../../state-machine/state-machine.ts'
+import type { Job } from '../job-row.ts'
+import type { Allowance } from '../leases/work-source.ts'
+import type { Queue, QueueEvent } from '../queue-store.ts'
+import type { Group } from './job-groups.ts'
+import type { RateScope } from './rate-usage.ts'
+
+/** The maximum number of turns that one request gives to groups, including groups that are at a limit. */
+const TURNS_MAX = 3_000
+
+/** Returns how many more attempts a queue's pause and limits allow. `runCount` is its running schedule runs. */
+export function startCountMax({ stored, leases, rates }: Queue, runCount: number, wallMs: number): number {
+  if (stored.isPaused) return 0
+  const { concurrency = Number.POSITIVE_INFINITY } = stored.settings
+  const rateCount = rates.rate_limit?.available(0, wallMs) ?? Number.POSITIVE_INFINITY
+  return Math.max(0, Math.min(concurrency - leases.size - runCount, rateCount))
+}
+
+/**
+ * Chooses up to `countMax` waiting jobs. The groups take turns, and each stays within its limits. Sets
+ * `allowance.retryMs` if more jobs may become available without any other change.
+ */
+export function chooseJobs(
+  queue: Queue,
+  countMax: number,
+  allowance: Allowance,
+  { wallMs, monotonicMs }: DecisionContext,
+): Job[] {
+  const { jobs, rates } = queue
+  const { groups } = jobs
+  const chosen: Job[] = []
+  const turns = new Map<Group, { readonly count: number; readonly last: Job }>()
+  groups.wake(monotonicMs)
+  let turnCount = 0
+  for (; chosen.length < countMax && turnCount < TURNS_MAX; turnCount++) {
+    const group = groups.next()
+    if (group === undefined) break
+    const { count = 0, last } = turns.get(group) ?? {}
+    const freeCount = groupCountMax(queue, group, wallMs) - count
+    if (freeCount <= 0) {
+      // A group that has just had a turn returns to the rotation when its jobs start.
+      const waitMs = count > 0 ? 0 : (rates.group_rate_limit?.waitMs(group.id, wallMs) ?? 0)
+      groups.suspend(group, waitMs > 0 ? monotonicMs + waitMs : 0)
+      continue
+    }
+    const share = Math.min(freeCount, Math.ceil((countMax - chosen.length) / groups.rotationSize))
+    const next = jobs.waitingOf(group.id, last, share, (job) => allowance.take(job.payloadBytes))
+    chosen.push(...next)
+    if (next.length < share) break
+    turns.set(group, { count: count + share, last: next.at(-1)! })
+  }
+  const wakeMs = groups.wake(monotonicMs)
+  allowance.retryMs = turnCount === TURNS_MAX ? 0 : wakeMs
+  return chosen
+}
+
+function groupCountMax({ stored, rates }: Queue, group: Group, wallMs: number): number {
+  if (group.id === 0) return group.waitingCount
+  const { group_concurrency: concurrency = Number.POSITIVE_INFINITY } = stored.settings
+  const rateCount = rates.group_rate_limit?.available(group.id, wallMs) ?? Number.POSITIVE_INFINITY
+  return Math.min(group.waitingCount, concurrency - group.runningCount, rateCount)
+}
+
+/** Returns the event that counts one start per entry of `groups` towards a rate limit, if the queue has it. */
+export function startEvents(
+  queue: Queue,
+  scope: RateScope,
+  groups: readonly number[],
+  atMs: number,
+): QueueEvent[] {
+  if (queue.rates[scope] === undefined || groups.length === 0) return []
+  return [{ kind: 'rate-usage', queue: queue.stored.name, scope, atMs, starts: [...countBy(groups)] }]
+}

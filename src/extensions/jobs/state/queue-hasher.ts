@@ -1,0 +1,35 @@
+import { type HashSecret, keyHash } from '../../../base/rate/key-hash.ts'
+import type { DeduplicationHash } from './job-row.ts'
+
+/**
+ * Hashes the strings that a queue's fixed-size rows refer to. A client cannot construct a collision, because
+ * the queue's key is secret.
+ */
+export class QueueHasher {
+  readonly #secrets: readonly HashSecret[]
+
+  /** `hashKey` is 24 random bytes in base64url. */
+  constructor(hashKey: string) {
+    const key = Buffer.alloc(24, hashKey, 'base64url')
+    this.#secrets = [0, 8, 16].map((at) => ({ low: key.readInt32BE(at), high: key.readInt32BE(at + 4) }))
+  }
+
+  /** Returns 96 bits, which rule out an accidental collision. */
+  deduplicationId(id: string): DeduplicationHash {
+    return [this.#word(id, 0) || 1, this.#word(id, 1), this.#word(id, 2)]
+  }
+
+  /** Returns 40 bits, or 0 for no group. Two groups with the same hash share their limits. */
+  group(name: string | undefined): number {
+    return name === undefined ? 0 : (this.#word(name, 0) >>> 0) * 256 + (this.#word(name, 1) & 0xff) || 1
+  }
+
+  /** Returns 32 bits that are never 0. */
+  errorType(type = ''): number {
+    return this.#word(type, 0) || 1
+  }
+
+  #word(text: string, index: number): number {
+    return keyHash(text, this.#secrets[index]!)
+  }
+}

@@ -1,0 +1,15 @@
+import { Histogram } from '../../../base/histogram.ts'
+import { DURATION_BOUNDS_SECONDS, JOB_COUNTERS } from '../metrics.ts'
+
+type Counts = Record<(typeof JOB_COUNTERS)[number]['field'], number>
+
+/** What the leader has measured for one queue since it became the leader. */
+export class QueueStats {
+  readonly counts = Object.fromEntries(JOB_COUNTERS.map(({ field }) => [field, 0])) as Counts
+  /** From when a job became available until its attempt started, in seconds. */
+  readonly waitTime = new Histogram(DURATION_BOUNDS_SECONDS)
+  /** From the start of an attempt until its end, in seconds. */
+  readonly runTime = new Histogram(DURATION_BOUNDS_SECONDS)
+  /** The monotonic time at which an attempt last started, or at which this leader first saw the queue. */
+  lastStartMs: number | null = null
+}
