@@ -15,9 +15,10 @@ interface DriverEvent {
   readonly attempt: number
   readonly payload: unknown
   readonly kind: string
+  readonly message: string
 }
 
-type EventName = 'started' | 'cancelled' | 'error'
+type EventName = 'started' | 'cancelled' | 'error' | 'worker-error'
 
 interface Message extends DriverEvent {
   readonly id: number
@@ -29,11 +30,16 @@ interface Message extends DriverEvent {
 /** A request to a driver, with its events and its outcome. */
 class Operation {
   readonly id: number
-  readonly events: Record<EventName, DriverEvent[]> = { started: [], cancelled: [], error: [] }
+  readonly events: Record<EventName, DriverEvent[]> = {
+    started: [],
+    cancelled: [],
+    error: [],
+    'worker-error': [],
+  }
   readonly #outcome = deferred<unknown>()
   /** Rejects with an error that has the SDK's `kind`, `status` and `type`. */
   readonly result = this.#outcome.promise
-  readonly #consumedCounts = { started: 0, cancelled: 0, error: 0 }
+  readonly #consumedCounts = { started: 0, cancelled: 0, error: 0, 'worker-error': 0 }
   #received: Deferred<void> = deferred()
 
   constructor(id: number) {

@@ -83,7 +83,12 @@ export const SERVICE_SCENARIOS: Scenarios = {
   },
 
   async 'manages a schedule'({ client, broker, name }) {
-    await client.call('schedules.set', { name, pattern: '@yearly', queue: name, value: 'report' })
+    const schedule = { name, pattern: '@yearly', queue: name, payload: 'report' }
+    expect(await expectError(client.call('schedules.set', schedule), 'Conflict')).toMatchObject({
+      message: expect.stringContaining(name),
+    })
+    await client.call('queues.set', { name })
+    await client.call('schedules.set', schedule)
     expect(await client.call('schedules.get', { name })).toMatchObject({ pattern: '@yearly' })
     expect(await client.call('schedules.list')).toContainEqual(expect.objectContaining({ id: name }))
     await client.call('schedules.pause', { name })
@@ -95,7 +100,8 @@ export const SERVICE_SCENARIOS: Scenarios = {
   },
 
   async "reports an invalid request with the broker's explanation"({ client, name }) {
-    const call = client.call('schedules.set', { name, pattern: '0 0 30 2 *', queue: name, value: '' })
+    await client.call('queues.set', { name })
+    const call = client.call('schedules.set', { name, pattern: '0 0 30 2 *', queue: name, payload: 1 })
     const error = await expectError(call, 'InvalidRequest')
     expect(error).toMatchObject({ status: 400, message: expect.stringContaining('would never run') })
   },

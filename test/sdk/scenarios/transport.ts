@@ -62,13 +62,13 @@ export const TRANSPORT_SCENARIOS: Scenarios = {
     await callWithLoss('jobs.cancel', { queue: name, job })
     await callWithLoss('jobs.retry', { queue: name, job })
     expect(await callWithLoss('queues.get', { name })).toMatchObject({ counts: { waiting: 3 } })
-    await callWithLoss('queues.delete', { name })
 
-    await callWithLoss('schedules.set', { name, pattern: '@manually', queue: name, value: '' })
+    await callWithLoss('schedules.set', { name, pattern: '@manually', queue: name, payload: 1 })
     await callWithLoss('schedules.trigger', { name })
     expect(await callWithLoss('schedules.runs', { name })).toHaveLength(1)
     expect(await broker.send(`GET /v1/schedules/${name}`)).toMatchObject({ state: { runs: 1, missed: 0 } })
     await callWithLoss('schedules.delete', { name })
+    await callWithLoss('queues.delete', { name })
     await callWithLoss('limits.set', { name, limit: 1, window_ms: HOUR_MS })
     await callWithLoss('limits.delete', { name })
   },

@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
 import type { Client, Fields } from '../driver.ts'
-import { eventually, expectError, LEASE_MS, type Scenarios } from './scenario.ts'
+import { eventually, expectError, HOUR_MS, LEASE_MS, type Scenarios } from './scenario.ts'
 
 /** Creates a queue with one job, and starts a worker. Resolves when the handler runs. */
 async function startJob(client: Client, queue: string, workerOptions: Fields = {}) {
@@ -34,7 +34,7 @@ export const WORKER_SCENARIOS: Scenarios = {
       expect(retry.token).toBeGreaterThan((retry.job === blocked.job ? blocked : finishing).token)
       await client.finish(retry, { result: 'fresh' })
       expect(await client.call('jobs.wait_for', { queue: name, job: retry.job })).toMatchObject({
-        attempt: 2,
+        attempt: 1,
         result: 'fresh',
       })
     }
@@ -61,7 +61,7 @@ export const WORKER_SCENARIOS: Scenarios = {
     proxy.disconnectAll()
     await client.stop(worker)
     await direct.finish(retry, { result: 'fresh' })
-    expect(await direct.call('jobs.wait_for', job)).toMatchObject({ attempt: 2, result: 'fresh' })
+    expect(await direct.call('jobs.wait_for', job)).toMatchObject({ attempt: 1, result: 'fresh' })
   },
 
   async 'renews the lease of a long job, also during a graceful stop'({ connectViaProxy, name }) {
@@ -107,7 +107,7 @@ export const WORKER_SCENARIOS: Scenarios = {
     )
     proxy.fault = undefined
     await client.finish(await worker.next('started'))
-    expect(await direct.call('jobs.wait_for', job)).toMatchObject({ state: 'completed', attempt: 2 })
+    expect(await direct.call('jobs.wait_for', job)).toMatchObject({ state: 'completed', attempt: 1 })
   },
 
   async 'runs a job that arrives after a long poll has outlasted the lease'({ client, name }) {
@@ -239,11 +239,13 @@ export const WORKER_SCENARIOS: Scenarios = {
   },
 
   async 'receives the runs of a schedule'({ client, name }) {
-    await client.call('schedules.set', { name, pattern: '@manually', queue: name, value: 'report' })
+    const payload = { reportName: ['daily', 1] }
+    await client.call('queues.set', { name })
+    await client.call('schedules.set', { name, pattern: '@manually', queue: name, payload })
     const worker = client.start('jobs.work', { queue: name })
     await client.call('schedules.trigger', { name })
     const handler = await worker.next('started')
-    expect(handler).toMatchObject({ schedule_id: name, payload: 'report' })
+    expect(handler).toMatchObject({ schedule_id: name, payload })
     await client.finish(handler)
     await client.stop(worker)
     expect(await client.call('schedules.runs', { name })).toMatchObject([{ state: 'completed' }])
@@ -265,12 +267,101 @@ export const WORKER_SCENARIOS: Scenarios = {
     expect(await client.call('jobs.get', job)).toMatchObject({ state: 'waiting', attempt: 0 })
   },
 
-  async 'uses an attempt if it gives up a lease that has not expired yet'({ connectViaProxy, name }) {
+  async 'abandons a job whose lease it cannot renew, which uses no attempt'({ connectViaProxy, name }) {
     const { client, proxy } = await connectViaProxy()
     const { worker } = await startJob(client, name, { lease_ms: LEASE_MS })
     proxy.fault = 'disconnect'
     await worker.next('cancelled')
     proxy.fault = undefined
-    expect(await worker.next('started')).toMatchObject({ attempt: 2 })
+    expect(await worker.next('started')).toMatchObject({ attempt: 1 })
+    await eventually(() => expect(proxy.count(/"abandon"/)).toBeGreaterThan(0))
+    expect(proxy.count(/"fail"/)).toBe(0)
+  },
+
+  async 'takes other jobs if a handler ignores its timeout, a cancellation or a stop'({ client, name }) {
+    await client.call('queues.set', { name, attempts: 1 })
+    const worker = client.start('jobs.work', { queue: name, hangs: true, stop_timeout_ms: 100 })
+    const timedOut = await client.enqueue(name, { timeout_ms: 500 })
+    expect(await client.call('jobs.wait_for', timedOut)).toMatchObject({
+      state: 'failed',
+      attempts: [{ outcome: 'timed-out', error_type: 'JobTimeout' }],
+    })
+    await eventually(() =>
+      expect(worker.events['worker-error'].map(({ message }) => message).join()).toContain(timedOut.job),
+    )
+    const released = await client.enqueue(name)
+    await eventually(() => expect(worker.events.started.at(-1)).toMatchObject({ job: released.job }))
+    await client.stop(worker)
+    expect(await client.call('jobs.get', released)).toMatchObject({ state: 'waiting', attempt: 0 })
+
+    const successor = client.start('jobs.work', { queue: name, hangs: true, lease_ms: LEASE_MS })
+    await successor.next('started')
+    await client.call('jobs.cancel', released)
+    const next = await client.enqueue(name)
+    expect(await successor.next('started')).toMatchObject({ job: next.job })
+    expect(await client.call('jobs.wait_for', released)).toMatchObject({ state: 'cancelled' })
+    for (const handler of [...worker.events.started, ...successor.events.started])
+      await client.finish(handler)
+  },
+
+  async 'reports progress, snoozes a job, and stores why it failed'({ client, name }) {
+    await client.call('queues.set', { name, attempts: 1 })
+    const job = await client.enqueue(name)
+    const reported = { progress: 40, log: 'half done' }
+    const worker = client.start('jobs.work', { queue: name, ...reported })
+    const untilJobHas = (fields: Fields) =>
+      eventually(async () => expect(await client.call('jobs.get', job)).toMatchObject(fields))
+    await untilJobHas({ attempts: [{ outcome: 'running', ...reported }] })
+    await client.finish(await worker.next('started'), { snooze_ms: HOUR_MS })
+    await untilJobHas({ state: 'delayed', attempt: 0 })
+
+    await client.call('jobs.promote', job)
+    await client.finish(await worker.next('started'), { throw: 'retryable' })
+    const error = {
+      error_type: expect.stringMatching(/Error|Exception/),
+      error_cause: expect.stringContaining('root cause'),
+      error_stack: expect.stringMatching(/javascript\.|python\.py|river\.java/),
+    }
+    expect(await client.call('jobs.wait_for', job)).toMatchObject({
+      state: 'failed',
+      attempts: [{ outcome: 'failed', ...error, ...reported }],
+    })
+    const search = (text: string) => client.call('jobs.list', { queue: name, state: 'failed', search: text })
+    expect(await search('boom')).toMatchObject([{ id: job.job, payload: 'input' }])
+    expect(await search('other')).toEqual([])
+    await client.call('jobs.delete', job)
+    await expectError(client.call('jobs.get', job), 'NotFound')
+  },
+
+  async 'runs jobs after their dependencies, once their queue is resumed'({ client, broker, name }) {
+    const rate = { limit: 100, window: '1s' }
+    const limits = { concurrency: 9, group_concurrency: 2, rate_limit: rate, group_rate_limit: rate }
+    const [settings, retry] = [
+      { ...limits, timeout_ms: HOUR_MS },
+      { jitter: 0.25, stalls: 3 },
+    ]
+    await client.call('queues.set', { name, ...settings, ...retry })
+    expect(await broker.send(`GET /v1/queues/${name}`)).toMatchObject({ ...settings, retry })
+    await client.call('queues.pause', { name })
+
+    const worker = client.start('jobs.work', { queue: name, concurrency: 3 })
+    const batch = { queue: name, payloads: ['first', 'second'], last_depends_on: ['#0'] }
+    const ids = (await client.call<{ id: string }[]>('jobs.enqueue_many', batch)).map(({ id }) => id)
+    await client.enqueue(name, { payload: 'last', group: 'acme', depends_on: ids.toReversed() })
+    await expectError(client.enqueue(name, { depends_on: ['#0'] }), 'InvalidRequest')
+    expect(await client.call('queues.get', { name })).toMatchObject({
+      status: { paused: true },
+      counts: { waiting: 1, blocked: 2 },
+    })
+    await client.call('queues.resume', { name })
+    for (const expected of [
+      { payload: 'first' },
+      { payload: 'second', dependency_results: ['first'] },
+      { payload: 'last', dependency_results: ['second', 'first'], group: 'acme' },
+    ]) {
+      const handler = await worker.next('started')
+      expect(handler).toMatchObject(expected)
+      await client.finish(handler, { result: handler.payload })
+    }
   },
 }
