@@ -21,7 +21,12 @@ function setUp() {
   } as never)
   async function call(count: number, operation: string, fields: object, user = newUser()): Promise<void> {
     const route = routes.find(({ method, path }) => `${method} ${path}` === operation)!
-    const request = { parameters: { queue: 'mail' }, query: { limit: 1_000 }, traffic: user, ...fields }
+    const request = {
+      parameters: { queue: 'mail' },
+      query: { limit: 1_000, cursor: '' },
+      traffic: user,
+      ...fields,
+    }
     for (let index = 0; index < count; index++)
       Promise.resolve(route.handle(httpRequest(request as object as HttpRequest))).catch(() => {})
     await nextIteration()

@@ -68,8 +68,8 @@ export class JobLeases implements WorkSource {
         ...jobEvents(queue, jobs, lease),
         ...startEvents(queue, 'group_rate_limit', groups, context.wallMs),
       ],
+      timers: jobs.map((job) => this.#timer(queue, job, lease, context)),
     }
-    yield { events: [], timers: jobs.map((job) => this.#timer(queue, job, lease, context)) }
     return jobs.map((job) => leasedJob(queue, job, lease, context))
   }
 

@@ -5,73 +5,35 @@ import {
 } from '../../../../test/support/checkers/checkpoint-equivalence.ts'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
 import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
-import { SchedulerFixture, stepsOf } from '../../../../test/support/fixtures/scheduler-fixture.ts'
-import type { SchedulerEvent, SchedulerReply } from '../../scheduler/state/commands.ts'
+import {
+  change,
+  counts,
+  enqueue,
+  enqueueCommand,
+  fixture,
+  MINUTE,
+  many,
+  NOON,
+  put,
+  queue,
+  replyOf,
+  report,
+  scan,
+  show,
+  startQueue,
+  take,
+  takeCommand,
+  triggerRun,
+} from '../../../../test/support/fixtures/queue-fixture.ts'
+import { stepsOf } from '../../../../test/support/fixtures/scheduler-fixture.ts'
+import type { SchedulerEvent } from '../../scheduler/state/commands.ts'
 import { SchedulerMachine } from '../../scheduler/state/scheduler-machine.ts'
-import type { QueueSettings } from '../queue-settings.ts'
-import type { JobReport, JobState, LeasedJob, NewJob, TakeRequest } from './job-commands.ts'
 import { ROW_BYTES } from './job-row.ts'
+import { decodeValue, encodeValue } from './job-values.ts'
 
-const NOON = Date.UTC(2026, 11, 24, 12)
-const MINUTE = 60_000
-const queue = 'mail'
+beforeEach(() => startQueue())
 
-let fixture: SchedulerFixture
-let takeCount = 0
-beforeEach(() => {
-  fixture = new SchedulerFixture(NOON)
-  put()
-})
-
-function replyOf<Kind extends SchedulerReply['kind']>(kind: Kind, reply: SchedulerReply | undefined) {
-  expect(reply).toMatchObject({ kind })
-  return reply as Extract<SchedulerReply, { kind: Kind }>
-}
-
-function put(settings: QueueSettings = {}, name = queue) {
-  return fixture.execute({ kind: 'put-queue', queue: name, settings, owner: { name: 'ann', clientHost: '' } })
-}
-
-function enqueueCommand(...jobs: Partial<NewJob>[]) {
-  return { kind: 'enqueue', queue, jobs: jobs.map((job) => ({ payload: '1', ...job })) } as const
-}
-
-function takeCommand(request: Partial<TakeRequest> = {}) {
-  const take = {
-    id: `take ${takeCount++}`,
-    owner: 'w',
-    leaseMs: 30_000,
-    countMax: 1_000,
-    waitMs: 0,
-    ...request,
-  }
-  return { kind: 'poll', queue, reports: [], take } as const
-}
-
-function report(
-  action: JobReport['action'],
-  jobs: readonly LeasedJob[],
-  fields: Partial<JobReport> = {},
-  name = queue,
-) {
-  const reports = jobs.map(({ id, token }) => ({ id, token, action, ...fields }))
-  return replyOf('polled', fixture.execute({ kind: 'poll', queue: name, reports })).statuses
-}
-
-const enqueue = (...jobs: Partial<NewJob>[]) =>
-  replyOf('enqueued', fixture.execute(enqueueCommand(...jobs))).ids
-const take = (request?: Partial<TakeRequest>) => replyOf('polled', fixture.execute(takeCommand(request))).jobs
 const withdraw = (takeId: string) => fixture.execute({ kind: 'withdraw', queue, takeId })
-const counts = () => replyOf('queue', fixture.query({ kind: 'show-queue', queue })).state.counts
-const show = (id = '') => fixture.query({ kind: 'show-job', queue, id })
-const change = (kind: 'cancel-job' | 'retry-job', id = '') => fixture.execute({ kind, queue, id })
-const many = (length: number, job: Partial<NewJob> = {}) => Array.from({ length }, () => job)
-const idsOf = (jobs: readonly { id: string }[]) => jobs.map(({ id }) => id)
-
-function triggerRun(): void {
-  fixture.put('daily', { pattern: '@manually', target: { worker: queue, value: 'v' }, overlap: 'allow_all' })
-  fixture.execute({ kind: 'trigger', id: 'daily' })
-}
 
 describe.each([
   ['job', () => enqueue({})],
@@ -83,11 +45,11 @@ describe.each([
     const first = take()
     fixture.pass(29_000)
     expect(report('renew', first)).toEqual(['ok'])
-    fixture.pass(39_999)
+    fixture.pass(29_999)
     expect(take()).toEqual([])
     fixture.pass(1)
-    expect(take()).toMatchObject([{ attempt: 2, token: first[0]!.token + 1 }])
-    for (const action of ['renew', 'complete', 'fail', 'release'] as const)
+    expect(take()).toMatchObject([{ attempt: 1, token: first[0]!.token + 1 }])
+    for (const action of ['renew', 'complete', 'fail', 'release', 'abandon'] as const)
       expect(report(action, first)).toEqual(['lease-lost'])
   })
 
@@ -95,7 +57,75 @@ describe.each([
     take()
     fixture.pass(29_000)
     fixture.restart()
-    fixture.pass(39_999)
+    fixture.pass(29_999)
+    expect(take()).toEqual([])
+    fixture.pass(1)
+    expect(take()).toHaveLength(1)
+  })
+
+  it.each([
+    ['expires', () => fixture.pass(30_000)],
+    ['is abandoned', report.bind(null, 'abandon')],
+  ] as const)('uses an attempt only from the second time that it %s', (_how, lose) => {
+    lose(take())
+    fixture.restart()
+    const second = take()
+    lose(second)
+    expect(take()).toEqual([])
+    fixture.pass(10_000)
+    expect([second, take()]).toMatchObject([[{ attempt: 1 }], [{ attempt: 2 }]])
+  })
+
+  it.each([
+    ['a failover', () => fixture.restart()],
+    ['a freeze of the broker', () => fixture.freeze(MINUTE)],
+  ])('uses no attempt if it is lost in %s, however often', (_outage, interrupt) => {
+    for (let round = 0; round < 6; round++) {
+      const jobs = take()
+      expect(jobs).toMatchObject([{ attempt: 1 }])
+      interrupt()
+      if (round % 2 === 0) expect(report('abandon', jobs)).toEqual(['ok'])
+      else fixture.pass(30_000)
+    }
+  })
+
+  it('accepts a result that waited for a frozen broker, although its timeout has passed', () => {
+    put({ timeout_ms: 5_000 })
+    const jobs = take()
+    fixture.freeze(MINUTE)
+    fixture.pass(9_999)
+    expect(report('complete', jobs)).toEqual(['ok'])
+  })
+
+  it("ends after the queue's timeout, however often it is renewed", () => {
+    put({ timeout_ms: 50_000 })
+    const jobs = take()
+    expect(jobs).toMatchObject([{ timeoutMs: 50_000 }])
+    for (const ms of [25_000, 25_000, 1_999]) {
+      fixture.pass(ms)
+      expect(report('renew', jobs)).toEqual(['ok'])
+    }
+    fixture.pass(1)
+    expect(report('renew', jobs)).toEqual(['lease-lost'])
+    fixture.pass(10_000)
+    expect(take()).toMatchObject([{ attempt: 2 }])
+  })
+
+  it('can be snoozed without using an attempt, also across a failover', () => {
+    report('fail', take())
+    fixture.pass(10_000)
+    report('release', take(), { delayMs: 60 * MINUTE })
+    fixture.restart()
+    fixture.pass(60 * MINUTE - 1)
+    expect(take()).toEqual([])
+    fixture.pass(1)
+    expect(take()).toMatchObject([{ attempt: 2 }])
+  })
+
+  it('is granted again after a backoff with jitter', () => {
+    fixture.context = { random: () => 0.8 }
+    report('fail', take())
+    fixture.pass(5_999)
     expect(take()).toEqual([])
     fixture.pass(1)
     expect(take()).toHaveLength(1)
@@ -160,7 +190,7 @@ describe('a queue', () => {
   it('leases schedule runs first, and then jobs by priority and age', () => {
     enqueue(...[0, 9, 0, 9].map((priority, index) => ({ priority, payload: `${index}` })))
     triggerRun()
-    expect(take().map(({ payload }) => payload.text)).toEqual(['"v"', '1', '3', '0', '2'])
+    expect(take().map(({ payload }) => decodeValue(payload.text)[1])).toEqual(['"v"', '1', '3', '0', '2'])
   })
 
   it('leases a job to an idle worker in the decision that enqueues it', () => {
@@ -180,16 +210,23 @@ describe('a queue', () => {
   })
 
   it('limits the payload bytes of one take', () => {
-    enqueue(...many(5, { payload: '1'.repeat(256 * 1024) }))
+    enqueue(...many(5, { payload: '1'.repeat(256 * 1024 - 1) }))
     expect(take()).toHaveLength(4)
   })
 
-  it('exists for workers while a schedule targets it', () => {
-    fixture.execute({ kind: 'delete-queue', queue })
+  it('must exist for a schedule, whose runs wait while it is deleted', () => {
     triggerRun()
-    expect(take()).toHaveLength(1)
-    fixture.execute({ kind: 'delete', id: 'daily' })
+    fixture.execute({ kind: 'delete-queue', queue })
+    const schedules = [
+      { id: 'new', definition: { pattern: '@daily', target: { worker: queue } }, endMs: null },
+    ]
+    expect(fixture.execute({ kind: 'put', schedules })).toMatchObject({ reason: 'invalid-target' })
     expect(fixture.execute(takeCommand())).toMatchObject({ reason: 'queue-not-found' })
+    expect(fixture.query({ kind: 'show', id: 'daily' })).toMatchObject({
+      state: { blockedReason: expect.stringContaining('queue mail does not exist') },
+    })
+    put()
+    expect(take()).toHaveLength(1)
   })
 
   it('reuses no job ID after it is deleted and created again', () => {
@@ -202,22 +239,59 @@ describe('a queue', () => {
     expect(report('complete', jobs)).toEqual(['lease-lost'])
   })
 
-  it('lists its jobs in pages', () => {
-    const ids = enqueue(...many(5))
-    change('cancel-job', take({ countMax: 3 })[2]!.id)
-    const list = (state: JobState | null, after = ''): string[] => {
-      const { jobs, next } = replyOf(
-        'jobs',
-        fixture.query({ kind: 'list-jobs', queue, state, after, limit: 2 }),
-      )
-      return [...idsOf(jobs), ...(next === null ? [] : list(state, next))]
+  it('lists its jobs in pages, newest first', () => {
+    const ids = enqueue(...many(500)).toReversed()
+    change('cancel', take({ countMax: 300 })[2]!.id)
+    const list = (query: Parameters<typeof scan>[0]): string[] => {
+      const { jobs, next } = scan({ limit: 70, ...query })
+      return [...jobs.map(({ job }) => job.id), ...(next === null ? [] : list({ ...query, before: next }))]
     }
-    expect([list('running'), list('waiting'), list('failed'), list(null).sort()]).toEqual([
-      ids.slice(0, 3),
-      ids.slice(3),
+    expect([
+      list({ state: 'running' }),
+      list({ state: 'waiting' }),
+      list({ state: 'failed' }),
+      list({}),
+    ]).toEqual([ids.slice(200), ids.slice(0, 200), [], ids])
+    expect([list({ id: ids[7] }), list({ id: 'unknown' }), list({ untilMs: NOON })]).toEqual([
+      [ids[7]],
       [],
-      ids,
+      [],
     ])
+  })
+
+  it('groups its failed jobs by error type', () => {
+    enqueue(...many(3))
+    for (const errorType of ['A', 'B', 'B'])
+      report('fail', take({ countMax: 1 }), { errorType, isRetryable: false })
+    fixture.restart()
+    const { errors } = replyOf('errors', fixture.query({ kind: 'list-errors', queue }))
+    expect(errors.map(({ count, last }) => [count, decodeValue(last!.text)[0]])).toMatchObject([
+      [2, { errorType: 'B' }],
+      [1, { errorType: 'A' }],
+    ])
+    expect(scan({ errorType: 'B' }).jobs).toHaveLength(2)
+  })
+
+  it('is stalled if its jobs wait without workers, or behind hung ones, unless it is paused', () => {
+    const failing = () =>
+      replyOf(
+        'queues',
+        fixture.query({ kind: 'list-queues', page: { prefix: '', after: '', limit: 9 }, only: 'failing' }),
+      ).states
+    enqueue({}, {})
+    fixture.pass(MINUTE)
+    expect(failing()).toEqual([])
+    fixture.pass(1)
+    expect(failing()).toMatchObject([
+      { status: { isStalled: true, workerCount: 0, oldestWaitingMs: MINUTE + 1 } },
+    ])
+    take({ countMax: 1, leaseMs: 60 * MINUTE })
+    fixture.pass(15 * MINUTE)
+    expect(failing()).toEqual([])
+    fixture.pass(1)
+    expect(failing()).toMatchObject([{ status: { isStalled: true, workerCount: 1 } }])
+    fixture.execute({ kind: 'pause-queue', queue, isPaused: true })
+    expect(failing()).toEqual([])
   })
 
   it('handles many due, reported and expired jobs in bounded steps', () => {
@@ -241,9 +315,9 @@ describe('a queue', () => {
     report('fail', take({ countMax: 1 }), { isRetryable: false, error: 'no paper' })
     report('complete', take(), { result: '1.0' })
     expect([failed, oldest, newest].map(show)).toMatchObject([
-      { error: { text: 'no paper' }, result: { text: null } },
+      { error: 'no paper', result: null },
       { reason: 'job-not-found' },
-      { error: { text: null }, result: { text: '1.0' } },
+      { error: null, result: 1 },
     ])
   })
 
@@ -251,15 +325,15 @@ describe('a queue', () => {
     ['memory', '1'],
     ['disk space', '1'.repeat(1_000)],
   ])('drains when its %s is used up, and leaves room for schedules', (_pool, payload) => {
-    const memory = limitedMemory(20_000)
-    fixture = new SchedulerFixture(NOON, memory)
+    const memory = limitedMemory(30_000)
+    startQueue(memory)
     put({ retention_jobs: 0 })
     const emptyBytes = memory.backlog.usedBytes
     while (fixture.execute(enqueueCommand({ payload })).kind === 'enqueued');
     expect(fixture.replies.at(-1)).toMatchObject({ reason: 'too-many-jobs' })
     expect(fixture.put('daily', {}).kind).toBe('put')
     for (let jobs = take(); jobs.length > 0; jobs = take()) {
-      expect(report('complete', jobs, { result: '1'.repeat(20_000) })).toContain('result-dropped')
+      expect(report('complete', jobs, { result: '1'.repeat(30_000) })).toContain('result-dropped')
     }
     expect([memory.backlog.usedBytes, memory.disk.usedBytes]).toEqual([emptyBytes, 0])
   })
@@ -270,7 +344,7 @@ it.each([
   ['disk', '1'.repeat(1_000)],
 ] as const)('keeps a user who takes over queues within its share of the %s pool', (pool, payload) => {
   const memory = limitedMemory(100_000, 50)
-  fixture = new SchedulerFixture(NOON, memory)
+  startQueue(memory)
   const owner = { name: 'bob', clientHost: '' }
   const replies = ['first', 'second'].map((name) => {
     put({}, name)
@@ -285,15 +359,82 @@ describe('a job', () => {
   it('can be cancelled while unfinished, and retried afterwards', () => {
     const ids = enqueue({}, {}, { delayMs: MINUTE })
     const running = take({ countMax: 1 })
-    expect(change('retry-job', ids[0])).toMatchObject({ reason: 'job-state-conflict' })
-    for (const id of ids) change('cancel-job', id)
+    expect(change('retry', ids[0])).toMatchObject({ reason: 'job-state-conflict' })
+    for (const id of ids) change('cancel', id)
     expect([...report('renew', running), ...report('fail', running)]).toEqual(['stopping', 'ok'])
     expect(counts().cancelled).toBe(3)
-    for (const id of ids) change('retry-job', id)
+    for (const id of ids) change('retry', id)
     const jobs = take()
     expect(jobs).toMatchObject(ids.map((id) => ({ id, attempt: 1 })))
     report('complete', jobs)
-    expect(change('cancel-job', ids[0])).toMatchObject({ reason: 'job-state-conflict' })
+    expect(change('cancel', ids[0])).toMatchObject({ reason: 'job-state-conflict' })
+  })
+
+  it('ends with its current lease after a cancellation, although its worker keeps renewing', () => {
+    const [id] = enqueue({})
+    const jobs = take()
+    change('cancel', id)
+    fixture.pass(20_000)
+    expect(report('renew', jobs)).toEqual(['stopping'])
+    fixture.pass(10_000)
+    expect(show(id)).toMatchObject({ state: 'cancelled', attempts: [{ outcome: 'cancelled' }] })
+  })
+
+  it("has its own timeout instead of the queue's", () => {
+    put({ timeout_ms: 1_000, retry: { attempts: 1 } })
+    const ids = enqueue({}, { timeoutMs: 10_000 })
+    take()
+    fixture.pass(11_999)
+    expect(ids.map(show)).toMatchObject([{ state: 'failed', error_type: 'JobTimeout' }, { state: 'running' }])
+    fixture.pass(1)
+    expect(counts().failed).toBe(2)
+  })
+
+  it('keeps its last 10 attempts with their errors and logs', () => {
+    put({ retry: { attempts: 100, delay_ms: 0 } })
+    const [id] = enqueue({})
+    for (let round = 1; round <= 270; round++) {
+      const jobs = take({ owner: `w${round}` })
+      if (round % 2 === 0) report('renew', jobs, { progress: 50, log: `log ${round}` })
+      report('fail', jobs, { error: `error ${round}`, errorType: 'T', errorCause: 'c', errorStack: 's' })
+      change('retry', id)
+    }
+    report('renew', take(), { progress: 1 })
+    fixture.restart()
+    const rounds = Array.from({ length: 10 }, (_, index) => 261 + index)
+    expect(show(id).attempts).toMatchObject([
+      ...rounds.map((round) => ({
+        owner: `w${round}`,
+        error: `error ${round}`,
+        error_cause: 'c',
+        error_stack: 's',
+        log: round % 2 === 0 ? `log ${round}` : '',
+      })),
+      { outcome: 'running', progress: 1, log: '', ended_at: null },
+    ])
+  })
+
+  it('can be promoted while delayed, and deleted in any state', () => {
+    const memory = limitedMemory(100_000)
+    startQueue(memory)
+    const emptyBytes = memory.backlog.usedBytes
+    const ids = enqueue({ deduplicationId: 'd' }, { group: 'g' }, { delayMs: MINUTE })
+    expect(change('promote', ids[0])).toMatchObject({ reason: 'job-state-conflict' })
+    change('promote', ids[2])
+    const jobs = take()
+    report('fail', jobs.slice(2), { log: 'line' })
+    for (const id of ids) change('delete', id)
+    expect(report('complete', jobs)).toEqual(Array(3).fill('lease-lost'))
+    expect([memory.backlog.usedBytes, memory.disk.usedBytes]).toEqual([emptyBytes, 0])
+  })
+
+  it.each(['waiting', 'running'])('frees its deduplication ID if it is cancelled while %s', (state) => {
+    const ids = enqueue({ deduplicationId: 'd' })
+    if (state === 'running') take()
+    change('cancel', ids[0])
+    const second = enqueue({ deduplicationId: 'd' })
+    expect(second).not.toEqual(ids)
+    expect(enqueue({ deduplicationId: 'd' })).toEqual(second)
   })
 
   it.each([0, 10])(
@@ -359,7 +500,7 @@ describe('a job', () => {
       report('complete', take({ countMax: 900 }))
       fixture.wallMs -= ms
       report('complete', take(), { result: '7' })
-      expect(show(ids.at(-1))).toMatchObject({ result: { text: '7' } })
+      expect(show(ids.at(-1))).toMatchObject({ result: 7 })
       fixture.pass(ms + MINUTE)
       expect(counts().completed).toBe(900)
     },
@@ -372,7 +513,10 @@ describe('a job', () => {
     fixture.context = { tryReadValues: (_keys, timerId) => void readers.push(timerId) }
     report('fail', take(), { isRetryable: false })
     fixture.pass(10)
-    const loaded = { ...fakeServiceContext(fixture.wallMs), tryReadValues: () => ['1', ''] }
+    const loaded = {
+      ...fakeServiceContext(fixture.wallMs),
+      tryReadValues: () => [encodeValue(null, '1'), ''],
+    }
     expect(fixture.machine.due(readers[0]!, loaded).effects).toHaveLength(1)
   })
 
@@ -416,7 +560,7 @@ describe('after a log repair', () => {
     fixture.events.push(...fixture.machine.checkpoint())
     fixture.restart()
     fixture.pass(MINUTE)
-    expect(take()).toMatchObject([{ attempt: 2, payload: { text: '1' } }])
+    expect(take()).toMatchObject([{ attempt: 1, payload: { text: encodeValue(null, '1') } }])
   })
 
   it.each(['complete', 'release'] as const)('a lease whose %s was lost does not return', (action) => {
@@ -446,15 +590,21 @@ describe('a checkpoint', () => {
   }
 
   it('restores the same jobs, leases and counters from any point', () => {
+    const limits = { rate_limit: { limit: 8, window: '1h' }, group_rate_limit: { limit: 6, window: '1h' } }
     for (const isDeleted of [true, false]) {
-      put({ retention_jobs: 1 })
-      const ids = enqueue({ deduplicationId: 'd' }, ...many(5), { delayMs: 1_000 })
+      put({ retention_jobs: 1, ...limits })
+      const ids = enqueue(
+        { deduplicationId: 'd' },
+        ...many(5, { group: 'g' }),
+        { delayMs: 1_000 },
+        { dependsOn: ['#0', '#6'] },
+      )
       report('complete', take({ countMax: 3 }))
       report('fail', take({ countMax: 1 }), { error: 'no paper' })
       const running = take({ retryId: 'r' })
-      put({ retention_jobs: 2 })
-      report('renew', running)
-      change('cancel-job', ids[4])
+      put({ retention_jobs: 2, ...limits })
+      report('renew', running, { progress: 5 })
+      change('cancel', ids[4])
       fixture.pass(1_000)
       if (isDeleted) fixture.execute({ kind: 'delete-queue', queue })
       expectCheckpointEquivalence<SchedulerEvent, SchedulerMachine>(create, fixture.events, observe)
@@ -478,15 +628,16 @@ describe('a checkpoint', () => {
 })
 
 it('completes a job whose result has no disk space, and reports the dropped result', () => {
-  fixture = new SchedulerFixture(NOON, limitedMemory(20_000))
-  put()
+  startQueue(limitedMemory(20_000))
   const [id] = enqueue({ priority: 3 })
   const jobs = take()
   for (let round = 0; round < 2; round++) {
     expect(report('complete', jobs, { result: '1'.repeat(20_000) })).toEqual(['result-dropped'])
     expect(show(id)).toMatchObject({
-      job: { state: 'completed', attempt: 1, priority: 3 },
-      error: { text: expect.stringContaining('no disk space') },
+      state: 'completed',
+      attempt: 1,
+      priority: 3,
+      error: expect.stringContaining('no disk space'),
     })
     fixture.restart()
   }
@@ -511,12 +662,12 @@ it.each(['renew', 'release', 'complete', 'fail'] as const)(
 it('keeps the states of the queues that have no metric series of their own', () => {
   for (let index = 0; index < 500; index++) put({}, `earlier-${index}`)
   enqueue({}, {})
-  const samples = [...fixture.machine.samples('millrace_jobs')].filter(({ value }) => value > 0)
+  const samples = fixture.samples('millrace_jobs').filter(({ value }) => value > 0)
   expect(samples).toEqual([{ labels: { queue: '__other', state: 'waiting' }, value: 2 }])
 })
 
 it('repeats the status of a dropped result after retention has removed the job', () => {
-  fixture = new SchedulerFixture(NOON, limitedMemory(20_000))
+  startQueue(limitedMemory(20_000))
   put({ retention_jobs: 0 })
   enqueue({})
   const jobs = take()
@@ -526,8 +677,7 @@ it('repeats the status of a dropped result after retention has removed the job',
 
 it('leaves memory for idempotency keys however many reports have receipts', () => {
   const memory = limitedMemory(50_000, 100, 80)
-  fixture = new SchedulerFixture(NOON, memory)
-  put()
+  startQueue(memory)
   enqueue({})
   for (let count = 0; count < 500; count++) report('release', take())
   expect(memory.responses.freeBytes).toBeGreaterThanOrEqual(10_000)

@@ -38,8 +38,10 @@ const report = async ({ id, token }: LeasedJob, action: string, extra: object = 
 const runs = async (state: string) => (await request('GET', `/runs?state=${state}`)).body['runs']
 
 it('a worker takes a run, renews its lease and reports the outcome', async () => {
-  const target = { worker: 'reports', value: 'all', headers: { a: 'b' } }
+  await request('PUT', '/queues/reports', {})
+  const target = { worker: 'reports', payload: { pages: [1] }, headers: { a: 'b' } }
   await request('PUT', '/schedules/report', { pattern: '@manually', target, retry: { attempts: 1 } })
+  expect((await request('GET', '/schedules/report')).body['target']).toEqual(target)
   expect(await take('reports')).toEqual([])
   const waiting = take('reports', { owner: 'ann', wait_ms: 10_000 })
   const { body: triggered } = await request('POST', '/schedules/report/trigger')
@@ -48,7 +50,7 @@ it('a worker takes a run, renews its lease and reports the outcome', async () =>
     id: triggered['run_id'],
     schedule_id: 'report',
     attempt: 1,
-    payload: 'all',
+    payload: { pages: [1] },
     headers: { a: 'b' },
   })
   expect(await request('POST', '/schedules/report/trigger')).toMatchObject({ status: 409 })
@@ -60,7 +62,21 @@ it('a worker takes a run, renews its lease and reports the outcome', async () =>
   expect(await report(run, 'complete')).toEqual([{ status: 'lease-lost' }])
 })
 
+it.each([
+  [{ worker: 'typo' }, 409, 'queue typo does not exist'],
+  [{ worker: 'reports', value: 'text' }, 400, 'use target.payload'],
+  [{ topic: 'runs', payload: 1 }, 400, 'requires a worker target'],
+  [{ worker: 'reports', payload: { id: 2 ** 60 } }, 400, 'send it as a string'],
+  [{ worker: 'reports', payload: Array(1_000).fill(0) }, 400, 'more than 1000 values'],
+])('a schedule is rejected for its target (%#)', async (target, status, text) => {
+  expect(await request('PUT', '/schedules/invalid', { pattern: '@manually', target })).toMatchObject({
+    status,
+    body: { detail: expect.stringContaining(text) },
+  })
+})
+
 it('a run goes to the next worker if a waiting worker disconnects', async () => {
+  await request('PUT', '/queues/left', {})
   await request('PUT', '/schedules/left', { pattern: '@manually', target: { worker: 'left' } })
   const controller = new AbortController()
   const first = take('left', { wait_ms: 10_000 }, { signal: controller.signal })
@@ -72,6 +88,7 @@ it('a run goes to the next worker if a waiting worker disconnects', async () => 
 
 it('a worker cannot report on a run through another queue', async () => {
   await request('PUT', '/queues/reports', {})
+  await request('PUT', '/queues/other', {})
   await request('PUT', '/schedules/other', { pattern: '@manually', target: { worker: 'other' } })
   await request('POST', '/schedules/other/trigger')
   const [run] = await take('other')
@@ -80,6 +97,7 @@ it('a worker cannot report on a run through another queue', async () => {
 })
 
 it('the runs and the cursor of a page name only schedules that the client may describe', async () => {
+  await request('PUT', '/queues/pages', {})
   for (const id of ['a-hidden', 'b-hidden', 'c', 'd-hidden', 'e']) {
     await request('PUT', `/schedules/${id}`, { pattern: '@manually', target: { worker: 'pages' } })
     await request('POST', `/schedules/${id}/trigger`)

@@ -68,8 +68,8 @@ export class LeaseIndex {
   }
 
   /**
-   * Returns the timer that ends an attempt when its lease expires or it times out, whichever comes first. The
-   * lease must have been added. A new leader restarts both durations, so no clock step can shorten them.
+   * Returns the timer that ends an attempt when its lease expires or it times out, whichever comes first. A
+   * new leader restarts both durations, so no clock step can shorten them.
    */
   timer(
     queue: string,
@@ -91,11 +91,12 @@ export class LeaseIndex {
     return [...(this.#grants.get(request)?.tokens.keys() ?? [])]
   }
 
-  /** Lets the attempt `takeId` withdraw the leases that it has just taken. A failover cancels this. */
-  allowWithdrawal(request: string, takeId: string): void {
+  /** Starts the timeouts of the leases that the attempt `takeId` has just taken, and lets it withdraw them. */
+  onGranted(request: string, takeId: string, monotonicMs: number): void {
     this.confirm(request)
     const grant = this.#grants.get(request)!
     grant.takeId = takeId
+    grant.startMs ??= monotonicMs
     this.#withdrawable.set(takeId, grant)
   }
 

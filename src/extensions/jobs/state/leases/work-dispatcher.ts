@@ -140,7 +140,7 @@ export class WorkDispatcher<RunEvent> {
       yield* this.#maintenance.sweepWithin(queue, waitMs, context)
       return leased
     }
-    this.#index.allowWithdrawal(request, take.id)
+    this.#index.onGranted(request, take.id, context.monotonicMs)
     queue.stats.lastStartMs = context.monotonicMs
     if (queue.rates.rate_limit)
       yield {

@@ -136,6 +136,7 @@ describe('run history on a broker', () => {
   })
 
   it('recreates a deleted dead-letter topic when a run fails', async () => {
+    await request('PUT', 'queues/w', {})
     const definition = { target: { worker: 'w' }, retry: { attempts: 1 }, dead_letter: 'dead' }
     await request('PUT', 'schedules/report', { pattern: '@manually', ...definition })
     await request('POST', 'schedules/report/trigger')

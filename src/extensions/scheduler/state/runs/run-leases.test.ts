@@ -97,7 +97,7 @@ describe('a worker run', () => {
   })
 
   it('is retried with a new token if its lease expires', () => {
-    put('a', { pattern: '@hourly', retry: { attempts: 2, delay_ms: 5_000 } })
+    put('a', { pattern: '@hourly', retry: { attempts: 2, delay_ms: 5_000, stalls: 0 } })
     fixture.pass(60 * MINUTE)
     const first = leaseOf(take('ann'))!
     fixture.pass(20_000)
@@ -147,7 +147,7 @@ describe('a worker run', () => {
     fixture.pass(29_999)
     expect(runsOf('a')).toEqual(['60 running'])
     fixture.pass(1)
-    expect(runsOf('a')).toEqual(['60 retrying'])
+    expect(runsOf('a')).toEqual(['60 available'])
   })
 
   it('is requeued if its worker disconnects before receiving it', () => {
@@ -253,7 +253,7 @@ describe('a run that is queued when the target changes', () => {
     expect(fixture.take('w')).toBeUndefined()
     fixture.pass(1_000)
     expect(fixture.take('w')).toBeUndefined()
-    expect(fixture.take('payroll')).toMatchObject({ attempt: 1, payload: { text: '"private"' } })
+    expect(fixture.take('payroll')).toMatchObject({ attempt: 1, payload: { text: '\nprivate' } })
   })
 
   it.each(['retrying', 'fail', 'release', 'expire'] as const)(

@@ -114,8 +114,7 @@ export class RunLeases implements WorkSource<RunEvent> {
       if (runs.length === TAKE_RUNS_MAX || !allowance.take(bytes)) break
       runs.push(withState(run, 'running', { ...lease, attempt: run.work.attempt + 1 }))
     }
-    yield { events: runs.map(runUpdatedEvent) }
-    yield { events: [], timers: runs.map((run) => this.#leaseTimer(run, context)) }
+    yield { events: runs.map(runUpdatedEvent), timers: runs.map((run) => this.#leaseTimer(run, context)) }
     return runs.map(({ id }) => this.describe(worker, id)!)
   }
 

@@ -1,0 +1,97 @@
+import { beforeEach, expect, it } from 'vitest'
+import { limitedMemory } from '../../../../../test/support/fakes/service-memory-budget.ts'
+import {
+  change,
+  counts,
+  enqueue,
+  enqueueCommand,
+  fixture,
+  idsOf,
+  MINUTE,
+  many,
+  put,
+  queue,
+  report,
+  show,
+  startQueue,
+  take,
+} from '../../../../../test/support/fixtures/queue-fixture.ts'
+
+beforeEach(() => startQueue())
+
+const statesOf = (ids: readonly string[]) => ids.map((id) => show(id).state)
+const enqueueChain = () => enqueue({}, { dependsOn: ['#0'] }, { dependsOn: ['#1'] })
+
+it('starts a job when all of its dependencies have completed and its delay has passed', () => {
+  const [first, second] = enqueue({}, {})
+  const ids = enqueue({ dependsOn: [first!, second!, first!] }, { dependsOn: [first!], delayMs: MINUTE })
+  const jobs = take()
+  report('complete', jobs.slice(0, 1))
+  fixture.restart()
+  expect(statesOf(ids)).toEqual(['blocked', 'delayed'])
+  report('complete', jobs.slice(1))
+  expect(idsOf(take())).toEqual([ids[0]])
+  expect(statesOf(enqueue({ dependsOn: [first!] }))).toEqual(['waiting'])
+})
+
+it.each([
+  ['fails', () => report('fail', take(), { isRetryable: false }), 'failed', 'DependencyFailed'],
+  ['is cancelled', (id: string) => change('cancel', id), 'cancelled', 'DependencyCancelled'],
+  ['is deleted', (id: string) => change('delete', id), 'failed', 'DependencyFailed'],
+])('ends all dependents of a job that %s', (_how, end, state, errorType) => {
+  const [first, ...dependents] = enqueueChain()
+  end(first!)
+  expect(dependents.map(show)).toMatchObject(Array(2).fill({ state, error_type: errorType, attempt: 0 }))
+})
+
+it('cancels many dependents in steps, although retention removes their dependency at once', () => {
+  put({ retention_jobs: 0 })
+  const [first] = enqueue({}, ...many(900, { dependsOn: ['#0'] }))
+  change('cancel', first)
+  expect(counts().blocked).toBe(0)
+  expect(fixture.samples('millrace_jobs_cancelled_total')).toMatchObject([{ value: 901 }])
+})
+
+it('continues a cascade after a failover', () => {
+  const [first] = enqueue({}, ...many(900, { dependsOn: ['#0'] }))
+  const { length } = fixture.events
+  change('cancel', first)
+  fixture.events.length = length + 2
+  fixture.restart()
+  expect(counts().cancelled).toBe(901)
+})
+
+it('retries dependents only after their dependencies, which a bulk action does', () => {
+  const ids = enqueueChain()
+  report('fail', take(), { isRetryable: false })
+  expect(change('retry', ids[1])).toMatchObject({ detail: expect.stringContaining(`dependency ${ids[0]}`) })
+  fixture.execute({ kind: 'change-jobs', queue, action: 'retry', ids, state: 'failed', next: null })
+  expect(statesOf(ids)).toEqual(['waiting', 'blocked', 'blocked'])
+  for (const _ of ids) report('complete', take())
+  expect(counts().completed).toBe(3)
+})
+
+it('keeps a result past its retention until the dependents have completed', () => {
+  const memory = limitedMemory(100_000)
+  startQueue(memory)
+  put({ retention_jobs: 0 })
+  const emptyBytes = memory.backlog.usedBytes
+  const ids = enqueueChain()
+  report('complete', take(), { result: '7' })
+  const jobs = take()
+  expect(show(ids[0])).toMatchObject({ state: 'completed', result: 7 })
+  report('complete', jobs)
+  expect(statesOf(ids)).toEqual([undefined, 'completed', 'waiting'])
+  report('complete', take())
+  expect([memory.backlog.usedBytes, memory.disk.usedBytes]).toEqual([emptyBytes, 0])
+})
+
+it.each([
+  ['itself', '#1'],
+  ['a later job', '#2'],
+  ['an unknown job', '65536-zz'],
+])('rejects the whole batch if a job depends on %s', (_what, reference) => {
+  const command = enqueueCommand({}, { dependsOn: [reference] }, { dependsOn: ['#1'] })
+  expect(fixture.execute(command)).toMatchObject({ reason: 'invalid-dependency' })
+  expect(counts()).toMatchObject({ waiting: 0, blocked: 0 })
+})

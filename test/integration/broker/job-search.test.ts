@@ -1,0 +1,142 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import type { LeasedJob } from '../../../sdk/javascript/src/generated/paths.ts'
+import { scheduler } from '../../../src/extensions/scheduler/service.ts'
+import { openApiFetch } from '../../support/clients/openapi-fetch.ts'
+import { AdminApi } from '../../support/fixtures/admin-api.ts'
+
+const TRACEPARENT = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
+
+const fetch = openApiFetch()
+let api: AdminApi
+let requestCount = 0
+beforeAll(async () => {
+  api = await AdminApi.start({ brokerCount: 3, services: [scheduler] })
+})
+afterAll(() => api.stop())
+
+/** Sends each request to the next broker. A string body is sent as it is. */
+async function call(request: string, body?: object | string, headers = {}) {
+  const [method, path] = request.split(' ') as [string, string]
+  const response = await fetch(`${api.brokers[requestCount++ % 3]!.httpUrl}/v1/queues${path}`, {
+    method,
+    headers: { ...(body && { 'content-type': 'application/json' }), ...headers },
+    body: typeof body === 'object' ? JSON.stringify(body) : (body ?? null),
+  })
+  return JSON.parse(await response.text())
+}
+
+/** Creates a queue whose jobs have the payloads `job 0`, `job 1` and so on. */
+async function createQueue(queue: string, length: number): Promise<void> {
+  await call(`PUT /${queue}`, { retry: { attempts: 1 } })
+  const jobs = Array.from({ length }, (_, index) => ({ payload: `job ${index}` }))
+  await call(`POST /${queue}/job-batches`, { jobs })
+}
+
+async function failAll(queue: string, fieldsOf: (index: number) => object): Promise<void> {
+  const { jobs } = await call(`POST /${queue}/take`, { max_jobs: 1_000, lease_ms: 600_000 })
+  const reports = jobs.map(({ id, token }: LeasedJob, index: number) => ({
+    id,
+    token,
+    action: 'fail',
+    ...fieldsOf(index),
+  }))
+  await call(`POST /${queue}/reports`, { reports })
+}
+
+async function payloadsOf(queue: string, query: string, cursor = ''): Promise<unknown[]> {
+  const { jobs, next } = await call(`GET /${queue}/jobs?${query}&cursor=${cursor}`)
+  const payloads = jobs.map(({ payload }: LeasedJob) => payload)
+  return next === null ? payloads : [...payloads, ...(await payloadsOf(queue, query, next))]
+}
+
+it('finds jobs by ID, text and time, newest first', async () => {
+  await createQueue('search', 700)
+  const { id } = await call(
+    'POST /search/jobs',
+    `{"payload":"M\\u00fcller","group":"acme","traceparent":"${TRACEPARENT}"}`,
+  )
+  await failAll('search', (index) => (index === 3 ? { error_cause: 'ECONNREFUSED' } : {}))
+  for (const query of [
+    `id=${id}`,
+    'search=M%C3%9CLLER',
+    'search=acme',
+    'search=0af7651916cd43dd',
+    'limit=1&state=failed&search=ller',
+  ])
+    expect(await payloadsOf('search', query)).toEqual(['Müller'])
+  expect(await payloadsOf('search', 'search=econnrefused')).toEqual(['job 3'])
+  expect(await payloadsOf('search', 'search=99&limit=2')).toEqual(
+    [699, 599, 499, 399, 299, 199, 99].map((n) => `job ${n}`),
+  )
+  expect(await payloadsOf('search', 'since=2000-01-01T00:00:00Z&limit=300')).toHaveLength(701)
+  expect(await payloadsOf('search', 'until=2000-01-01T00:00:00Z')).toEqual([])
+  expect(await call('GET /search/jobs?since=yesterday')).toMatchObject({ status: 400 })
+})
+
+it('retries the failed jobs of one error type in steps, each of which is safe to repeat', async () => {
+  await createQueue('bulk', 900)
+  await failAll('bulk', (index) => ({
+    error: 'no paper',
+    error_type: index % 3 === 0 ? 'RangeError' : 'TypeError',
+  }))
+  expect(await call('GET /bulk/job-errors')).toMatchObject({
+    errors: [
+      { error_type: 'TypeError', count: 600, error: 'no paper' },
+      { error_type: 'RangeError', count: 300 },
+    ],
+    other: 0,
+  })
+  const action = { action: 'retry', state: 'failed', error_type: 'TypeError' }
+  const first = await call('POST /bulk/job-actions', action, { 'idempotency-key': 'step-1' })
+  expect(first).toMatchObject({ changed: 500, remaining: 150 })
+  expect(await call('POST /bulk/job-actions', action, { 'idempotency-key': 'step-1' })).toMatchObject({
+    changed: 500,
+    next: first.next,
+  })
+  expect(await call('POST /bulk/job-actions', { ...action, cursor: first.next })).toMatchObject({
+    changed: 100,
+    next: null,
+  })
+  expect((await call('GET /bulk')).counts).toMatchObject({ waiting: 600, failed: 300 })
+})
+
+it('does not apply a bulk action to jobs that are enqueued after its first step', async () => {
+  await createQueue('late', 600)
+  const { next: cursor } = await call('POST /late/job-actions', { action: 'delete' })
+  await call('POST /late/jobs', { payload: 'late' })
+  expect(await call('POST /late/job-actions', { action: 'delete', cursor })).toMatchObject({
+    changed: 100,
+    next: null,
+  })
+  expect(await payloadsOf('late', '')).toEqual(['late'])
+})
+
+it('truncates a huge error and log', async () => {
+  await createQueue('huge', 1)
+  const text = `${'x'.repeat(150_000)}end`
+  await failAll('huge', () => ({
+    error: text,
+    error_type: text,
+    error_cause: text,
+    error_stack: text,
+    log: text,
+  }))
+  const { jobs } = await call('GET /huge/jobs')
+  expect((await call(`GET /huge/jobs/${jobs[0].id}`)).attempts).toMatchObject([
+    {
+      error: text.slice(0, 10_000),
+      error_type: text.slice(0, 200),
+      error_cause: text.slice(0, 4_000),
+      error_stack: text.slice(0, 8_000),
+      log: text.slice(-4_000),
+    },
+  ])
+})
+
+it('rejects a rate limit that the rate limiter would reject', async () => {
+  for (const limit of [{ window: 'soon' }, { window: '1s', burst: 2 }])
+    expect(await call('PUT /invalid', { group_rate_limit: { limit: 1, ...limit } })).toMatchObject({
+      status: 400,
+      detail: expect.stringContaining('in group_rate_limit'),
+    })
+})
