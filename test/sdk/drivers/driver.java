@@ -9,6 +9,7 @@ import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
 import io.millrace.BackgroundTask;
 import io.millrace.Counters;
 import io.millrace.HeldLock;
+import io.millrace.JobFilter;
 import io.millrace.JobState;
 import io.millrace.Jobs;
 import io.millrace.LimitDefinition;
@@ -23,6 +24,7 @@ import io.millrace.RateLimitFilter;
 import io.millrace.Replay;
 import io.millrace.RunningJob;
 import io.millrace.ScheduleDefinition;
+import io.millrace.SnoozeException;
 import io.millrace.WebhookDefinition;
 import io.millrace.Worker;
 import java.io.BufferedReader;
@@ -34,6 +36,8 @@ import java.net.InetSocketAddress;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
@@ -121,21 +125,20 @@ final class Driver {
       case "queues.set" -> client.queues().set(name, queueSettings());
       case "queues.get" -> client.queues().get(name);
       case "queues.list" -> client.queues().list();
+      case "queues.pause" -> client.queues().pause(name);
+      case "queues.resume" -> client.queues().resume(name);
       case "queues.delete" -> run(() -> client.queues().delete(name));
       case "jobs.enqueue" -> jobs().enqueue(queue, newJob());
-      case "jobs.enqueue_many" ->
-          client.jobs().enqueueMany(queue, request.get("payloads").valueStream().toList());
+      case "jobs.enqueue_many" -> client.jobs().enqueueMany(queue, batch());
       case "jobs.get" -> client.jobs().get(queue, text("job"));
       case "jobs.wait_for" -> client.jobs().waitFor(queue, text("job"), Duration.ofHours(1));
       case "jobs.cancel" -> client.jobs().cancel(queue, text("job"));
       case "jobs.retry" -> client.jobs().retry(queue, text("job"));
-      case "jobs.list" ->
-          client.jobs().list(queue, JobState.valueOf(text("state").toUpperCase(Locale.ROOT)));
+      case "jobs.promote" -> client.jobs().promote(queue, text("job"));
+      case "jobs.delete" -> run(() -> client.jobs().delete(queue, text("job")));
+      case "jobs.list" -> client.jobs().list(queue, jobFilter());
       case "jobs.work" -> await(startWorker());
-      case "schedules.set" ->
-          client
-              .schedules()
-              .set(name, ScheduleDefinition.of(text("pattern")).queue(queue).value(text("value")));
+      case "schedules.set" -> client.schedules().set(name, schedule());
       case "schedules.get" -> client.schedules().get(name);
       case "schedules.list" -> client.schedules().list();
       case "schedules.delete" -> run(() -> client.schedules().delete(name));
@@ -178,7 +181,7 @@ final class Driver {
   }
 
   private Optional<HeldLock> fence() {
-    return optional("fence").map(Integer::valueOf).map(LOCKS::get);
+    return integer("fence").map(LOCKS::get);
   }
 
   private LimitDefinition limitDefinition() {
@@ -202,22 +205,62 @@ final class Driver {
 
   private QueueSettings queueSettings() {
     var settings = QueueSettings.defaults();
-    settings = optional("attempts").map(Integer::valueOf).map(settings::attempts).orElse(settings);
+    settings = integer("attempts").map(settings::attempts).orElse(settings);
+    settings = duration("timeout_ms").map(settings::timeout).orElse(settings);
+    settings = integer("concurrency").map(settings::concurrency).orElse(settings);
+    settings = integer("group_concurrency").map(settings::groupConcurrency).orElse(settings);
+    settings = rate("rate_limit").map(settings::rateLimit).orElse(settings);
+    settings = rate("group_rate_limit").map(settings::groupRateLimit).orElse(settings);
+    settings = optional("jitter").map(Double::valueOf).map(settings::retryJitter).orElse(settings);
+    settings = integer("stalls").map(settings::stalls).orElse(settings);
     return duration("retry_delay_ms").map(settings::retryDelay).orElse(settings);
+  }
+
+  private Optional<LimitDefinition> rate(String field) {
+    return request
+        .optional(field)
+        .map(
+            rate ->
+                LimitDefinition.of(rate.get("limit").asLong(), Duration.ofSeconds(1))
+                    .with("window", rate.get("window").asText()));
+  }
+
+  private ScheduleDefinition schedule() {
+    var schedule = ScheduleDefinition.of(text("pattern")).queue(text("queue"));
+    return request.optional("payload").map(schedule::payload).orElse(schedule);
+  }
+
+  private JobFilter jobFilter() {
+    var filter = JobFilter.all().search(text("search"));
+    return optional("state")
+        .map(state -> JobState.valueOf(state.toUpperCase(Locale.ROOT)))
+        .map(filter::state)
+        .orElse(filter);
+  }
+
+  private List<NewJob> batch() {
+    var jobs = new ArrayList<>(request.get("payloads").valueStream().map(NewJob::of).toList());
+    int last = jobs.size() - 1;
+    ids("last_depends_on").ifPresent(ids -> jobs.set(last, jobs.get(last).dependsOn(ids)));
+    return jobs;
   }
 
   private NewJob newJob() {
     var job = NewJob.of(request.get("payload"));
     job = duration("delay_ms").map(job::delay).orElse(job);
-    job = optional("priority").map(Integer::valueOf).map(job::priority).orElse(job);
+    job = integer("priority").map(job::priority).orElse(job);
+    job = duration("timeout_ms").map(job::timeout).orElse(job);
+    job = optional("group").map(job::group).orElse(job);
+    job = ids("depends_on").map(job::dependsOn).orElse(job);
     return optional("deduplication_id").map(job::deduplicationId).orElse(job);
   }
 
   private Worker startWorker() {
     var builder = client.jobs().worker(text("queue"), JsonNode.class, this::handle);
-    optional("concurrency").map(Integer::valueOf).ifPresent(builder::concurrency);
+    integer("concurrency").ifPresent(builder::concurrency);
     duration("lease_ms").ifPresent(builder::lease);
     duration("stop_timeout_ms").ifPresent(builder::stopTimeout);
+    builder.onError(failure -> emit(describe(failure).put("event", "worker-error")));
     return builder.start();
   }
 
@@ -227,14 +270,20 @@ final class Driver {
   }
 
   private Object handle(RunningJob<JsonNode> job) throws Exception {
-    return work(
-        WORK_COUNT.incrementAndGet(),
+    optional("progress").map(Double::valueOf).ifPresent(job::progress);
+    optional("log").ifPresent(job::log);
+    ObjectNode details =
         object()
             .put("token", job.token())
             .put("job", job.id())
             .put("attempt", job.attempt())
+            .put("group", job.group().orElse(null))
             .put("schedule_id", job.scheduleId().orElse(null))
-            .set("payload", job.payload()));
+            .set("payload", job.payload());
+    if (!job.dependsOn().isEmpty()) {
+      details.putPOJO("dependency_results", job.dependencyResults());
+    }
+    return work(WORK_COUNT.incrementAndGet(), details);
   }
 
   private Object hold(HeldLock lock) throws Exception {
@@ -246,17 +295,24 @@ final class Driver {
   private Object work(int work, ObjectNode details) throws Exception {
     FINISHES.put(work, new CompletableFuture<>());
     emit(details.put("event", "started").put("work", work));
+    JsonNode finish;
     try {
-      JsonNode finish = FINISHES.get(work).get();
-      return switch (finish.path("throw").asText()) {
-        case "retryable" -> throw new IOException("boom");
-        case "non-retryable" -> throw new NonRetryableException("boom");
-        default -> finish.has("unserializable") ? new Object() : finish.get("result");
-      };
+      finish = FINISHES.get(work).get();
     } catch (InterruptedException cancelled) {
       emit(object().put("event", "cancelled").put("work", work));
-      throw cancelled;
+      if (!request.path("hangs").asBoolean()) {
+        throw cancelled;
+      }
+      finish = FINISHES.get(work).join();
     }
+    if (finish.has("snooze_ms")) {
+      throw new SnoozeException(Duration.ofMillis(finish.get("snooze_ms").asLong()));
+    }
+    return switch (finish.path("throw").asText()) {
+      case "retryable" -> throw new IOException("boom", new IllegalStateException("root cause"));
+      case "non-retryable" -> throw new NonRetryableException("boom");
+      default -> finish.has("unserializable") ? new Object() : finish.get("result");
+    };
   }
 
   private Object serve() throws Exception {
@@ -264,7 +320,7 @@ final class Driver {
         RateLimitFilter.builder(client.limits(), text("limit"))
             .onError(failure -> emit(describe(failure).put("event", "error")));
     optional("fail_closed").map(Boolean::valueOf).ifPresent(filter::failClosed);
-    optional("cost").map(Integer::valueOf).ifPresent(cost -> filter.cost(http -> cost));
+    integer("cost").ifPresent(cost -> filter.cost(http -> cost));
     optional("key_header").ifPresent(header -> filter.key(http -> http.getHeader(header)));
     var context = new ServletContextHandler();
     context.addFilter(filter.build(), "/*", null);
@@ -297,6 +353,14 @@ final class Driver {
 
   private Optional<String> optional(String field) {
     return request.optional(field).map(JsonNode::asText);
+  }
+
+  private Optional<Integer> integer(String field) {
+    return optional(field).map(Integer::valueOf);
+  }
+
+  private Optional<List<String>> ids(String field) {
+    return request.optional(field).map(present -> List.of(texts(field)));
   }
 
   private Optional<Duration> duration(String field) {

@@ -2,7 +2,7 @@ package io.millrace;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.JavaType;
 import java.net.URLEncoder;
 import java.time.Duration;
 import java.util.Arrays;
@@ -11,7 +11,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.stream.Stream;
-import java.util.stream.StreamSupport;
 
 /** One API call: a request, and the rules for repeating it. */
 final class Call {
@@ -21,6 +20,10 @@ final class Call {
     WITH_KEY,
     NEVER
   }
+
+  /** The fields of a page stay text, so that the payloads in them are preserved exactly. */
+  private static final JavaType PAGE =
+      Codec.API.getTypeFactory().constructMapType(Map.class, String.class, Json.class);
 
   private final Transport transport;
   private final String path;
@@ -109,15 +112,19 @@ final class Call {
 
   /** Requests the first page now, and each further page when the stream reaches it. */
   <T> Stream<T> list(String field, Class<T> type) {
-    return Stream.iterate(read(JsonNode.class), Objects::nonNull, this::pageAfter)
-        .flatMap(page -> StreamSupport.stream(page.path(field).spliterator(), false))
-        .map(item -> Codec.API.convertValue(item, type));
+    JavaType items = Codec.API.getTypeFactory().constructCollectionType(List.class, type);
+    return Stream.iterate(readPage(), Objects::nonNull, this::pageAfter)
+        .<List<T>>map(page -> transport.codec.read(Objects.toString(page.get(field), "[]"), items))
+        .flatMap(List::stream);
   }
 
-  private JsonNode pageAfter(JsonNode page) {
-    return page.hasNonNull("next")
-        ? query("cursor", page.get("next").asText()).read(JsonNode.class)
-        : null;
+  private Map<String, Json> readPage() {
+    return transport.codec.read(send().http().body(), PAGE);
+  }
+
+  private Map<String, Json> pageAfter(Map<String, Json> page) {
+    String next = transport.codec.read(String.valueOf(page.get("next")), String.class);
+    return next == null ? null : query("cursor", next).readPage();
   }
 
   private static String escape(String text) {

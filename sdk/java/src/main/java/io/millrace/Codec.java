@@ -7,6 +7,7 @@ import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.StreamReadConstraints;
 import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.DeserializationFeature;
+import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonDeserializer;
 import com.fasterxml.jackson.databind.MapperFeature;
 import com.fasterxml.jackson.databind.ObjectMapper;
@@ -70,6 +71,10 @@ record Codec(ObjectMapper payloadMapper) {
   }
 
   <T> T read(String body, Class<T> type) {
+    return read(body, API.constructType(type));
+  }
+
+  <T> T read(String body, JavaType type) {
     try (JsonParser parser = API.createParser(body.toCharArray())) {
       return API.readerFor(type)
           .withAttribute(Source.class, new Source(body, payloadMapper))

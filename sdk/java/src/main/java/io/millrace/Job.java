@@ -1,13 +1,22 @@
 package io.millrace;
 
+import com.fasterxml.jackson.annotation.JsonProperty;
+import java.time.Duration;
 import java.time.Instant;
+import java.util.List;
+import java.util.Objects;
 
 /**
  * A stored job with its payload and outcome.
  *
  * @param attempt the number of attempts started so far
  * @param result the handler's return value, or JSON null if the job has not completed
- * @param error the error of the latest failed attempt, or null
+ * @param error the error of the last attempt, or null
+ * @param errorType the class of that error, or null
+ * @param attempts the last 10 attempts that ended, oldest first, and then the running attempt
+ * @param group the job's group, or null
+ * @param timeout the job's own timeout per attempt, or null
+ * @param traceparent the W3C trace context of the job's producer, or null
  * @param dueAt when a delayed job becomes available, or null in other states
  * @param endedAt when the job finished, or null
  */
@@ -20,6 +29,17 @@ public record Job(
     Json payload,
     Json result,
     String error,
+    String errorType,
+    List<JobAttempt> attempts,
+    String group,
+    List<String> dependsOn,
+    @JsonProperty("timeout_ms") Duration timeout,
+    String traceparent,
     Instant enqueuedAt,
     Instant dueAt,
-    Instant endedAt) {}
+    Instant endedAt) {
+  /** Replaces absent dependencies with an empty list. */
+  public Job {
+    dependsOn = Objects.requireNonNullElse(dependsOn, List.of());
+  }
+}

@@ -8,11 +8,12 @@ package io.millrace;
 @FunctionalInterface
 public interface JobHandler<P> {
   /**
-   * Does the work. The thread is interrupted if the lease is lost, the job is cancelled, or the
-   * worker's stop timeout ends.
+   * Does the work. The thread is interrupted if the lease is lost, the job is cancelled or times
+   * out, or the worker's stop timeout ends.
    *
    * @return the job's result: null, or a value of up to 256 KiB as JSON
    * @throws NonRetryableException to fail the job permanently
+   * @throws SnoozeException to run the job again later, without using an attempt
    * @throws Exception to fail this attempt
    */
   Object handle(RunningJob<P> job) throws Exception;

@@ -1,9 +1,13 @@
 package io.millrace;
 
-/** The state of a job. A job that waits for a retry is {@link #DELAYED}. */
+/**
+ * The state of a job. A job that waits for a retry is {@link #DELAYED}, and one that waits for its
+ * dependencies is {@link #BLOCKED}.
+ */
 public enum JobState {
   WAITING,
   DELAYED,
+  BLOCKED,
   RUNNING,
   COMPLETED,
   FAILED,

@@ -2,7 +2,7 @@ package io.millrace;
 
 import java.time.Instant;
 
-/** A {@link Job} without its payload, result and error. */
+/** A {@link Job} with only its state and times. */
 public record JobSummary(
     String id,
     String queue,

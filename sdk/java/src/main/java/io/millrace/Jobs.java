@@ -1,9 +1,12 @@
 package io.millrace;
 
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.function.Function;
 import java.util.stream.Stream;
 
 /**
@@ -11,6 +14,8 @@ import java.util.stream.Stream;
  * NotFoundException} for a job that is unknown or no longer retained.
  */
 public final class Jobs {
+  private static final int PARALLEL_READS_MAX = 8;
+
   private record Batch(List<EnqueuedJob> jobs) {}
 
   private final Transport transport;
@@ -36,7 +41,14 @@ public final class Jobs {
    * @throws PayloadTooLargeException if the payload exceeds 256 KiB as JSON
    */
   public EnqueuedJob enqueue(String queue, Object job) {
-    return call("POST", "/v1/queues/%s/jobs", queue).body(fieldsOf(job)).read(EnqueuedJob.class);
+    Call call = call("POST", "/v1/queues/%s/jobs", queue);
+    return traced(
+        queue,
+        span -> {
+          var enqueued = call.body(fieldsOf(job, span.jobFields())).read(EnqueuedJob.class);
+          span.setJobId(enqueued.id());
+          return enqueued;
+        });
   }
 
   /**
@@ -49,27 +61,37 @@ public final class Jobs {
     if (jobs.isEmpty()) {
       return List.of();
     }
-    return call("POST", "/v1/queues/%s/job-batches", queue)
-        .body(Map.of("jobs", jobs.stream().map(this::fieldsOf).toList()))
-        .read(Batch.class)
-        .jobs();
+    Call call = call("POST", "/v1/queues/%s/job-batches", queue);
+    return traced(
+        queue,
+        span -> {
+          span.setBatchSize(jobs.size());
+          Map<String, String> trace = span.jobFields();
+          var fields = jobs.stream().map(job -> fieldsOf(job, trace)).toList();
+          return call.body(Map.of("jobs", fields)).read(Batch.class).jobs();
+        });
   }
 
-  /** Returns a job with its payload and outcome. */
+  /** Returns a job with its payload, outcome and attempts. */
   public Job get(String queue, String id) {
     return call("GET", "/v1/queues/%s/jobs/%s", queue, id).read(Job.class);
   }
 
-  /** Returns all jobs of a queue. */
-  public Stream<JobSummary> list(String queue) {
-    return list(queue, null);
+  /** Returns all jobs of a queue, newest first. */
+  public Stream<ListedJob> list(String queue) {
+    return list(queue, JobFilter.all());
   }
 
-  /** Returns the jobs of a queue that are in one state. */
-  public Stream<JobSummary> list(String queue, JobState state) {
-    return call("GET", "/v1/queues/%s/jobs", queue)
-        .query("state", state)
-        .list("jobs", JobSummary.class);
+  /** Returns the jobs of a queue that are in one state, newest first. */
+  public Stream<ListedJob> list(String queue, JobState state) {
+    return list(queue, JobFilter.all().state(state));
+  }
+
+  /** Returns the jobs of a queue that match a filter, newest first. */
+  public Stream<ListedJob> list(String queue, JobFilter filter) {
+    Call call = call("GET", "/v1/queues/%s/jobs", queue);
+    filter.values.forEach(call::query);
+    return call.list("jobs", ListedJob.class);
   }
 
   /**
@@ -88,6 +110,20 @@ public final class Jobs {
    */
   public JobSummary retry(String queue, String id) {
     return call("POST", "/v1/queues/%s/jobs/%s/retry", queue, id).read(JobSummary.class);
+  }
+
+  /**
+   * Ends the delay, retry backoff or snooze of a job.
+   *
+   * @throws ConflictException if the job is not delayed
+   */
+  public JobSummary promote(String queue, String id) {
+    return call("POST", "/v1/queues/%s/jobs/%s/promote", queue, id).read(JobSummary.class);
+  }
+
+  /** Deletes a job in any state. Its worker loses the lease, and jobs that wait for it fail. */
+  public void delete(String queue, String id) {
+    call("DELETE", "/v1/queues/%s/jobs/%s", queue, id).send();
   }
 
   /**
@@ -122,14 +158,47 @@ public final class Jobs {
     return new Worker.Builder(
         transport,
         queue,
-        (job, lease) ->
-            handler.handle(new RunningJob<>(job, job.payload().as(payloadType), lease)));
+        attempt -> {
+          P payload = attempt.job.payload().as(payloadType);
+          List<String> ids = Objects.requireNonNullElse(attempt.job.dependsOn(), List.of());
+          return handler.handle(new RunningJob<>(attempt, payload, () -> resultsOf(queue, ids)));
+        });
   }
 
-  private Map<String, Object> fieldsOf(Object value) {
+  private List<Json> resultsOf(String queue, List<String> ids) {
+    List<Json> results = new ArrayList<>();
+    while (results.size() < ids.size()) {
+      ids
+          .subList(results.size(), Math.min(ids.size(), results.size() + PARALLEL_READS_MAX))
+          .stream()
+          .map(id -> Threads.BACKGROUND.submit(() -> get(queue, id).result()))
+          .toList()
+          .forEach(read -> results.add(Threads.await(read)));
+    }
+    return results;
+  }
+
+  private static <T> T traced(String queue, Function<TraceSpan, T> enqueue) {
+    TraceSpan span = TraceSpan.send(queue);
+    Runnable leaveSpan = span.makeCurrent();
+    String errorType = null;
+    try {
+      return enqueue.apply(span);
+    } catch (RuntimeException failure) {
+      errorType = failure.getClass().getName();
+      throw failure;
+    } finally {
+      leaveSpan.run();
+      span.end(errorType);
+    }
+  }
+
+  private Map<String, Object> fieldsOf(Object value, Map<String, String> trace) {
     NewJob job = value instanceof NewJob withOptions ? withOptions : NewJob.of(value);
-    return job.with("payload", transport.codec.writeValue("payload", job.values.get("payload")))
-        .values;
+    Map<String, Object> fields = new LinkedHashMap<>(job.values);
+    fields.put("payload", transport.codec.writeValue("payload", job.values.get("payload")));
+    fields.putAll(trace);
+    return fields;
   }
 
   private Call call(String method, String path, String... names) {

@@ -18,6 +18,7 @@ final class Lease {
   private boolean hasInterrupted;
   private boolean isLost;
   private String cancelReason;
+  private Runnable onCancel = () -> {};
 
   Lease(Duration duration, long sentNanos) {
     durationNanos = duration.toNanos();
@@ -44,6 +45,11 @@ final class Lease {
 
   synchronized void renewed(long sentNanos) {
     startNanos = sentNanos;
+  }
+
+  /** Sets an action for the cancellation. It runs under this lease's lock, so it must not block. */
+  synchronized void onCancel(Runnable action) {
+    onCancel = action;
   }
 
   /** Makes a cancellation interrupt the current thread. */
@@ -73,6 +79,7 @@ final class Lease {
       return;
     }
     cancelReason = reason;
+    onCancel.run();
     if (thread != null && !thread.isInterrupted()) {
       hasInterrupted = true;
       thread.interrupt();

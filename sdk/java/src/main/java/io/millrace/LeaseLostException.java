@@ -1,6 +1,9 @@
 package io.millrace;
 
-/** A handler must stop: its lease was lost, its job was cancelled or its worker stopped. */
+/**
+ * A handler must stop: its lease was lost, its job was cancelled or timed out, or its worker
+ * stopped.
+ */
 public class LeaseLostException extends MillraceException {
   private static final long serialVersionUID = 1;
 

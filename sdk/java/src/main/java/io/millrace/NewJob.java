@@ -2,6 +2,7 @@ package io.millrace;
 
 import java.time.Duration;
 import java.util.Collections;
+import java.util.List;
 import java.util.Map;
 
 /** A payload with options, for {@link Jobs#enqueue}. Immutable: each setter returns a copy. */
@@ -31,5 +32,24 @@ public final class NewJob extends Fields<NewJob> {
    */
   public NewJob deduplicationId(String id) {
     return with("deduplication_id", id);
+  }
+
+  /** Sets how long each attempt may run, up to 30 days. Default: the queue's timeout. */
+  public NewJob timeout(Duration timeout) {
+    return with("timeout_ms", timeout);
+  }
+
+  /** Sets the group, such as a customer. Groups take turns, and can have their own limits. */
+  public NewJob group(String group) {
+    return with("group", group);
+  }
+
+  /**
+   * Sets up to 1,000 jobs of the same queue that must complete before this job starts.
+   *
+   * @param ids job IDs. In {@link Jobs#enqueueMany}, {@code #N} is the earlier job with index N.
+   */
+  public NewJob dependsOn(List<String> ids) {
+    return with("depends_on", List.copyOf(ids));
   }
 }

@@ -9,7 +9,7 @@ public class NonRetryableException extends RuntimeException {
     super(message);
   }
 
-  /** Creates an exception with a cause. Only the message is stored in the job's error. */
+  /** Creates an exception with a cause, which is stored with the attempt. */
   public NonRetryableException(String message, Throwable cause) {
     super(message, cause);
   }

@@ -29,6 +29,44 @@ public final class QueueSettings extends Fields<QueueSettings> {
     return withNested("retry", "delay_max_ms", delay);
   }
 
+  /** Sets the largest fraction by which a retry delay is shortened at random. Default: 0.5. */
+  public QueueSettings retryJitter(double fraction) {
+    return withNested("retry", "jitter", fraction);
+  }
+
+  /** Sets how often the lease on a job can expire without using an attempt. Default: 1. */
+  public QueueSettings stalls(int count) {
+    return withNested("retry", "stalls", count);
+  }
+
+  /** Sets how long each attempt may run, unless its job has a timeout. Default: no limit. */
+  public QueueSettings timeout(Duration timeout) {
+    return with("timeout_ms", timeout);
+  }
+
+  /** Sets the maximum number of running jobs across all workers. Default: no limit. */
+  public QueueSettings concurrency(int jobCount) {
+    return with("concurrency", jobCount);
+  }
+
+  /** Sets the maximum number of running jobs of each group. Default: no limit. */
+  public QueueSettings groupConcurrency(int jobCount) {
+    return with("group_concurrency", jobCount);
+  }
+
+  /**
+   * Limits how many attempts start per window, across all workers. The algorithm is a sliding
+   * window unless you select a fixed window, a token bucket or a leaky bucket. Default: no limit.
+   */
+  public QueueSettings rateLimit(LimitDefinition limit) {
+    return with("rate_limit", limit.values);
+  }
+
+  /** Applies a limit like {@link #rateLimit} to each group. Default: no limit. */
+  public QueueSettings groupRateLimit(LimitDefinition limit) {
+    return with("group_rate_limit", limit.values);
+  }
+
   /** Sets the topic that receives a record for each permanent failure. Default: none. */
   public QueueSettings deadLetter(String topic) {
     return with("dead_letter", topic);

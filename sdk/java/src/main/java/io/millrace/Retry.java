@@ -8,8 +8,12 @@ import java.time.Duration;
  *
  * @param attempts the maximum number of attempts, including the first
  * @param delay the delay before the first retry, which doubles up to {@code delayMax}
+ * @param jitter the largest fraction by which a delay is shortened at random
+ * @param stalls how often a lease can expire without using an attempt
  */
 public record Retry(
     Integer attempts,
     @JsonProperty("delay_ms") Duration delay,
-    @JsonProperty("delay_max_ms") Duration delayMax) {}
+    @JsonProperty("delay_max_ms") Duration delayMax,
+    Double jitter,
+    Integer stalls) {}

@@ -1,25 +1,30 @@
 package io.millrace;
 
 import io.millrace.WorkerApi.LeasedJob;
+import java.time.Duration;
 import java.time.Instant;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.function.Supplier;
 
 /**
- * A job or schedule run that is leased to a handler.
+ * A job or schedule run that is leased to a handler. In a unit test, use a {@link TestJob}.
  *
  * @param <P> the type of the payload
  */
-public final class RunningJob<P> {
+public sealed class RunningJob<P> permits TestJob {
+  private final Attempt attempt;
   private final LeasedJob job;
   private final P payload;
-  private final Lease lease;
+  private final Supplier<List<Json>> dependencyResults;
 
-  RunningJob(LeasedJob job, P payload, Lease lease) {
-    this.job = job;
+  RunningJob(Attempt attempt, P payload, Supplier<List<Json>> dependencyResults) {
+    this.attempt = attempt;
+    job = attempt.job;
     this.payload = payload;
-    this.lease = lease;
+    this.dependencyResults = dependencyResults;
   }
 
   /** Returns the ID of the job, which is the same for every attempt. */
@@ -27,7 +32,7 @@ public final class RunningJob<P> {
     return job.id();
   }
 
-  /** Returns the payload. For a schedule run, it is the schedule's value: a string or null. */
+  /** Returns the payload of the job or schedule. */
   public P payload() {
     return payload;
   }
@@ -40,6 +45,43 @@ public final class RunningJob<P> {
   /** Returns the fencing token, which is larger than that of every earlier attempt. */
   public long token() {
     return job.token();
+  }
+
+  /** Returns the group, if the job has one. */
+  public Optional<String> group() {
+    return Optional.ofNullable(job.group());
+  }
+
+  /** Returns how long this attempt may run, if the job or its queue has a timeout. */
+  public Optional<Duration> timeout() {
+    return Optional.ofNullable(job.timeout());
+  }
+
+  /** Returns the IDs of the jobs that had to complete before this job. */
+  public List<String> dependsOn() {
+    return Objects.requireNonNullElse(job.dependsOn(), List.of());
+  }
+
+  /**
+   * Requests the results of the dependencies from the broker, in the order of {@link #dependsOn}.
+   */
+  public List<Json> dependencyResults() {
+    return dependencyResults.get();
+  }
+
+  /**
+   * Reports progress in percent, without blocking. A value outside 0 to 100 is clamped, and NaN is
+   * ignored.
+   */
+  public void progress(double percent) {
+    attempt.progress.updateAndGet(progress -> progress.withPercent(percent));
+  }
+
+  /**
+   * Adds a line to the log of this attempt, without blocking. The last 4,000 characters are kept.
+   */
+  public void log(String line) {
+    attempt.progress.updateAndGet(progress -> progress.withLine(line));
   }
 
   /** Returns the name of the schedule, if this is a schedule run. */
@@ -60,10 +102,11 @@ public final class RunningJob<P> {
   /**
    * Checks that the work may continue. Call it in code that does not respond to interrupts.
    *
-   * @throws LeaseLostException if the lease was lost, the job was cancelled or the worker stopped
+   * @throws LeaseLostException if the lease was lost, the job was cancelled or timed out, or the
+   *     worker stopped
    */
   public void ensureHeld() {
-    String reason = lease.cancelReason();
+    String reason = attempt.lease.cancelReason();
     if (reason != null) {
       throw new LeaseLostException("job " + id() + " must stop: " + reason);
     }

@@ -31,6 +31,7 @@ public record Schedule(
       String webhook,
       String key,
       String value,
+      Json payload,
       Map<String, String> headers) {}
 
   /**

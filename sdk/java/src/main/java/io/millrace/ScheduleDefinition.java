@@ -1,5 +1,6 @@
 package io.millrace;
 
+import com.fasterxml.jackson.annotation.JsonValue;
 import java.time.Duration;
 import java.time.ZoneId;
 import java.util.Map;
@@ -9,6 +10,9 @@ import java.util.Map;
  * Immutable: each setter returns a copy.
  */
 public final class ScheduleDefinition extends Fields<ScheduleDefinition> {
+  /** A payload that the client's mapper has yet to serialize. */
+  private record Payload(@JsonValue Object value) {}
+
   private ScheduleDefinition(Map<String, Object> values) {
     super(values, ScheduleDefinition::new);
   }
@@ -18,7 +22,7 @@ public final class ScheduleDefinition extends Fields<ScheduleDefinition> {
     return new ScheduleDefinition(Map.of()).with("pattern", pattern);
   }
 
-  /** Leases each run to a worker of a queue. */
+  /** Leases each run to a worker of an existing queue. */
   public ScheduleDefinition queue(String name) {
     return withNested("target", "worker", name);
   }
@@ -38,7 +42,12 @@ public final class ScheduleDefinition extends Fields<ScheduleDefinition> {
     return withNested("target", "key", key);
   }
 
-  /** Sets the value of each run's record. A worker receives it as a string payload. */
+  /** Sets the payload that a worker receives with each run, like the payload of a job. */
+  public ScheduleDefinition payload(Object payload) {
+    return withNested("target", "payload", new Payload(payload));
+  }
+
+  /** Sets the value of each run's record, for a topic or a webhook. */
   public ScheduleDefinition value(String value) {
     return withNested("target", "value", value);
   }
@@ -81,5 +90,12 @@ public final class ScheduleDefinition extends Fields<ScheduleDefinition> {
   /** Sets the topic that receives a record for each permanent failure. Default: none. */
   public ScheduleDefinition deadLetter(String topic) {
     return with("dead_letter", topic);
+  }
+
+  Map<String, Object> body(Codec codec) {
+    return values.get("target") instanceof Map<?, ?> target
+            && target.get("payload") instanceof Payload payload
+        ? withNested("target", "payload", codec.writeValue("payload", payload.value())).values
+        : values;
   }
 }

@@ -12,11 +12,11 @@ public final class Schedules {
     this.transport = transport;
   }
 
-  /** Creates or replaces a schedule. */
+  /** Creates or replaces a schedule. An unknown queue throws {@link ConflictException}. */
   public Schedule set(String id, ScheduleDefinition definition) {
     return transport
         .call("PUT", "/v1/schedules/%s", id)
-        .body(definition.values)
+        .body(definition.body(transport.codec))
         .read(Schedule.class);
   }
 

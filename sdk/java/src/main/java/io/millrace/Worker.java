@@ -1,5 +1,6 @@
 package io.millrace;
 
+import io.millrace.Attempt.Handler;
 import io.millrace.WorkerApi.LeasedJob;
 import io.millrace.WorkerApi.Reply;
 import io.millrace.WorkerApi.Report;
@@ -7,6 +8,7 @@ import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.Deque;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -17,45 +19,34 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
 
 /**
  * Takes jobs from a queue, runs a handler for each, renews their leases and reports the outcomes.
  * Create one with {@link Jobs#worker}.
  */
 public final class Worker extends BackgroundTask {
-  /** How long an interrupted handler may take to end before its job is released anyway. */
+  /** How long an interrupted handler may take to end before its outcome is reported anyway. */
   private static final Duration CANCEL_GRACE = Duration.ofSeconds(1);
 
-  /** A job handler, together with the conversion of its payload. */
-  interface Handler {
-    Object handle(LeasedJob job, Lease lease) throws Exception;
-  }
+  /** Half of the body limit leaves space for one more report of the maximum size. */
+  private static final int BATCH_BYTES_MAX = Codec.BODY_BYTES_MAX / 2;
 
-  /** A leased job. It occupies a slot until the broker has responded to its outcome. */
-  private static final class Attempt {
-    final LeasedJob job;
-    final Lease lease;
-    Report outcome;
-
-    /** False after a rejected outcome, whose request has already refilled the slot. */
-    boolean ownsSlot = true;
-
-    Attempt(LeasedJob job, Lease lease) {
-      this.job = job;
-      this.lease = lease;
-    }
-  }
+  private record Renewal(Attempt attempt, Progress progress, Report report) {}
 
   private final WorkerApi api;
   private final Handler handler;
   private final int concurrency;
   private final Duration stopTimeout;
+  private final Consumer<MillraceException> onError;
   private final ExecutorService handlerThreads;
 
-  // The monitor guards the fields below and the outcome of each attempt.
+  // The monitor guards the fields below. An attempt is held, and occupies a slot, until the
+  // broker has responded to its outcome.
   private final Object monitor = new Object();
   private final Set<Attempt> held = new LinkedHashSet<>();
   private final Deque<Attempt> finished = new ArrayDeque<>();
+  private int hungCount;
   private boolean isStopping;
   private boolean skipsStopTimeout;
   private RuntimeException failure;
@@ -71,6 +62,7 @@ public final class Worker extends BackgroundTask {
     handler = settings.handler;
     concurrency = settings.concurrency;
     stopTimeout = settings.stopTimeout;
+    onError = settings.onError;
     handlerThreads = Executors.newCachedThreadPool(Threads.daemons("job-" + settings.queue));
   }
 
@@ -105,11 +97,11 @@ public final class Worker extends BackgroundTask {
       waitUntil(() -> isStopping, Deadline.FOREVER);
       taker.interrupt();
       waitUntil(() -> held.isEmpty() || failure != null || skipsStopTimeout, stopTimeout);
-      update(() -> held.forEach(attempt -> attempt.lease.cancel("the worker stopped")));
-      drain(CANCEL_GRACE);
+      update(() -> held.forEach(attempt -> attempt.lease.cancel(Attempt.STOPPED)));
       taker.join();
-      update(() -> held.forEach(attempt -> finish(attempt, Report.release(attempt.job))));
-      drain(api.transport().requestTimeout);
+      waitUntil(
+          () -> held.isEmpty() || failure != null,
+          CANCEL_GRACE.plus(api.transport().requestTimeout));
     } finally {
       List.of(taker, reporter, renewer).forEach(Thread::interrupt);
       handlerThreads.shutdown();
@@ -119,10 +111,6 @@ public final class Worker extends BackgroundTask {
         throw failure;
       }
     }
-  }
-
-  private void drain(Duration timeout) {
-    waitUntil(() -> held.isEmpty() || failure != null, timeout);
   }
 
   /** Repeats a step on a new thread until that is interrupted. A failure stops the worker. */
@@ -153,8 +141,8 @@ public final class Worker extends BackgroundTask {
   private void takeJobs() {
     int freeSlots;
     synchronized (monitor) {
-      waitUntil(() -> !isStopping && held.size() < concurrency, Deadline.FOREVER);
-      freeSlots = concurrency - held.size();
+      waitUntil(() -> !isStopping && held.size() < usableSlots(), Deadline.FOREVER);
+      freeSlots = usableSlots() - held.size();
     }
     UUID requestId = UUID.randomUUID();
     try {
@@ -163,6 +151,11 @@ public final class Worker extends BackgroundTask {
       recoverAbortedPoll(requestId, freeSlots);
       throw stopped;
     }
+  }
+
+  /** Returns the slots that no hung handler keeps. The first hung handlers give theirs up. */
+  private int usableSlots() {
+    return concurrency - Math.max(0, hungCount - Math.max(10, concurrency));
   }
 
   /** Fetches the leases that an aborted poll may have been granted, so that they are released. */
@@ -182,11 +175,8 @@ public final class Worker extends BackgroundTask {
     Call call;
     synchronized (monitor) {
       waitUntil(() -> !finished.isEmpty(), Deadline.FOREVER);
-      // Half of the body limit leaves space for one more result of the maximum size.
       int bytes = 0;
-      while (!finished.isEmpty()
-          && batch.size() < concurrency
-          && bytes < Codec.BODY_BYTES_MAX / 2) {
+      while (!finished.isEmpty() && batch.size() < concurrency && bytes < BATCH_BYTES_MAX) {
         bytes += finished.peek().outcome.bytes();
         batch.add(finished.remove());
       }
@@ -209,9 +199,11 @@ public final class Worker extends BackgroundTask {
         var attempt = new Attempt(job, new Lease(api.lease(), response.sentNanos()));
         held.add(attempt);
         if (isStopping) {
-          finish(attempt, Report.release(job));
+          finish(attempt, Report.release(job, Duration.ZERO));
         } else {
-          handlerThreads.execute(() -> finish(attempt, execute(attempt)));
+          attempt.lease.onCancel(
+              () -> Threads.schedule(Deadline.after(CANCEL_GRACE), () -> giveUp(attempt)));
+          handlerThreads.execute(() -> execute(attempt));
         }
       }
       monitor.notifyAll();
@@ -221,8 +213,11 @@ public final class Worker extends BackgroundTask {
   private void settle(Attempt attempt, String status) {
     held.remove(attempt);
     if (status.equals("result-too-large")) {
-      attempt.outcome =
-          Report.fail(attempt.job, "the result is too large or nested too deeply", true);
+      var tooLarge =
+          Failure.of(
+              PayloadTooLargeException.class.getName(),
+              "the result is too large or nested too deeply");
+      attempt.outcome = Report.fail(attempt.job, tooLarge, attempt.progress.get());
       attempt.ownsSlot = false;
       held.add(attempt);
       finished.add(attempt);
@@ -231,30 +226,31 @@ public final class Worker extends BackgroundTask {
     }
   }
 
-  /** Renews all leases in one request if one of them is due. */
+  /** Renews all leases in one request if one is due, and otherwise those with new progress. */
   private void renewLeases() {
     Threads.sleep(Lease.renewalRetryDelay(api.lease()));
-    List<Attempt> live;
+    List<Attempt> live = new ArrayList<>();
     synchronized (monitor) {
-      live = held.stream().filter(attempt -> attempt.ownsSlot && !attempt.lease.isLost()).toList();
+      held.stream()
+          .filter(attempt -> attempt.ownsSlot && !attempt.lease.isLost())
+          .forEach(live::add);
     }
-    if (live.stream().noneMatch(attempt -> attempt.lease.renewal().hasPassed())) {
-      return;
+    boolean isDue = live.stream().anyMatch(attempt -> attempt.lease.renewal().hasPassed());
+    // Progress that does not fit in this request comes first in the next one.
+    live.sort(Comparator.comparingLong(attempt -> attempt.progressDue.nanos()));
+    List<Renewal> renewals = new ArrayList<>();
+    int bytes = 0;
+    for (Attempt attempt : live) {
+      Progress progress = bytes < BATCH_BYTES_MAX ? attempt.unsentProgress() : Progress.NONE;
+      if (isDue || progress != Progress.NONE) {
+        var report = Report.renew(attempt.job, progress);
+        bytes += report.bytes();
+        renewals.add(new Renewal(attempt, progress, report));
+      }
     }
     try {
-      Transport.Response response =
-          api.renew(live.stream().map(attempt -> attempt.job).toList()).send();
-      var results = response.as(Reply.class).results().iterator();
-      for (Attempt attempt : live) {
-        String status = results.next().status();
-        if (status.equals("lease-lost")) {
-          attempt.lease.lose("the broker rejected the lease");
-        } else {
-          attempt.lease.renewed(response.sentNanos());
-        }
-        if (status.equals("stopping")) {
-          attempt.lease.cancel("the job was cancelled");
-        }
+      if (!renewals.isEmpty()) {
+        renew(renewals);
       }
     } catch (MillraceException rejected) {
       if (!rejected.isTransient()) {
@@ -263,30 +259,59 @@ public final class Worker extends BackgroundTask {
     }
   }
 
-  private Report execute(Attempt attempt) {
-    LeasedJob job = attempt.job;
-    Lease lease = attempt.lease;
-    lease.attach();
-    try {
-      if (lease.cancelReason() != null) {
-        return Report.release(job);
+  private void renew(List<Renewal> renewals) {
+    Transport.Response response = api.renew(renewals.stream().map(Renewal::report).toList()).send();
+    var results = response.as(Reply.class).results().iterator();
+    for (Renewal renewal : renewals) {
+      Lease lease = renewal.attempt().lease;
+      switch (results.next().status()) {
+        case "lease-lost" -> lease.lose("the broker rejected the lease");
+        case "stopping" -> lease.cancel(Attempt.CANCELLED);
+        default -> lease.renewed(response.sentNanos());
       }
-      Object result = handler.handle(job, lease);
-      // A cancelled handler may have returned early, so its result does not count.
-      if (lease.cancelReason() == null) {
-        return Report.complete(job, api.transport().codec.writeValue("result", result));
-      }
-    } catch (Throwable thrown) {
-      if (lease.cancelReason() == null) {
-        Millrace.LOG.log(
-            Level.WARNING, "attempt " + job.attempt() + " of job " + job.id() + " failed", thrown);
-        return Report.fail(job, thrown.toString(), !(thrown instanceof NonRetryableException));
-      }
-    } finally {
-      lease.detach();
+      renewal.attempt().confirmProgress(renewal.progress());
     }
-    // A lost lease uses an attempt. Otherwise a job that stalls its worker would run forever.
-    return lease.isLost() ? Report.fail(job, lease.cancelReason(), true) : Report.release(job);
+  }
+
+  private void execute(Attempt attempt) {
+    Report outcome = attempt.run(handler, api.queue(), api.transport().codec);
+    synchronized (monitor) {
+      finish(attempt, outcome);
+      if (attempt.isHung) {
+        update(() -> hungCount--);
+      }
+    }
+  }
+
+  /** Ends an attempt whose handler has not returned within the grace period of its interrupt. */
+  private void giveUp(Attempt attempt) {
+    int slotCount;
+    synchronized (monitor) {
+      if (attempt.outcome != null) {
+        return;
+      }
+      attempt.isHung = true;
+      hungCount++;
+      slotCount = usableSlots();
+      attempt.ownsSlot = slotCount == concurrency;
+    }
+    finish(attempt, attempt.endEarly());
+    reportError(
+        "the handler of job %s is hung: %s, but the handler did not end within 1 s of its interrupt; set timeouts on its blocking calls"
+            .formatted(attempt.job.id(), attempt.lease.cancelReason()));
+    if (slotCount <= 0) {
+      reportError(
+          "the worker for queue %s cannot take jobs, because hung handlers occupy all its slots; restart the process"
+              .formatted(api.queue()));
+    }
+  }
+
+  private void reportError(String message) {
+    try {
+      onError.accept(new MillraceException(Problem.local(message)));
+    } catch (RuntimeException thrown) {
+      Millrace.LOG.log(Level.ERROR, "the error callback failed on: " + message, thrown);
+    }
   }
 
   /** Queues the outcome of an attempt, unless the attempt already has one. */
@@ -329,6 +354,8 @@ public final class Worker extends BackgroundTask {
     private Duration lease = Duration.ofSeconds(30);
     private Duration stopTimeout = Duration.ofSeconds(30);
     private String owner;
+    private Consumer<MillraceException> onError =
+        error -> Millrace.LOG.log(Level.ERROR, error.detail());
 
     Builder(Transport transport, String queue, Handler handler) {
       this.transport = transport;
@@ -363,6 +390,15 @@ public final class Worker extends BackgroundTask {
     /** Sets the name that is shown with running jobs. Default: the process ID and host name. */
     public Builder owner(String name) {
       owner = name;
+      return this;
+    }
+
+    /**
+     * Sets the callback for a hung handler, which ignores its interrupt, and for a worker that has
+     * lost all its slots to such handlers. Default: log an error.
+     */
+    public Builder onError(Consumer<MillraceException> callback) {
+      onError = Objects.requireNonNull(callback);
       return this;
     }
 

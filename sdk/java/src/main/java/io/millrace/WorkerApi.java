@@ -2,6 +2,7 @@ package io.millrace;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.fasterxml.jackson.annotation.JsonProperty;
 import com.fasterxml.jackson.annotation.JsonRawValue;
 import com.fasterxml.jackson.annotation.JsonValue;
 import java.time.Duration;
@@ -9,12 +10,12 @@ import java.time.Instant;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.UUID;
 
 /** The requests of one worker. Sending the same call again is safe, and returns the same leases. */
 record WorkerApi(Transport transport, String queue, String owner, Duration lease) {
   static final int BATCH_JOBS_MAX = 1_000;
-  private static final int ERROR_LENGTH_MAX = 4_000;
   private static final Duration POLL_WAIT_MAX = Duration.ofSeconds(10);
 
   record LeasedJob(
@@ -22,6 +23,11 @@ record WorkerApi(Transport transport, String queue, String owner, Duration lease
       long token,
       int attempt,
       Json payload,
+      String group,
+      List<String> dependsOn,
+      @JsonProperty("timeout_ms") Duration timeout,
+      String traceparent,
+      String tracestate,
       String scheduleId,
       Instant scheduledFor,
       Map<String, String> headers) {}
@@ -33,27 +39,41 @@ record WorkerApi(Transport transport, String queue, String owner, Duration lease
 
   /** A serialized report on one job. */
   record Report(@JsonValue @JsonRawValue String json) {
-    static Report renew(LeasedJob job) {
-      return of(job, Map.of("action", "renew"));
+    static Report renew(LeasedJob job, Progress progress) {
+      return of(job, "renew", progress, Map.of());
     }
 
-    static Report release(LeasedJob job) {
-      return of(job, Map.of("action", "release"));
+    static Report release(LeasedJob job, Duration delay) {
+      return of(job, "release", Progress.NONE, Map.of("delay_ms", delay.toMillis()));
     }
 
-    static Report complete(LeasedJob job, Json result) {
-      return of(job, Map.of("action", "complete", "result", result));
+    static Report abandon(LeasedJob job, Progress progress) {
+      return of(job, "abandon", progress, Map.of());
     }
 
-    static Report fail(LeasedJob job, String error, boolean isRetryable) {
-      String truncated = error.substring(0, Math.min(error.length(), ERROR_LENGTH_MAX));
-      return of(job, Map.of("action", "fail", "error", truncated, "retryable", isRetryable));
+    static Report complete(LeasedJob job, Json result, Progress progress) {
+      return of(job, "complete", progress, Map.of("result", result));
     }
 
-    private static Report of(LeasedJob job, Map<String, ?> outcome) {
-      Map<String, Object> fields = new HashMap<>(outcome);
+    static Report fail(LeasedJob job, Failure failure, Progress progress) {
+      Map<String, Object> details = new HashMap<>();
+      details.put("error", failure.summary());
+      details.put("error_type", failure.type());
+      details.put("error_cause", failure.cause());
+      details.put("error_stack", failure.stack());
+      details.put("retryable", failure.isRetryable());
+      return of(job, "fail", progress, details);
+    }
+
+    private static Report of(
+        LeasedJob job, String action, Progress progress, Map<String, ?> details) {
+      Map<String, Object> fields = new HashMap<>(details);
       fields.put("id", job.id());
       fields.put("token", job.token());
+      fields.put("action", action);
+      fields.put("progress", progress.percent());
+      fields.put("log", progress.log());
+      fields.values().removeIf(Objects::isNull);
       return new Report(Codec.writeBody(fields));
     }
 
@@ -84,10 +104,8 @@ record WorkerApi(Transport transport, String queue, String owner, Duration lease
             : Map.of("reports", reports, "take", takeFields(UUID.randomUUID(), jobCount)));
   }
 
-  Call renew(List<LeasedJob> jobs) {
-    return report(jobs.stream().map(Report::renew).toList(), 0)
-        .attemptWithin(Lease.renewalTimeout(lease))
-        .singlePass();
+  Call renew(List<Report> renewals) {
+    return report(renewals, 0).attemptWithin(Lease.renewalTimeout(lease)).singlePass();
   }
 
   private Map<String, Object> takeFields(UUID requestId, int jobCount) {

@@ -16,8 +16,8 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Set;
 import java.util.stream.Collectors;
-import java.util.stream.Stream;
 
 /** Checks requests and records against the broker's OpenAPI document. */
 final class OpenApi {
@@ -73,10 +73,12 @@ final class OpenApi {
       }
     } else if (type instanceof Class<?> enumeration && enumeration.isEnum()) {
       assertEquals(
-          schema.path("enum").valueStream().map(JsonNode::asText).collect(Collectors.toSet()),
-          Stream.of(enumeration.getEnumConstants())
-              .map(Fields::toApiValue)
-              .collect(Collectors.toSet()));
+          schema
+              .path("enum")
+              .valueStream()
+              .map(name -> Codec.API.convertValue(name, enumeration))
+              .collect(Collectors.toSet()),
+          Set.of(enumeration.getEnumConstants()));
     } else if (type != Json.class) {
       assertTrue(typeOf(schema).matches(schemaTypesFor((Class<?>) type)), type + " for " + schema);
     }
@@ -162,6 +164,7 @@ final class OpenApi {
       case "String", "Instant" -> "string";
       case "boolean" -> "boolean";
       case "Duration" -> "integer|number";
+      case "Double" -> "number";
       case "long" -> "integer|string";
       default -> "integer";
     };

@@ -126,12 +126,15 @@ class OpenApiTest {
     var taken = inBackground(() -> api.poll(UUID.randomUUID(), 1).read(Reply.class));
     serveNext();
     LeasedJob job = taken.get().jobs().get(0);
+    Progress progress = Progress.NONE.withPercent(50).withLine("halfway");
+    var failure = Failure.of(new IllegalStateException("boom", new Error()));
     var reports =
         List.of(
-            Report.renew(job),
-            Report.release(job),
-            Report.complete(job, job.payload()),
-            Report.fail(job, "boom", true));
+            Report.renew(job, progress),
+            Report.release(job, HOUR),
+            Report.abandon(job, Progress.NONE),
+            Report.complete(job, job.payload(), progress),
+            Report.fail(job, failure, progress));
     var reported = inBackground(api.report(reports, 1)::send);
     API.checkType(Reply.class, serveNext());
     reported.get();
@@ -168,6 +171,13 @@ class OpenApiTest {
             List.of("a"),
             Map.of("a", "b"),
             HOUR,
+            JobFilter.all()
+                .state(JobState.FAILED)
+                .id("a")
+                .search("a")
+                .errorType("a")
+                .since(Instant.EPOCH)
+                .until(Instant.EPOCH),
             Instant.EPOCH,
             ZoneId.of("UTC"));
     return Stream.concat(values, BUILDERS.values().stream())

@@ -2,6 +2,7 @@ package io.millrace;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.databind.JsonNode;
@@ -86,5 +87,48 @@ class WorkerTest {
     assertEquals(requestId, broker.next().respond(200, JOB).json().get("request_id"));
     assertEquals("release", nextReport(NO_JOB).path("action").asText());
     worker.await();
+  }
+
+  @Test
+  void failsAnAttemptWhoseExceptionCannotBePrinted() throws Exception {
+    @SuppressWarnings("serial")
+    class Unprintable extends Exception {
+      @Override
+      public String toString() {
+        throw new AssertionError();
+      }
+    }
+    startWithJob(
+        Json.class,
+        job -> {
+          throw new Unprintable();
+        });
+    assertEquals(Unprintable.class.getName(), nextReport(NO_JOB).path("error").asText());
+  }
+
+  @Test
+  void sendsOnlyValidProgressAndTheEndOfTheLog() throws Exception {
+    startWithJob(
+        Json.class,
+        job -> {
+          job.progress(150);
+          job.progress(Double.NaN);
+          job.log("x".repeat(5_000));
+          job.log(null);
+          return null;
+        });
+    JsonNode report = nextReport(NO_JOB);
+    while (report.path("action").asText().equals("renew")) {
+      report = nextReport(NO_JOB);
+    }
+    assertEquals(100, report.path("progress").asInt());
+    assertEquals("x".repeat(3_995) + "\nnull", report.path("log").asText());
+  }
+
+  @Test
+  void rejectsASnoozeThatTheBrokerWouldReject() {
+    for (int days : List.of(-1, 367)) {
+      assertThrows(InvalidRequestException.class, () -> new SnoozeException(Duration.ofDays(days)));
+    }
   }
 }

@@ -1,0 +1,134 @@
+package io.millrace;
+
+import io.millrace.WorkerApi.LeasedJob;
+import io.millrace.WorkerApi.Report;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicReference;
+
+/** One run of a handler on a leased job. It decides what the worker reports to the broker. */
+final class Attempt {
+  // The reasons to cancel the lease. With any other reason, the lease was lost.
+  static final String CANCELLED = "the job was cancelled";
+  static final String STOPPED = "the worker stopped";
+  private static final String TIMED_OUT = "the attempt timed out";
+
+  private static final Duration PROGRESS_INTERVAL = Duration.ofSeconds(1);
+
+  /** A job handler, together with the conversion of its payload. */
+  interface Handler {
+    Object handle(Attempt attempt) throws Exception;
+  }
+
+  final LeasedJob job;
+  final Lease lease;
+  final AtomicReference<Progress> progress = new AtomicReference<>(Progress.NONE);
+  private volatile TraceSpan span = TraceSpan.NONE;
+  private volatile Failure timeout;
+
+  // The worker's monitor guards these three fields.
+  Report outcome;
+  boolean isHung;
+
+  /** False if the report must not refill the slot: a hung handler or another job occupies it. */
+  boolean ownsSlot = true;
+
+  // Only the thread that renews leases uses these two fields.
+  private Progress sentProgress = Progress.NONE;
+  Deadline progressDue = Deadline.after(Duration.ZERO);
+
+  Attempt(LeasedJob job, Lease lease) {
+    this.job = job;
+    this.lease = lease;
+  }
+
+  /** Runs the handler on the current thread, and returns the outcome. */
+  Report run(Handler handler, String queue, Codec codec) {
+    try {
+      span = TraceSpan.process(queue, job);
+      Object result = call(handler);
+      // A cancelled handler may have returned early, so its result does not count.
+      if (lease.cancelReason() == null) {
+        return end(Report.complete(job, codec.writeValue("result", result), progress.get()), null);
+      }
+    } catch (Throwable thrown) {
+      if (lease.cancelReason() == null) {
+        if (thrown instanceof SnoozeException snooze) {
+          return end(Report.release(job, snooze.delay()), null);
+        }
+        logFailure(thrown);
+        return fail(Failure.of(thrown));
+      }
+    }
+    return endEarly();
+  }
+
+  /** Returns the outcome after the lease was cancelled, whether or not the handler has returned. */
+  Report endEarly() {
+    return switch (lease.cancelReason()) {
+      case STOPPED -> end(Report.release(job, Duration.ZERO), null);
+      case TIMED_OUT -> fail(timeout);
+      case CANCELLED -> fail(Failure.of("JobCancelled", CANCELLED));
+      default -> end(Report.abandon(job, progress.get()), "LeaseLost");
+    };
+  }
+
+  /** Returns the progress if it has changed and is due to be sent, and otherwise none. */
+  Progress unsentProgress() {
+    Progress latest = progress.get();
+    return progressDue.hasPassed() && !latest.equals(sentProgress) ? latest : Progress.NONE;
+  }
+
+  void confirmProgress(Progress sent) {
+    if (sent != Progress.NONE) {
+      sentProgress = sent;
+      progressDue = Deadline.after(PROGRESS_INTERVAL);
+    }
+  }
+
+  private Object call(Handler handler) throws Exception {
+    Thread thread = Thread.currentThread();
+    Future<?> timer =
+        job.timeout() == null
+            ? null
+            : Threads.schedule(Deadline.after(job.timeout()), () -> timeOut(thread));
+    Runnable leaveSpan = span.makeCurrent();
+    lease.attach();
+    try {
+      return lease.cancelReason() == null ? handler.handle(this) : null;
+    } finally {
+      lease.detach();
+      leaveSpan.run();
+      if (timer != null) {
+        timer.cancel(false);
+      }
+    }
+  }
+
+  /** Captures the stack before the interrupt, so that it shows where the handler was stuck. */
+  private void timeOut(Thread thread) {
+    String message = "the attempt exceeded its timeout of " + job.timeout().toMillis() + " ms";
+    timeout = Failure.of("JobTimeout", message, thread.getStackTrace());
+    lease.cancel(TIMED_OUT);
+    Millrace.LOG.log(Level.WARNING, "job {0} timed out: {1}", job.id(), timeout.stack());
+  }
+
+  private void logFailure(Throwable thrown) {
+    String message = "attempt " + job.attempt() + " of job " + job.id() + " failed";
+    try {
+      Millrace.LOG.log(Level.WARNING, message, thrown);
+    } catch (Throwable unprintable) {
+      Millrace.LOG.log(Level.WARNING, message);
+    }
+  }
+
+  private Report fail(Failure failure) {
+    return end(Report.fail(job, failure, progress.get()), failure.type());
+  }
+
+  private Report end(Report report, String errorType) {
+    span.end(errorType);
+    return report;
+  }
+}

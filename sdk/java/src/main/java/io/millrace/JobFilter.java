@@ -1,0 +1,48 @@
+package io.millrace;
+
+import java.time.Instant;
+import java.util.Map;
+
+/** The conditions that a listed job must all meet. Immutable: each setter returns a copy. */
+public final class JobFilter extends Fields<JobFilter> {
+  private JobFilter(Map<String, Object> values) {
+    super(values, JobFilter::new);
+  }
+
+  /** Returns a filter that selects all jobs. */
+  public static JobFilter all() {
+    return new JobFilter(Map.of());
+  }
+
+  /** Selects the jobs in one state. */
+  public JobFilter state(JobState state) {
+    return with("state", state);
+  }
+
+  /** Selects the job with this ID. */
+  public JobFilter id(String id) {
+    return with("id", id);
+  }
+
+  /**
+   * Selects jobs whose payload, group, trace ID, last error or result has this text, in any case.
+   */
+  public JobFilter search(String text) {
+    return with("search", text);
+  }
+
+  /** Selects jobs whose last error has this class, such as {@code java.io.IOException}. */
+  public JobFilter errorType(String type) {
+    return with("error_type", type);
+  }
+
+  /** Selects jobs that were enqueued at or after this time. */
+  public JobFilter since(Instant time) {
+    return with("since", time);
+  }
+
+  /** Selects jobs that were enqueued before this time. */
+  public JobFilter until(Instant time) {
+    return with("until", time);
+  }
+}
