@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { AssertionError } from '../../src/base/assert.ts'
-import type { JobReport } from '../../src/extensions/jobs/state/job-commands.ts'
+import type { QueueSettings } from '../../src/extensions/jobs/queue-settings.ts'
+import { JOB_ACTIONS, JOB_STATES, type JobReport } from '../../src/extensions/jobs/state/job-commands.ts'
 import type {
   SchedulerCommand,
   SchedulerDecision,
@@ -9,8 +10,10 @@ import type {
 import { SchedulerMachine } from '../../src/extensions/scheduler/state/scheduler-machine.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
 import { visitEventBatch } from '../../src/state-machine/log-replay.ts'
+import type { PartitionMemory } from '../../src/state-machine/service/memory-budget.ts'
 import { messagePackCodec } from '../../src/state-machine/service/message-pack-codec.ts'
 import { fakeServiceContext } from '../support/fakes/service-context.ts'
+import { limitedMemory } from '../support/fakes/service-memory-budget.ts'
 import { mutated } from './mutate-bytes.ts'
 import type { Random } from './random.ts'
 import { type FuzzTarget, invariant } from './target.ts'
@@ -32,10 +35,11 @@ export const jobLogs: FuzzTarget = {
     const leader = new RandomLeader(random)
     leader.runCommands(random.below(40))
     leader.log.length = 0
-    for (const event of checkpointOf(leader.machine)) {
+    for (const event of checkpointOf(leader.replica.machine)) {
       leader.log.push(event)
       leader.runCommands(random.below(6))
     }
+    leader.settle()
     if (leader.log.length === 0) return 'empty log'
     const mutatedIndex = random.chance(0.5) ? random.below(leader.log.length) : null
     const records = leader.log.map((event, index) => {
@@ -44,11 +48,11 @@ export const jobLogs: FuzzTarget = {
     })
     const batch = encodeBatch({ records })
     inputs.set('batch', batch)
-    const follower = createMachine()
+    const follower = createReplica()
     try {
-      visitEventBatch(batch, codec, follower)
-      Array.from(checkpointOf(follower))
-      const isSame = isDeepStrictEqual(jobsOf(follower), jobsOf(leader.machine))
+      visitEventBatch(batch, codec, follower.machine)
+      Array.from(checkpointOf(follower.machine))
+      const isSame = isDeepStrictEqual(stateOf(follower), stateOf(leader.replica))
       invariant(isSame || mutatedIndex !== null, 'a replay must restore the same jobs')
       return isSame ? 'same jobs restored' : 'mutated log applied'
     } catch (error) {
@@ -62,7 +66,7 @@ export const jobLogs: FuzzTarget = {
 
 /** A scheduler that receives random job commands. */
 class RandomLeader {
-  readonly machine = createMachine()
+  readonly replica = createReplica()
   readonly log: SchedulerEvent[] = []
   readonly #random: Random
   /** Every job so far, again for each of its leases. Many of the tokens are stale. */
@@ -71,7 +75,7 @@ class RandomLeader {
 
   constructor(random: Random) {
     this.#random = random
-    for (const queue of QUEUES) this.#run(queue, { kind: 'put-queue', queue, settings: {} })
+    for (const queue of QUEUES) this.#run(queue, { kind: 'put-queue', queue, settings: this.#settings() })
   }
 
   runCommands(count: number): void {
@@ -84,13 +88,11 @@ class RandomLeader {
   }
 
   #run(queue: string, command: SchedulerCommand): void {
-    let step: SchedulerDecision | undefined = this.machine.decide(
-      command,
-      0,
-      fakeServiceContext(this.#wallMs),
-    )
+    const { machine } = this.replica
+    const context = { ...fakeServiceContext(this.#wallMs), monotonicMs: this.#wallMs }
+    let step: SchedulerDecision | undefined = machine.decide(command, 0, context)
     for (; step !== undefined; step = step.next?.()) {
-      for (const event of step.events) this.machine.apply(event)
+      for (const event of step.events) machine.apply(event)
       this.log.push(...step.events)
       for (const { reply } of step.replies ?? []) {
         if (reply.kind === 'enqueued') this.#known.push(...reply.ids.map((id) => ({ queue, id, token: 0 })))
@@ -99,38 +101,83 @@ class RandomLeader {
     }
   }
 
+  /** Sweeps the queues until no background work is left. */
+  settle(): void {
+    for (let length = -1; length < this.log.length; ) {
+      length = this.log.length
+      for (const queue of QUEUES) this.#run(queue, { kind: 'sweep', queue })
+    }
+  }
+
   #commandOf(queue: string, { id, token }: Pick<JobReport, 'id' | 'token'>): SchedulerCommand {
     const random = this.#random
     if (random.chance(0.02)) return { kind: 'delete-queue', queue }
-    const settings = {
-      retry: { attempts: 1 + random.below(3), delay_ms: random.below(100) },
-      retention_jobs: random.below(3),
-      deduplication_window_ms: random.below(500),
-    }
-    const jobs = Array.from({ length: 1 + random.below(4) }, () => ({
+    if (random.chance(0.05)) return { kind: 'pause-queue', queue, isPaused: random.chance(0.4) }
+    const jobs = Array.from({ length: 1 + random.below(4) }, (_, index) => ({
       payload: '1',
       priority: random.below(10),
       delayMs: random.length(300),
-      deduplicationId: random.pick([undefined, 'x', 'y']),
+      deduplicationId: random.pick([undefined, undefined, 'x', 'y']),
+      group: random.pick([undefined, 'ann', 'bob']),
+      timeoutMs: random.pick([undefined, 100]),
+      dependsOn: [id, `#${index - 1}`].filter((reference) => reference !== '#-1' && random.chance(0.3)),
     }))
     const reports = Array.from({ length: random.below(3) }, (): JobReport => {
-      return { id, token, action: random.pick(['renew', 'complete', 'fail', 'release']), result: '2' }
+      const action = random.pick(['renew', 'complete', 'fail', 'release', 'abandon'] as const)
+      const progress = random.chance(0.3) && { progress: 50, log: 'line' }
+      return { id, token, action, result: '2', delayMs: random.length(300), ...progress }
     })
     const owner = `take-${this.#wallMs}`
     const take = { id: owner, owner, retryId: `${random.below(5)}`, leaseMs: 1_000, countMax: 2, waitMs: 0 }
+    const action = random.pick(JOB_ACTIONS)
+    const ids = [...new Set(this.#known.slice(-5).map(({ id }) => id))]
     return random.pick<SchedulerCommand>([
-      { kind: 'put-queue', queue, settings },
+      { kind: 'put-queue', queue, settings: this.#settings() },
+      { kind: 'enqueue', queue, jobs },
       { kind: 'enqueue', queue, jobs },
       { kind: 'poll', queue, reports, take },
+      { kind: 'poll', queue, reports, take },
       { kind: 'poll', queue, reports },
-      { kind: random.pick(['cancel-job', 'retry-job'] as const), queue, id },
-      { kind: 'expire', queue, id, token },
+      random.chance(0.7)
+        ? { kind: 'change-job', action, queue, id }
+        : {
+            kind: 'change-jobs',
+            action,
+            queue,
+            ids,
+            state: random.pick([undefined, ...JOB_STATES]),
+            next: null,
+          },
+      { kind: 'expire', queue, id, token, leaseMs: 1_000, isTimeout: random.chance(0.3) },
+      { kind: 'sweep', queue },
     ])
+  }
+
+  #settings(): QueueSettings {
+    const random = this.#random
+    const algorithm = random.pick(['sliding_window', 'fixed_window', 'token_bucket'] as const)
+    const rate = { algorithm, limit: 2, window: '1s' }
+    return {
+      retry: { attempts: 1 + random.below(3), delay_ms: random.below(100), stalls: random.below(2) },
+      retention_jobs: random.below(3),
+      deduplication_window_ms: random.below(500),
+      ...(random.chance(0.3) && { concurrency: 3 }),
+      ...(random.chance(0.3) && { group_concurrency: 1 }),
+      ...(random.chance(0.3) && { rate_limit: rate }),
+      ...(random.chance(0.3) && { group_rate_limit: rate }),
+    }
   }
 }
 
-function createMachine(): SchedulerMachine {
-  return new SchedulerMachine({ add: () => {} })
+/** A scheduler and the memory that it charges. */
+interface Replica {
+  readonly machine: SchedulerMachine
+  readonly memory: PartitionMemory
+}
+
+function createReplica(): Replica {
+  const memory = limitedMemory(2 ** 30)
+  return { machine: new SchedulerMachine({ add: () => {} }, 0, memory), memory }
 }
 
 function* checkpointOf(machine: SchedulerMachine): Generator<SchedulerEvent, void, undefined> {
@@ -141,8 +188,14 @@ function* checkpointOf(machine: SchedulerMachine): Generator<SchedulerEvent, voi
   }
 }
 
-function jobsOf(machine: SchedulerMachine): unknown {
-  return QUEUES.map((queue) =>
-    machine.query({ kind: 'list-jobs', queue, state: null, after: '', limit: 1_000 }, fakeServiceContext()),
-  )
+/** The charged bytes stand for what no query returns: dependencies, attempts and the usage of rate limits. */
+function stateOf({ machine, memory }: Replica): unknown {
+  const queues = QUEUES.map((queue) => [
+    machine.query({ kind: 'show-queue', queue }, fakeServiceContext()),
+    machine.query(
+      { kind: 'list-jobs', queue, after: 0, before: 2 ** 46, limit: 1_000 },
+      fakeServiceContext(),
+    ),
+  ])
+  return { queues, memoryBytes: memory.backlog.usedBytes, diskBytes: memory.disk.usedBytes }
 }

@@ -110,8 +110,9 @@ const FAILURES: Record<
     dlq: 'runs.dlq',
     source: null,
     async cause() {
+      await call('PUT', 'queues/runs', {})
       await runSchedule('runs', {
-        target: { worker: 'runs', ...STEERING },
+        target: { worker: 'runs', payload: 1, headers: STEERING.headers },
         retry: { attempts: 1 },
         dead_letter: this.dlq,
       })

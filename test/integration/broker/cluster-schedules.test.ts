@@ -30,6 +30,7 @@ it('a schedule fires exactly once per occurrence across a failover, and workers 
   for (const member of cluster.members)
     expect(await request(member, 'PUT', 'schedules/tick', tick)).toMatchObject({ id: 'tick' })
   const job = { pattern: '@manually', target: { worker: 'w' }, overlap: 'allow_all' }
+  await request(cluster.members[1]!, 'PUT', 'queues/w', {})
   expect((await request(cluster.members[1]!, 'PUT', 'schedules/job', job)).status).toBe(201)
   const lost = await cluster.leaderOf('__millrace_scheduler')
   const [first, second] = cluster.members.filter((member) => member !== lost) as [Member, Member]
@@ -61,6 +62,7 @@ it('a run is not leased to a waiting worker whose broker has stopped', async () 
   const request = httpClientFor(cluster)
   const { members } = cluster
   const job = { pattern: '@manually', target: { worker: 'w' } }
+  await request(members[0]!, 'PUT', 'queues/w', {})
   expect((await request(members[0]!, 'PUT', 'schedules/job', job)).status).toBe(201)
   const leader = await cluster.leaderOf('__millrace_scheduler')
   const [lost, survivor] = members.filter((member) => member !== leader) as [Member, Member]

@@ -2,6 +2,7 @@ import { pack } from 'msgpackr'
 import { expect, it } from 'vitest'
 import { manifestKey } from '../../../src/backup/repository/manifest.ts'
 import { PackWriter } from '../../../src/backup/repository/pack-file-writer.ts'
+import { FORMAT_VERSION } from '../../../src/base/format-version.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { encodeFormatFile } from '../../../src/storage/directory/directory-format.ts'
 import { writeFileAndSync } from '../../../src/storage/files/file-system.ts'
@@ -49,14 +50,16 @@ it.each<[string, (disk: MemoryFileSystem) => unknown]>([
   await damage(disk)
   await expectRejected(
     disk,
-    /has (format version 1, .* only version 5|an unknown format version).*empty --data directory/,
+    new RegExp(
+      `has (format version 1, .* only version ${FORMAT_VERSION}|an unknown format version).*empty --data directory`,
+    ),
   )
 })
 
 it('rejects a directory of a newer version without changes', async () => {
   const disk = await stoppedBrokerDisk()
-  await writeFileAndSync(disk, FORMAT_FILE, encodeFormatFile(6))
-  await expectRejected(disk, /has format version 6, .*upgrade/)
+  await writeFileAndSync(disk, FORMAT_FILE, encodeFormatFile(FORMAT_VERSION + 1))
+  await expectRejected(disk, new RegExp(`has format version ${FORMAT_VERSION + 1}, .*upgrade`))
 })
 
 it.each(['lost', 'corrupt'])('rewrites a %s format-version file', async (state) => {
@@ -64,22 +67,29 @@ it.each(['lost', 'corrupt'])('rewrites a %s format-version file', async (state) 
   if (state === 'lost') await fileSystem.unlink(FORMAT_FILE)
   else fileSystem.poke(FORMAT_FILE, 0, Buffer.from('3'))
   await (await MemoryBroker.start({}, { fileSystem })).stop()
-  expect(fileSystem.peek(FORMAT_FILE)).toEqual(encodeFormatFile(5))
+  expect(fileSystem.peek(FORMAT_FILE)).toEqual(encodeFormatFile(FORMAT_VERSION))
 })
 
-it.each([1, 4, 6])('does not skip, restore or prune a backup of format version %i', async (format) => {
-  const backups = new MemoryBackups()
-  const { store, repository } = backups
-  const writer = new PackWriter(store, (count) => Buffer.alloc(count), { kind: 'plain', order: 1, level: 0 })
-  await writer.finish()
-  await store.put(manifestKey(1), Buffer.from(`${JSON.stringify({ format })}\n`))
-  const error = { kind: 'rejected', message: expect.stringContaining(`has format version ${format}`) }
-  await expect(repository.listHeaders(() => {})).rejects.toMatchObject(error)
-  await expect(backups.restore()).rejects.toMatchObject(error)
-  await expect(repository.delete([], () => true)).rejects.toMatchObject(error)
-  expect(await store.list('backups/')).toHaveLength(1)
-  expect(await store.list('packs/')).toHaveLength(1)
-})
+it.each([1, FORMAT_VERSION - 1, FORMAT_VERSION + 1])(
+  'does not skip, restore or prune a backup of format version %i',
+  async (format) => {
+    const backups = new MemoryBackups()
+    const { store, repository } = backups
+    const writer = new PackWriter(store, (count) => Buffer.alloc(count), {
+      kind: 'plain',
+      order: 1,
+      level: 0,
+    })
+    await writer.finish()
+    await store.put(manifestKey(1), Buffer.from(`${JSON.stringify({ format })}\n`))
+    const error = { kind: 'rejected', message: expect.stringContaining(`has format version ${format}`) }
+    await expect(repository.listHeaders(() => {})).rejects.toMatchObject(error)
+    await expect(backups.restore()).rejects.toMatchObject(error)
+    await expect(repository.delete([], () => true)).rejects.toMatchObject(error)
+    expect(await store.list('backups/')).toHaveLength(1)
+    expect(await store.list('packs/')).toHaveLength(1)
+  },
+)
 
 it('rejects a version 3 directory without changes', async () => {
   const disk = await stoppedBrokerDisk()

@@ -32,20 +32,34 @@ const PERIODS: Readonly<Record<string, Readonly<Record<string, Period>>>> = {
       const enqueue = () => cluster.http(`POST queues/${name}/jobs`, { payload: 1, deduplication_id: 'once' })
       await cluster.http(`PUT queues/${name}`, { deduplication_window_ms: PERIOD_MS })
       const { id } = await enqueue()
-      await cluster.http(`POST queues/${name}/jobs/${id}/cancel`)
+      await cluster.work(name, { action: 'complete' })
       return async () => (await enqueue()).id !== id
     },
+    async snooze(cluster, name) {
+      await cluster.http(`PUT queues/${name}`)
+      await cluster.http(`POST queues/${name}/jobs`, { payload: 1 })
+      await cluster.work(name, { action: 'release', delay_ms: PERIOD_MS })
+      return () => cluster.hasWork(name)
+    },
+    async timeout(cluster, name) {
+      await cluster.http(`PUT queues/${name}`, { timeout_ms: PERIOD_MS, retry: { delay_ms: 0 } })
+      await cluster.http(`POST queues/${name}/jobs`, { payload: 1 })
+      await cluster.http(`POST queues/${name}/take`, { lease_ms: 100 * PERIOD_MS })
+      return () => cluster.hasWork(name)
+    },
+    'queue-rate': jobRate('rate_limit'),
+    'group-rate': jobRate('group_rate_limit'),
     async cron(cluster, name) {
+      await cluster.http(`PUT queues/${name}`)
       await cluster.http(`PUT schedules/${name}`, { pattern: '*/10 * * * *', target: { worker: name } })
       return () => cluster.hasWork(name)
     },
     async backoff(cluster, name) {
-      const retry = { delay_ms: PERIOD_MS }
+      const retry = { delay_ms: PERIOD_MS, jitter: 0 }
+      await cluster.http(`PUT queues/${name}`)
       await cluster.http(`PUT schedules/${name}`, { pattern: '@manually', target: { worker: name }, retry })
       await cluster.http(`POST schedules/${name}/trigger`)
-      const { jobs } = await cluster.http(`POST queues/${name}/take`)
-      const reports = jobs.map(({ id, token }) => ({ id, token, action: 'fail' }))
-      await cluster.http(`POST queues/${name}/reports`, { reports })
+      await cluster.work(name, { action: 'fail' })
       return () => cluster.hasWork(name)
     },
   },
@@ -86,6 +100,15 @@ const PERIODS: Readonly<Record<string, Readonly<Record<string, Period>>>> = {
       return async () => cluster.attemptsOf(name) > 1
     },
   },
+}
+
+function jobRate(setting: string): Period {
+  return async (cluster, name) => {
+    await cluster.http(`PUT queues/${name}`, { [setting]: { limit: 1, window: '10m' } })
+    await cluster.http(`POST queues/${name}/jobs`, { payload: 1, group: 'ann' })
+    await cluster.work(name, { action: 'release' })
+    return () => cluster.hasWork(name)
+  }
 }
 
 function limit(algorithm: string): Period {
@@ -226,6 +249,12 @@ class Cluster {
     return reply.body as Body
   }
 
+  /** Takes the next job or run of a queue, and sends a report for it. */
+  async work(queue: string, report: object): Promise<void> {
+    const { id, token } = (await this.http(`POST queues/${queue}/take`)).jobs[0]!
+    await this.http(`POST queues/${queue}/reports`, { reports: [{ id, token, ...report }] })
+  }
+
   async hasWork(queue: string): Promise<boolean> {
     return (await this.http(`POST queues/${queue}/take`)).jobs.length > 0
   }
@@ -294,6 +323,7 @@ describe.each([
 
   it('repeats no scheduled time while it is behind on a single broker', async () => {
     const cluster = await Cluster.start(1)
+    await cluster.done(cluster.http('PUT queues/a'))
     await cluster.done(cluster.http('PUT schedules/a', { pattern: '* * * * *', target: { worker: 'a' } }))
     const completeRun = async () => {
       await cluster.pass(60_000, 5_000)

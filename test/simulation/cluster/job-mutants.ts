@@ -20,8 +20,8 @@ export const JOB_MUTANTS: readonly JobMutant[] = [
     edits: [
       edit(
         `${JOBS}/queue-maintenance.js`,
-        'const { stage, attempt, enqueuedMs, atMs } = job;',
-        "const { stage, attempt, enqueuedMs, atMs } = job; if (stage === 'completed') return { ...job, stage: 'waiting' };",
+        'const { stage, delayMs, enqueuedMs, atMs } = job;',
+        "const { stage, delayMs, enqueuedMs, atMs } = job; if (stage === 'completed') return { ...job, stage: 'waiting' };",
       ),
     ],
   },
@@ -36,8 +36,8 @@ export const JOB_MUTANTS: readonly JobMutant[] = [
     edits: [
       edit(
         `${JOBS}/queue-store.js`,
-        'rows: encodeJobs(jobs), leases',
-        "rows: encodeJobs(jobs.filter(({ stage }) => stage !== 'waiting')), leases",
+        'yield event;',
+        "yield { ...event, rows: encodeJobs(jobs.filter(({ stage }) => stage !== 'waiting')) };",
       ),
     ],
   },
@@ -49,7 +49,7 @@ export const JOB_MUTANTS: readonly JobMutant[] = [
   {
     name: 'jobs: a delay ends a second early',
     symptom: /early/,
-    edits: [edit(`${JOBS}/job-queues.js`, 'atMs: wallMs + delayMs', 'atMs: wallMs + delayMs - 1000')],
+    edits: [edit(`${JOBS}/job-enqueue.js`, 'atMs: wallMs + delayMs', 'atMs: wallMs + delayMs - 1000')],
   },
   {
     name: 'jobs: only the first dead letter of a batch is written',

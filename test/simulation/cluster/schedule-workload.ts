@@ -82,6 +82,7 @@ export class ScheduleClients {
       },
     ]
     for (; ; await client.backOff()) {
+      await submitToScheduler(this.#simulation, client, { kind: 'put-queue', queue: 'w', settings: {} })
       const reply = await submitToScheduler(this.#simulation, client, { kind: 'put', schedules })
       if (reply.kind !== 'put') continue
       const { sinceMs, setBackFromMs } = reply.states[0]!.schedule.progress

@@ -433,6 +433,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
   ...on(
     'queue',
     ['GET /v1/queues', '', { lists: { text: '"$.jobs"', permission: 'describe queue $.jobs' } }],
+    ['GET /v1/queues?only=failing', '', { lists: { text: '"$.jobs"', permission: 'describe queue $.jobs' } }],
     ['GET /v1/queues/$.jobs', 'describe queue $.jobs'],
     ['PUT /v1/queues/$.jobs', 'alter queue $.jobs', { body: {} }],
     [
@@ -441,12 +442,24 @@ export const EXPECTATIONS: readonly Expectation[] = [
       { body: { dead_letter: '$.out' } },
     ],
     ['DELETE /v1/queues/$.jobs', 'delete queue $.jobs'],
+    ['POST /v1/queues/$.jobs/pause', 'alter queue $.jobs'],
+    ['POST /v1/queues/$.jobs/resume', 'alter queue $.jobs'],
     ['POST /v1/queues/$.jobs/jobs', 'write queue $.jobs', { body: { payload: 1 } }],
     ['POST /v1/queues/$.jobs/job-batches', 'write queue $.jobs', { body: { jobs: [{ payload: 1 }] } }],
     ['GET /v1/queues/$.jobs/jobs', 'read queue $.jobs'],
     ['GET /v1/queues/$.jobs/jobs/%job', 'read queue $.jobs'],
     ['POST /v1/queues/$.jobs/jobs/%job/cancel', 'write queue $.jobs'],
     ['POST /v1/queues/$.jobs/jobs/%cancelled/retry', 'write queue $.jobs'],
+    ['POST /v1/queues/$.jobs/jobs/%delayed/promote', 'write queue $.jobs'],
+    ['DELETE /v1/queues/$.jobs/jobs/%job', 'delete queue $.jobs'],
+    ['GET /v1/queues/$.jobs/job-errors', 'read queue $.jobs'],
+    ...['retry', 'cancel', 'promote', 'delete'].map(
+      (action): Row => [
+        'POST /v1/queues/$.jobs/job-actions',
+        `read queue $.jobs, ${action === 'delete' ? 'delete' : 'write'} queue $.jobs`,
+        { body: { action } },
+      ],
+    ),
     ['POST /v1/queues/$.jobs/take', 'read queue $.jobs', { body: {} }],
     [
       'POST /v1/queues/$.jobs/reports',

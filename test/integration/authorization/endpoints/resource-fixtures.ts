@@ -114,7 +114,7 @@ export const FIXTURES = {
       await fixture.admin(`PUT ${path}`, {
         pattern: YEARLY,
         overlap: 'allow_all',
-        target: { worker: name, value: PRIVATE },
+        target: { worker: name, payload: PRIVATE },
       })
       // One run is leased, and one waits for a worker.
       for (let count = 0; count < 2; count++) await fixture.admin(`POST ${path}/trigger`)
@@ -128,13 +128,17 @@ export const FIXTURES = {
       const path = `/v1/queues/${name}.jobs`
       await fixture.adminText(`DELETE ${path}`)
       await fixture.admin(`PUT ${path}`, { retention_jobs: 10 })
-      // One job is cancelled, one is leased, and one waits for a worker.
-      const jobs = Array(3).fill({ payload: PRIVATE })
-      const cancelled = (await fixture.admin<LeasedJobs>(`POST ${path}/job-batches`, { jobs })).jobs[0]!.id
-      await fixture.admin(`POST ${path}/jobs/${cancelled}/cancel`)
-      const { id, token } = (await fixture.admin<LeasedJobs>(`POST ${path}/take`, { lease_ms: HOUR_MS }))
-        .jobs[0]!
-      return { job: id, token, cancelled }
+      // One job is cancelled, one is delayed, one is leased, one has failed, and one waits for a worker.
+      const jobs = [0, HOUR_MS, 0, 0, 0].map((delayMs) => ({ payload: PRIVATE, delay_ms: delayMs }))
+      const [cancelled, delayed] = (await fixture.admin<LeasedJobs>(`POST ${path}/job-batches`, { jobs }))
+        .jobs
+      await fixture.admin(`POST ${path}/jobs/${cancelled!.id}/cancel`)
+      const take = { lease_ms: HOUR_MS, max_jobs: 2 }
+      const [leased, failed] = (await fixture.admin<LeasedJobs>(`POST ${path}/take`, take)).jobs
+      const { id, token } = leased!
+      const reports = [{ id: failed!.id, token, action: 'fail', error: PRIVATE, retryable: false }]
+      await fixture.admin(`POST ${path}/reports`, { reports })
+      return { job: id, token, cancelled: cancelled!.id, delayed: delayed!.id }
     },
   },
   webhook: {
@@ -183,10 +187,11 @@ export const FIXTURES = {
 
 export type FixtureKind = keyof typeof FIXTURES
 
-/** Creates the users, topics and schedule that the fixtures depend on. No request changes them. */
+/** Creates the users, topics, queues and schedule that the fixtures depend on. No request changes them. */
 export async function createSharedResources(fixture: EndpointFixture): Promise<void> {
   await fixture.addUsers(['bystander'])
   await fixture.createTopics(NAMES.flatMap((name) => ['in', 'in.dlq', 'out'].map((end) => `${name}.${end}`)))
   for (const name of NAMES) await fixture.createTopics([name], { 'delayed.target': `${name}.out` })
+  for (const name of [...NAMES, 'parent', 'second']) await fixture.admin(`PUT /v1/queues/${name}`, {})
   await fixture.admin('PUT /v1/schedules/parent', { pattern: YEARLY, target: { worker: 'parent' } })
 }
