@@ -24,7 +24,7 @@ import { countersSuite } from './suites/counters.ts'
 import { delayedSuite } from './suites/delayed-records.ts'
 import { groupsSuite } from './suites/groups.ts'
 import { limitSuite } from './suites/hardware-ceiling.ts'
-import { jobsSuite } from './suites/jobs.ts'
+import { jobBacklogSuite, jobsSuite } from './suites/jobs.ts'
 import { keyspaceSuite } from './suites/keyspace.ts'
 import { latencySuite } from './suites/latency.ts'
 import { locksSuite } from './suites/locks.ts'
@@ -74,6 +74,8 @@ const SUITES: readonly Suite[] = [
   webhooksSuite,
   schedulesSuite,
   jobsSuite,
+  jobBacklogSuite,
+  jobBacklogSuite,
   clusterSuite,
   movesSuite,
   securitySuite,

@@ -16,6 +16,9 @@ import type { Plan, Suite, SuiteOutput } from './suite.ts'
 /** Measures job queues through the JavaScript SDK. Compares with BullMQ if Redis is installed. */
 export const jobsSuite: Suite = { name: 'jobs', title: 'Jobs', run: runJobs }
 
+/** Measures whether a large backlog in one group delays other groups and lists. */
+export const jobBacklogSuite: Suite = { name: 'job-backlog', title: 'Job backlog', run: runBacklog }
+
 type System = JobsTask['system']
 type Server = Pick<Peer, 'port' | 'stop'>
 type InspectedServer = Server & { memory(): Promise<MemoryUsage> }
@@ -47,6 +50,39 @@ async function runJobs(plan: Plan): Promise<SuiteOutput> {
   }
   for (const system of systems) await measureMemory(plan, samples, system)
   return { sections: sectionsOf(samples, Math.ceil(BACKLOG_JOBS * plan.scale)) }
+}
+
+async function runBacklog(plan: Plan): Promise<SuiteOutput> {
+  const samples = new Samples()
+  const jobCount = Math.ceil(BACKLOG_JOBS * plan.scale)
+  for (let count = 0; count < plan.runs; count++) {
+    const { port, stop } = await startMillrace(plan)
+    const args = [builtFile('bench/load/job-backlog-main.js'), String(port), String(jobCount)]
+    const [outcome] = await runJson<JobsOutcome>(process.execPath, args, { timeoutMs: TIMEOUT_MS }).finally(
+      stop,
+    )
+    for (const [name, value] of Object.entries(outcome!)) samples.add('Millrace', name, value)
+  }
+  const rows = (what: string, metric: string, atMost: number): Row[] =>
+    ['p50', 'max'].map((figure) => ({
+      what: `${what}, ${figure}`,
+      unit: 'ms',
+      ours: samples.of('Millrace', `${metric} ${figure}`),
+      bars: [{ of: 'value', atMost }],
+    }))
+  const section = {
+    title: `${jobCount.toLocaleString('en-US')} waiting jobs in one group`,
+    reference: null,
+    rows: [
+      ...rows('enqueue to start in another group', 'start', 100),
+      ...rows('first page of waiting jobs', 'waiting', 300),
+      ...rows('first page of failed jobs', 'failed', 300),
+    ],
+    notes: [
+      'A worker with a concurrency of 10 processes the backlog while the other group is measured. The only failed job is the oldest.',
+    ],
+  }
+  return { sections: [section] }
 }
 
 async function measureSpeed(plan: Plan, samples: Samples, system: System): Promise<void> {

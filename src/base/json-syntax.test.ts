@@ -57,7 +57,7 @@ it.each([
   ['forbidden key', '{"__proto__": 1}'],
   ['levels of nesting', '['.repeat(100_000)],
   ['different keys', `[${Array.from({ length: 1_001 }, (_, key) => `{"${key}":0}`)}]`],
-  ['more than 10000 values', `[${'0,'.repeat(10_000)}0]`],
+  ['more than 16000 values', `[${'0,'.repeat(16_000)}0]`],
 ])('rejects an envelope with the error "%s"', (message, text) => {
   expect(() => parseEnvelope(text)).toThrow(message)
 })

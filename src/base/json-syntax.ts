@@ -95,8 +95,11 @@ export interface RawJson {
 
 /** The limits on the parsed part of an envelope. They keep parsing within a few milliseconds. */
 const ENVELOPE_DEPTH_MAX = 8
-const ENVELOPE_VALUES_MAX = 10_000
+const ENVELOPE_VALUES_MAX = 16_000
 const ENVELOPE_KEYS_MAX = 1_000
+const PLAIN_KEYS_MAX = 12
+/** The stack of `scanValue`, which is reused unless a value is nested more deeply. */
+const OPENERS = new Int32Array(16)
 
 /**
  * Parses a JSON document that carries opaque values, such as job payloads. The value of each object member
@@ -108,6 +111,8 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
   let at = 0
   let valueCount = 0
   const keys = new Set<string>()
+  /** The first keys that are ASCII and have no escapes. */
+  const plainKeys: string[] = []
 
   function fail(reason = 'invalid JSON'): never {
     throw new SyntaxError(`${reason} at byte ${at}`)
@@ -129,7 +134,24 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
     const end = skipScalar(bytes, start)
     if (end === INVALID) fail()
     at = end
-    return JSON.parse(bytes.toString('utf8', start, end))
+    const text = bytes.utf8Slice(start, end)
+    if (bytes[start] === QUOTE) return unquoteJson(text)
+    return bytes[start]! <= NINE ? Number(text) : JSON.parse(text)
+  }
+  /** Reads an object key. The items of a batch repeat a few keys, whose strings are reused. */
+  function key(): string {
+    const start = skipWhitespace(bytes, at)
+    const known = plainKeys.find((name) => isQuoted(bytes, start, name))
+    if (known !== undefined) {
+      at = start + known.length + 2
+      return known
+    }
+    const name = scalar()
+    if (typeof name !== 'string') fail()
+    if (name === '__proto__') fail('forbidden key __proto__')
+    if (keys.add(name).size > ENVELOPE_KEYS_MAX) fail(`more than ${ENVELOPE_KEYS_MAX} different keys`)
+    if (plainKeys.length < PLAIN_KEYS_MAX && at - start === name.length + 2) plainKeys.push(name)
+    return name
   }
   function eachEntry(opener: number, readEntry: () => void): void {
     if (accept(opener + CLOSER_OFFSET)) return
@@ -149,10 +171,8 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
     if (!accept(OPENING_BRACE)) return scalar()
     const object: Record<string, unknown> = {}
     eachEntry(OPENING_BRACE, () => {
-      const name = scalar()
-      if (typeof name !== 'string' || !accept(COLON)) fail()
-      if (name === '__proto__') fail('forbidden key __proto__')
-      if (keys.add(name).size > ENVELOPE_KEYS_MAX) fail(`more than ${ENVELOPE_KEYS_MAX} different keys`)
+      const name = key()
+      if (!accept(COLON)) fail()
       object[name] = rawFields.includes(name) ? raw() : value(depth + 1)
     })
     return object
@@ -160,6 +180,14 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
 
   const root = value(0)
   return skipWhitespace(bytes, at) === bytes.length ? root : fail()
+}
+
+/** Returns whether the bytes at `start` are an ASCII text in quotes. */
+function isQuoted(bytes: Buffer, start: number, text: string): boolean {
+  if (bytes[start] !== QUOTE || bytes[start + text.length + 1] !== QUOTE) return false
+  for (let index = 0; index < text.length; index++)
+    if (bytes[start + 1 + index] !== text.charCodeAt(index)) return false
+  return true
 }
 
 function scanDocument(bytes: Buffer, depthMax: number, ends?: Int32Array): boolean {
@@ -173,7 +201,7 @@ function scanDocument(bytes: Buffer, depthMax: number, ends?: Int32Array): boole
  * the end of each array and object in `ends`, at the position of its opening bracket.
  */
 function scanValue(bytes: Buffer, from: number, ends?: Int32Array): { end: number; depth: number } | null {
-  let openers = new Int32Array(16)
+  let openers = OPENERS
   let openCount = 0
   let depth = 0
   for (let at = from; at !== INVALID; ) {

@@ -1,4 +1,5 @@
 import { jobNumberOfKey, payloadKey, slotOfKey } from './job-values.ts'
+import { read24, read48, write24, write48 } from './row-fields.ts'
 import { SortedRows } from './sorted-rows.ts'
 
 /** The location of an attempt's record or progress on disk. */
@@ -22,8 +23,8 @@ export function encodeAttemptValues(values: readonly AttemptValue[]): Buffer {
   let at = 0
   for (const { key, offset, bytes, errorHash } of values) {
     rows.set(rowKey(key), at)
-    rows.writeUIntBE(offset, at + 7, 6)
-    rows.writeUIntBE(bytes, at + 13, 3)
+    write48(rows, at + 7, offset)
+    write24(rows, at + 13, bytes)
     rows.writeInt32BE(errorHash, at + 16)
     at += ROW_BYTES
   }
@@ -45,7 +46,7 @@ export class AttemptIndex {
   }
 
   setOffset(key: number, offset: number): void {
-    this.#rows.get(rowKey(key), (rows, at) => rows.writeUIntBE(offset, at + 7, 6))
+    this.#rows.get(rowKey(key), (rows, at) => write48(rows, at + 7, offset))
   }
 
   /** Applies the output of `encodeAttemptValues`. */
@@ -73,16 +74,16 @@ export class AttemptIndex {
 }
 
 function rowKey(key: number): Buffer {
-  KEY.writeUIntBE(jobNumberOfKey(key), 0, 6)
+  write48(KEY, 0, jobNumberOfKey(key))
   KEY[6] = slotOfKey(key)
   return KEY
 }
 
 function decodeRow(rows: Buffer, at: number): AttemptValue {
   return {
-    key: payloadKey({ number: rows.readUIntBE(at, 6) }) + rows[at + 6]!,
-    offset: rows.readUIntBE(at + 7, 6),
-    bytes: rows.readUIntBE(at + 13, 3),
+    key: payloadKey({ number: read48(rows, at) }) + rows[at + 6]!,
+    offset: read48(rows, at + 7),
+    bytes: read24(rows, at + 13),
     errorHash: rows.readInt32BE(at + 16),
   }
 }

@@ -64,8 +64,9 @@ export class JobChanges {
   }
 
   /**
-   * Stores the record of the attempt that held `lease`, and removes the oldest one from a full history. Without
-   * a lease, the record explains why the job did not start. Returns the job to pass to `set` or `finish`.
+   * Stores the record of the attempt that held `lease`, and removes the oldest one from a full history. In a full
+   * queue, it replaces the previous record. Without a lease, the record explains why the job did not start.
+   * Returns the job to pass to `set` or `finish`.
    */
   addRecord(
     job: Job,
@@ -79,9 +80,14 @@ export class JobChanges {
     if (lease !== undefined) queue.stats.runTime.record(Math.max(0, endedMs - startedMs) / 1_000)
     const text = encodeValue({ attempt: job.attempt, owner, startedMs, endedMs, outcome, ...error }, result)
     this.store(recordKey(job, 0), text, error === null ? 0 : queue.hasher.errorType(error.errorType))
-    if (job.sequence >= HISTORY_ATTEMPTS_MAX)
-      for (const keyOf of [recordKey, progressKey]) this.store(keyOf(job, HISTORY_ATTEMPTS_MAX), '')
+    if (job.sequence >= HISTORY_ATTEMPTS_MAX) this.#removeRecord(job, HISTORY_ATTEMPTS_MAX)
+    if (job.sequence > 0 && queue.isFull()) this.#removeRecord(job, 1)
     return { ...job, sequence: nextSequence(job) }
+  }
+
+  #removeRecord(job: Job, age: number): void {
+    this.store(recordKey(job, age), '')
+    this.store(progressKey(job, age), '')
   }
 
   /** Stores a value of an attempt. An empty text removes the value. */

@@ -127,14 +127,10 @@ export class JobLeases implements WorkSource {
     return statuses
   }
 
-  /** Replaces the progress of the running attempt. The log lines are dropped if there is no disk space. */
+  /** Replaces the progress of the running attempt, unless the queue has no space for it. */
   #storeProgress(changes: JobChanges, job: Job, { action, progress, log }: JobReport): void {
     if (action === 'release' || (progress === undefined && log === undefined)) return
-    const text = encodeValue({ progress, log })
-    changes.store(
-      progressKey(job, 0),
-      this.#queues.canStore(changes.queue, text) ? text : encodeValue({ progress }),
-    )
+    if (!changes.queue.isFull()) changes.store(progressKey(job, 0), encodeValue({ progress, log }))
   }
 
   #renew(changes: JobChanges, job: Job, lease: Lease, context: ServiceContext): ReportStatus {

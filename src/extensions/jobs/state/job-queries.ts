@@ -16,7 +16,8 @@ export const ERROR_TYPES_MAX = 20
 export function showJob(queue: Queue, job: Job, { readValue }: ServiceContext): JobReply {
   const attempts: StoredAttempt[] = []
   for (let age = Math.min(job.sequence, HISTORY_ATTEMPTS_MAX); age > 0; age--)
-    attempts.push({ record: readValue(recordKey(job, age)), progress: readValue(progressKey(job, age)) })
+    if (queue.jobs.attempts.get(recordKey(job, age)) !== undefined)
+      attempts.push({ record: readValue(recordKey(job, age)), progress: readValue(progressKey(job, age)) })
   const last = job.sequence > 0 ? readValue(recordKey(job, 1)) : undefined
   const lease = queue.leases.get(jobIdOf(job))
   if (lease !== undefined) {

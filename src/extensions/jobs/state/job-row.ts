@@ -1,4 +1,5 @@
 import type { JobState } from './job-commands.ts'
+import { read24, read48, write24, write48 } from './row-fields.ts'
 
 /**
  * The stages of a job, each with the state that clients see. Rows store the index.
@@ -83,21 +84,22 @@ export const ROW_BYTES = 69
 /** The bit of the `priority` byte that stores `isResultDropped`. */
 const RESULT_DROPPED = 0x80
 export const TAG_COUNT = 2 ** 24
+const BASE_36 = '0123456789abcdefghijklmnopqrstuvwxyz'
 
 /** Decodes the row at the position `at`. The result does not refer to `rows`. */
 export function decodeJob(rows: Buffer, at: number): Job {
   const hash = rows.readInt32BE(at + AT.hash)
   return {
-    number: rows.readUIntBE(at + AT.number, 6),
-    tag: rows.readUIntBE(at + AT.tag, 3),
+    number: read48(rows, at + AT.number),
+    tag: read24(rows, at + AT.tag),
     stage: STAGES[rows[at + AT.stage]!]!,
     priority: rows[at + AT.priority]! & ~RESULT_DROPPED,
     isResultDropped: rows[at + AT.priority]! >= RESULT_DROPPED,
     attempt: rows[at + AT.attempt]!,
-    enqueuedMs: rows.readUIntBE(at + AT.enqueuedMs, 6),
-    atMs: rows.readUIntBE(at + AT.atMs, 6),
-    payloadOffset: rows.readUIntBE(at + AT.payloadOffset, 6),
-    payloadBytes: rows.readUIntBE(at + AT.payloadBytes, 3),
+    enqueuedMs: read48(rows, at + AT.enqueuedMs),
+    atMs: read48(rows, at + AT.atMs),
+    payloadOffset: read48(rows, at + AT.payloadOffset),
+    payloadBytes: read24(rows, at + AT.payloadBytes),
     group: rows.readUIntBE(at + AT.group, 5),
     timeoutMs: rows.readUInt32BE(at + AT.timeoutMs),
     delayMs: rows.readUIntBE(at + AT.delayMs, 5),
@@ -113,15 +115,15 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
   const rows = Buffer.allocUnsafe(jobs.length * ROW_BYTES)
   let at = 0
   for (const job of jobs) {
-    rows.writeUIntBE(job.number, at + AT.number, 6)
-    rows.writeUIntBE(job.tag, at + AT.tag, 3)
+    write48(rows, at + AT.number, job.number)
+    write24(rows, at + AT.tag, job.tag)
     rows[at + AT.stage] = STAGES.indexOf(job.stage)
     rows[at + AT.priority] = job.priority | (job.isResultDropped ? RESULT_DROPPED : 0)
     rows[at + AT.attempt] = job.attempt
-    rows.writeUIntBE(Math.floor(job.enqueuedMs), at + AT.enqueuedMs, 6)
-    rows.writeUIntBE(Math.floor(job.atMs), at + AT.atMs, 6)
-    rows.writeUIntBE(job.payloadOffset, at + AT.payloadOffset, 6)
-    rows.writeUIntBE(job.payloadBytes, at + AT.payloadBytes, 3)
+    write48(rows, at + AT.enqueuedMs, job.enqueuedMs)
+    write48(rows, at + AT.atMs, job.atMs)
+    write48(rows, at + AT.payloadOffset, job.payloadOffset)
+    write24(rows, at + AT.payloadBytes, job.payloadBytes)
     rows.writeUIntBE(job.group, at + AT.group, 5)
     rows.writeUInt32BE(job.timeoutMs, at + AT.timeoutMs)
     rows.writeUIntBE(Math.floor(job.delayMs), at + AT.delayMs, 5)
@@ -136,21 +138,25 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
 
 /** Reads one field of the row at the position `at`, which is faster than decoding the row. */
 export const ROW_FIELDS = {
-  number: (rows: Buffer, at: number) => rows.readUIntBE(at + AT.number, 6),
+  number: (rows: Buffer, at: number) => read48(rows, at + AT.number),
   stage: (rows: Buffer, at: number) => STAGES[rows[at + AT.stage]!]!,
-  enqueuedMs: (rows: Buffer, at: number) => rows.readUIntBE(at + AT.enqueuedMs, 6),
+  enqueuedMs: (rows: Buffer, at: number) => read48(rows, at + AT.enqueuedMs),
   /** Undefined if the payload was removed. */
   payloadOffset: (rows: Buffer, at: number) =>
-    rows.readUIntBE(at + AT.payloadBytes, 3) === 0 ? undefined : rows.readUIntBE(at + AT.payloadOffset, 6),
+    read24(rows, at + AT.payloadBytes) === 0 ? undefined : read48(rows, at + AT.payloadOffset),
 }
 
 export function writePayloadOffset(rows: Buffer, at: number, offset: number): void {
-  rows.writeUIntBE(offset, at + AT.payloadOffset, 6)
+  write48(rows, at + AT.payloadOffset, offset)
 }
 
 /** Returns the ID by which clients know a job. Unlike a run ID, it has no `@`. */
 export function jobIdOf({ number, tag }: Job): string {
-  return `${number}-${tag.toString(36)}`
+  // `tag.toString(36)` is several times slower.
+  let suffix = BASE_36[tag % 36]!
+  for (let rest = Math.floor(tag / 36); rest > 0; rest = Math.floor(rest / 36))
+    suffix = BASE_36[rest % 36]! + suffix
+  return `${number}-${suffix}`
 }
 
 /** Extracts the number from a job ID, or returns 0, which no job has. */

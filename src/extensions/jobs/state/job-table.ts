@@ -18,6 +18,7 @@ import {
 } from './job-row.ts'
 import { jobNumberOfKey, slotOfKey } from './job-values.ts'
 import { GROUP_BYTES, JobGroups } from './limits/job-groups.ts'
+import { read48, write48 } from './row-fields.ts'
 import { SortedRows } from './sorted-rows.ts'
 
 /** The memory of a job's row and its entry in the order index, including the unused space in their blocks. */
@@ -113,12 +114,7 @@ export class JobTable {
 
   findByHash(hash: DeduplicationHash): Job | undefined {
     return this.#hashes
-      .range(
-        hashKey(hash, 0),
-        4,
-        Number.POSITIVE_INFINITY,
-        (keys, at) => this.get(keys.readUIntBE(at + 4, 6))!,
-      )
+      .range(hashKey(hash, 0), 4, Number.POSITIVE_INFINITY, (keys, at) => this.get(read48(keys, at + 4))!)
       .find((job) => isSameList(job.hash!, hash))
   }
 
@@ -151,11 +147,7 @@ export class JobTable {
     const count = Math.min(countMax, this.count(stage))
     STAGE_END_KEY[0] = STAGES.indexOf(stage) + 1
     if (count > 0)
-      this.#order.scan(
-        STAGE_END_KEY,
-        -1,
-        (keys, at) => jobs.push(this.get(keys.readUIntBE(at + 7, 6))!) < count,
-      )
+      this.#order.scan(STAGE_END_KEY, -1, (keys, at) => jobs.push(this.get(read48(keys, at + 7))!) < count)
     return jobs
   }
 
@@ -201,13 +193,13 @@ export class JobTable {
 
   #inOrder(from: Buffer, countMax: number, accepts: (job: Job) => boolean): Job[] {
     return this.#order.range(from, 0, countMax, (keys, at) => {
-      const job = this.get(keys.readUIntBE(at + 7, 6))!
+      const job = this.get(read48(keys, at + 7))!
       return accepts(job) ? job : undefined
     })
   }
 
-  /** Adds, replaces or removes a job, given also as its `row`. Returns the change in the number of jobs. */
-  set(job: Job, row: Buffer): number {
+  /** Adds, replaces or removes a job, given also as its `row`. Returns the job that it replaced. */
+  set(job: Job, row: Buffer): Job | undefined {
     const before = this.get(job.number)
     const isKept = job.stage !== 'removed'
     if (before !== undefined) this.#order.delete(orderKeyOf(before))
@@ -224,7 +216,7 @@ export class JobTable {
       if (before?.hash) this.#hashes.delete(hashKey(before.hash, job.number))
       if (hash) this.#hashes.set(hashKey(hash, job.number))
     }
-    return Number(isKept) - Number(before !== undefined)
+    return before
   }
 
   #tally(job: Job, sign: 1 | -1): void {
@@ -247,7 +239,7 @@ export class JobTable {
 }
 
 function numberKey(number: number): Buffer {
-  NUMBER_KEY.writeUIntBE(number, 0, 6)
+  write48(NUMBER_KEY, 0, number)
   return NUMBER_KEY
 }
 
@@ -263,13 +255,13 @@ function rankOf(job: Job): number {
 
 function orderKey(stage: Stage, rank: number, number: number): Buffer {
   ORDER_KEY[0] = STAGES.indexOf(stage)
-  ORDER_KEY.writeUIntBE(rank, 1, 6)
-  ORDER_KEY.writeUIntBE(number, 7, 6)
+  write48(ORDER_KEY, 1, rank)
+  write48(ORDER_KEY, 7, number)
   return ORDER_KEY
 }
 
 function hashKey([word]: DeduplicationHash, number: number): Buffer {
   HASH_KEY.writeInt32BE(word, 0)
-  HASH_KEY.writeUIntBE(number, 4, 6)
+  write48(HASH_KEY, 4, number)
   return HASH_KEY
 }

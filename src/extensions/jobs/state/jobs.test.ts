@@ -414,6 +414,16 @@ describe('a job', () => {
     ])
   })
 
+  it('keeps only its last attempt while its queue is full', () => {
+    const memory = limitedMemory(100_000)
+    startQueue(memory)
+    put({ retry: { attempts: 9, delay_ms: 0 } })
+    const [id] = enqueue({})
+    memory.backlog.add(100_000)
+    for (const error of ['a', 'b', 'c']) report('fail', take(), { error, log: 'line' })
+    expect(show(id).attempts).toMatchObject([{ attempt: 3, error: 'c', log: '' }])
+  })
+
   it('can be promoted while delayed, and deleted in any state', () => {
     const memory = limitedMemory(100_000)
     startQueue(memory)

@@ -83,6 +83,8 @@ export interface Queue {
   readonly leaseSlots: SlotPool
   /** The number of jobs in each of the queue's ranges of job numbers. */
   readonly ranges: Map<number, number>
+  /** Returns whether the histories of the jobs must stop growing, to save memory or disk space. */
+  isFull(): boolean
   /** The highest job number that this leader has issued, or 0. A new leader starts a new range. */
   lastNumber: number
 }
@@ -150,7 +152,7 @@ export class QueueStore implements ValueCapability {
     return this.#memory.disk.of(owner?.name).resource(`queue ${name}`)
   }
 
-  /** Returns whether a queue has the disk space for a job's result, error or progress. */
+  /** Returns whether a queue has the disk space for a job's result or error. */
   canStore({ stored }: Queue, outcome: string): boolean {
     const bytes = Buffer.byteLength(outcome)
     const isLowOnSpace = !this.#memory.disk.fitsLocally(1)
@@ -195,6 +197,8 @@ export class QueueStore implements ValueCapability {
         leaseSlots,
         ranges: new Map(),
         lastNumber: 0,
+        isFull: () =>
+          ![this.memoryOf(queue!.stored), this.diskOf(queue!.stored)].every((account) => account.canGrow(1)),
       }
       this.#queues.set(stored.name, queue)
       this.#names.add(stored.name)
@@ -251,7 +255,8 @@ export class QueueStore implements ValueCapability {
   }
 
   #setJob(queue: Queue, job: Job, row: Buffer): void {
-    const growth = queue.jobs.set(job, row)
+    const before = queue.jobs.set(job, row)
+    const growth = Number(job.stage !== 'removed') - Number(before !== undefined)
     if (growth !== 0) {
       const range = rangeOf(job.number)
       addTo(queue.ranges, range, growth)
@@ -260,7 +265,7 @@ export class QueueStore implements ValueCapability {
     }
     if (isRunning(job)) {
       if (!queue.leases.has(jobIdOf(job))) this.#setLease(queue, jobIdOf(job), LOST_LEASE)
-    } else if (growth <= 0) this.#removeLease(queue, jobIdOf(job))
+    } else if (before !== undefined && isRunning(before)) this.#removeLease(queue, jobIdOf(job))
   }
 
   #setLease(queue: Queue, id: string, lease: Lease): void {

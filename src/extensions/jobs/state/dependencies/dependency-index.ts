@@ -1,4 +1,5 @@
 import { isFinished, type Job } from '../job-row.ts'
+import { read48, write48 } from '../row-fields.ts'
 import { SortedRows } from '../sorted-rows.ts'
 
 /** The numbers of a job and of the jobs that it depends on. */
@@ -68,11 +69,11 @@ export class DependencyIndex {
 }
 
 function pair(first: number, second: number): Buffer {
-  PAIR.writeUIntBE(first, 0, 6)
-  PAIR.writeUIntBE(second, 6, 6)
+  write48(PAIR, 0, first)
+  write48(PAIR, 6, second)
   return PAIR
 }
 
 function secondOf(rows: Buffer, at: number): number {
-  return rows.readUIntBE(at + 6, 6)
+  return read48(rows, at + 6)
 }
