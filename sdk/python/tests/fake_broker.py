@@ -36,6 +36,8 @@ class FakeBroker(httpx.AsyncBaseTransport):
         self.received: dict[str, list[Received]] = defaultdict(list)
         self.latency = 0.001
         self.waiting: list[str] = []
+        self.fields: dict[str, dict[str, object]] = {}
+        """Further fields of leased jobs, by ID."""
         self.leased: dict[str, str] = {}
         self.leased_max = 0
         self.outcomes: dict[str, Any] = {}
@@ -76,4 +78,4 @@ class FakeBroker(httpx.AsyncBaseTransport):
             del self.waiting[: take["max_jobs"]]
         self.leased_max = max(self.leased_max, len(self.leased))
         ids = [id for id, request_id in self.leased.items() if request_id == take["request_id"]]
-        return [{"id": id, "token": 1, "attempt": 1, "payload": id} for id in ids]
+        return [{"id": id, "token": 1, "attempt": 1, "payload": id, **self.fields.get(id, {})} for id in ids]

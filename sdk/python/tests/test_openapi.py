@@ -34,6 +34,7 @@ SCHEMA_NAMES = {
     models.JobSummary: "JobSummary",
     models.Limit: "LimitWithCounts",
     models.LimitCheck: "CheckResult",
+    models.ListedJob: "ListedJob",
     models.Lock: "Lock",
     models.Queue: "Queue",
     models.Schedule: "Schedule",
@@ -47,8 +48,12 @@ SCHEMA_NAMES = {
     settings.WebhookSettings: "NewWebhook",
 }
 # A definition accepts and ignores these, so that a client can send a response back.
-READ_ONLY_FIELDS = {"id", "name", "state", "secrets", "counts", "owner", "blocked_reason"}
-CONVERTED_FIELDS = {models.Counter: {"value"}, models.LimitCheck: {"headers"}, LeasedJob: {"_lease"}}
+READ_ONLY_FIELDS = {"id", "name", "state", "secrets", "counts", "status", "owner", "blocked_reason"}
+CONVERTED_FIELDS = {
+    models.Counter: {"value"},
+    models.LimitCheck: {"headers"},
+    LeasedJob: {"_runtime", "depends_on"},
+}
 
 # The tests of workers and locks validate the requests of these methods.
 SCOPED_METHODS = {"worker", "acquire", "try_acquire", "elect"}
@@ -127,7 +132,14 @@ async def test_call_matches_its_operation(
 ) -> None:
     method = getattr(getattr(client, service), name)
     arguments = dict(REQUIRED_SETTINGS.get(service, {})) if name == "set" else {}
-    samples: dict[Any, object] = {int: 1, float: 1.5, float | None: 1.5, Sequence[NewJob]: [NewJob(None)]}
+    samples: dict[Any, object] = {
+        int: 1,
+        float: 1.5,
+        float | None: 1.5,
+        Sequence[NewJob]: [NewJob(None)],
+        Sequence[str] | None: ["1"],
+        datetime | None: datetime(2026, 1, 1),
+    }
     for parameter in inspect.signature(method).parameters.values():
         if parameter.kind is not parameter.VAR_KEYWORD:
             text = "10m" if parameter.name == "duration" else "failed"

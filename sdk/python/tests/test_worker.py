@@ -1,11 +1,12 @@
 import asyncio
+import math
 import time
 from contextlib import suppress
 
 import pytest
-from fake_broker import HANG, FakeBroker
+from fake_broker import HANG, FakeBroker, problem
 
-from millrace import AsyncMillrace, LeasedJob
+from millrace import AsyncMillrace, InvalidRequestError, LeasedJob, MillraceError, SnoozeError
 
 
 async def test_leases_never_exceed_slots(client: AsyncMillrace, broker: FakeBroker) -> None:
@@ -78,3 +79,90 @@ async def test_a_cancellation_at_any_await_leaves_no_lease(client: AsyncMillrace
         assert task.cancelled()
         assert not broker.leased
     assert {outcome["action"] for outcome in broker.outcomes.values()} == {"complete"}
+
+
+async def test_hung_handlers_free_a_limited_number_of_slots(
+    client: AsyncMillrace, broker: FakeBroker
+) -> None:
+    async def hang(_: LeasedJob) -> None:
+        while not may_return.is_set():
+            with suppress(asyncio.CancelledError):
+                await may_return.wait()
+
+    may_return = asyncio.Event()
+    errors: list[MillraceError] = []
+    broker.waiting = [str(number) for number in range(15)]
+    broker.fields = {id: {"timeout_ms": 100} for id in broker.waiting}
+    async with client.jobs.worker("mail", hang, on_error=errors.append):
+        await asyncio.sleep(60)
+        assert [outcome["error_type"] for outcome in broker.outcomes.values()] == ["JobTimeout"] * 11
+        assert "in hang" in broker.outcomes["0"]["error_stack"]
+        assert (len(broker.waiting), len(errors)) == (4, 12)
+        assert "must be restarted" in errors[-1].detail
+        may_return.set()
+        await asyncio.sleep(1)
+    assert [outcome["action"] for outcome in broker.outcomes.values()][11:] == ["complete"] * 4
+
+
+async def test_a_lost_lease_is_abandoned_after_the_outage(client: AsyncMillrace, broker: FakeBroker) -> None:
+    broker.waiting, broker.always["reportJobs"] = ["a"], problem(503, "unavailable")
+    async with client.jobs.worker("mail", lambda _: asyncio.sleep(500), lease=3, on_error=lambda _: 1 / 0):
+        await asyncio.sleep(30)
+        del broker.always["reportJobs"]
+        await asyncio.sleep(5)
+    assert broker.outcomes["a"]["action"] == "abandon"
+
+
+async def test_progress_is_sent_once_per_second_if_it_changed(
+    client: AsyncMillrace, broker: FakeBroker
+) -> None:
+    async def handler(job: LeasedJob) -> None:
+        for step in range(250):
+            job.progress(step)
+            job.progress(math.nan)
+            job.log(f"step {step:20}")
+            await asyncio.sleep(0.01)
+        await asyncio.sleep(15)
+
+    broker.waiting = ["a"]
+    async with client.jobs.worker("mail", handler):
+        await asyncio.sleep(20)
+    sent = [(int(each.at), "log" in each.body["reports"][0]) for each in broker.received["reportJobs"]]
+    assert sent == [(1, True), (2, True), (3, True), (13, False), (17, True)]
+    outcome = broker.outcomes["a"]
+    assert (outcome["progress"], len(outcome["log"]), outcome["log"][-4:]) == (100, 4000, " 249")
+
+
+async def test_a_failure_has_its_causes_and_last_frames(client: AsyncMillrace, broker: FakeBroker) -> None:
+    class Unprintable(Exception):
+        exceptions = (KeyError("member"),)
+
+        def __str__(self) -> str:
+            raise ValueError
+
+    def descend(depth: int) -> None:
+        error, cause = OSError("x" * 100_000), Unprintable()
+        cause.__cause__ = error
+        if depth == 0:
+            raise error from cause
+        if depth % 2:
+            return descend(depth - 1)
+        return descend(depth - 1)
+
+    async def handler(_: LeasedJob) -> None:
+        descend(300)
+
+    broker.waiting = ["a"]
+    async with client.jobs.worker("mail", handler):
+        await asyncio.sleep(1)
+    outcome = broker.outcomes["a"]
+    assert (outcome["error_type"], len(outcome["error_stack"])) == ("OSError", 8000)
+    assert "raise error from cause" in outcome["error_stack"]
+    unprintable, member = outcome["error_cause"].splitlines()
+    assert ("Unprintable" in unprintable, member) == (True, "KeyError: 'member'")
+
+
+@pytest.mark.parametrize("delay", [-1, math.nan, 367 * 86_400])
+def test_an_invalid_snooze_is_rejected(delay: float) -> None:
+    with pytest.raises(InvalidRequestError):
+        SnoozeError(delay)

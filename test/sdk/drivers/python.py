@@ -14,7 +14,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from typing import Any
 
-from millrace import AsyncMillrace, HeldLock, LeasedJob, Millrace, NewJob, NonRetryableError
+from millrace import AsyncMillrace, HeldLock, LeasedJob, Millrace, NewJob, NonRetryableError, SnoozeError
 
 Json = dict[str, Any]
 
@@ -25,6 +25,7 @@ DURATIONS = {
     "retry_timeout_ms": "retry_timeout",
     "stop_timeout_ms": "stop_timeout",
     "delay_ms": "delay",
+    "timeout_ms": "timeout",
     "lease_ms": "lease",
     "ttl_ms": "ttl",
     "wait_ms": "timeout",
@@ -52,44 +53,61 @@ def describe(error: BaseException) -> Json:
     return {"kind": type(error).__name__.removesuffix("Error"), "message": str(error), **details}
 
 
-def start_work(id: int, handle: HeldLock | LeasedJob) -> int:
+def start_work(id: int, options: Json, handle: HeldLock | LeasedJob, results: object) -> int:
     number = next(work_numbers)
     finishes[number] = Future()
     handles[number] = handle
     job = {}
     if isinstance(handle, LeasedJob):
+        if "progress" in options:
+            handle.progress(options["progress"])
+        if "log" in options:
+            handle.log(options["log"])
         job = {
             "job": handle.id,
             "attempt": handle.attempt,
             "payload": handle.payload,
             "schedule_id": handle.schedule_id,
+            "group": handle.group,
+            **({"dependency_results": results} if handle.depends_on else {}),
         }
     emit(id, event="started", work=number, token=handle.token, **job)
     return number
 
 
 def finish_work(finish: Json) -> object:
+    if "snooze_ms" in finish:
+        raise SnoozeError(finish["snooze_ms"] / 1000)
+    if finish.get("throw") == "retryable":
+        raise RuntimeError("boom") from OSError("root cause")
     if "throw" in finish:
-        raise RuntimeError("boom") if finish["throw"] == "retryable" else NonRetryableError("boom")
+        raise NonRetryableError("boom")
     return object() if finish.get("unserializable") else finish.get("result")
 
 
-def sync_work(id: int, handle: HeldLock | LeasedJob) -> object:
-    number = start_work(id, handle)
+def sync_work(id: int, options: Json, handle: HeldLock | LeasedJob) -> object:
+    results = handle.dependency_results() if isinstance(handle, LeasedJob) else None
+    number = start_work(id, options, handle, results)
     while not finishes[number].done():
         if handle.cancelled.wait(0.01):
             emit(id, event="cancelled", work=number)
+            if options.get("hangs"):
+                break
             handle.check()
     return finish_work(finishes[number].result())
 
 
-async def async_work(id: int, handle: HeldLock | LeasedJob) -> object:
-    number = start_work(id, handle)
-    try:
-        return finish_work(await asyncio.wrap_future(finishes[number]))
-    except asyncio.CancelledError:
-        emit(id, event="cancelled", work=number)
-        raise
+async def async_work(id: int, options: Json, handle: HeldLock | LeasedJob) -> object:
+    results = await handle.dependency_results_async() if isinstance(handle, LeasedJob) else None
+    number = start_work(id, options, handle, results)
+    finish = asyncio.wrap_future(finishes[number])
+    while True:
+        try:
+            return finish_work(await asyncio.shield(finish))
+        except asyncio.CancelledError:
+            emit(id, event="cancelled", work=number)
+            if not options.get("hangs"):
+                raise
 
 
 async def call(method: Callable[..., Any], **arguments: object) -> Any:
@@ -149,25 +167,31 @@ def sdk_arguments(op: str, fields: Json) -> Json:
         case "counters.increment":
             arguments["by"] = int(arguments["by"])
         case "queues.set":
-            for name in arguments.keys() & {"attempts", "retry_delay_ms"}:
+            if arguments.pop("timeout", None):
+                arguments["timeout_ms"] = fields["timeout_ms"]
+            for name in arguments.keys() & {"attempts", "retry_delay_ms", "jitter", "stalls"}:
                 arguments.setdefault("retry", {})[name.removeprefix("retry_")] = arguments.pop(name)
         case "jobs.enqueue_many":
-            arguments["jobs"] = [NewJob(payload) for payload in arguments.pop("payloads")]
+            *payloads, last = arguments.pop("payloads")
+            last_job = NewJob(last, depends_on=arguments.pop("last_depends_on", None))
+            arguments["jobs"] = [*map(NewJob, payloads), last_job]
         case "schedules.set":
-            arguments["target"] = {"worker": arguments.pop("queue"), "value": arguments.pop("value")}
+            arguments["target"] = {"worker": arguments.pop("queue"), "payload": arguments.pop("payload")}
         case "webhooks.replay":
             arguments["since"] = "1970-01-01T00:00:00Z"
     return arguments
 
 
 async def execute(id: int, op: str, client: Any, arguments: Json) -> object:
-    work = partial(sync_work if IS_SYNC else async_work, id)
+    options = {name: arguments.pop(name) for name in arguments.keys() & {"progress", "log", "hangs"}}
+    work = partial(sync_work if IS_SYNC else async_work, id, options)
     match op:
         case "connect":
             created[id] = (Millrace if IS_SYNC else AsyncMillrace)(**arguments)
         case "close":
             await call(client.close)
         case "jobs.work":
+            arguments["on_error"] = lambda error: emit(id, event="worker-error", message=str(error))
             created[id] = client.jobs.worker(handler=work, **arguments)
             await call(created[id].run)
         case "locks.elect":

@@ -1,18 +1,22 @@
 """Client for Millrace's jobs, rate limits, locks, counters, schedules and webhooks.
 
-Start with `Millrace` or `AsyncMillrace`. Result types are in `millrace.models`, and the rate limit
-middleware is in `millrace.asgi`.
+Start with `Millrace` or `AsyncMillrace`. Result types are in `millrace.models`, the rate limit middleware
+is in `millrace.asgi`, and a job for tests is in `millrace.testing`.
 """
 
 from ._client import AsyncMillrace, Millrace
-from ._lease import HeldLock, LeasedJob
+from ._job import LeasedJob, current_job
+from ._lease import HeldLock
 from ._locks import AsyncElection
 from ._sync import Election, Worker
+from ._tasks import Task, TaskJob
 from ._worker import AsyncWorker
 from .errors import (
     AuthenticationError,
     ConflictError,
+    InvalidPayloadError,
     InvalidRequestError,
+    JobFailedError,
     LeaseLostError,
     LockLostError,
     LockTimeoutError,
@@ -23,6 +27,7 @@ from .errors import (
     PermissionDeniedError,
     QueueNotFoundError,
     QuotaExceededError,
+    SnoozeError,
     UnavailableError,
 )
 from .models import Job, LimitCheck, NewJob
@@ -35,8 +40,10 @@ __all__ = [
     "ConflictError",
     "Election",
     "HeldLock",
+    "InvalidPayloadError",
     "InvalidRequestError",
     "Job",
+    "JobFailedError",
     "LeaseLostError",
     "LeasedJob",
     "LimitCheck",
@@ -51,6 +58,10 @@ __all__ = [
     "PermissionDeniedError",
     "QueueNotFoundError",
     "QuotaExceededError",
+    "SnoozeError",
+    "Task",
+    "TaskJob",
     "UnavailableError",
     "Worker",
+    "current_job",
 ]

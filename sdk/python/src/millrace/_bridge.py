@@ -3,13 +3,16 @@
 import asyncio
 import inspect
 import os
+import sys
 import threading
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
 from queue import SimpleQueue
+from types import FrameType
 from typing import Any, ParamSpec, TypeVar
 
 P = ParamSpec("P")
@@ -45,10 +48,13 @@ class _DaemonPool(ThreadPoolExecutor):
             self._idle.release()
 
 
-# Both are keyed by process ID. A forked child must not use its parent's loop or lock, and must keep the loop
+# All are keyed by process ID. A forked child must not use its parent's objects, and must keep the loop
 # referenced: finalizers would unregister the parent's sockets from the epoll instance that they share.
 _loops: dict[int, asyncio.AbstractEventLoop] = {}
 _start_locks: dict[int, threading.Lock] = {}
+_pools: dict[int, _DaemonPool] = defaultdict(_DaemonPool)
+
+_handles_by_thread: dict[int, object] = {}
 
 
 def _background_loop() -> asyncio.AbstractEventLoop:
@@ -56,7 +62,7 @@ def _background_loop() -> asyncio.AbstractEventLoop:
     with _start_locks.setdefault(process, threading.Lock()):
         if process not in _loops:
             loop = asyncio.new_event_loop()
-            loop.set_default_executor(_DaemonPool())
+            loop.set_default_executor(_pools[process])
             threading.Thread(target=_run_forever, args=[loop], name="millrace", daemon=True).start()
             _loops[process] = loop
         return _loops[process]
@@ -86,8 +92,15 @@ def in_thread(work: Callable[[Handle], object]) -> Callable[[Handle], Awaitable[
     if inspect.iscoroutinefunction(work):
         raise TypeError("Millrace cannot run an async function: use AsyncMillrace")
 
+    def call(handle: Handle) -> object:
+        _handles_by_thread[threading.get_ident()] = handle
+        try:
+            return work(handle)
+        finally:
+            del _handles_by_thread[threading.get_ident()]
+
     async def run(handle: Handle) -> object:
-        future = asyncio.get_running_loop().run_in_executor(None, copy_context().run, work, handle)
+        future = asyncio.wrap_future(_pools[os.getpid()].submit(copy_context().run, call, handle))
         try:
             await asyncio.wait([future])
         except asyncio.CancelledError:
@@ -96,3 +109,11 @@ def in_thread(work: Callable[[Handle], object]) -> Callable[[Handle], Awaitable[
         return future.result()
 
     return run
+
+
+def frame_working_on(handle: object) -> FrameType | None:
+    """Returns the current frame of the thread in which `in_thread` runs work for a handle, if any."""
+    for thread, candidate in _handles_by_thread.copy().items():
+        if candidate is handle:
+            return sys._current_frames().get(thread)
+    return None

@@ -9,10 +9,11 @@ from ._locks import AsyncLocks
 from ._options import ClientOptions
 from ._services import AsyncCounters, AsyncJobs, AsyncLimits, AsyncQueues, AsyncSchedules, AsyncWebhooks
 from ._sync import Counters, Jobs, Limits, Locks, Queues, Schedules, Webhooks
+from ._tasks import TaskDeclarations
 from ._transport import Transport
 
 
-class AsyncMillrace:
+class AsyncMillrace(TaskDeclarations):
     """The asyncio client. Create one and share it between tasks.
 
     `urls` is one broker's HTTP URL, or several for failover. Default: the comma-separated URLs in
@@ -41,7 +42,7 @@ class AsyncMillrace:
         await self.close()
 
 
-class Millrace:
+class Millrace(TaskDeclarations):
     """The synchronous client. Create one and share it between threads. It also works after a fork.
 
     `urls` is one broker's HTTP URL, or several for failover. Default: the comma-separated URLs in
@@ -51,6 +52,7 @@ class Millrace:
 
     def __init__(self, urls: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
         self._inner = AsyncMillrace(urls, **options)
+        self._transport = self._inner._transport
         self.limits = Limits(self._inner.limits)
         self.counters = Counters(self._inner.counters)
         self.locks = Locks(self._inner.locks)

@@ -2,10 +2,12 @@
 
 import json
 from dataclasses import fields, is_dataclass
-from datetime import datetime
+from datetime import date, datetime, time
 from decimal import Decimal
+from enum import Enum
 from types import UnionType
 from typing import Any, TypeVar, get_args, get_origin
+from uuid import UUID
 
 from .errors import InvalidRequestError, PayloadTooLargeError
 
@@ -19,7 +21,7 @@ JsonObject = dict[str, Any]
 def encode(value: object, role: str, bytes_max: int) -> bytes:
     """Serializes a value as JSON. `role` names the value in errors."""
     try:
-        text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+        text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_plain)
     except (TypeError, ValueError, RecursionError) as error:
         raise InvalidRequestError(f"the {role} cannot be serialized as JSON: {error}") from error
     # A lone surrogate has no UTF-8 form. Python's escape for it is also valid JSON.
@@ -28,6 +30,21 @@ def encode(value: object, role: str, bytes_max: int) -> bytes:
         detail = f"the {role} has {len(data)} bytes as JSON, but the limit is {bytes_max} bytes"
         raise PayloadTooLargeError(detail, 413, "payload-too-large")
     return data
+
+
+def _plain(value: object) -> object:
+    """Returns a form that other languages can read. `from_json` converts it back."""
+    if isinstance(value, UUID | Decimal):
+        return str(value)
+    if isinstance(value, date | time):
+        return value.isoformat()
+    if isinstance(value, Enum):
+        return value.value
+    if isinstance(value, set | frozenset):
+        return list(value)
+    if is_dataclass(value) and not isinstance(value, type):
+        return {field.name: getattr(value, field.name) for field in fields(value)}
+    raise TypeError(f"{type(value).__name__} has no JSON form")
 
 
 def parse(data: bytes) -> Any:

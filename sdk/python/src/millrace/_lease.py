@@ -7,12 +7,9 @@ import socket
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, field
-from datetime import datetime
-from typing import Any
 
 from ._request import Policy
-from .errors import LeaseLostError, LockLostError
+from .errors import LockLostError
 
 RENEW_FRACTION = 1 / 3
 # A lease that is older than this when it arrives is renewed before work starts.
@@ -103,30 +100,3 @@ class HeldLock:
         """Raises `LockLostError` if the work must stop. Sends no request."""
         if reason := self._lease.reason:
             raise LockLostError(f"lock {self.name} was lost: {reason}")
-
-
-@dataclass(frozen=True)
-class LeasedJob:
-    """A job or schedule run, as a worker's handler receives it."""
-
-    id: str
-    payload: Any
-    """The enqueued JSON value, or the `value` of the schedule's target."""
-    attempt: int
-    """The number of this attempt, starting at 1."""
-    token: int
-    """The fencing token, which is larger than that of every earlier attempt."""
-    schedule_id: str | None
-    scheduled_for: datetime | None
-    headers: dict[str, str] | None
-    _lease: Lease = field(repr=False)
-
-    @property
-    def cancelled(self) -> threading.Event:
-        """Set when the lease is lost, the job is cancelled or the worker's stop timeout ends."""
-        return self._lease.cancelled
-
-    def check(self) -> None:
-        """Raises `LeaseLostError` if the handler must stop. Sends no request."""
-        if reason := self._lease.reason:
-            raise LeaseLostError(f"job {self.id} must stop: {reason}")

@@ -1,15 +1,15 @@
-"""The connection options that both clients accept."""
+"""The options of clients, workers and jobs."""
 
 import base64
 import os
 import re
 import ssl
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TypedDict
 
 import httpx
 
-from .errors import InvalidRequestError
+from .errors import InvalidRequestError, MillraceError
 
 
 class ClientOptions(TypedDict, total=False):
@@ -27,6 +27,36 @@ class ClientOptions(TypedDict, total=False):
     """The timeout of one attempt, in seconds. Default: 5."""
     retry_timeout: float
     """How long to retry a call, in seconds. Default: 15."""
+
+
+class WorkerOptions(TypedDict, total=False):
+    concurrency: int
+    """The number of jobs that this worker runs at a time. Default: 1."""
+    lease: float
+    """The time in seconds after which the broker retries the jobs of a crashed worker. Default: 30."""
+    stop_timeout: float
+    """How long a stop waits before it cancels and releases the running jobs, in seconds. Default: 30."""
+    owner: str | None
+    """The name that is shown with the worker's jobs. Default: the host and process ID."""
+    on_error: Callable[[MillraceError], object] | None
+    """Called for an outage, a lost lease or a hung handler. It must not block. Default: log a warning."""
+
+
+class JobOptions(TypedDict, total=False):
+    """The options of `jobs.enqueue`."""
+
+    delay: float
+    priority: int
+    deduplication_id: str | None
+    timeout: float | None
+    group: str | None
+    depends_on: Sequence[str] | None
+
+
+def check_names(options: Mapping[str, object], declaration: type) -> None:
+    """Rejects keyword arguments that a TypedDict does not declare, as Python does for other arguments."""
+    if unknown := options.keys() - declaration.__annotations__.keys():
+        raise TypeError(f"unknown option {min(unknown)}: use {', '.join(declaration.__annotations__)}")
 
 
 def broker_urls(urls: str | Sequence[str] | None) -> list[str]:

@@ -4,15 +4,19 @@ import asyncio
 import math
 import time
 from collections.abc import AsyncIterator, Sequence
+from datetime import datetime, timezone
 from functools import partial
 
 from typing_extensions import Self, Unpack
 
+from ._attempt import AsyncHandler
 from ._codec import PAYLOAD_BYTES_MAX, JsonObject, decode, encode, milliseconds, present
 from ._lease import HeldLock
+from ._options import WorkerOptions
 from ._request import Policy, backoff, path
+from ._tracing import send_span
 from ._transport import Transport
-from ._worker import AsyncHandler, AsyncWorker
+from ._worker import AsyncWorker
 from .errors import InvalidRequestError, MillraceError, NotFoundError, UnavailableError
 from .models import (
     Counter,
@@ -22,6 +26,7 @@ from .models import (
     JobSummary,
     Limit,
     LimitCheck,
+    ListedJob,
     NewJob,
     Queue,
     Run,
@@ -174,6 +179,14 @@ class AsyncQueues(Service):
         """Deletes a queue and all its jobs, or raises `QueueNotFoundError`."""
         await self._call("DELETE", path("/v1/queues/{}", name))
 
+    async def pause(self, name: str) -> Queue:
+        """Stops jobs and schedule runs from starting. Running jobs continue, and you can still enqueue."""
+        return decode(Queue, await self._call("POST", path("/v1/queues/{}/pause", name)))
+
+    async def resume(self, name: str) -> Queue:
+        """Resumes a paused queue."""
+        return decode(Queue, await self._call("POST", path("/v1/queues/{}/resume", name)))
+
 
 class AsyncJobs(FenceableService):
     """One-off jobs and the workers that run them."""
@@ -186,30 +199,57 @@ class AsyncJobs(FenceableService):
         delay: float = 0,
         priority: int = 0,
         deduplication_id: str | None = None,
+        timeout: float | None = None,
+        group: str | None = None,
+        depends_on: Sequence[str] | None = None,
     ) -> EnqueuedJob:
         """Stores a job that is due after `delay` seconds. A higher `priority` (0 to 9) runs first.
 
         If an unfinished or recent job has the same `deduplication_id`, that job is returned instead.
+        An attempt fails after `timeout` seconds. `group` is a key for the queue's limits, such as a customer.
+        The job starts only after the jobs with the IDs in `depends_on`, in the same queue, have completed.
         Raises `QueueNotFoundError`, or `PayloadTooLargeError` if the payload exceeds 256 KiB as JSON.
         """
-        body = _job_body(NewJob(payload, delay, priority, deduplication_id))
-        return decode(EnqueuedJob, await self._call("POST", path("/v1/queues/{}/jobs", queue), body))
+        body = _job_body(NewJob(payload, delay, priority, deduplication_id, timeout, group, depends_on))
+        with send_span(queue, [body]) as set_attribute:
+            job = decode(EnqueuedJob, await self._call("POST", path("/v1/queues/{}/jobs", queue), body))
+            set_attribute("messaging.message.id", job.id)
+        return job
 
     async def enqueue_many(self, queue: str, jobs: Sequence[NewJob]) -> list[EnqueuedJob]:
         """Atomically stores up to 1,000 jobs, of 1 MiB in total. Raises the same errors as `enqueue`."""
         if not jobs:
             return []
-        body = {"jobs": [_job_body(job) for job in jobs]}
-        response = await self._call("POST", path("/v1/queues/{}/job-batches", queue), body)
+        bodies = [_job_body(job) for job in jobs]
+        with send_span(queue, bodies) as set_attribute:
+            set_attribute("messaging.batch.message_count", len(bodies))
+            response = await self._call("POST", path("/v1/queues/{}/job-batches", queue), {"jobs": bodies})
         return [decode(EnqueuedJob, job) for job in response["jobs"]]
 
     async def get(self, queue: str, id: str) -> Job:
         """Returns a job with its result. Raises `NotFoundError` if it is unknown or past its retention."""
         return decode(Job, await self._call("GET", path("/v1/queues/{}/jobs/{}", queue, id)))
 
-    def list(self, queue: str, *, state: JobState | None = None) -> AsyncIterator[JobSummary]:
-        """Iterates over a queue's jobs, without their payloads."""
-        return self._transport.paginate(JobSummary, "jobs", "/v1/queues/{}/jobs", queue, state=state)
+    def list(
+        self,
+        queue: str,
+        *,
+        state: JobState | None = None,
+        id: str | None = None,
+        search: str | None = None,
+        error_type: str | None = None,
+        since: datetime | None = None,
+        until: datetime | None = None,
+    ) -> AsyncIterator[ListedJob]:
+        """Iterates over the jobs that match all filters, newest first.
+
+        `search` is text in the payload, group, trace ID, last error or result. `since` and `until` bound
+        the time of enqueueing.
+        """
+        filters = present(state=state, id=id, search=search, error_type=error_type)
+        for name, moment in present(since=since, until=until).items():
+            filters[name] = moment.astimezone(timezone.utc).isoformat(timespec="milliseconds")
+        return self._transport.paginate(ListedJob, "jobs", "/v1/queues/{}/jobs", queue, **filters)
 
     async def cancel(self, queue: str, id: str) -> JobSummary:
         """Cancels an unfinished job. If it is running, its worker cancels the handler at the next renewal."""
@@ -218,6 +258,14 @@ class AsyncJobs(FenceableService):
     async def retry(self, queue: str, id: str) -> JobSummary:
         """Queues a failed or cancelled job again. Raises `ConflictError` in any other state."""
         return decode(JobSummary, await self._call("POST", path("/v1/queues/{}/jobs/{}/retry", queue, id)))
+
+    async def promote(self, queue: str, id: str) -> JobSummary:
+        """Makes a delayed job available now. Raises `ConflictError` in any other state."""
+        return decode(JobSummary, await self._call("POST", path("/v1/queues/{}/jobs/{}/promote", queue, id)))
+
+    async def delete(self, queue: str, id: str) -> None:
+        """Deletes a job in any state. Its worker loses the lease, and jobs that still wait for it fail."""
+        await self._call("DELETE", path("/v1/queues/{}/jobs/{}", queue, id))
 
     async def wait_for(self, queue: str, id: str, *, timeout: float | None = None) -> Job:
         """Polls a job until its `state` is completed, failed or cancelled, and returns it.
@@ -232,23 +280,13 @@ class AsyncJobs(FenceableService):
             await asyncio.sleep(min(next(delays), remaining))
         return job
 
-    def worker(
-        self,
-        queue: str,
-        handler: AsyncHandler,
-        *,
-        concurrency: int = 1,
-        lease: float = 30,
-        stop_timeout: float = 30,
-        owner: str | None = None,
-    ) -> AsyncWorker:
+    def worker(self, queue: str, handler: AsyncHandler, **options: Unpack[WorkerOptions]) -> AsyncWorker:
         """Creates a worker for a queue's jobs and schedule runs. Start it with `run` or `async with`.
 
         The handler's return value is the job's result, and an exception fails the attempt. The handler is
-        cancelled if its lease is lost, if its job is cancelled, or `stop_timeout` seconds after a stop.
-        `lease` is the time in seconds after which the broker retries the jobs of a crashed worker.
+        cancelled if its job is cancelled or times out, its lease is lost, or a stop's timeout ends.
         """
-        return AsyncWorker(self._transport, queue, handler, concurrency, lease, stop_timeout, owner)
+        return AsyncWorker(self._transport, queue, handler, options)
 
 
 def _job_body(job: NewJob) -> JsonObject:
@@ -256,7 +294,12 @@ def _job_body(job: NewJob) -> JsonObject:
         raise InvalidRequestError(f"each job must be a NewJob(payload); got {type(job).__name__}")
     encode(job.payload, "payload", PAYLOAD_BYTES_MAX)
     body = {"payload": job.payload, "delay_ms": milliseconds(job.delay), "priority": job.priority}
-    return body | present(deduplication_id=job.deduplication_id)
+    return body | present(
+        deduplication_id=job.deduplication_id,
+        timeout_ms=None if job.timeout is None else milliseconds(job.timeout),
+        group=job.group,
+        depends_on=job.depends_on,
+    )
 
 
 class AsyncSchedules(Service):

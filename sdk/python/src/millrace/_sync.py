@@ -10,8 +10,10 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 from typing_extensions import Self, Unpack
 
 from ._bridge import block_on, in_thread
-from ._lease import HeldLock, LeasedJob
+from ._job import LeasedJob
+from ._lease import HeldLock
 from ._locks import Acquisition, AsyncLocks, LockOptions, lost_before_release
+from ._options import WorkerOptions
 from ._runner import AsyncRunner, stop_on_signals
 from ._services import AsyncCounters, AsyncJobs, AsyncLimits, AsyncQueues, AsyncSchedules, AsyncWebhooks
 from .errors import LockTimeoutError
@@ -165,6 +167,8 @@ class Queues(_Blocking[AsyncQueues]):
     get = _blocking(AsyncQueues.get)
     list = _iterating(AsyncQueues.list)
     delete = _blocking(AsyncQueues.delete)
+    pause = _blocking(AsyncQueues.pause)
+    resume = _blocking(AsyncQueues.resume)
 
 
 class Schedules(_Blocking[AsyncSchedules]):
@@ -203,34 +207,20 @@ class Jobs(_Fenceable[AsyncJobs]):
     list = _iterating(AsyncJobs.list)
     cancel = _blocking(AsyncJobs.cancel)
     retry = _blocking(AsyncJobs.retry)
+    promote = _blocking(AsyncJobs.promote)
+    delete = _blocking(AsyncJobs.delete)
     wait_for = _blocking(AsyncJobs.wait_for)
 
     def worker(
-        self,
-        queue: str,
-        handler: Callable[[LeasedJob], object],
-        *,
-        concurrency: int = 1,
-        lease: float = 30,
-        stop_timeout: float = 30,
-        owner: str | None = None,
+        self, queue: str, handler: Callable[[LeasedJob], object], **options: Unpack[WorkerOptions]
     ) -> Worker:
         """Creates a worker for a queue's jobs and schedule runs. Start it with `run` or `with`.
 
         The handler runs in a thread. It returns the job's result, and an exception fails the attempt.
-        A long handler should call `job.check()` regularly. That raises if the lease is lost, if the job is
-        cancelled, or `stop_timeout` seconds after a stop. `lease` is the time in seconds after which the
-        broker retries the jobs of a crashed worker.
+        A long handler should call `job.check()` regularly. That raises if the job is cancelled or times out,
+        its lease is lost, or a stop's timeout ends.
         """
-        worker = self._inner.worker(
-            queue,
-            in_thread(handler),
-            concurrency=concurrency,
-            lease=lease,
-            stop_timeout=stop_timeout,
-            owner=owner,
-        )
-        return Worker(worker)
+        return Worker(self._inner.worker(queue, in_thread(handler), **options))
 
 
 class Locks(_Blocking[AsyncLocks]):

@@ -13,7 +13,7 @@ from typing import TypeVar
 import httpx
 
 from ._codec import BODY_BYTES_MAX, JsonObject, decode, encode, parse
-from ._options import ClientOptions, authorization_headers, broker_urls, tls_context
+from ._options import ClientOptions, authorization_headers, broker_urls, check_names, tls_context
 from ._request import Policy, backoff, error_for, path
 from ._session import Session
 from .errors import InvalidRequestError, MillraceError, UnavailableError
@@ -37,8 +37,7 @@ class Transport:
     """Sends requests to one broker until an attempt fails, and then to the next."""
 
     def __init__(self, urls: str | Sequence[str] | None, options: ClientOptions) -> None:
-        if unknown := options.keys() - ClientOptions.__annotations__.keys():
-            raise TypeError(f"unknown option {min(unknown)}: use {', '.join(ClientOptions.__annotations__)}")
+        check_names(options, ClientOptions)
         self._urls = broker_urls(urls)
         self._headers = httpx.Headers(authorization_headers(options))
         self._tls = tls_context(options)

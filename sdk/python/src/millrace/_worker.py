@@ -3,67 +3,25 @@
 import asyncio
 import math
 import time
-import traceback
 import uuid
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
-from ._codec import BODY_BYTES_MAX, PAYLOAD_BYTES_MAX, JsonObject, decode, encode, milliseconds, parse
-from ._lease import (
-    FRESH_FRACTION,
-    LONG_POLL_SECONDS_MAX,
-    RETRY_FRACTION,
-    Lease,
-    LeasedJob,
-    default_owner,
-    lease_policy,
-)
+from ._attempt import AsyncHandler, Attempt
+from ._codec import BODY_BYTES_MAX, JsonObject, encode, milliseconds
+from ._failure import failure_of
+from ._lease import FRESH_FRACTION, LONG_POLL_SECONDS_MAX, RETRY_FRACTION, default_owner, lease_policy
+from ._options import WorkerOptions, check_names
 from ._request import backoff, is_transient, path
 from ._runner import AsyncRunner, logger
 from ._transport import Transport
-from .errors import InvalidRequestError, MillraceError, NonRetryableError
+from .errors import InvalidRequestError, LeaseLostError, MillraceError
 
 BATCH_JOBS_MAX = 1000
-ERROR_LENGTH_MAX = 4000
-# After the stop timeout: the time for cancelled handlers to end, and then for the last reports.
-CANCEL_SECONDS = 1
+# A worker replaces this many hung handlers, or as many as its concurrency if that is larger.
+HUNG_HANDLERS_MIN = 10
+# After the stop timeout and the end of the handlers: the time for the last reports.
 FLUSH_SECONDS = 6
-
-AsyncHandler = Callable[[LeasedJob], Awaitable[object]]
-
-
-class _Attempt:
-    """A leased job. It occupies a slot until its handler has ended and its outcome is reported."""
-
-    def __init__(self, body: JsonObject, duration: float, sent_at: float) -> None:
-        self.task: asyncio.Task[None] | None = None
-        self.lease = Lease(duration, sent_at, lambda: self.task and self.task.cancel())
-        self.job = decode(LeasedJob, {**body, "_lease": self.lease})
-        self.outcome: JsonObject | None = None
-
-    def report(self) -> JsonObject:
-        return {"id": self.job.id, "token": self.job.token, **(self.outcome or {"action": "renew"})}
-
-    async def run(self, handler: AsyncHandler) -> None:
-        """Runs the handler. Cancelled work gets no outcome, because it may have returned early."""
-        try:
-            result = encode(await handler(self.job), "result", PAYLOAD_BYTES_MAX)
-            if not self.lease.reason:
-                # The copy protects the report from later changes to the returned object.
-                self.outcome = {"action": "complete", "result": parse(result)}
-        except (KeyboardInterrupt, GeneratorExit):
-            raise
-        except BaseException as error:
-            if not self.lease.reason:
-                self.fail(error)
-
-    def fail(self, error: BaseException) -> None:
-        logger.warning("attempt %d of job %s failed", self.job.attempt, self.job.id, exc_info=error)
-        self.outcome = {
-            "action": "fail",
-            "error": "".join(traceback.format_exception_only(error)).strip()[:ERROR_LENGTH_MAX],
-            "retryable": not isinstance(error, NonRetryableError),
-        }
 
 
 class AsyncWorker(AsyncRunner):
@@ -74,25 +32,35 @@ class AsyncWorker(AsyncRunner):
         transport: Transport,
         queue: str,
         handler: AsyncHandler,
-        concurrency: int,
-        lease: float,
-        stop_timeout: float,
-        owner: str | None,
+        options: WorkerOptions,
+        prepare: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
+        check_names(options, WorkerOptions)
+        concurrency, lease = options.get("concurrency", 1), options.get("lease", 30)
         if concurrency < 1 or lease < 1:
             raise InvalidRequestError(f"concurrency ({concurrency}) and lease ({lease} s) must be at least 1")
-        super().__init__(transport, stop_timeout)
-        self._queue = queue
+        super().__init__(transport, options.get("stop_timeout", 30))
+        self.queue = queue
         self._path = path("/v1/queues/{}", queue)
         self._handler = handler
+        self._prepare = prepare
         self._concurrency = concurrency
         self._lease = lease
-        self._owner = owner
-        self._attempts: set[_Attempt] = set()
-        self._handlers: set[asyncio.Task[None]] = set()
+        self._owner = options.get("owner")
+        self._on_error = options.get("on_error") or (lambda error: logger.warning("%s", error))
+        self._attempts: set[Attempt] = set()
+        self._running: set[Attempt] = set()
+        """The attempts whose handlers have not returned, except for the hung ones."""
+        self._hung: set[Attempt] = set()
+        self._hung_max = max(HUNG_HANDLERS_MIN, concurrency)
         self._unresolved_take: JsonObject | None = None
         self._is_connected = True
         self._error: BaseException | None = None
+
+    @property
+    def _slots(self) -> int:
+        """The concurrency, less the slots that hung handlers keep."""
+        return self._concurrency - max(0, len(self._hung) - self._hung_max)
 
     async def _run(self) -> None:
         taker = self._start_loop(self._take_jobs())
@@ -100,7 +68,9 @@ class AsyncWorker(AsyncRunner):
         cleanup = self._start_loop(self._stop_taking(taker))
         try:
             await self._until(lambda: cleanup.done() and not self._attempts, self._stop_deadline)
-            await self._cancel_handlers()
+            for attempt in self._attempts:
+                attempt.interrupt("the worker is stopping", {"action": "release"})
+            await self._until(lambda: all(attempt.outcome for attempt in self._attempts))
             deadline = time.monotonic() + FLUSH_SECONDS
             await self._until(
                 lambda: reporter.done() or (cleanup.done() and not self._attempts), lambda: deadline
@@ -108,6 +78,8 @@ class AsyncWorker(AsyncRunner):
         finally:
             for attempt in self._attempts:
                 attempt.lease.lose("the worker stopped")
+            for attempt in self._hung | self._running:
+                attempt.is_orphaned = True
             for task in (taker, reporter, cleanup):
                 task.cancel()
         if self._error:
@@ -124,21 +96,21 @@ class AsyncWorker(AsyncRunner):
         task.add_done_callback(on_done)
         return task
 
-    async def _cancel_handlers(self) -> None:
-        for attempt in self._attempts:
-            attempt.lease.cancel("the worker is stopping")
-        deadline = time.monotonic() + CANCEL_SECONDS
-        await self._until(lambda: all(attempt.outcome for attempt in self._attempts), lambda: deadline)
-        for attempt in list(self._attempts):
-            self._end(attempt)
-
     async def _take_jobs(self) -> None:
         """Long-polls for jobs to fill the free slots."""
         # A lease counts from when the request was sent, so the wait must be a small part of the lease.
         wait = min(self._lease / 4, LONG_POLL_SECONDS_MAX)
+        delays = backoff()
+        while self._prepare:
+            try:
+                await self._prepare()
+                break
+            except MillraceError as error:
+                self._on_request_error(error)
+                await asyncio.sleep(next(delays))
         while True:
-            await self._until(lambda: len(self._attempts) < self._concurrency and not self.is_stopping)
-            self._unresolved_take = self._take_request(uuid.uuid4(), self._concurrency - len(self._attempts))
+            await self._until(lambda: len(self._attempts) < self._slots and not self.is_stopping)
+            self._unresolved_take = self._take_request(uuid.uuid4(), self._slots - len(self._attempts))
             await self._resolve_take(wait)
 
     async def _stop_taking(self, taker: asyncio.Task[None]) -> None:
@@ -165,7 +137,9 @@ class AsyncWorker(AsyncRunner):
         while True:
             await self._until(
                 lambda: any(attempt.outcome for attempt in self._attempts),
-                lambda: min((attempt.lease.renew_at for attempt in self._attempts), default=math.inf),
+                lambda: min(
+                    (min(each.lease.renew_at, each.progress_at) for each in self._attempts), default=math.inf
+                ),
             )
             request_id, may_take = uuid.uuid4(), not self.is_stopping
             for delay in backoff(min(self._lease * RETRY_FRACTION, 1)):
@@ -179,7 +153,8 @@ class AsyncWorker(AsyncRunner):
         if not reports:
             return True
         request: JsonObject = {"reports": list(reports.values())}
-        if may_take and (freed := sum(attempt.outcome is not None for attempt in reports)):
+        freed = sum(attempt.outcome is not None and not attempt.keeps_slot for attempt in reports)
+        if may_take and freed:
             request["take"] = self._take_request(request_id, freed)
         sent_at = time.monotonic()
         if not (response := await self._try_send("reports", request)):
@@ -189,10 +164,15 @@ class AsyncWorker(AsyncRunner):
         self._start_jobs(response["jobs"], sent_at)
         return True
 
-    def _due_reports(self) -> dict[_Attempt, JsonObject]:
+    def _due_reports(self) -> dict[Attempt, JsonObject]:
         """Returns the most urgent reports that fit in a request. Includes renewals that are nearly due."""
-        soon = time.monotonic() + self._lease * RETRY_FRACTION
-        due = [attempt for attempt in self._attempts if attempt.outcome or attempt.lease.renew_at <= soon]
+        now = time.monotonic()
+        soon = now + self._lease * RETRY_FRACTION
+        due = [
+            attempt
+            for attempt in self._attempts
+            if attempt.outcome or attempt.lease.renew_at <= soon or attempt.progress_at <= now
+        ]
         reports, size = {}, 0
         for attempt in sorted(due, key=lambda attempt: attempt.lease.renew_at)[:BATCH_JOBS_MAX]:
             reports[attempt] = attempt.report()
@@ -201,47 +181,72 @@ class AsyncWorker(AsyncRunner):
                 break
         return reports
 
-    def _apply_status(self, attempt: _Attempt, action: str, status: str, sent_at: float) -> None:
+    def _apply_status(self, attempt: Attempt, action: str, status: str, sent_at: float) -> None:
         if status == "result-too-large":
-            attempt.fail(InvalidRequestError("the result is too large or too deeply nested"))
+            attempt.outcome = failure_of(InvalidRequestError("the result is too large or too deeply nested"))
         elif action != "renew":
-            self._free_slot(attempt, is_lost=status == "lease-lost")
+            if status == "lease-lost" or action == "abandon":
+                detail = f"the lease on job {attempt.job.id} was lost, so its outcome was discarded"
+                self._report_error(LeaseLostError(detail))
+            attempt.lease.close()
+            self._attempts.discard(attempt)
         elif status == "lease-lost":
             attempt.lease.lose("the broker rejected the renewal")
         else:
-            attempt.lease.renewed(sent_at)
+            attempt.renewed(sent_at)
             if status == "stopping":
-                attempt.lease.cancel("the job was cancelled")
+                reason = "the job was cancelled"
+                attempt.interrupt(reason, {"action": "fail", "error": reason})
 
     def _start_jobs(self, jobs: list[JsonObject], sent_at: float) -> None:
         for body in jobs:
-            self._start_job(_Attempt(body, self._lease, sent_at))
+            self._start_job(
+                Attempt(self._transport, self.queue, body, self._lease, sent_at, self._notify, self._on_hung)
+            )
         self._notify()
 
-    def _start_job(self, attempt: _Attempt) -> None:
+    def _start_job(self, attempt: Attempt) -> None:
+        def on_return(_: object) -> None:
+            self._running.discard(attempt)
+            self._hung.discard(attempt)
+            self._notify()
+
         self._attempts.add(attempt)
-        if self.is_stopping or len(self._handlers) >= self._concurrency:
-            self._end(attempt)
+        if self.is_stopping or len(self._running) >= self._slots:
+            attempt.end()
         else:
-            attempt.task = asyncio.create_task(attempt.run(self._handler))
-            self._handlers.add(attempt.task)
-            attempt.task.add_done_callback(self._handlers.remove)
-            attempt.task.add_done_callback(lambda _: self._end(attempt))
+            self._running.add(attempt)
+            attempt.start(self._handler).add_done_callback(on_return)
 
-    def _end(self, attempt: _Attempt) -> None:
-        """Releases a job that has no outcome. A lost lease expires instead, which counts as an attempt."""
-        if attempt.outcome is None:
-            if attempt.lease.is_lost:
-                self._free_slot(attempt, is_lost=True)
-            else:
-                attempt.outcome = {"action": "release"}
-        self._notify()
+    def _on_hung(self, attempt: Attempt) -> None:
+        self._running.remove(attempt)
+        self._hung.add(attempt)
+        attempt.keeps_slot = len(self._hung) > self._hung_max
+        effect = "it keeps its slot until it returns" if attempt.keeps_slot else "its slot was freed"
+        problem = f"the handler of job {attempt.job.id} in queue {self.queue} is hung"
+        self._report_error(
+            MillraceError(f"{problem}: {attempt.lease.reason}, but it did not stop within 1 s; {effect}")
+        )
+        if self._slots <= 0:
+            problem = f"the worker for queue {self.queue} cannot take jobs"
+            self._report_error(
+                MillraceError(f"{problem}, because {len(self._hung)} handlers are hung: it must be restarted")
+            )
 
-    def _free_slot(self, attempt: _Attempt, is_lost: bool) -> None:
-        if is_lost:
-            logger.warning("the lease on job %s was lost, so its outcome was discarded", attempt.job.id)
-        attempt.lease.close()
-        self._attempts.discard(attempt)
+    def _report_error(self, error: MillraceError) -> None:
+        try:
+            self._on_error(error)
+        except Exception:
+            logger.exception("the error callback of the worker for queue %s failed", self.queue)
+
+    def _on_request_error(self, error: MillraceError) -> None:
+        """Raises a fatal error. Reports only the first error of an outage."""
+        if not is_transient(error):
+            raise error
+        if self._is_connected:
+            detail = f"a request of the worker for queue {self.queue} failed; retrying: {error}"
+            self._report_error(type(error)(detail, error.status, error.type))
+        self._is_connected = False
 
     def _take_request(self, request_id: uuid.UUID, slots: int) -> JsonObject:
         return {
@@ -259,13 +264,7 @@ class AsyncWorker(AsyncRunner):
                 "POST", f"{self._path}/{route}", request, lease_policy(self._lease, wait)
             )
         except MillraceError as error:
-            if not is_transient(error):
-                raise
-            if self._is_connected:
-                logger.warning(
-                    "a request of the worker for queue %s failed; retrying: %s", self._queue, error
-                )
-            self._is_connected = False
+            self._on_request_error(error)
             return None
         self._is_connected = True
         # If the process was paused, the leases in the response are too old to start work on.

@@ -1,5 +1,7 @@
 """The errors that the client raises. You can also import them from `millrace`."""
 
+_SNOOZE_SECONDS_MAX = 366 * 86_400
+
 
 class MillraceError(Exception):
     """The base class of every error that the client raises."""
@@ -59,8 +61,26 @@ class LockLostError(MillraceError):
 
 
 class LeaseLostError(MillraceError):
-    """A handler must stop: the lease was lost, the job was cancelled, or the worker is stopping."""
+    """A handler must stop: the job was cancelled or timed out, its lease was lost, or the worker stops."""
+
+
+class JobFailedError(MillraceError):
+    """A task's job has no result, because it failed permanently or was cancelled."""
 
 
 class NonRetryableError(Exception):
     """Raise this in a job handler to fail the job permanently, even if attempts remain."""
+
+
+class InvalidPayloadError(NonRetryableError):
+    """A job's payload does not fit the parameters of its task. The job fails permanently."""
+
+
+class SnoozeError(Exception):
+    """Raise this in a job handler to run the job again after `delay` seconds, without using an attempt."""
+
+    def __init__(self, delay: float) -> None:
+        if not (isinstance(delay, int | float) and 0 <= delay <= _SNOOZE_SECONDS_MAX):
+            raise InvalidRequestError(f"a snooze must be a number of seconds, up to 366 days; got {delay!r}")
+        super().__init__(delay)
+        self.delay = delay

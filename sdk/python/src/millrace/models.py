@@ -1,12 +1,13 @@
 """The results of the client's calls. Field names and units are those of the HTTP API."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Literal
 
 from .settings import LimitSettings, QueueSettings, ScheduleSettings, WebhookSettings
 
-JobState = Literal["waiting", "delayed", "running", "completed", "failed", "cancelled"]
+JobState = Literal["waiting", "delayed", "blocked", "running", "completed", "failed", "cancelled"]
 RunState = Literal["buffered", "available", "running", "retrying", "completed", "failed", "cancelled"]
 
 
@@ -104,10 +105,21 @@ class JobCounts:
 
     waiting: int
     delayed: int
+    blocked: int
     running: int
     completed: int
     failed: int
     cancelled: int
+
+
+@dataclass(frozen=True)
+class QueueStatus:
+    """Whether a queue's jobs are being processed. It is stalled if jobs wait, but none has started lately."""
+
+    paused: bool
+    workers: int
+    oldest_waiting_ms: int | None
+    stalled: bool
 
 
 @dataclass(frozen=True)
@@ -116,6 +128,7 @@ class Queue:
 
     name: str
     counts: JobCounts
+    status: QueueStatus
     owner: str | None
     blocked_reason: str | None
     settings: QueueSettings = field(repr=False)
@@ -130,6 +143,10 @@ class NewJob:
     delay: float = 0
     priority: int = 0
     deduplication_id: str | None = None
+    timeout: float | None = None
+    group: str | None = None
+    depends_on: Sequence[str] | None = None
+    """Job IDs, or "#N" for the earlier job with index N in the same batch."""
 
 
 @dataclass(frozen=True)
@@ -154,15 +171,45 @@ class JobSummary:
     ended_at: datetime | None
     owner: str | None
     stopping: bool
+    timeout_ms: int | None
 
 
 @dataclass(frozen=True)
-class Job(JobSummary):
-    """A job with its payload, its handler's result and the error of its latest failed attempt."""
+class ListedJob(JobSummary):
+    """A job with its payload and the error of its last attempt."""
 
     payload: Any
-    result: Any
     error: str | None
+    error_type: str | None
+    group: str | None
+    depends_on: list[str] | None
+    traceparent: str | None
+    tracestate: str | None
+
+
+@dataclass(frozen=True)
+class JobAttempt:
+    """One attempt at a job. `progress` is in percent."""
+
+    attempt: int
+    outcome: Literal["running", "completed", "failed", "timed-out", "lease-lost", "cancelled"]
+    owner: str
+    started_at: datetime
+    ended_at: datetime | None
+    error: str | None
+    error_type: str | None
+    error_cause: str | None
+    error_stack: str | None
+    progress: float | None
+    log: str
+
+
+@dataclass(frozen=True)
+class Job(ListedJob):
+    """A job with its handler's result, its last 10 ended attempts and any running one, oldest first."""
+
+    result: Any
+    attempts: list[JobAttempt]
 
 
 @dataclass(frozen=True)

@@ -49,12 +49,28 @@ class Retry(TypedDict, total=False):
     attempts: int
     delay_ms: int
     delay_max_ms: int
+    jitter: float
+    stalls: int
+
+
+class JobRateLimit(TypedDict, total=False):
+    """How many attempts can start per `window`, which is a duration such as "1m"."""
+
+    limit: Required[int]
+    window: Required[str]
+    algorithm: Literal["sliding_window", "fixed_window", "token_bucket", "leaky_bucket"]
+    burst: int
 
 
 class QueueSettings(TypedDict, total=False):
-    """A job queue. Retention applies to finished jobs, and `dead_letter` is a topic."""
+    """A job queue. Limits apply across all workers, retention to finished jobs. `dead_letter` is a topic."""
 
     retry: Retry
+    timeout_ms: int
+    concurrency: int
+    rate_limit: JobRateLimit
+    group_concurrency: int
+    group_rate_limit: JobRateLimit
     dead_letter: str
     retention_ms: int
     retention_jobs: int
@@ -67,6 +83,7 @@ class ScheduleTarget(TypedDict, total=False):
     topic: str
     webhook: str
     worker: str
+    payload: Any
     key: str | None
     value: str | None
     headers: Mapping[str, str]

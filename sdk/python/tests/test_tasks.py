@@ -1,0 +1,148 @@
+import asyncio
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import date, datetime, timezone
+from decimal import Decimal
+from enum import Enum
+from typing import Any, Literal
+from uuid import UUID
+
+import pytest
+from fake_broker import FakeBroker, problem
+from typing_extensions import assert_type
+
+from millrace import AsyncMillrace, JobFailedError, LeasedJob, LeaseLostError, MillraceError, current_job
+from millrace.testing import FakeJob
+
+ID = UUID(int=7)
+
+
+class Size(Enum):
+    LARGE = "large"
+
+
+@dataclass
+class Refund:
+    kind: Literal["refund"]
+    price: Decimal
+
+
+@dataclass
+class Order:
+    kind: Literal["order"]
+    price: Decimal
+    sizes: dict[int, Size] = field(default_factory=dict)
+    parts: "list[Order] | None" = None
+
+
+async def test_arguments_and_results_are_plain_json_and_regain_their_types(
+    client: AsyncMillrace, broker: FakeBroker
+) -> None:
+    @client.task
+    async def bill(
+        id: UUID, /, item: Refund | Order, *days: date, at: datetime | None, **tags: set[UUID]
+    ) -> Order:
+        calls.append((id, item, days, at, tags, current_job().id))
+        return order
+
+    calls: list[object] = []
+    order = Order("order", Decimal("1.10"), {1: Size.LARGE}, [Order("order", Decimal(2))])
+    at = datetime(2026, 1, 2, 3, tzinfo=timezone.utc)
+    broker.always |= {"enqueueJob": {"id": "a"}, "getQueue": {"name": "bill"}}
+    job = (
+        await bill.options(group="acme").options(timeout=2).enqueue_async(ID, order, at.date(), at=at, x={ID})
+    )
+    sent = broker.received["enqueueJob"][0].body
+    assert (sent["group"], sent["timeout_ms"]) == ("acme", 2000)
+    part: object = {"kind": "order", "price": "2", "sizes": {}, "parts": None}
+    assert sent["payload"] == {
+        "id": str(ID),
+        "item": {"kind": "order", "price": "1.10", "sizes": {"1": "large"}, "parts": [part]},
+        "days": ["2026-01-02"],
+        "at": "2026-01-02T03:00:00+00:00",
+        "x": [str(ID)],
+    }
+
+    broker.waiting, broker.fields["a"] = ["a"], {"payload": sent["payload"]}
+    async with bill.async_worker():
+        await asyncio.sleep(1)
+    assert calls == [(ID, order, (at.date(),), at, {"x": {ID}}, "a")]
+    broker.once["getJob"] = [
+        {"state": "completed", **broker.outcomes["a"]},
+        {"state": "failed", "error": "boom"},
+    ]
+    assert assert_type(await job.result_async(), Order) == order
+    with pytest.raises(JobFailedError, match="boom"):
+        await job.result_async()
+
+
+@pytest.mark.parametrize(
+    ("payload", "message"),
+    [
+        ("text", "must be a JSON object"),
+        (None, "argument price is missing"),
+        ({"price": "cheap"}, "argument price is invalid"),
+        ({"price": 1.5, "colour": 1}, "argument colour is unknown"),
+    ],
+)
+async def test_a_payload_that_does_not_fit_fails_permanently(
+    client: AsyncMillrace, broker: FakeBroker, payload: object, message: str
+) -> None:
+    @client.task
+    async def bill(price: Decimal, count: int = 1) -> None: ...
+
+    broker.always["getQueue"] = {"name": "bill"}
+    broker.waiting, broker.fields["a"] = ["a"], {"payload": payload}
+    async with bill.async_worker():
+        await asyncio.sleep(1)
+    outcome = broker.outcomes["a"]
+    assert (outcome["error_type"], outcome["retryable"]) == ("InvalidPayloadError", False)
+    assert message in outcome["error"]
+
+
+async def test_a_worker_declares_its_queue_after_an_outage_and_keeps_other_settings(
+    client: AsyncMillrace, broker: FakeBroker
+) -> None:
+    task = client.task(queue="mail", timeout_ms=5)(asyncio.sleep)
+    broker.always |= {"getQueue": problem(503, "unavailable"), "putQueue": {"name": "mail"}}
+    async with task.async_worker():
+        await asyncio.sleep(60)
+        broker.always["getQueue"] = {"name": "mail", "timeout_ms": 9, "concurrency": 2}
+        await asyncio.sleep(5)
+    broker.always["getQueue"] = {"name": "mail", "timeout_ms": 5}
+    await task.declare_queue_async()
+    assert [each.body for each in broker.received["putQueue"]] == [{"timeout_ms": 5, "concurrency": 2}]
+
+
+def test_mistakes_fail_before_any_request(client: AsyncMillrace) -> None:
+    task: Any = client.task(asyncio.sleep)
+    decorator: Any = client.task
+    for mistake in (lambda: decorator(max_retries=3), lambda: task.options(eta=1), task.enqueue, task.worker):
+        with pytest.raises(TypeError):
+            mistake()
+
+
+def test_a_fake_job_is_current_only_in_its_block() -> None:
+    with FakeJob({"id": ID}, dependency_results=[Decimal(1)]) as job:
+        assert (current_job().payload, current_job().dependency_results()) == ({"id": str(ID)}, ["1"])
+    with pytest.raises(MillraceError, match="FakeJob"):
+        current_job()
+    job.cancelled.set()
+    with pytest.raises(LeaseLostError):
+        job.check()
+
+
+def test_a_handler_that_swallows_cancellations_lets_asyncio_run_return(
+    client: AsyncMillrace, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def handler(_: LeasedJob) -> None:
+        worker.stop(0)
+        while True:
+            with suppress(asyncio.CancelledError):
+                await asyncio.Future()
+
+    monkeypatch.setattr("millrace._attempt.CANCEL_SECONDS", 0.01)
+    broker.waiting = ["a"]
+    worker = client.jobs.worker("mail", handler)
+    asyncio.run(worker.run())
+    assert broker.outcomes["a"]["action"] == "release"
