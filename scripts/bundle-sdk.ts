@@ -30,6 +30,7 @@ export async function bundleSdk(root: string): Promise<Map<string, Buffer>> {
       platform: 'node',
       target: 'node20',
       format: 'cjs',
+      external: ['@opentelemetry/api'],
     }),
   ])
   return new Map([

@@ -122,11 +122,12 @@ function readFiles(root: string, folder = ''): TextFile[] {
 function readPackages(root: string): DeclaredPackages {
   const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
     dependencies?: Record<string, string>
+    peerDependencies?: Record<string, string>
     devDependencies?: Record<string, string>
     exports?: Record<string, { types: string }>
   }
   return {
-    dependencies: new Set(Object.keys(manifest.dependencies ?? {})),
+    dependencies: new Set(Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies })),
     devDependencies: new Set(Object.keys(manifest.devDependencies ?? {})),
     entries: Object.values(manifest.exports ?? {}).map(({ types }) =>
       types.replace('./dist/types/', '').replace('.d.ts', '.ts'),

@@ -37,6 +37,12 @@ async function outputOf(program: string): Promise<string> {
   return (await run(process.execPath, args, { directory, environment })).stdout
 }
 
+/** Returns the code block of the SDK's guide that contains `text`. */
+function guideCode(language: 'js' | 'ts', text: string): string {
+  const blocks = readFileSync(join(packageRoot, 'docs/guides/sdk-javascript.md'), 'utf8').split('```')
+  return blocks.find((block) => block.startsWith(`${language}\n`) && block.includes(text))!.slice(2)
+}
+
 it('installs three packages in under 2 MB, without install scripts, native code or broker code', () => {
   expect(read('package-lock.json').match(/"node_modules\//g)).toHaveLength(3)
   expect(read('package-lock.json')).not.toContain('hasInstallScript')
@@ -60,6 +66,25 @@ it('has the same classes for import and require, and lets the process exit', asy
   expect(await outputOf(program)).toBe('true\n')
 })
 
+it('can be bundled into an application that does not have OpenTelemetry', async () => {
+  const program = `import { Millrace } from 'millrace-client'
+    new Millrace().locks.withLock('bundled', () => console.log('locked'))`
+  writeFileSync(join(directory, 'source.mjs'), program)
+  const { stderr } = await runTool(
+    'esbuild',
+    'source.mjs',
+    '--bundle',
+    '--platform=node',
+    '--outfile=all.cjs',
+  )
+  expect(stderr).not.toContain('opentelemetry')
+  expect(await outputOf("import './all.cjs'")).toBe('locked\n')
+})
+
+it('passes the handler test in docs/guides/sdk-javascript.md', async () => {
+  expect(await outputOf(guideCode('js', 'createTestJob'))).toMatch(/pass 1\n/)
+})
+
 it('has a single file that a browser can load directly', () => {
   const bundle = read('node_modules/millrace-client/dist/client.js')
   expect(bundle).not.toMatch(/^import |\bfrom ["']|\bimport\(|require\(/m)
@@ -72,7 +97,18 @@ it.each(['publint --strict', 'attw --no-definitely-typed'])('passes %s', async (
 })
 
 it('has complete types for ES modules and CommonJS', async () => {
-  const program = `import { createClient, Millrace } from 'millrace-client'
+  const program = `${guideCode('ts', 'new Millrace<')}
+    import { createClient, expressRateLimit } from 'millrace-client'
+    expressRateLimit(millrace, { limit: 'login' })
+    millrace.jobs.waitFor('mail', '1').then(({ result }) => result satisfies string | null)
+    // @ts-expect-error: the queue is not declared
+    millrace.jobs.worker('male', () => {})
+    // @ts-expect-error: the payload has the wrong type
+    millrace.jobs.enqueue('mail', { to: 1 })
+    // @ts-expect-error: the result has the wrong type
+    millrace.jobs.worker('mail', async () => 1)
+    new Millrace().jobs.worker<string>('any', ({ payload }) => payload.length)
+    new Millrace().jobs.enqueue('any', 1)
     new Millrace().limits.check('login').then(({ allowed }) => allowed satisfies boolean)
     // @ts-expect-error: name is required
     createClient().GET('/v1/limits/{name}')`

@@ -81,9 +81,21 @@ export class LockLostError extends MillraceError {
   override readonly name: string = 'LockLostError'
 }
 
-/** A worker must stop a job: its lease was lost, the job was cancelled, or the worker's stop timed out. */
+/** A worker must stop a job: it timed out, it was cancelled, its lease was lost, or the worker is stopping. */
 export class LeaseLostError extends MillraceError {
   override readonly name: string = 'LeaseLostError'
+}
+
+/** A job handler did not end after its signal aborted. A worker passes this error to `onError`. */
+export class HungHandlerError extends MillraceError {
+  override readonly name: string = 'HungHandlerError'
+  /** True if hung handlers occupy all slots, so that the process must be restarted. */
+  readonly blocksWorker: boolean
+
+  constructor(message: string, blocksWorker: boolean) {
+    super(message)
+    this.blocksWorker = blocksWorker
+  }
 }
 
 /** A job did not finish within the timeout of `jobs.waitFor`. The job is not affected. */
@@ -94,4 +106,22 @@ export class WaitTimeoutError extends MillraceError {
 /** Throw this from a job handler to fail the job without further attempts. */
 export class NonRetryableError extends Error {
   override readonly name: string = 'NonRetryableError'
+}
+
+const SNOOZE_MS_MAX = 366 * 86_400_000
+
+/** Throw this from a job handler to run the job again after `delayMs`, without using an attempt. */
+export class SnoozeError extends Error {
+  override readonly name: string = 'SnoozeError'
+  readonly delayMs: number
+
+  /** @throws InvalidRequestError unless the delay is from 0 to 366 days */
+  constructor(delayMs: number) {
+    if (!(typeof delayMs === 'number' && delayMs >= 0 && delayMs <= SNOOZE_MS_MAX))
+      throw new InvalidRequestError(
+        `a snooze must be from 0 to ${SNOOZE_MS_MAX} ms (366 days); got ${delayMs}`,
+      )
+    super(`the job is snoozed for ${delayMs} ms`)
+    this.delayMs = Math.ceil(delayMs)
+  }
 }

@@ -1,7 +1,10 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
+import * as otel from '@opentelemetry/api'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ManualEnvironment } from '../../../src/base/environment.ts'
 import { counterService } from '../../../src/extensions/counters/service.ts'
@@ -14,7 +17,15 @@ import { uniqueName } from '../../../test/support/data/unique-names.ts'
 import { packageRoot } from '../../../test/support/runtime/package-root.ts'
 import { advanceUntilSettled, nextTurn, until } from '../../../test/support/runtime/wait.ts'
 import { COST_MAX, KEY_LENGTH_MAX } from './middleware/request-limiter.ts'
-import { expressRateLimit, LockLostError, Millrace, WaitTimeoutError } from './node-client.ts'
+import {
+  expressRateLimit,
+  HungHandlerError,
+  LockLostError,
+  Millrace,
+  SnoozeError,
+  WaitTimeoutError,
+} from './node-client.ts'
+import { GRACE_MS } from './services/job-attempt.ts'
 import { BATCH_ITEMS_MAX } from './transport/batcher.ts'
 import { NODE_RUNTIME } from './transport/node-runtime.ts'
 import { LONG_POLL_MS_MAX } from './transport/transport.ts'
@@ -202,7 +213,7 @@ describe('jobs', () => {
     await queues.set(name)
     const { id } = await jobs.enqueue(name, null)
     for (const turnCount of range(12)) {
-      const worker = jobs.worker(name, () => new Promise(() => {}))
+      const worker = jobs.worker(name, (_, signal) => once(signal, 'abort'))
       for (const _ of range(turnCount)) await nextTurn()
       await worker.stop({ timeoutMs: 0 })
       expect(await jobs.get(name, id)).toMatchObject({ state: 'waiting', attempt: 0 })
@@ -212,6 +223,8 @@ describe('jobs', () => {
 
   it.each([
     ['null prototype', () => Promise.reject(Object.create(null))],
+    ['cannot be converted', () => Promise.reject(Object.assign(new Error(), { toString: null }))],
+    ['a snooze must be', () => Promise.reject(new SnoozeError(Number.NaN))],
     ['nested too deeply', () => JSON.parse('['.repeat(200) + ']'.repeat(200))],
   ])('fails an attempt with an unusual outcome: %s', async (error, handler) => {
     const { queues, jobs, name } = connect()
@@ -223,6 +236,123 @@ describe('jobs', () => {
       error: expect.stringContaining(error),
     })
   })
+
+  it('stores the causes, first frames and last log lines of many huge failures', async () => {
+    class ChargeError extends AggregateError {}
+    function charge() {
+      const declined = new Error('card\ndeclined')
+      const error = new ChargeError([declined], '\0'.repeat(1e6), { cause: 'timeout' })
+      declined.cause = error
+      throw error
+    }
+    const { queues, jobs, name } = connect()
+    await queues.set(name, { retry: { attempts: 1 } })
+    const enqueued = await Promise.all(range(20).map(() => jobs.enqueue(name, null)))
+    jobs.worker(
+      name,
+      ({ progress, log }) => {
+        for (const percent of [200, Number.NaN]) progress(percent)
+        for (const line of ['x'.repeat(5_000), 'last']) log(line)
+        charge()
+      },
+      { concurrency: 20, onOutcome() {} },
+    )
+    for (const { id } of enqueued)
+      expect((await jobs.waitFor(name, id)).attempts).toMatchObject([
+        {
+          error_type: 'ChargeError',
+          error_cause: 'timeout\nError: card declined',
+          error_stack: expect.stringContaining('at charge '),
+          progress: 100,
+          log: `${'x'.repeat(3_995)}\nlast`,
+        },
+      ])
+  })
+
+  it('frees the slots of 10 hung handlers, and then takes a job only after one returns', async () => {
+    const setTimer: typeof NODE_RUNTIME.setTimer = (delayMs, callback) =>
+      NODE_RUNTIME.setTimer(delayMs === GRACE_MS ? 0 : delayMs, callback)
+    const { queues, jobs, name } = connect({ ...NODE_RUNTIME, setTimer })
+    await queues.set(name, { retry: { attempts: 1 } })
+    await Promise.all(range(11).map(() => jobs.enqueue(name, 'hangs', { timeoutMs: 1 })))
+    const { id } = await jobs.enqueue(name, 'returns')
+    const finishers: ((result: unknown) => void)[] = []
+    const errors: HungHandlerError[] = []
+    jobs.worker(name, ({ payload }) => payload === 'returns' || new Promise((end) => finishers.push(end)), {
+      onError: (error) => error instanceof HungHandlerError && errors.push(error),
+      onOutcome() {},
+    })
+    while ((await queues.get(name)).counts.failed < 11 || errors.length < 11);
+    expect(errors.map(({ blocksWorker }) => blocksWorker)).toEqual([...Array(10).fill(false), true])
+    expect(errors[10]!.message).toContain('must be restarted')
+    expect(await jobs.get(name, id)).toMatchObject({ state: 'waiting' })
+    finishers[0]!(null)
+    expect(await jobs.waitFor(name, id)).toMatchObject({ state: 'completed' })
+  })
+})
+
+/** Registers OpenTelemetry for one test, with a tracer that records its spans. */
+function recordSpans() {
+  const storage = new AsyncLocalStorage<otel.Context>()
+  const spans: Record<string, unknown>[] = []
+  const startSpan: otel.Tracer['startSpan'] = (name, options, context) => {
+    const parent = otel.trace.getSpanContext(context!)
+    const spanId = String(spans.length + 1).padStart(16, '0')
+    const record = { name, kind: options!.kind, ...options!.attributes, parent: parent?.spanId, spanId }
+    spans.push(record)
+    const span = otel.trace.wrapSpanContext({ traceId: 'f'.repeat(32), traceFlags: 1, ...parent, spanId })
+    return Object.assign(span, {
+      setAttribute: (key: string, value: unknown) => Object.assign(record, { [key]: value }),
+      setStatus: ({ code }: otel.SpanStatus) => Object.assign(record, { code }),
+      end: () => Object.assign(record, { isEnded: true }),
+    })
+  }
+  otel.trace.setGlobalTracerProvider({ getTracer: () => ({ startSpan }) as otel.Tracer })
+  otel.context.setGlobalContextManager({
+    active: () => storage.getStore() ?? otel.ROOT_CONTEXT,
+    with: (context: otel.Context, work: () => unknown) => storage.run(context, work),
+    disable: () => storage.disable(),
+  } as unknown as otel.ContextManager)
+  onTestFinished(() => {
+    otel.trace.disable()
+    otel.context.disable()
+  })
+  return spans
+}
+
+it('continues the trace of each coalesced enqueue in its handler', async () => {
+  const spans = recordSpans()
+  const { queues, jobs, name } = connect()
+  await queues.set(name, { retry: { attempts: 1 } })
+  const enqueueIn = (digit: string) => {
+    const traceState = otel.createTraceState(`shop=${digit}`)
+    const parent = { traceId: digit.repeat(32), spanId: digit.repeat(16), traceFlags: 1, traceState }
+    const context = otel.trace.setSpanContext(otel.ROOT_CONTEXT, parent)
+    return otel.context.with(context, () => jobs.enqueue(name, digit))
+  }
+  const [first, second] = await Promise.all([enqueueIn('a'), enqueueIn('b')])
+  const worker = jobs.worker(
+    name,
+    async ({ payload }) => {
+      if (payload === 'b') throw new RangeError('too much')
+      await jobs.enqueueMany(name, [{ payload: 'later', delayMs: HOUR_MS }])
+    },
+    { onOutcome() {} },
+  )
+  expect(await jobs.waitFor(name, second.id)).toMatchObject({
+    traceparent: `00-${'b'.repeat(32)}-${spans[1]!['spanId']}-01`,
+    tracestate: 'shop=b',
+  })
+  await worker.stop()
+  const send = { name: `send ${name}`, kind: otel.SpanKind.PRODUCER, isEnded: true }
+  const attempt = { name: `process ${name}`, kind: otel.SpanKind.CONSUMER, isEnded: true }
+  expect(spans).toMatchObject([
+    { ...send, parent: 'a'.repeat(16), 'messaging.message.id': first.id, 'messaging.system': 'millrace' },
+    { ...send, parent: 'b'.repeat(16), 'messaging.destination.name': name },
+    { ...attempt, parent: spans[0]!['spanId'], 'messaging.message.id': first.id },
+    { ...send, parent: spans[2]!['spanId'], 'messaging.batch.message_count': 1 },
+    { ...attempt, parent: spans[1]!['spanId'], 'error.type': 'RangeError', code: otel.SpanStatusCode.ERROR },
+  ])
 })
 
 const read = (path: string) => readFileSync(join(packageRoot, path), 'utf8')

@@ -1,5 +1,5 @@
 import { Counters } from './services/counters.ts'
-import { Jobs } from './services/jobs.ts'
+import { Jobs, type QueueTypes, type UntypedQueues } from './services/jobs.ts'
 import { Limits } from './services/limits.ts'
 import { Locks } from './services/locks.ts'
 import { Queues } from './services/queues.ts'
@@ -12,13 +12,15 @@ import { Transport } from './transport/transport.ts'
 /**
  * A client for the built-in services of a Millrace cluster. Create one per process; it connects on first use.
  * Calls fail over between brokers, retry with idempotency keys, and reject with a `MillraceError`.
+ *
+ * `Types` declares the jobs of each queue, such as `{ mail: { payload: Mail; result: string } }`.
  */
-export class Millrace {
+export class Millrace<Types extends QueueTypes<Types> = UntypedQueues> {
   readonly limits: Limits
   readonly counters: Counters
   readonly locks: Locks
   readonly queues: Queues
-  readonly jobs: Jobs
+  readonly jobs: Jobs<Types>
   readonly schedules: Schedules
   readonly webhooks: Webhooks
   readonly #transport: Transport

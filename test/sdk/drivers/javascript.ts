@@ -8,18 +8,25 @@ import {
   Millrace,
   type MillraceError,
   NonRetryableError,
+  type RunningJob,
+  SnoozeError,
 } from '../../../sdk/javascript/src/node-client.ts'
 
 type Fields<Names extends string, Value> = Readonly<Record<Names, Value>>
 /** The arguments of all operations. Each request has only some of them. */
 type Request = Fields<'id' | 'client' | 'target' | 'work' | 'limit' | 'attempts', number> &
   Fields<'fence' | 'cost' | 'priority' | 'concurrency' | `${string}_ms`, number> &
+  Fields<'group_concurrency' | 'jitter' | 'stalls' | 'progress', number> &
+  Fields<'rate_limit' | 'group_rate_limit', { limit: number; window: string }> &
   Fields<'op' | 'name' | 'namespace' | 'key' | 'lease' | 'by' | 'queue' | 'job' | 'owner', string> &
-  Fields<'pattern' | 'value' | 'url' | 'deduplication_id' | 'key_header' | 'throw', string> &
+  Fields<
+    'pattern' | 'group' | 'log' | 'search' | 'url' | 'deduplication_id' | 'key_header' | 'throw',
+    string
+  > &
   Fields<'token' | 'username' | 'password' | `${string}_file`, string> &
-  Fields<'urls' | 'topics' | 'payloads', string[]> &
+  Fields<'urls' | 'topics' | 'payloads' | 'depends_on' | 'last_depends_on', string[]> &
   Fields<'payload' | 'result', unknown> &
-  Fields<'fail_closed' | 'unserializable', boolean> &
+  Fields<'fail_closed' | 'unserializable' | 'hangs', boolean> &
   Fields<'state', Job['state']>
 
 const clients = new Map<number, Millrace>()
@@ -42,19 +49,32 @@ async function all(items: AsyncIterable<unknown>): Promise<unknown[]> {
   return list
 }
 
-async function runWork(id: number, details: object, signal: AbortSignal): Promise<unknown> {
+async function runWork(id: number, details: object, signal: AbortSignal, hangs = false): Promise<unknown> {
   const work = finishers.length
+  let isFinished = false
   emit({ ...details, id, event: 'started', work })
   const finish = await new Promise<Request | null>((resolve) => {
-    finishers.push(resolve)
-    signal.addEventListener('abort', () => resolve(null))
+    finishers.push((request) => {
+      isFinished = true
+      resolve(request)
+    })
+    signal.addEventListener('abort', () => {
+      if (!isFinished) emit({ id, event: 'cancelled', work })
+      if (!hangs) resolve(null)
+    })
   })
-  if (finish === null) {
-    emit({ id, event: 'cancelled', work })
-    throw signal.reason
-  }
-  if (finish.throw) throw finish.throw === 'retryable' ? new Error('boom') : new NonRetryableError('boom')
+  if (finish === null) throw signal.reason
+  if (finish.throw === 'retryable') throw new Error('boom', { cause: new Error('root cause') })
+  if (finish.throw) throw new NonRetryableError('boom')
+  if (finish.snooze_ms !== undefined) throw new SnoozeError(finish.snooze_ms)
   return finish.unserializable ? 1n : finish.result
+}
+
+async function runJob({ id, progress, log, hangs }: Request, job: RunningJob, signal: AbortSignal) {
+  if (progress !== undefined) job.progress(progress)
+  if (log !== undefined) job.log(log)
+  const results = job.depends_on && (await job.dependencyResults())
+  return runWork(id, { ...job, job: job.id, dependency_results: results }, signal, hangs)
 }
 
 function fenced<Service extends Millrace['counters' | 'jobs']>(service: Service, work?: number): Service {
@@ -139,37 +159,52 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
     return locks.elect(name, ({ token, signal }) => runWork(id, { token }, signal), options)
   },
 
-  'queues.set': ({ queues }, { name, attempts, retry_delay_ms }) =>
-    queues.set(name, { retry: { attempts, delay_ms: retry_delay_ms } }),
+  'queues.set'({ queues }, request) {
+    const { attempts, retry_delay_ms: delay_ms, jitter, stalls } = request
+    const { timeout_ms, concurrency, group_concurrency, rate_limit, group_rate_limit } = request
+    const limits = { timeout_ms, concurrency, group_concurrency, rate_limit, group_rate_limit }
+    return queues.set(request.name, { ...limits, retry: { attempts, delay_ms, jitter, stalls } })
+  },
+  'queues.pause': ({ queues }, { name }) => queues.pause(name),
+  'queues.resume': ({ queues }, { name }) => queues.resume(name),
   'queues.get': ({ queues }, { name }) => queues.get(name),
   'queues.list': ({ queues }) => all(queues.list()),
   'queues.delete': ({ queues }, { name }) => queues.delete(name),
 
-  'jobs.enqueue': ({ jobs }, { queue, payload, delay_ms, priority, deduplication_id, fence }) =>
-    fenced(jobs, fence).enqueue(queue, payload, {
-      delayMs: delay_ms,
-      priority,
-      deduplicationId: deduplication_id,
+  'jobs.enqueue': ({ jobs }, request) =>
+    fenced(jobs, request.fence).enqueue(request.queue, request.payload, {
+      delayMs: request.delay_ms,
+      priority: request.priority,
+      deduplicationId: request.deduplication_id,
+      timeoutMs: request.timeout_ms,
+      group: request.group,
+      dependsOn: request.depends_on,
     }),
-  'jobs.enqueue_many': ({ jobs }, { queue, payloads }) =>
+  'jobs.enqueue_many': ({ jobs }, { queue, payloads, last_depends_on: dependsOn }) =>
     jobs.enqueueMany(
       queue,
-      payloads.map((payload) => ({ payload })),
+      payloads.map((payload, index) =>
+        index === payloads.length - 1 ? { payload, dependsOn } : { payload },
+      ),
     ),
   'jobs.get': ({ jobs }, { queue, job }) => jobs.get(queue, job),
-  'jobs.list': ({ jobs }, { queue, state }) => all(jobs.list(queue, { state })),
+  'jobs.list': ({ jobs }, { queue, state, search }) => all(jobs.list(queue, { state, search })),
   'jobs.wait_for': ({ jobs }, { queue, job }) => jobs.waitFor(queue, job),
   'jobs.cancel': ({ jobs }, { queue, job }) => jobs.cancel(queue, job),
   'jobs.retry': ({ jobs }, { queue, job }) => jobs.retry(queue, job),
-  'jobs.work'({ jobs }, { id, queue, concurrency, lease_ms: leaseMs, stop_timeout_ms: timeoutMs }) {
-    const options = { concurrency, leaseMs }
-    const worker = jobs.worker(queue, (job, signal) => runWork(id, { ...job, job: job.id }, signal), options)
+  'jobs.promote': ({ jobs }, { queue, job }) => jobs.promote(queue, job),
+  'jobs.delete': ({ jobs }, { queue, job }) => jobs.delete(queue, job),
+  'jobs.work'({ jobs }, request) {
+    const { id, queue, concurrency, lease_ms: leaseMs, stop_timeout_ms: timeoutMs } = request
+    const onError = (error: unknown) => emit({ id, event: 'worker-error', ...describeError(error) })
+    const options = { concurrency, leaseMs, onError }
+    const worker = jobs.worker(queue, (job, signal) => runJob(request, job, signal), options)
     stoppers.set(id, () => void worker.stop({ timeoutMs }))
     return worker.done
   },
 
-  'schedules.set': ({ schedules }, { name, pattern, queue, value }) =>
-    schedules.set(name, { pattern, target: { worker: queue, value } }),
+  'schedules.set': ({ schedules }, { name, pattern, queue, payload }) =>
+    schedules.set(name, { pattern, target: { worker: queue, payload } }),
   'schedules.get': ({ schedules }, { name }) => schedules.get(name),
   'schedules.list': ({ schedules }) => all(schedules.list()),
   'schedules.delete': ({ schedules }, { name }) => schedules.delete(name),

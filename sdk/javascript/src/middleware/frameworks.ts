@@ -39,7 +39,7 @@ interface HonoContext {
  * key is `request.ip`, which follows Express's `trust proxy` setting.
  */
 export function expressRateLimit<Request extends ExpressRequest>(
-  client: Millrace,
+  client: Pick<Millrace, 'limits'>,
   options: RateLimitOptions<Request>,
 ) {
   const limiter = new RequestLimiter(client, options, nodeAddress)
@@ -62,7 +62,7 @@ export function expressRateLimit<Request extends ExpressRequest>(
  * limit. The default key is `request.ip`, which follows Fastify's `trustProxy` option.
  */
 export function fastifyRateLimit<Request extends NodeRequest>(
-  client: Millrace,
+  client: Pick<Millrace, 'limits'>,
   options: RateLimitOptions<Request>,
 ) {
   const limiter = new RequestLimiter(client, options, nodeAddress)
@@ -85,7 +85,7 @@ export function fastifyRateLimit<Request extends NodeRequest>(
  * the address of the connection, which requires `@hono/node-server`.
  */
 export function honoRateLimit<Context extends HonoContext>(
-  client: Millrace,
+  client: Pick<Millrace, 'limits'>,
   options: RateLimitOptions<Context>,
 ) {
   const limiter = new RequestLimiter(client, options, honoAddress)

@@ -46,7 +46,7 @@ export class RequestLimiter<Request> {
   #nextLogMs = 0
 
   constructor(
-    client: Millrace,
+    client: Pick<Millrace, 'limits'>,
     options: RateLimitOptions<Request>,
     addressOf: (request: Request) => string | undefined,
   ) {

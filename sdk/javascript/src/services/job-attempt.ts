@@ -1,9 +1,11 @@
-import { inspect } from 'node:util'
-import { LeaseLostError, NonRetryableError } from '../errors.ts'
+import { LeaseLostError, SnoozeError } from '../errors.ts'
 import type { JobReport, JobReportResult, LeasedJob } from '../generated/paths.ts'
 import { Lease } from '../lease.ts'
 import type { ClientTime } from '../time.ts'
-import { toJsonWith } from '../transport/encoding.ts'
+import { toJobValue } from '../transport/encoding.ts'
+import { describeFailure, toText } from './job-failure.ts'
+import type { RunningJob } from './running-job.ts'
+import { isTracing, type JobSpan, startSpan } from './tracing.ts'
 
 /** A serialized `JobReport`. If `freesSlot` is true, the worker can take another job in the same request. */
 export interface EncodedReport {
@@ -14,106 +16,235 @@ export interface EncodedReport {
 /** The part of a worker that its attempts use. */
 export interface AttemptContext {
   readonly time: ClientTime
+  readonly queue: string
   readonly leaseMs: number
   /** Sends a report, retrying through outages. Never rejects. */
   report(report: EncodedReport): Promise<JobReportResult>
+  readResult(id: string, signal: AbortSignal): Promise<unknown>
+  /** Counts a handler that has ignored its signal. Returns whether its slot is freed. */
+  onHung(reason: string): boolean
+  onHungReturned(): void
+  /** Called once, after the outcome has been reported. `error` is the cause of a failure. */
+  onReported(attempt: JobAttempt, outcome: AttemptOutcome, error: unknown): void
 }
 
-/** How an attempt at a job ended. `lost` means that the broker did not confirm the worker's report. */
-export type AttemptOutcome = 'completed' | 'failed' | 'cancelled' | 'released' | 'lost'
+/** How an attempt at a job ended. `lost` means that the worker lost the lease, so the job can run again. */
+export type AttemptOutcome = 'completed' | 'failed' | 'cancelled' | 'snoozed' | 'released' | 'lost'
 
-/** Keeps a report small. The broker truncates the error further. */
-const ERROR_CHARACTERS_MAX = 10_000
+type ReportFields = Omit<JobReport, 'id' | 'token' | 'result'>
+
+/** An outcome with its report. `result` is JSON text. */
+interface Ending {
+  readonly outcome: AttemptOutcome
+  readonly fields: ReportFields
+  readonly result?: string
+  readonly error?: unknown
+}
+
+type Timer = ReturnType<ClientTime['setTimer']>
+
+/** How long a handler has to end after its signal aborts. The broker allows 2 s after a timeout. */
+export const GRACE_MS = 1_000
+const PROGRESS_INTERVAL_MS = 1_000
+const LOG_LENGTH_MAX = 4_000
+const CONCURRENT_READS_MAX = 10
+const COMPLETE = { action: 'complete' } as const
 
 /** One attempt at a leased job: runs the handler, renews the lease, and reports exactly one outcome. */
 export class JobAttempt {
+  readonly job: LeasedJob
   readonly #context: AttemptContext
-  readonly #job: LeasedJob
-  readonly #lease: Lease
+  readonly #leaseStartMs: number
   readonly #cancellation = new AbortController()
-  #isStopping = false
-  #error: unknown
-  #end: (outcome: AttemptOutcome, report: string) => void = () => {}
-  /** Resolves when the outcome has been reported. */
-  readonly reported: Promise<AttemptOutcome>
+  #state: 'leased' | 'running' | 'hung' | 'ended' = 'leased'
+  /** Why the signal was aborted. It replaces the handler's outcome, because the handler may return early. */
+  #interruption: Ending | undefined
+  #lease: Lease | undefined
+  #span: JobSpan | null = null
+  #reported: { progress?: number; log?: string } | undefined
+  #hasUnsentProgress = false
+  #progressTimer: Timer | undefined
+  /** Ends the timeout, or the grace period after an interruption. */
+  #deadlineTimer: Timer | undefined
 
   constructor(context: AttemptContext, job: LeasedJob, leaseStartMs: number) {
     this.#context = context
-    this.#job = job
-    this.#lease = new Lease({
-      time: context.time,
-      durationMs: context.leaseMs,
-      startMs: leaseStartMs,
-      renew: () => this.#renew(),
-      onLost: (cause) => this.#cancel(`lost the lease on job ${job.id}: ${cause}`),
-    })
-    this.reported = new Promise<[AttemptOutcome, string]>((resolve) => {
-      this.#end = (...ending) => resolve(ending)
-    }).then((ending) => this.#reportOutcome(...ending))
+    this.job = job
+    this.#leaseStartMs = leaseStartMs
   }
 
-  /** The cause of a failed attempt. The broker stores only its message, without the stack. */
-  get error(): unknown {
-    return this.#error
-  }
-
-  async run(handler: (job: LeasedJob, signal: AbortSignal) => unknown): Promise<void> {
-    const { signal } = this.#cancellation
-    const { id, token } = this.#job
+  async run(handler: (job: RunningJob, signal: AbortSignal) => unknown): Promise<void> {
+    const { time, queue } = this.#context
+    const { timeout_ms: timeoutMs } = this.job
+    this.#state = 'running'
+    let ending: Ending
     try {
-      const result = await handler({ ...this.#job }, signal)
-      // A cancelled handler may have returned early, so its result does not count.
-      signal.throwIfAborted()
-      this.#end(
-        'completed',
-        toJsonWith('result', result, { id, token, action: 'complete' } satisfies JobReport),
-      )
+      if (isTracing()) this.#span = await startSpan(queue, { job: this.job })
+      const { signal } = this.#cancellation
+      if (this.#interruption) throw signal.reason
+      if (timeoutMs !== undefined) this.#deadlineTimer = time.setTimer(timeoutMs, () => this.#timeOut())
+      const job = Object.assign(new JobFunctions(this), this.job)
+      const result = await (this.#span ? this.#span.run(() => handler(job, signal)) : handler(job, signal))
+      ending = { outcome: 'completed', fields: COMPLETE, result: toJobValue("the job's result", result) }
     } catch (error) {
-      this.#end(
-        this.#isStopping ? 'cancelled' : 'failed',
-        this.#recordFailure(signal.aborted ? signal.reason : error),
-      )
+      ending = this.#interruption ?? endingOf(error)
     }
+    this.#onReturned(this.#interruption ?? ending)
   }
 
-  /** Cancels the handler without waiting for it, and returns the job to its queue. */
-  release(): void {
-    this.#end('released', this.#encode({ action: 'release' }))
-    this.#cancel(`job ${this.#job.id} was released, because its worker stopped`)
-  }
-
-  async #renew(): Promise<boolean> {
-    const { status } = await this.#context.report({
-      json: this.#encode({ action: 'renew' }),
-      freesSlot: false,
+  /** Starts to renew the lease. The worker delays this call, so that a short job needs no timer. */
+  keepLease(): void {
+    if (this.#state !== 'running') return
+    this.#lease ??= new Lease({
+      time: this.#context.time,
+      durationMs: this.#context.leaseMs,
+      startMs: this.#leaseStartMs,
+      renew: () => this.#renew(),
+      onLost: (cause) => this.#abandon(cause),
     })
-    this.#isStopping ||= status === 'stopping'
-    if (this.#isStopping) this.#cancel(`job ${this.#job.id} was cancelled`)
+  }
+
+  /** Stops the handler, and returns the job to its queue. */
+  release(): void {
+    this.#interrupt('released', `job ${this.job.id} was released, because its worker stopped`, 'release')
+  }
+
+  setProgress(percent: number): void {
+    if (typeof percent === 'number' && !Number.isNaN(percent))
+      this.#updateProgress({ progress: Math.min(Math.max(percent, 0), 100) })
+  }
+
+  log(line: string): void {
+    const earlier = this.#reported?.log === undefined ? '' : `${this.#reported.log}\n`
+    this.#updateProgress({ log: (earlier + toText(line)).slice(-LOG_LENGTH_MAX) })
+  }
+
+  async dependencyResults(): Promise<unknown[]> {
+    const { depends_on: ids = [] } = this.job
+    const read = (id: string) => this.#context.readResult(id, this.#cancellation.signal)
+    const results: unknown[] = []
+    while (results.length < ids.length) {
+      const nextIds = ids.slice(results.length, results.length + CONCURRENT_READS_MAX)
+      results.push(...(await Promise.all(nextIds.map(read))))
+    }
+    return results
+  }
+
+  #updateProgress(change: { progress?: number; log?: string }): void {
+    this.#reported = { ...this.#reported, ...change }
+    this.#hasUnsentProgress = true
+    this.#scheduleProgress()
+  }
+
+  /** Only one progress report is in flight, so that an older one cannot replace a newer one. */
+  #scheduleProgress(): void {
+    if (this.#state !== 'running' || !this.#hasUnsentProgress) return
+    this.#progressTimer ??= this.#context.time.setTimer(PROGRESS_INTERVAL_MS, async () => {
+      this.#hasUnsentProgress = false
+      if (!(await this.#renew(this.#reported))) this.#abandon('the broker rejected its renewal')
+      this.#progressTimer = undefined
+      this.#scheduleProgress()
+    })
+  }
+
+  async #renew(progress?: Pick<JobReport, 'progress' | 'log'>): Promise<boolean> {
+    const { id, token } = this.job
+    const json = JSON.stringify({ id, token, action: 'renew', ...progress } satisfies JobReport)
+    const { status } = await this.#context.report({ json, freesSlot: false })
+    if (status === 'stopping') this.#interrupt('cancelled', `job ${id} was cancelled`, 'fail', 'JobCancelled')
     return status !== 'lease-lost'
   }
 
-  async #reportOutcome(outcome: AttemptOutcome, json: string): Promise<AttemptOutcome> {
-    this.#lease.close()
-    const { status } = await this.#context.report({ json, freesSlot: true })
-    if (status !== 'result-too-large') return status === 'lease-lost' ? 'lost' : outcome
-    const failure = this.#recordFailure("the job's result is too large or nested too deeply")
-    await this.#context.report({ json: failure, freesSlot: false })
-    return 'failed'
+  #timeOut(): void {
+    const message = `job ${this.job.id} exceeded its timeout of ${this.job.timeout_ms} ms`
+    this.#interrupt('failed', message, 'fail', 'JobTimeout')
   }
 
-  #cancel(message: string): void {
-    this.#cancellation.abort(new LeaseLostError(message))
+  #abandon(cause: string): void {
+    this.#interrupt('lost', `lost the lease on job ${this.job.id}: ${cause}`, 'abandon')
   }
 
-  /** Stores the cause of a failure, and returns its report. */
-  #recordFailure(thrown: unknown): string {
-    this.#error = thrown
-    const text = thrown instanceof Error || typeof thrown === 'string' ? String(thrown) : inspect(thrown)
-    const retryable = !(thrown instanceof NonRetryableError)
-    return this.#encode({ action: 'fail', error: text.slice(0, ERROR_CHARACTERS_MAX), retryable })
+  /** Aborts the signal. The outcome is reported when the handler returns, or after the grace period. */
+  #interrupt(
+    outcome: AttemptOutcome,
+    message: string,
+    action: JobReport['action'],
+    errorType?: string,
+  ): void {
+    if (this.#interruption !== undefined || this.#state === 'ended') return
+    const error = new LeaseLostError(message)
+    const ending: Ending = errorType
+      ? { outcome, fields: { action, error: message, error_type: errorType }, error }
+      : { outcome, fields: { action } }
+    this.#interruption = ending
+    if (this.#state === 'leased') {
+      this.#onReturned(ending)
+      return
+    }
+    this.#deadlineTimer?.cancel()
+    this.#deadlineTimer = this.#context.time.setTimer(GRACE_MS, () => {
+      this.#state = 'hung'
+      void this.#report(ending, this.#context.onHung(message))
+    })
+    this.#cancellation.abort(error)
   }
 
-  #encode(fields: Omit<JobReport, 'id' | 'token'>): string {
-    return JSON.stringify({ id: this.#job.id, token: this.#job.token, ...fields })
+  #onReturned(ending: Ending): void {
+    if (this.#state === 'hung') this.#context.onHungReturned()
+    else void this.#report(ending, true)
+    this.#state = 'ended'
+  }
+
+  async #report(ending: Ending, freesSlot: boolean): Promise<void> {
+    const { outcome, fields, error } = ending
+    this.#lease?.close()
+    this.#deadlineTimer?.cancel()
+    this.#progressTimer?.cancel()
+    const failure = outcome === 'lost' ? LEASE_LOST : fields.action === 'fail' ? fields : undefined
+    this.#span?.end({ id: this.job.id, failure })
+    this.#span = null
+    const { status } = await this.#context.report({ json: this.#encode(ending), freesSlot })
+    if (status === 'result-too-large')
+      return this.#report(endingOf("the job's result is too large or nested too deeply"), false)
+    this.#context.onReported(this, status === 'lease-lost' ? 'lost' : outcome, error)
+  }
+
+  #encode({ fields, result }: Ending): string {
+    const { id, token } = this.job
+    const progress = fields.action === 'release' ? undefined : this.#reported
+    const others =
+      fields === COMPLETE && progress === undefined
+        ? '"action":"complete"}'
+        : JSON.stringify({ ...fields, ...progress }).slice(1)
+    return `{"id":${JSON.stringify(id)},"token":${token},${result ? `"result":${result},` : ''}${others}`
+  }
+}
+
+const LEASE_LOST = { error: 'the worker lost the lease', error_type: 'LeaseExpired' }
+
+function endingOf(error: unknown): Ending {
+  return error instanceof SnoozeError
+    ? { outcome: 'snoozed', fields: { action: 'release', delay_ms: error.delayMs } }
+    : { outcome: 'failed', fields: { action: 'fail', ...describeFailure(error) }, error }
+}
+
+/** The functions of a `RunningJob`. As getters, they cost nothing until used, and the job stays cloneable. */
+class JobFunctions {
+  readonly #attempt: JobAttempt
+
+  constructor(attempt: JobAttempt) {
+    this.#attempt = attempt
+  }
+
+  get progress(): RunningJob['progress'] {
+    return (percent) => this.#attempt.setProgress(percent)
+  }
+
+  get log(): RunningJob['log'] {
+    return (line) => this.#attempt.log(line)
+  }
+
+  get dependencyResults(): RunningJob['dependencyResults'] {
+    return () => this.#attempt.dependencyResults()
   }
 }

@@ -2,7 +2,7 @@ import type { Queue, QueueSettings } from '../generated/paths.ts'
 import type { RequestInput } from '../http-client.ts'
 import type { ListFilter, Transport } from '../transport/transport.ts'
 
-/** Manages worker queues. `get` and `delete` throw `QueueNotFoundError` for an unknown queue. */
+/** Manages worker queues. Calls for an unknown queue throw `QueueNotFoundError`, except for `set`. */
 export class Queues {
   readonly #transport: Transport
 
@@ -15,7 +15,7 @@ export class Queues {
     return this.#transport.call('put', '/v1/queues/{queue}', { path: { queue }, body: settings })
   }
 
-  /** Returns a queue's settings and its job counts by state. */
+  /** Returns a queue's settings, its status and its job counts by state. */
   get(queue: string): Promise<Queue> {
     return this.#transport.call('get', '/v1/queues/{queue}', { path: { queue } })
   }
@@ -23,6 +23,15 @@ export class Queues {
   /** Yields the queues that you may describe. */
   list(filter: ListFilter<'/v1/queues'> = {}): AsyncGenerator<Queue> {
     return this.#transport.list('/v1/queues', 'queues', { query: filter })
+  }
+
+  /** Stops a queue from starting jobs and schedule runs. Running ones continue, and you can still enqueue. */
+  pause(queue: string): Promise<Queue> {
+    return this.#transport.call('post', '/v1/queues/{queue}/pause', { path: { queue } })
+  }
+
+  resume(queue: string): Promise<Queue> {
+    return this.#transport.call('post', '/v1/queues/{queue}/resume', { path: { queue } })
   }
 
   /** Deletes a queue with all of its jobs. */

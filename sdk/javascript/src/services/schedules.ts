@@ -10,7 +10,11 @@ export class Schedules {
     this.#transport = transport
   }
 
-  /** Creates or replaces a schedule. With `target.worker`, the workers of that queue receive its runs. */
+  /**
+   * Creates or replaces a schedule. With `target.worker`, the workers of that queue receive its runs, with
+   * `target.payload` as their payload.
+   * @throws ConflictError if that queue does not exist
+   */
   set(id: string, schedule: RequestInput<NewSchedule>): Promise<Schedule> {
     return this.#transport.call('put', '/v1/schedules/{id}', { path: { id }, body: schedule })
   }

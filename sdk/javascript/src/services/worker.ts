@@ -1,3 +1,4 @@
+import { HungHandlerError } from '../errors.ts'
 import type { JobReportResult, LeasedJob, LeasedJobs, NextJobsRequest } from '../generated/paths.ts'
 import { DEFAULT_LEASE_MS, leaseTiming } from '../lease.ts'
 import { backoffMs, sleep } from '../time.ts'
@@ -5,16 +6,23 @@ import { BATCH_ITEMS_MAX, Batcher } from '../transport/batcher.ts'
 import { logError, processName, uniqueId } from '../transport/node-runtime.ts'
 import { rejectUnknownOptions, validInteger } from '../transport/options.ts'
 import { isPermanent, LONG_POLL_MS_MAX, type Transport } from '../transport/transport.ts'
-import { type AttemptContext, type AttemptOutcome, type EncodedReport, JobAttempt } from './job-attempt.ts'
+import {
+  type AttemptContext,
+  type AttemptOutcome,
+  type EncodedReport,
+  GRACE_MS,
+  JobAttempt,
+} from './job-attempt.ts'
+import type { RunningJob } from './running-job.ts'
 
 /**
  * Processes one job or schedule run. The return value is the job's result, and a throw fails the attempt.
  * `signal` aborts with a `LeaseLostError` when the work must stop.
  */
-export type JobHandler<Payload = unknown> = (
-  job: LeasedJob & { payload: Payload },
+export type JobHandler<Payload = unknown, Result = unknown> = (
+  job: RunningJob<Payload>,
   signal: AbortSignal,
-) => unknown
+) => Result | PromiseLike<Result>
 
 /** The options of a job worker. */
 export interface WorkerOptions {
@@ -24,7 +32,10 @@ export interface WorkerOptions {
   readonly leaseMs?: number | undefined
   /** The name that is shown with this worker's jobs. Default: the host name and process ID. */
   readonly owner?: string | undefined
-  /** Receives the first error of each outage. The worker keeps retrying. Default: log it to stderr. */
+  /**
+   * Receives the first error of each outage, during which the worker keeps retrying, and a `HungHandlerError` for
+   * each handler that ignores its signal. Default: log it to stderr.
+   */
   readonly onError?: ((error: unknown) => void) | undefined
   /** Called after each attempt is reported, with the error if it failed. Default: log failures to stderr. */
   readonly onOutcome?: ((job: LeasedJob, outcome: AttemptOutcome, error?: unknown) => void) | undefined
@@ -32,6 +43,10 @@ export interface WorkerOptions {
 
 const DEFAULT_STOP_TIMEOUT_MS = 30_000
 const DAY_MS = 86_400_000
+/** A worker frees the slots of this many hung handlers, or of `concurrency` if that is more. */
+const TOLERATED_HUNG_MIN = 10
+/** The fraction of its lease after which a running job gets a renewal timer. */
+const SHORT_JOB_FRACTION = 1 / 50
 
 /** A running job worker. It renews the leases of its jobs, and retries through outages of any length. */
 export class Worker {
@@ -55,6 +70,10 @@ export class Worker {
   readonly #abandoned = new AbortController()
   /** The slots that neither hold a job nor are reserved by a request for jobs. */
   #freeSlotCount: number
+  readonly #concurrency: number
+  /** The number of hung handlers, minus the tolerated number. If positive, that many occupy a slot. */
+  #excessHungCount: number
+  #shortJobTimer: { cancel(): void } | undefined
   #wake = (): void => {}
   #isInOutage = false
   #fatalError: unknown
@@ -79,18 +98,34 @@ export class Worker {
     this.#path = { queue }
     this.#handler = handler
     this.#owner = options.owner ?? processName()
-    this.#onError =
-      options.onError ?? ((error) => logError(`the worker for queue ${queue} will retry`, error))
+    this.#onError = options.onError ?? ((error) => logWorkerError(queue, error))
     this.#onOutcome = options.onOutcome ?? logFailure
-    this.#context = { time: runtime, leaseMs, report: (report) => reports.add(queue, report) }
+    this.#context = {
+      time: runtime,
+      queue,
+      leaseMs,
+      report: (report) => reports.add(queue, report),
+      readResult: async (id, signal) =>
+        (await transport.call('get', '/v1/queues/{queue}/jobs/{id}', { path: { queue, id } }, { signal }))
+          .result,
+      onHung: (reason) => this.#onHung(reason),
+      onHungReturned: () => this.#freeSlots(this.#excessHungCount-- > 0 ? 1 : 0),
+      onReported: (attempt, outcome, error) => {
+        this.#attempts.delete(attempt)
+        if (this.#attempts.size === 0) this.#wake()
+        this.#onOutcome(attempt.job, outcome, error)
+      },
+    }
     this.#timing = leaseTiming(leaseMs)
-    this.#freeSlotCount = validInteger('concurrency', options.concurrency ?? 1, 1)
+    this.#concurrency = validInteger('concurrency', options.concurrency ?? 1, 1)
+    this.#freeSlotCount = this.#concurrency
+    this.#excessHungCount = -Math.max(TOLERATED_HUNG_MIN, this.#concurrency)
     this.done = this.#run().finally(onStopped)
   }
 
   /**
-   * Stops taking jobs, and waits for the running ones. After `timeoutMs` (default: 30 s), aborts their signals and
-   * returns them to the queue without using an attempt. Never rejects.
+   * Stops taking jobs, and waits for the running ones. After `timeoutMs` (default: 30 s), aborts their signals,
+   * waits up to 1 s more, and returns them to the queue without using an attempt. Never rejects.
    */
   async stop({
     timeoutMs = DEFAULT_STOP_TIMEOUT_MS,
@@ -108,15 +143,15 @@ export class Worker {
   }
 
   async #run(): Promise<void> {
-    while (!this.#stopping.signal.aborted) {
-      if (this.#freeSlotCount > 0) await this.#poll()
+    // A report in flight can still add jobs, but its own attempt stays in the set until then.
+    while (!this.#stopping.signal.aborted || this.#attempts.size > 0) {
+      if (this.#freeSlotCount > 0 && !this.#stopping.signal.aborted) await this.#poll()
       else
         await new Promise<void>((resolve) => {
           this.#wake = resolve
         })
     }
-    // The iterator also visits the jobs that requests in flight still add.
-    for (const attempt of this.#attempts) await attempt.reported
+    this.#shortJobTimer?.cancel()
     if (this.#fatalError !== undefined) throw this.#fatalError
   }
 
@@ -171,8 +206,7 @@ export class Worker {
         // After a failover or a pause, too little of the leases may be left. Repeating the request renews them.
         if (response.jobs.length > 0 && time.monotonicMs() - sentMs > leaseMs / 2 && !giveUp.aborted) continue
         for (const job of response.jobs) this.#start(job, sentMs)
-        this.#freeSlotCount += slotCount - response.jobs.length
-        this.#wake()
+        this.#freeSlots(slotCount - response.jobs.length)
         return response
       } catch (error) {
         this.#handleFailure(error)
@@ -185,12 +219,28 @@ export class Worker {
   #start(job: LeasedJob, leaseStartMs: number): void {
     const attempt = new JobAttempt(this.#context, job, leaseStartMs)
     this.#attempts.add(attempt)
-    void attempt.reported.then((outcome) => {
-      this.#attempts.delete(attempt)
-      this.#onOutcome(job, outcome, attempt.error)
+    this.#shortJobTimer ??= this.#context.time.setTimer(this.#context.leaseMs * SHORT_JOB_FRACTION, () => {
+      this.#shortJobTimer = undefined
+      for (const running of this.#attempts) running.keepLease()
     })
     if (this.#stopping.signal.aborted) attempt.release()
     else void attempt.run(this.#handler)
+  }
+
+  #freeSlots(count: number): void {
+    this.#freeSlotCount += count
+    if (count > 0) this.#wake()
+  }
+
+  #onHung(reason: string): boolean {
+    const freesSlot = ++this.#excessHungCount <= 0
+    const blocksWorker = this.#excessHungCount === this.#concurrency
+    const effect = blocksWorker
+      ? 'hung handlers occupy all slots, so the worker cannot take jobs and must be restarted'
+      : `${freesSlot ? 'its slot was freed' : 'it keeps its slot'}; make the handler end when its signal aborts`
+    const message = `${reason}, but its handler was still running ${GRACE_MS} ms later: ${effect}`
+    queueMicrotask(() => this.#onError(new HungHandlerError(message, blocksWorker)))
+    return freesSlot
   }
 
   #handleFailure(error: unknown): void {
@@ -227,6 +277,11 @@ export class Worker {
   #policy() {
     return { resend: 'as-is', isUrgent: true, attemptTimeoutMs: this.#timing.attemptTimeoutMs } as const
   }
+}
+
+function logWorkerError(queue: string, error: unknown): void {
+  if (error instanceof HungHandlerError) logError(`a handler for queue ${queue} is hung`, error.message)
+  else logError(`the worker for queue ${queue} will retry`, error)
 }
 
 function logFailure({ id, attempt }: LeasedJob, outcome: AttemptOutcome, error?: unknown): void {

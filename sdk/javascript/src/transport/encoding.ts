@@ -44,6 +44,8 @@ export function toJson(subject: string, value: unknown): string {
 
 /** Returns `json`, or throws a `PayloadTooLargeError` if it exceeds `bytesMax`. */
 export function withinSize(subject: string, json: string, bytesMax: number): string {
+  // A UTF-16 code unit takes at most three bytes in UTF-8.
+  if (json.length * 3 <= bytesMax) return json
   const bytes = Buffer.byteLength(json)
   if (bytes <= bytesMax) return json
   throw new PayloadTooLargeError(
@@ -51,12 +53,9 @@ export function withinSize(subject: string, json: string, bytesMax: number): str
   )
 }
 
-/** Serializes `fields` together with a job's payload or result, whose size it checks without a second pass. */
-export function toJsonWith(name: 'payload' | 'result', value: unknown, fields: object): string {
-  const subject = `the job's ${name}`
-  const json = withinSize(subject, toJson(subject, value), PAYLOAD_BYTES_MAX)
-  const others = toJson('the job', fields)
-  return `{"${name}":${json}${others === '{}' ? '' : ','}${others.slice(1)}`
+/** Serializes a job's payload or result, and checks its size. */
+export function toJobValue(subject: string, value: unknown): string {
+  return withinSize(subject, toJson(subject, value), PAYLOAD_BYTES_MAX)
 }
 
 /** Parses a response body. Returns null unless it is a JSON object. */

@@ -1,0 +1,41 @@
+import type { LeasedJob } from '../generated/paths.ts'
+
+/** The job or schedule run that a handler receives. You can destructure its functions. */
+export interface RunningJob<Payload = unknown> extends LeasedJob {
+  payload: Payload
+  /** Reports the attempt's progress, from 0 to 100. The worker sends it in the background. */
+  readonly progress: (percent: number) => void
+  /** Adds a line to the attempt's log, which keeps its last 4,000 characters. */
+  readonly log: (line: string) => void
+  /** Reads the results of the jobs in `depends_on`, in that order. */
+  readonly dependencyResults: () => Promise<unknown[]>
+}
+
+/** A job for a unit test, which records what its handler reports. */
+export interface TestJob<Payload = unknown> extends RunningJob<Payload> {
+  /** The arguments of all calls to `progress`. */
+  readonly progressValues: readonly number[]
+  /** The arguments of all calls to `log`. */
+  readonly logLines: readonly string[]
+}
+
+/** Creates a job that you can pass to a handler without a broker. `options` sets fields such as `attempt`. */
+export function createTestJob<Payload>(
+  payload: Payload,
+  options: Partial<Omit<LeasedJob, 'payload'>> & { readonly dependencyResults?: readonly unknown[] } = {},
+): TestJob<Payload> {
+  const progressValues: number[] = []
+  const logLines: string[] = []
+  return {
+    id: 'test',
+    token: 1,
+    attempt: 1,
+    ...options,
+    payload,
+    progressValues,
+    logLines,
+    progress: (percent) => void progressValues.push(percent),
+    log: (line) => void logLines.push(line),
+    dependencyResults: async () => [...(options.dependencyResults ?? [])],
+  }
+}

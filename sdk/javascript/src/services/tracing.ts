@@ -1,0 +1,104 @@
+import type * as OpenTelemetry from '@opentelemetry/api'
+import type { LeasedJob } from '../generated/paths.ts'
+import { logError } from '../transport/node-runtime.ts'
+
+/** The W3C trace context of a job. */
+export type TraceContext = Pick<LeasedJob, 'traceparent' | 'tracestate'>
+
+/** The span of an enqueue or an attempt. */
+export interface JobSpan {
+  /** The span's own context. Empty if that is invalid. */
+  traceContext(): TraceContext
+  /** Calls `work` with this span as the active one. */
+  run<Result>(work: () => Result): Result
+  /** Ends the span. With `failure`, its status is an error. */
+  end(outcome: {
+    readonly id?: string | undefined
+    readonly failure?: { readonly error?: string; readonly error_type?: string } | undefined
+  }): void
+}
+
+/** The global under which all 1.x copies of `@opentelemetry/api` share the tracer provider. */
+const REGISTRY = Symbol.for('opentelemetry.js.api.1')
+const TRACESTATE_LENGTH_MAX = 512
+
+let loadedApi: Promise<typeof OpenTelemetry | null> | undefined
+
+/** Returns whether the application has registered a tracer provider. Until then, the API is not loaded. */
+export function isTracing(): boolean {
+  return (globalThis as { [REGISTRY]?: { trace?: unknown } })[REGISTRY]?.trace !== undefined
+}
+
+async function loadApi(): Promise<typeof OpenTelemetry | null> {
+  // Bundlers treat an import in a try block as optional.
+  try {
+    return await import('@opentelemetry/api')
+  } catch (error) {
+    logError('jobs are not traced, because @opentelemetry/api could not be loaded', error)
+    return null
+  }
+}
+
+/**
+ * Starts a span by OpenTelemetry's messaging conventions. With `job`, it is a consumer span whose parent is the
+ * job's context. Otherwise it is a producer span in the active context. Calls resolve in their order.
+ */
+export async function startSpan(
+  queue: string,
+  { job, batchSize }: { readonly job?: LeasedJob; readonly batchSize?: number | undefined },
+): Promise<JobSpan | null> {
+  loadedApi ??= loadApi()
+  const api = await loadedApi
+  if (api === null) return null
+  const operation = job ? 'process' : 'send'
+  const attributes = {
+    'messaging.system': 'millrace',
+    'messaging.destination.name': queue,
+    'messaging.operation.name': operation,
+    'messaging.operation.type': operation,
+    ...(batchSize !== undefined && { 'messaging.batch.message_count': batchSize }),
+  }
+  const kind = job ? api.SpanKind.CONSUMER : api.SpanKind.PRODUCER
+  const parent = job ? extract(api, job) : api.context.active()
+  const span = api.trace
+    .getTracer('millrace')
+    .startSpan(`${operation} ${queue}`, { kind, attributes }, parent)
+  return {
+    traceContext: () => (api.isSpanContextValid(span.spanContext()) ? inject(span.spanContext()) : {}),
+    run: (work) => api.context.with(api.trace.setSpan(parent, span), work),
+    end({ id, failure }) {
+      if (id !== undefined) span.setAttribute('messaging.message.id', id)
+      if (failure !== undefined) {
+        span.setAttribute('error.type', failure.error_type ?? '_OTHER')
+        span.setStatus({ code: api.SpanStatusCode.ERROR, message: failure.error ?? '' })
+      }
+      span.end()
+    },
+  }
+}
+
+// The application's propagator may use another format, such as B3, so these two functions do not call it.
+
+function inject({ traceId, spanId, traceFlags, traceState }: OpenTelemetry.SpanContext): TraceContext {
+  const traceparent = `00-${traceId}-${spanId}-${(traceFlags & 0xff).toString(16).padStart(2, '0')}`
+  const tracestate = traceState?.serialize()
+  return {
+    traceparent: traceparent.toLowerCase(),
+    ...(tracestate && tracestate.length <= TRACESTATE_LENGTH_MAX && { tracestate }),
+  }
+}
+
+function extract(
+  api: typeof OpenTelemetry,
+  { traceparent, tracestate }: TraceContext,
+): OpenTelemetry.Context {
+  if (traceparent === undefined) return api.ROOT_CONTEXT
+  const [, traceId, spanId, flags] = traceparent.split('-')
+  return api.trace.setSpanContext(api.ROOT_CONTEXT, {
+    traceId: traceId!,
+    spanId: spanId!,
+    traceFlags: Number.parseInt(flags!, 16),
+    traceState: api.createTraceState(tracestate),
+    isRemote: true,
+  })
+}
