@@ -21,7 +21,16 @@ const BUILD_OPTIONS = {
 
 describe.skipIf(java.missing)(`the Java SDK, with ${java.title}`, () => {
   let classPath: string
-  const javaCommand = (main: string): Command => ['java', ...JVM_FAST_START_FLAGS, '-cp', classPath, main]
+  const javaCommand = (main: string, path = classPath): Command => [
+    'java',
+    ...JVM_FAST_START_FLAGS,
+    '-cp',
+    path,
+    main,
+  ]
+  /** The guides' programs run without OpenTelemetry, which is an optional dependency. */
+  const guideCommand = (file: string) =>
+    javaCommand(file, classPath.replace(/:[^:]*\/io\/opentelemetry\/[^:]*/g, ''))
 
   // `mvn install` also runs the SDK's own tests and checks.
   beforeAll(async () => {
@@ -34,18 +43,25 @@ describe.skipIf(java.missing)(`the Java SDK, with ${java.title}`, () => {
     await run('javac', ['-cp', classPath, '-d', directory, driver], BUILD_OPTIONS)
   })
 
-  it('runs the program in its guide, and compiles the other snippets', async ({ onTestFinished }) => {
+  it('runs the programs in its guide, and compiles the other snippets', async ({ onTestFinished }) => {
     const broker = await startHttpBroker()
     onTestFinished(broker.kill)
     const guide = readFileSync(join(packageRoot, 'docs/guides/sdk-java.md'), 'utf8')
-    const [program, ...snippets] = guide.match(/(?<=```java\n).*?(?=```)/gs)!
+    const blocks = guide.match(/(?<=```java\n).*?(?=```)/gs)!
+    const [program, handlerTest] = blocks.filter((block) => block.startsWith('import '))
+    const snippets = blocks.filter((block) => !block.startsWith('import '))
     const imports = 'import java.nio.file.*; import java.time.*; import java.util.*;'
     const method = `void snippets(Millrace millrace) { ${snippets.join('')} }`
-    const file = join(testDirectory(), 'Main.java')
-    writeFileSync(file, imports + program.replace(/}\s*$/, `${method} }`))
-    const [command, ...args] = javaCommand(file)
-    const { stdout } = await run(command, args, { environment: { MILLRACE_URL: broker.url } })
-    expect(stdout).toBe('sent to ann@example.com\n')
+    const outputOf = async (source: string) => {
+      const file = join(testDirectory(), 'Main.java')
+      writeFileSync(file, source)
+      const [command, ...args] = guideCommand(file)
+      return (await run(command, args, { environment: { MILLRACE_URL: broker.url } })).stdout
+    }
+    expect(await outputOf(imports + program!.replace(/}\s*$/, `${method} }`))).toBe(
+      'sent to ann@example.com\n',
+    )
+    expect(await outputOf(handlerTest!)).toBe('5 [100.0] [added 2 results]\n')
   })
 
   describeExamples({
@@ -57,7 +73,7 @@ describe.skipIf(java.missing)(`the Java SDK, with ${java.title}`, () => {
         file,
         code.replace(/^try .*/ms, 'class Guide { public static void main(String[] args) { $& } }'),
       )
-      return javaCommand(file)
+      return guideCommand(file)
     },
   })
   describeScenarios({ title: 'Java', driverCommand: () => javaCommand('Driver') })

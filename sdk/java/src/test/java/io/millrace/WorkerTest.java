@@ -6,9 +6,14 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import io.millrace.FakeBroker.Request;
 import java.time.Duration;
+import java.util.Collections;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.stream.IntStream;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -130,5 +135,63 @@ class WorkerTest {
     for (int days : List.of(-1, 367)) {
       assertThrows(InvalidRequestException.class, () -> new SnoozeException(Duration.ofDays(days)));
     }
+  }
+
+  @Test
+  void limitsTheLogLinesInOneRenewal() throws Exception {
+    JobHandler<Json> handler =
+        job -> {
+          job.log("\1".repeat(4_000)); // Each character takes 6 bytes in JSON.
+          return new CompletableFuture<>().get();
+        };
+    broker.client.jobs().worker("emails", Json.class, handler).lease(Duration.ofHours(1)).start();
+    broker.next().respond(200, jobs(60));
+    Request renewal = broker.next().reject(404, "queue-not-found");
+    assertTrue(renewal.json().at("/reports/0").has("log"));
+    assertTrue(renewal.json().get("reports").size() < 60);
+  }
+
+  @Test
+  void takesNoJobWhileTooManyHandlersAreHung() throws Exception {
+    var result = new CompletableFuture<String>();
+    var exhausted = new CompletableFuture<String>();
+    JobHandler<Json> handler =
+        job -> {
+          job.progress(1); // Causes a renewal, whose response cancels the job.
+          return result.join();
+        };
+    broker
+        .client
+        .jobs()
+        .worker("emails", Json.class, handler)
+        .lease(Duration.ofHours(1))
+        .onError(
+            error -> {
+              if (error.detail().contains("cannot take jobs")) {
+                exhausted.complete(error.detail());
+              }
+            })
+        .start();
+    broker.next().respond(200, jobs(11));
+    Map<String, Boolean> refills = new HashMap<>();
+    while (refills.size() < 11) {
+      Request request = broker.next();
+      JsonNode reports = request.json().get("reports");
+      if (reports.at("/0/action").asText().equals("fail")) {
+        refills.put(reports.at("/0/id").asText(), request.json().has("take"));
+      }
+      var results = Collections.nCopies(reports.size(), "{'status':'stopping'}");
+      request.respond(200, "{'jobs':[],'results':" + results + "}");
+    }
+    assertEquals(10, Collections.frequency(refills.values(), true));
+    assertTrue(exhausted.get().contains("restart"));
+
+    result.complete("late");
+    assertEquals(1, broker.next().reject(404, "queue-not-found").json().path("max_jobs").asInt());
+  }
+
+  private static String jobs(int count) {
+    var jobs = IntStream.range(0, count).mapToObj(id -> "{'id':'" + id + "','token':1}").toList();
+    return "{'jobs':" + jobs + "}";
   }
 }
