@@ -75,7 +75,6 @@ const SUITES: readonly Suite[] = [
   schedulesSuite,
   jobsSuite,
   jobBacklogSuite,
-  jobBacklogSuite,
   clusterSuite,
   movesSuite,
   securitySuite,
