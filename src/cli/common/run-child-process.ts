@@ -1,7 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import type { Socket } from 'node:net'
 import { constants } from 'node:os'
 import type { Timer } from '../../base/environment.ts'
+import { withTimeout } from '../../base/timing.ts'
 import { CliError } from './cli-error.ts'
 import type { Io } from './io/io.ts'
 
@@ -14,12 +16,16 @@ interface ChildProcessOptions {
   readonly input?: string
   /** Receives the child's stdout as text. If unset, the child inherits stdout. */
   readonly onOutput?: (text: string) => void
+  /** Receives a copy of the child's stderr, which is also written to this process's stderr. */
+  readonly onErrorOutput?: (bytes: Buffer) => void
   /** Aborts when the user interrupts the command. The child then receives SIGTERM. */
   readonly stopped: AbortSignal
   /** Aborts when the lock or lease is lost. The child then receives SIGTERM, followed by SIGKILL. */
   readonly lost: AbortSignal
   /** Time between SIGTERM and SIGKILL after the lock or lease is lost. */
   readonly graceMs: number
+  /** Time between SIGTERM and SIGKILL after an interrupt. If unset, an interrupt never leads to SIGKILL. */
+  readonly stopGraceMs?: number
 }
 
 /**
@@ -27,14 +33,12 @@ interface ChildProcessOptions {
  * reaches its descendants. If `lost` is already aborted, starts nothing and returns 143 (SIGTERM).
  * @throws CliError if the program cannot be started
  */
-export async function runChildProcess(
-  io: Io,
-  { command, variables, input, onOutput, stopped, lost, graceMs }: ChildProcessOptions,
-): Promise<number> {
+export async function runChildProcess(io: Io, options: ChildProcessOptions): Promise<number> {
+  const { command, variables, stopped, lost, graceMs, stopGraceMs } = options
   stopped.throwIfAborted()
   if (lost.aborted) return 128 + constants.signals.SIGTERM
   const watchdog = startWatchdog(graceMs)
-  const child = spawnDetached(command, { ...io.variables, ...variables }, input, onOutput)
+  const child = spawnDetached(options, { ...io.variables, ...variables })
   watchdog?.write(`${child.pid}\n`)
   const kill = (signal: NodeJS.Signals): void => {
     try {
@@ -43,28 +47,36 @@ export async function runChildProcess(
       // All processes in the group have already exited.
     }
   }
-  const terminate = (): void => kill('SIGTERM')
-  let killTimer: Timer | undefined
-  const terminateThenKill = (): void => {
-    terminate()
-    killTimer = io.environment.setTimer(graceMs, () => kill('SIGKILL'))
+  const killTimers: Timer[] = []
+  const terminator = (killAfterMs: number | undefined) => (): void => {
+    kill('SIGTERM')
+    if (killAfterMs !== undefined)
+      killTimers.push(io.environment.setTimer(killAfterMs, () => kill('SIGKILL')))
   }
-  stopped.addEventListener('abort', terminate)
-  lost.addEventListener('abort', terminateThenKill)
+  const [onStopped, onLost] = [terminator(stopGraceMs), terminator(graceMs)]
+  stopped.addEventListener('abort', onStopped)
+  lost.addEventListener('abort', onLost)
+  const [stdoutClosed, stderrClosed] = [child.stdout, child.stderr].map(
+    (stream) => stream && new Promise((resolve) => stream.once('close', resolve)),
+  )
   try {
-    const [code, signal] = (await once(child, onOutput ? 'close' : 'exit').catch(
-      (error: NodeJS.ErrnoException) => {
-        const name = typeof command === 'string' ? command : command[0]
-        throw new CliError(`cannot run ${name}: ${describeSpawnError(error, name!)}`)
-      },
-    )) as [number | null, NodeJS.Signals | null]
-    if (lost.aborted) kill('SIGKILL')
+    const [code, signal] = (await once(child, 'exit').catch((error: NodeJS.ErrnoException) => {
+      const name = typeof command === 'string' ? command : command[0]
+      throw new CliError(`cannot run ${name}: ${describeSpawnError(error, name!)}`)
+    })) as [number | null, NodeJS.Signals | null]
+    await stdoutClosed
+    const lingerMs = stopped.aborted ? stopGraceMs : undefined
+    // Descendants that still shut down keep stderr open, but so does a daemon.
+    if (stderrClosed && (code !== 0 || stopped.aborted))
+      await withTimeout(io.environment, lingerMs ?? graceMs, stderrClosed, null)
+    if (lost.aborted || lingerMs !== undefined) kill('SIGKILL')
     return code ?? 128 + constants.signals[signal!]
   } finally {
-    killTimer?.cancel()
+    for (const timer of killTimers) timer.cancel()
+    ;(child.stderr as Socket | null)?.unref()
     watchdog?.end('\n')
-    stopped.removeEventListener('abort', terminate)
-    lost.removeEventListener('abort', terminateThenKill)
+    stopped.removeEventListener('abort', onStopped)
+    lost.removeEventListener('abort', onLost)
   }
 }
 
@@ -94,18 +106,22 @@ function describeSpawnError(error: NodeJS.ErrnoException, name: string): string 
 }
 
 function spawnDetached(
-  command: readonly string[] | string,
+  { command, input, onOutput, onErrorOutput }: ChildProcessOptions,
   env: NodeJS.ProcessEnv,
-  input: string | undefined,
-  onOutput: ChildProcessOptions['onOutput'],
 ): ChildProcess {
   const [file, ...args] = typeof command === 'string' ? [command] : command
   const options = { detached: true, shell: typeof command === 'string', env }
   const child = spawn(file!, args, {
     ...options,
-    stdio: [input === undefined ? 'inherit' : 'pipe', onOutput ? 'pipe' : 'inherit', 'inherit'],
+    stdio: [
+      input === undefined ? 'inherit' : 'pipe',
+      onOutput ? 'pipe' : 'inherit',
+      onErrorOutput ? 'pipe' : 'inherit',
+    ],
   })
   if (onOutput) child.stdout!.setEncoding('utf8').on('data', onOutput)
+  if (onErrorOutput)
+    child.stderr!.on('data', onErrorOutput).on('data', (bytes) => process.stderr.write(bytes))
   // The child may exit without reading its stdin.
   child.stdin?.on('error', () => {})
   child.stdin?.end(input)

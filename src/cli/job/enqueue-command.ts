@@ -3,13 +3,16 @@ import { usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { splitLines } from '../common/io/split-lines.ts'
-import { parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
+import { collectStrings, parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
 
 interface EnqueueOptions {
   readonly text?: boolean
   readonly delay?: number
   readonly priority?: number
   readonly deduplicationId?: string
+  readonly timeout?: number
+  readonly group?: string
+  readonly dependsOn?: readonly string[]
 }
 
 const BATCH_JOBS_MAX = 1_000
@@ -18,10 +21,17 @@ const NOT_JSON = 'is not valid JSON (use --text to enqueue it as a string)'
 /** Returns a job as JSON text that contains the payload unchanged, or null if the payload is not JSON. */
 function formatJob(
   payload: Buffer,
-  { text, delay = 0, priority, deduplicationId }: EnqueueOptions,
+  { text, delay = 0, priority, deduplicationId, timeout, group, dependsOn }: EnqueueOptions,
 ): string | null {
   if (!text && !isJson(payload)) return null
-  const settings = JSON.stringify({ delay_ms: delay, priority, deduplication_id: deduplicationId })
+  const settings = JSON.stringify({
+    delay_ms: delay,
+    priority,
+    deduplication_id: deduplicationId,
+    timeout_ms: timeout,
+    group,
+    depends_on: dependsOn,
+  })
   return `{"payload":${text ? JSON.stringify(String(payload)) : payload},${settings.slice(1)}`
 }
 
@@ -88,6 +98,13 @@ export function defineJobEnqueueCommand(command: CliCommand): void {
     .option('--delay <duration>', 'time before a worker can take the job', parseDurationMs)
     .option('--priority <number>', 'priority from 0 to 9; higher runs first (default: 0)', parseNonNegative)
     .option('--deduplication-id <id>', 'add no job if an unfinished or recent job has this ID')
+    .option('--timeout <duration>', "time limit of each attempt (default: the queue's)", parseDurationMs)
+    .option('--group <key>', "group of the job, such as a customer, for the queue's group limits")
+    .option(
+      '--depends-on <id>',
+      'wait until this job of the same queue completes; repeatable',
+      collectStrings,
+    )
     .httpAction(jobEnqueue)
     .details('The payload is any JSON value. If you omit it, each line of stdin becomes one job.')
     .examples(

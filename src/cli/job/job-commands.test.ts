@@ -1,3 +1,6 @@
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { jsonOf, runCli } from '../../../test/support/clients/run-cli.ts'
@@ -18,7 +21,9 @@ it('creates, shows, lists and deletes a queue', async () => {
     { retry: { attempts: 5 }, retention_ms: 3_600_000 },
   ])
   await cli('job enqueue mail 1 --delay 1h --priority 0')
-  expect((await cli('queue list --prefix mail')).out).toMatch(/WAITING +DELAYED.*\nmail +0 +1 /)
+  expect((await cli('queue list --prefix mail')).out).toMatch(
+    /WAITING +DELAYED +BLOCKED.* WORKERS +STATUS\nmail +0 +1 .* ok\n/,
+  )
   expect((await cli('queue delete mail')).notes).toEqual(['deleted queue mail'])
   expect((await cli('job enqueue mail 1')).exitCode).toBe(3)
 })
@@ -62,6 +67,104 @@ it('runs jobs with a shell command that receives their exact payload', async () 
     { result: 'text' },
     { state: 'failed', error: 'exit code 1' },
   ])
+})
+
+it('sets the limits of a queue, and pauses and resumes it', async () => {
+  const limits = '--concurrency 3 --rate-limit 100/1m --group-concurrency 2 --group-rate-limit 5/s'
+  expect(jsonOf(await cli(`queue set limited --timeout 2s ${limits} --json`))).toMatchObject([
+    {
+      timeout_ms: 2_000,
+      concurrency: 3,
+      rate_limit: { limit: 100, window: '1m' },
+      group_concurrency: 2,
+      group_rate_limit: { limit: 5, window: '1s' },
+    },
+  ])
+  for (const rate of ['100', '0/1s', '1/never'])
+    expect((await cli(`queue set limited --rate-limit ${rate}`)).exitCode).toBe(2)
+  expect((await cli('queue pause limited')).notes).toEqual(['paused queue limited'])
+  expect((await cli('queue list --prefix limited')).lines[1]).toMatch(/ paused$/)
+  expect((await cli('queue resume limited')).notes).toEqual(['resumed queue limited'])
+  expect((await cli('queue get limited')).lines).toEqual(
+    expect.arrayContaining(['  concurrency 3', '  status ok', '  workers 0']),
+  )
+})
+
+it('enqueues a job with a timeout, a group and dependencies', async () => {
+  await cli('queue set chain')
+  const { lines: ids } = await cli('job enqueue chain', '1\n2')
+  const flags = `--timeout 1m --group acme --depends-on ${ids.join(' --depends-on ')}`
+  const [id] = (await cli(`job enqueue chain 3 ${flags}`)).lines
+  expect(jsonOf(await cli(`job get chain ${id} --json`))).toMatchObject([
+    { state: 'blocked', timeout_ms: 60_000, group: 'acme', depends_on: ids },
+  ])
+})
+
+it('lists jobs newest first with their exact payloads, and filters them', async () => {
+  await cli('queue set found')
+  const { lines: ids } = await cli('job enqueue found', `9007199254740993\n"Ann\u009b${'n'.repeat(99)}"`)
+  expect((await cli('job list found')).lines.slice(1)).toEqual([
+    expect.stringMatching(/ "Ann\\x9bn{54}… +-$/),
+    expect.stringMatching(/ 9007199254740993 +-$/),
+  ])
+  expect((await cli('job list found --json')).lines[1]).toContain('"payload":9007199254740993')
+  expect(jsonOf(await cli('job list found --search ann --since 1d --json'))).toMatchObject([{ id: ids[1] }])
+  expect((await cli('job list found --until 2001-01-01')).notes).toEqual(['no jobs'])
+  expect((await cli('job list found --since yesterday')).exitCode).toBe(2)
+})
+
+it('shows why jobs failed, and retries those with one type of error', async () => {
+  await cli('queue set broken --attempts 1')
+  const { lines: ids } = await cli('job enqueue broken', '3\n3\n4')
+  await cli(String.raw`job worker broken --run 'printf "first\n\033[0mlast\n" >&2; exit $(cat)' --count 3`)
+  expect((await cli('queue list --prefix broken')).lines[1]).toMatch(/ failing$/)
+  expect((await cli('job errors broken')).lines.slice(1)).toEqual([
+    expect.stringMatching(/^ +2 +exit code 3 .* exit code 3: \\x1b\[0mlast$/),
+    expect.stringMatching(/^ +1 +exit code 4 /),
+  ])
+  expect((await cli(`job get broken ${ids[0]}`)).out).toMatch(
+    /\nattempt 1: failed\n {2}worker .+\n {2}started_at .+\n {2}ended_at [\s\S]+ {2}error_stack\n {4}first\n {4}\\x1b\[0mlast\n/,
+  )
+  expect((await cli("job retry broken --error-type 'exit code 3'")).notes).toEqual(['retried 2 jobs'])
+  expect((await cli('job retry broken --all')).notes).toEqual([
+    'retried 1 job; skipped 2 whose state does not allow it',
+  ])
+})
+
+it('changes jobs only if they are selected in one way, and deletes by filter only with --yes', async () => {
+  await cli('queue set swept')
+  const { lines: ids } = await cli('job enqueue swept --delay 1h', '1\n2\n3')
+  for (const selection of ['', `${ids[0]} --all`, `${ids[0]} --state delayed`, '--all --state delayed'])
+    expect((await cli(`job cancel swept ${selection}`)).exitCode).toBe(2)
+  expect((await cli('job cancel swept --all --token 1')).exitCode).toBe(2)
+  expect((await cli('job cancel nosuch --all')).exitCode).toBe(3)
+  expect((await cli(`job promote swept ${ids[0]}`)).notes).toEqual([`job ${ids[0]} is waiting`])
+  expect((await cli('job delete swept --state delayed')).notes).toEqual([expect.stringMatching(/^dry run/)])
+  expect((await cli('job delete swept --state delayed --yes')).notes).toEqual(['deleted 2 jobs'])
+  expect((await cli(`job delete swept ${ids[0]}`)).notes).toEqual([`deleted job ${ids[0]}`])
+  expect((await cli('job list swept')).notes).toEqual(['no jobs'])
+})
+
+it('continues a bulk action with the right count if the response to each step is lost once', async () => {
+  await cli('queue set flaky')
+  await cli('job enqueue flaky', '1\n'.repeat(600))
+  const keys = new Set<string>()
+  const proxy = createServer(async (request, response) => {
+    if (request.method === 'GET') return response.end('{}')
+    const key = String(request.headers['idempotency-key'])
+    const headers = { 'content-type': 'application/json', 'idempotency-key': key }
+    const sent = { method: 'POST', headers, body: await text(request) }
+    const reply = await fetch(`${broker.httpUrl}${request.url}`, sent)
+    const body = await reply.text()
+    if (keys.has(key)) return response.writeHead(reply.status).end(body)
+    keys.add(key)
+    return response.destroy()
+  })
+  await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve))
+  const address = `127.0.0.1:${(proxy.address() as AddressInfo).port}`
+  const result = await runCli(broker.port, `job cancel flaky --state waiting --json --http ${address}`)
+  proxy.close().closeAllConnections()
+  expect([jsonOf(result), keys.size]).toEqual([[{ changed: 600, skipped: 0 }], 2])
 })
 
 it.each(['999ms', '25h'])('rejects --lease %s as a usage error', async (lease) => {

@@ -1,89 +1,46 @@
-import type { Job } from '../../../sdk/javascript/src/generated/paths.ts'
-import { extractRawJson } from '../../base/json-syntax.ts'
-import { JOB_STATES } from '../../extensions/jobs/state/job-commands.ts'
-import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { fetchPages } from '../common/http/fetch-pages.ts'
 import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
-import { formatFields } from '../common/io/output.ts'
 import { parseCount } from '../common/option-parsers.ts'
+import { defineJobChangeCommand } from './change-commands.ts'
 import { defineJobEnqueueCommand } from './enqueue-command.ts'
+import { jobErrors, jobGet, jobList } from './inspect-commands.ts'
+import { withJobFilterOptions } from './job-filter.ts'
 import { defineWorkerCommand } from './worker-command.ts'
-
-async function jobList(
-  { io, output, http }: HttpContext,
-  queue: string,
-  { count, state }: { count: number; state?: Job['state'] },
-): Promise<void> {
-  const { items, hasMore } = await fetchPages('jobs', count, (page) =>
-    http.GET('/v1/queues/{queue}/jobs', { params: { path: { queue }, query: { state, ...page } } }),
-  )
-  await output.list(items, {
-    empty: 'no jobs',
-    columns: [
-      { title: 'ID', name: true, value: (job) => job.id },
-      { title: 'STATE', value: (job) => job.state },
-      { title: 'PRIORITY', numeric: true, value: (job) => job.priority },
-      { title: 'ATTEMPTS', numeric: true, value: (job) => job.attempt },
-      { title: 'ENQUEUED-AT', value: (job) => job.enqueued_at },
-    ],
-  })
-  if (hasMore) io.log(`showing the first ${count} jobs; use --count to show more`)
-}
-
-async function jobGet({ io, json, http }: HttpContext, queue: string, ids: readonly string[]): Promise<void> {
-  for (const id of ids) {
-    const { data } = await http.GET('/v1/queues/{queue}/jobs/{id}', {
-      params: { path: { queue, id } },
-      parseAs: 'text',
-    })
-    // In JSON, a line break can only be whitespace.
-    const line = data.replace(/[\r\n]/g, '')
-    const { id: _, ...job } = JSON.parse(line) as Job
-    const [payload, result] = extractRawJson(Buffer.from(line), [['payload'], ['result']]).map((raw) =>
-      raw?.toString(),
-    )
-    // Quoting keeps a worker's control characters away from the terminal.
-    const texts = { owner: JSON.stringify(job.owner), error: JSON.stringify(job.error), payload, result }
-    await io.out(`${json ? line : formatFields(id, { ...job, ...texts })}\n`)
-  }
-}
-
-function changeJobs(action: 'cancel' | 'retry') {
-  return async ({ output, http }: HttpContext, queue: string, ids: readonly string[]): Promise<void> => {
-    for (const id of ids) {
-      const { data } = await http.POST(`/v1/queues/{queue}/jobs/{id}/${action}`, {
-        params: { path: { queue, id } },
-      })
-      await output.status(data, `job ${id} is ${data.stopping ? 'stopping' : data.state}`)
-    }
-  }
-}
 
 /** Registers the `job` command and its subcommands. */
 export function addJobCommands(program: CliCommand): void {
   const group = program.command('job').description('enqueue, inspect and run background jobs')
   const command = (usage: string): CliCommand => withHttpOption(group.command(usage))
   defineJobEnqueueCommand(withLockOptions(command('enqueue <queue> [payload]')))
-  command('list <queue>')
+  withJobFilterOptions(command('list <queue>'))
     .alias('ls')
-    .description('list the jobs of a queue')
+    .description('list or search the jobs of a queue, newest first')
     .option('--count <count>', 'maximum number of jobs to list', parseCount, 100)
-    .choiceOption('--state <state>', 'list only jobs in this state', JOB_STATES)
     .httpAction(jobList)
-    .examples('millrace job list emails --state failed')
+    .examples('millrace job list emails --state failed', 'millrace job list emails --search ann@ --since 2h')
   command('get <queue> <id...>')
     .alias('show')
-    .description('show jobs with their payload, result and error')
+    .description('show jobs with their payload, result and attempts')
     .httpAction(jobGet)
     .examples('millrace job get emails 262144-87zln')
-  withLockOptions(command('cancel <queue> <id...>'))
-    .description('cancel unfinished jobs')
-    .httpAction(changeJobs('cancel'))
-    .examples('millrace job cancel emails 262144-87zln')
-  withLockOptions(command('retry <queue> <id...>'))
+  command('errors <queue>')
+    .description('count the failed jobs of a queue by error type')
+    .httpAction(jobErrors)
+    .examples('millrace job errors emails')
+  defineJobChangeCommand(command('retry <queue> [id...]'), 'retry')
     .description('return failed or cancelled jobs to their queue')
-    .httpAction(changeJobs('retry'))
-    .examples('millrace job retry emails 262144-87zln')
+    .examples(
+      'millrace job retry emails 262144-87zln',
+      'millrace job retry emails --state failed --error-type TypeError',
+    )
+  defineJobChangeCommand(command('cancel <queue> [id...]'), 'cancel')
+    .description('cancel unfinished jobs')
+    .examples('millrace job cancel emails 262144-87zln', 'millrace job cancel emails --search ann@')
+  defineJobChangeCommand(command('promote <queue> [id...]'), 'promote')
+    .description('run delayed jobs now')
+    .examples('millrace job promote emails --all')
+  defineJobChangeCommand(command('delete <queue> [id...]'), 'delete')
+    .description('delete jobs (without IDs, a dry run unless you pass --yes)')
+    .examples('millrace job delete emails --state failed --until 2d --yes')
   defineWorkerCommand(command('worker <queue>'))
 }

@@ -1,4 +1,5 @@
-import type { Queue } from '../../../sdk/javascript/src/generated/paths.ts'
+import { InvalidArgumentError } from 'commander'
+import type { JobRateLimit, Queue } from '../../../sdk/javascript/src/generated/paths.ts'
 import { JOB_STATES } from '../../extensions/jobs/state/job-commands.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -6,11 +7,17 @@ import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
 import { formatFields } from '../common/io/output.ts'
 import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
+import { formatDuration } from '../common/time-arguments.ts'
 
 interface SetOptions {
   readonly attempts?: number
   readonly retryDelay?: number
   readonly retryDelayMax?: number
+  readonly timeout?: number
+  readonly concurrency?: number
+  readonly rateLimit?: JobRateLimit
+  readonly groupConcurrency?: number
+  readonly groupRateLimit?: JobRateLimit
   readonly deadLetter?: string
   readonly retention?: number
   readonly retentionJobs?: number
@@ -25,6 +32,11 @@ async function queueSet({ output, http }: HttpContext, queue: string, options: S
   }
   const body = {
     retry: Object.values(retry).some((value) => value !== undefined) ? retry : undefined,
+    timeout_ms: options.timeout,
+    concurrency: options.concurrency,
+    rate_limit: options.rateLimit,
+    group_concurrency: options.groupConcurrency,
+    group_rate_limit: options.groupRateLimit,
     dead_letter: options.deadLetter,
     retention_ms: options.retention,
     retention_jobs: options.retentionJobs,
@@ -47,16 +59,39 @@ async function queueList({ io, output, http }: HttpContext, { prefix, count }: L
         numeric: true,
         value: (queue: Queue) => queue.counts[state],
       })),
+      { title: 'WORKERS', numeric: true, value: (queue) => queue.status.workers },
+      { title: 'STATUS', name: true, value: statusOf },
     ],
   })
   if (hasMore) io.log(`showing the first ${count} queues; use --count to show more`)
 }
 
+function statusOf({ status, counts }: Queue): string {
+  if (status.paused) return 'paused'
+  if (status.stalled) return 'stalled'
+  return counts.failed > 0 ? 'failing' : 'ok'
+}
+
 async function queueGet({ output, http }: HttpContext, queues: readonly string[]): Promise<void> {
   for (const queue of queues) {
     const { data } = await http.GET('/v1/queues/{queue}', { params: { path: { queue } } })
-    const { name, counts, ...settings } = data
-    await output.data(data, formatFields(name, { ...settings, ...counts }))
+    const { name, counts, status, ...settings } = data
+    const { workers, oldest_waiting_ms: ageMs } = status
+    const health = {
+      status: statusOf(data),
+      workers,
+      oldest_waiting: ageMs === null ? '-' : formatDuration(ageMs),
+    }
+    await output.data(data, formatFields(name, { ...settings, ...health, ...counts }))
+  }
+}
+
+function pauseOrResume(action: 'pause' | 'resume') {
+  return async ({ output, http }: HttpContext, queues: readonly string[]): Promise<void> => {
+    for (const queue of queues) {
+      const { data } = await http.POST(`/v1/queues/{queue}/${action}`, { params: { path: { queue } } })
+      await output.status(data, `${action}d queue ${queue}`)
+    }
   }
 }
 
@@ -67,11 +102,15 @@ async function queueDelete({ output, http }: HttpContext, queues: readonly strin
   }
 }
 
-/** Registers the `queue` command and its subcommands. */
-export function addQueueCommands(program: CliCommand): void {
-  const group = program.command('queue').description('manage job queues')
-  const command = (usage: string): CliCommand => withHttpOption(group.command(usage))
-  withLockOptions(command('set <name>'))
+/** Parses `N/WINDOW`, such as `100/1m` or `100/m`. The broker validates the window. */
+function parseRateLimit(text: string): JobRateLimit {
+  const [, limit, window] = /^(\d+)\/(\w+)$/.exec(text) ?? []
+  if (window === undefined) throw new InvalidArgumentError('expected N/WINDOW, such as 100/1m.')
+  return { limit: parseCount(limit!), window: /^\d/.test(window) ? window : `1${window}` }
+}
+
+function defineQueueSetCommand(command: CliCommand): void {
+  command
     .description('create a job queue, or replace its settings')
     .option(
       '--attempts <count>',
@@ -84,6 +123,15 @@ export function addQueueCommands(program: CliCommand): void {
       parseDurationMs,
     )
     .option('--retry-delay-max <duration>', 'maximum delay between retries (default: 1h)', parseDurationMs)
+    .option('--timeout <duration>', 'time limit of each attempt (default: none)', parseDurationMs)
+    .option('--concurrency <count>', 'maximum number of running jobs, across all workers', parseCount)
+    .option(
+      '--rate-limit <n/window>',
+      'maximum attempts that start per window, such as 100/1m',
+      parseRateLimit,
+    )
+    .option('--group-concurrency <count>', 'maximum number of running jobs of each group', parseCount)
+    .option('--group-rate-limit <n/window>', 'maximum attempts of each group per window', parseRateLimit)
     .option('--dead-letter <topic>', 'existing dead-letter topic for jobs that fail permanently')
     .option('--retention <duration>', 'how long to keep a finished job (default: 7d)', parseDurationMs)
     .option(
@@ -97,20 +145,43 @@ export function addQueueCommands(program: CliCommand): void {
       parseDurationMs,
     )
     .httpAction(queueSet)
-    .details('An existing queue keeps its jobs. Settings that you omit return to their defaults.')
-    .examples('millrace queue set emails --attempts 5 --dead-letter emails.dlq')
+    .details(
+      'An existing queue keeps its jobs, and stays paused if it was. Settings that you omit return to their defaults.',
+    )
+    .examples(
+      'millrace queue set emails --attempts 5 --dead-letter emails.dlq',
+      'millrace queue set exports --timeout 10m --rate-limit 100/1m --group-concurrency 2',
+    )
+}
+
+/** Registers the `queue` command and its subcommands. */
+export function addQueueCommands(program: CliCommand): void {
+  const group = program.command('queue').description('manage job queues')
+  const command = (usage: string): CliCommand => withHttpOption(group.command(usage))
+  defineQueueSetCommand(withLockOptions(command('set <name>')))
   command('list')
     .alias('ls')
-    .description('list job queues with their job counts by state')
+    .description('list job queues with their job counts, workers and status')
     .option('--prefix <text>', 'list only queues whose name starts with this prefix', '')
     .option('--count <count>', 'maximum number of queues to list', parseCount, 100)
     .httpAction(queueList)
+    .details(
+      'The status is the first that applies: paused, stalled (jobs wait, but none starts), failing (the queue has failed jobs) or ok.',
+    )
     .examples('millrace queue list')
   command('get <name...>')
     .alias('show')
-    .description('show the settings and job counts of queues')
+    .description('show the settings, status and job counts of queues')
     .httpAction(queueGet)
     .examples('millrace queue get emails')
+  withLockOptions(command('pause <name...>'))
+    .description('stop starting the jobs and schedule runs of queues; running ones continue')
+    .httpAction(pauseOrResume('pause'))
+    .examples('millrace queue pause emails')
+  withLockOptions(command('resume <name...>'))
+    .description('resume paused queues')
+    .httpAction(pauseOrResume('resume'))
+    .examples('millrace queue resume emails')
   withLockOptions(command('delete <name...>'))
     .description('delete job queues with all their jobs')
     .httpAction(queueDelete)

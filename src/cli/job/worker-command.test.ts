@@ -1,10 +1,15 @@
+import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { JobReports } from '../../../sdk/javascript/src/generated/paths.ts'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
+import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { advanceUntilSettled, until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { scheduler } from '../../extensions/scheduler/service.ts'
@@ -17,10 +22,10 @@ beforeAll(async () => {
 afterAll(() => broker.stop())
 
 /** Starts a worker that executes one run with a shell command. */
-function startWorker(worker: string, command: string, url = broker.httpUrl) {
+function startWorker(worker: string, command: string, url = broker.httpUrl, ...options: string[]) {
   const environment = new ManualEnvironment()
   const io = new FakeIo(environment)
-  const args = ['job', 'worker', worker, '--run', command, '--count', '1', '--http', url]
+  const args = ['job', 'worker', worker, '--run', command, '--count', '1', '--http', url, ...options]
   return { io, environment, exitCode: runCli(args, io) }
 }
 
@@ -110,6 +115,36 @@ describe('millrace job worker', () => {
     environment.advance(12_500)
     expect(await advanceUntilSettled(environment, exitCode, { stepMs: 0 })).toBe(0)
     expect([...new Set(requests)]).toEqual(['check', 'take', 'renew', 'fail'])
+    close()
+  })
+
+  it.each([
+    ['cancellation', 'fail'],
+    ['timeout', 'fail'],
+    ['shutdown', 'release'],
+  ])('kills the whole process group on %s', async (cause, report) => {
+    const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
+    const job = { ...LEASED.jobs[0], traceparent, ...(cause === 'timeout' && { timeout_ms: 1_000 }) }
+    const renewed = { results: [{ status: cause === 'cancellation' ? 'stopping' : 'ok' }], jobs: [] }
+    const { url, requests, close } = await startFakeBroker({ take: [{ jobs: [job] }], renew: [renewed] })
+    const [pipe, started] = [join(testDirectory(), 'pipe'), join(testDirectory(), 'started')]
+    execFileSync('mkfifo', [pipe])
+    // The pipe ends when the descendant, which ignores SIGTERM, has died.
+    const descendantOutput = readFile(pipe, 'utf8')
+    const descendant = `trap '' TERM; echo $TRACEPARENT; : > ${started}; exec sleep 1000`
+    const { io, environment, exitCode } = startWorker(
+      'a',
+      `(${descendant}) > ${pipe} & wait`,
+      url,
+      '--lease=24h',
+    )
+    await until(() => existsSync(started))
+    if (cause === 'shutdown') io.interrupt()
+    // The first renewal is sent after a third of the lease.
+    if (cause === 'cancellation') environment.advance(8 * 3_600_000)
+    expect(await advanceUntilSettled(environment, exitCode, { stepMs: 100 })).toBe(0)
+    expect(await descendantOutput).toBe(`${traceparent}\n`)
+    expect(requests).toContain(report)
     close()
   })
 

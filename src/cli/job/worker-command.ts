@@ -24,6 +24,12 @@ interface WorkerOptions {
 
 /** The fraction of the lease duration between SIGTERM and SIGKILL, after the lease is lost. */
 const GRACE_FRACTION = 1 / 8
+/** The SDK reports an aborted attempt after 1 s. The command must be dead by then, or it could overlap a retry. */
+const GRACE_MS_MAX = 750
+/** The time between SIGTERM and SIGKILL when the worker is interrupted. */
+const STOP_GRACE_MS = 30_000
+/** How much of the end of a failed command's stderr is stored. */
+const STDERR_BYTES_MAX = 4_000
 
 async function runWorker(context: HttpContext, queue: string, options: WorkerOptions): Promise<void> {
   const { io, output, http, interruptSignal } = context
@@ -54,10 +60,9 @@ function parseLeases(text: string): object | null {
     Buffer.from(text),
     body.jobs.map((_, index) => ['jobs', index, 'payload']),
   )
-  const jobs = body.jobs.map((job, index) => {
-    const isText = typeof job.payload === 'string' || job.schedule_id !== undefined
-    return { ...job, payload: isText ? (job.payload ?? '') : texts[index]?.toString() }
-  })
+  const jobs = body.jobs.map((job, index) =>
+    typeof job.payload === 'string' ? job : { ...job, payload: texts[index]?.toString() },
+  )
   return { ...body, jobs }
 }
 
@@ -118,29 +123,47 @@ class ShellWorker {
     const collect = (text: string): void => {
       if (stdout.length <= PAYLOAD_BYTES_MAX) stdout += text
     }
+    let stderr = Buffer.alloc(0)
     const exited = runChildProcess(this.#context.io, {
       command,
       variables: variablesOf(job),
       input: String(job.payload),
       ...(saveOutput && { onOutput: collect }),
+      onErrorOutput(bytes) {
+        stderr = Buffer.concat([stderr, bytes]).subarray(-STDERR_BYTES_MAX)
+      },
       stopped: this.#interrupted,
       lost,
-      graceMs: lease * GRACE_FRACTION,
+      graceMs: Math.min(lease * GRACE_FRACTION, GRACE_MS_MAX),
+      stopGraceMs: STOP_GRACE_MS,
     })
     this.#processes.add(exited)
     const code = await exited.finally(() => this.#processes.delete(exited))
     if (code === 0) return saveOutput ? stdout.trimEnd() : undefined
     // An interrupt must not use an attempt, so wait until the stopping worker has released the job.
     if (this.#interrupted.aborted && !lost.aborted) await once(lost, 'abort')
-    return Promise.reject(`exit code ${code}`)
+    throw commandError(code, String(stderr).trim())
   }
 }
 
-function variablesOf({ id, attempt, token, ...run }: LeasedJob): Record<string, string> {
+/** Creates an error whose type is the exit code, whose message is the last line of stderr, and whose stack is stderr. */
+function commandError(code: number, stderr: string): Error {
+  return Object.assign(new Error(stderr.split('\n').at(-1)), { name: `exit code ${code}`, stack: stderr })
+}
+
+function variablesOf({
+  id,
+  attempt,
+  token,
+  traceparent,
+  tracestate = '',
+  ...run
+}: LeasedJob): Record<string, string> {
   return {
     MILLRACE_JOB_ID: id,
     MILLRACE_JOB_ATTEMPT: String(attempt),
     MILLRACE_JOB_TOKEN: String(token),
+    ...(traceparent !== undefined && { TRACEPARENT: traceparent, TRACESTATE: tracestate }),
     ...(run.schedule_id !== undefined && {
       MILLRACE_SCHEDULE_ID: run.schedule_id,
       MILLRACE_SCHEDULED_FOR: run.scheduled_for!,
@@ -170,9 +193,10 @@ export function defineWorkerCommand(command: CliCommand): void {
     )
     .httpAction(runWorker)
     .details(
-      'The worker receives the jobs of the queue, and the runs of schedules that name the queue in --worker. Start it on several hosts to share the work. Exit code 0 completes the work, and any other code fails the attempt. If you interrupt the worker, its commands receive SIGTERM, and unfinished work returns to the queue.',
-      "The shell command reads the job's JSON payload or the schedule's --value from stdin. A string payload arrives without quotes.",
-      'Its environment has MILLRACE_JOB_ID, MILLRACE_JOB_ATTEMPT and MILLRACE_JOB_TOKEN. A schedule run also sets MILLRACE_SCHEDULE_ID and MILLRACE_SCHEDULED_FOR.',
+      'The worker receives the jobs of the queue, and the runs of schedules that name the queue in --worker. Start it on several hosts to share the work. Exit code 0 completes the work, and any other code fails the attempt. The error type is then "exit code N", and the last 4,000 bytes of stderr are stored as the stack.',
+      "If a job is cancelled, times out or loses its lease, the command's process group receives SIGTERM, and SIGKILL within a second. If you interrupt the worker, SIGKILL follows after 30 s, and unfinished work returns to the queue.",
+      'The shell command reads the JSON payload of the job or schedule from stdin. A string payload arrives without quotes.',
+      'Its environment has MILLRACE_JOB_ID, MILLRACE_JOB_ATTEMPT and MILLRACE_JOB_TOKEN. A schedule run also sets MILLRACE_SCHEDULE_ID and MILLRACE_SCHEDULED_FOR. A job with a trace context sets TRACEPARENT and TRACESTATE.',
     )
     .examples("millrace job worker emails --run './send-email' --concurrency 4")
 }

@@ -236,6 +236,7 @@ describe('schedule management', () => {
 
   it('runs a schedule after its dependencies', async () => {
     await brokerCli('set first @manually --topic jobs')
+    await runCli(broker.port, `queue set jobs --http ${broker.httpUrl}`)
     await brokerCli('set leased @manually --worker jobs --attempts 2')
     expect(jsonOf(await brokerCli('get leased --json'))).toMatchObject([
       { target: { worker: 'jobs' }, retry: { attempts: 2 } },
@@ -273,10 +274,22 @@ describe('schedule management', () => {
     ])
   })
 
+  it.each([
+    ['--worker jobs --value tea', 'use --payload with --worker'],
+    ['--topic jobs --payload 1', 'use --payload with --worker'],
+    ['--worker jobs --payload tea', 'expected JSON'],
+    ['--worker nosuch', 'nosuch'],
+  ])('rejects the target %s', async (target, message) => {
+    const { exitCode, notes } = await brokerCli(`set wrong @manually ${target}`)
+    expect(exitCode).not.toBe(0)
+    expect(notes.join()).toMatch(new RegExp(`^error: .*${message}`))
+  })
+
   it('executes each run with the program of a worker', async () => {
     const directory = testDirectory()
     const out = join(directory, 'out')
-    await brokerCli('set job @manually --worker jobs --value tea --attempts 1 --overlap buffer_all')
+    await runCli(broker.port, `queue set jobs --http ${broker.httpUrl}`)
+    await brokerCli('set job @manually --worker jobs --payload {"tea":[1]} --attempts 1 --overlap buffer_all')
     for (let count = 0; count < 2; count++) await brokerCli('trigger job')
     const line = `'(cat; echo " $MILLRACE_SCHEDULE_ID $MILLRACE_JOB_TOKEN") >> ${out}'`
     const work = (command: string) =>
@@ -284,7 +297,7 @@ describe('schedule management', () => {
     const done = await work(line)
     const completed = expect.stringMatching(/^job@20\S+ completed$/)
     expect([done.exitCode, ...done.notes]).toEqual([0, 'worker jobs is waiting for jobs', completed])
-    expect(await readFile(out, 'utf8')).toMatch(/^tea job \d+\n$/)
+    expect(await readFile(out, 'utf8')).toMatch(/^\{"tea":\[1\]\} job \d+\n$/)
     expect((await work("'exit 3'")).notes[1]).toMatch(/ failed$/)
     expect(jsonOf(await brokerCli('runs job --json'))).toMatchObject([
       { state: 'failed', error: 'exit code 3' },

@@ -1,6 +1,8 @@
+import { InvalidArgumentError } from 'commander'
 import type { Schedule, ScheduleBatchItem } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { RequestInput } from '../../../sdk/javascript/src/http-client.ts'
 import { parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
+import { isJson } from '../../base/json-syntax.ts'
 import {
   MISFIRE_POLICIES,
   type MisfireSettings,
@@ -39,6 +41,8 @@ interface SetOptions extends Omit<ScheduleTimingOptions, 'name'> {
   readonly worker?: string
   readonly key?: string
   readonly value?: string
+  /** JSON text. */
+  readonly payload?: string
   readonly header?: Readonly<Record<string, string>>
   readonly misfire?: NonNullable<MisfireSettings['policy']>
   readonly misfireWindow?: number
@@ -78,9 +82,12 @@ function hasNoFutureRuns(saved: Schedule): boolean {
 }
 
 function buildDefinition(id: string, pattern: string, options: SetOptions): RequestInput<ScheduleBatchItem> {
-  const { zone, dst, jitter, exclude, start, end, limit, topic, webhook, worker, key, value } = options
+  const { zone, dst, jitter, exclude, start, end, limit, topic, webhook, worker, key, value, payload } =
+    options
   if ([topic, webhook, worker].filter((target) => target !== undefined).length !== 1)
     throw usageError('a schedule needs exactly one target: specify --topic, --webhook or --worker')
+  if ((worker === undefined ? payload : value) !== undefined)
+    throw usageError('use --payload with --worker, and --value with --topic or --webhook')
   const timetable = scheduleFromOptions(pattern, { ...options, name: id })
   const toIsoTime = (text: string | undefined, option: string) =>
     text === undefined ? undefined : new Date(parseZonedTime(text, timetable.zone, option)).toISOString()
@@ -101,7 +108,15 @@ function buildDefinition(id: string, pattern: string, options: SetOptions): Requ
     end: toIsoTime(end, '--end'),
     limit,
     misfire,
-    target: { topic, webhook, worker, key, value, headers: options.header },
+    target: {
+      topic,
+      webhook,
+      worker,
+      key,
+      value,
+      payload: payload && JSON.parse(payload),
+      headers: options.header,
+    },
     overlap: options.overlap,
     priority: options.priority,
     retry: unlessEmpty({ attempts: options.attempts, delay_ms: options.retryDelay }),
@@ -174,14 +189,27 @@ function parseJsonLine(line: string, location: string): Schedule {
   throw new CliError(`${location} is not a valid schedule: expected one JSON object per line`)
 }
 
+function validateJson(text: string): string {
+  if (isJson(Buffer.from(text))) return text
+  throw new InvalidArgumentError(`expected JSON, such as '{"days":7}' or '"text"'.`)
+}
+
 /** Adds the options for a schedule's target and for the record that each run sends to it. */
 function withTargetOptions(command: CliCommand): CliCommand {
   return command
     .option('--topic <name>', 'write a record to this topic each time the schedule runs')
     .option('--webhook <name>', 'send a record to this webhook each time the schedule runs')
-    .option('--worker <name>', 'lease each schedule run to a worker of this job queue (see `job worker`)')
+    .option(
+      '--worker <name>',
+      'lease each schedule run to a worker of this existing job queue (see `job worker`)',
+    )
     .option('--key <text>', 'key of the record that each schedule run writes')
-    .option('--value <text>', 'value of the record that each schedule run writes, or the input for a worker')
+    .option('--value <text>', 'value of the record that each schedule run writes')
+    .option(
+      '--payload <json>',
+      "with --worker: JSON value that the worker receives, like a job's",
+      validateJson,
+    )
     .option(
       '--header <name=value>',
       'add a header to the record that each schedule run writes; repeatable',
@@ -248,7 +276,7 @@ export function defineScheduleSetCommand(command: CliCommand): void {
     .examples(
       "millrace schedule set report '30 2 * * MON-FRI' --zone Europe/Berlin --topic jobs --value report",
       'millrace schedule set backup @daily --worker backups --overlap buffer_one --deadline 1h',
-      'millrace schedule set tidy --after backup --worker backups',
+      `millrace schedule set tidy --after backup --worker backups --payload '{"days":7}'`,
       'millrace schedule set tick @every 10s --topic ticks --misfire skip',
     )
 }

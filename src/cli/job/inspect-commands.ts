@@ -1,0 +1,111 @@
+import type { Job, JobAttempt, JobPage } from '../../../sdk/javascript/src/generated/paths.ts'
+import { extractRawJson } from '../../base/json-syntax.ts'
+import type { HttpContext } from '../common/command-context.ts'
+import { fetchPages } from '../common/http/fetch-pages.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
+import { escapeControlChars } from '../common/io/table.ts'
+import { type JobFilterOptions, toJobFilter } from './job-filter.ts'
+
+/** The length to which a table shortens a payload or an error. */
+const CELL_CHARACTERS_MAX = 60
+
+/** Implements `job list`. */
+export async function jobList(
+  { io, json, output, http }: HttpContext,
+  queue: string,
+  options: JobFilterOptions & { readonly count: number },
+): Promise<void> {
+  const filter = toJobFilter(options, io.environment.wallMs())
+  const { items, hasMore } = await fetchPages('jobs', options.count, async (page) => {
+    const params = { path: { queue }, query: { ...filter, ...page } }
+    const { data } = await http.GET('/v1/queues/{queue}/jobs', { params, parseAs: 'text' })
+    const { jobs, next } = JSON.parse(data) as JobPage
+    const paths = jobs.map((_, index) => ['jobs', index])
+    const lines = rawTexts(data, paths)
+    return { data: { next, jobs: jobs.map((job, index) => ({ ...job, line: lines[index]! })) } }
+  })
+  if (json) for (const { line } of items) await io.out(`${line}\n`)
+  else
+    await output.list(items, {
+      empty: 'no jobs',
+      columns: [
+        { title: 'ID', name: true, value: (job) => job.id },
+        { title: 'STATE', name: true, value: (job) => job.state },
+        { title: 'PRIORITY', numeric: true, value: (job) => job.priority },
+        { title: 'ATTEMPTS', numeric: true, value: (job) => job.attempt },
+        { title: 'ENQUEUED-AT', value: (job) => job.enqueued_at },
+        { title: 'PAYLOAD', value: (job) => shorten(rawTexts(job.line, [['payload']])[0]!) },
+        { title: 'ERROR', value: (job) => job.error && shorten(job.error) },
+      ],
+    })
+  if (hasMore) io.log(`showing the newest ${formatCount(options.count, 'job')}; more jobs may match`)
+}
+
+/** Implements `job get`. */
+export async function jobGet(
+  { io, json, http }: HttpContext,
+  queue: string,
+  ids: readonly string[],
+): Promise<void> {
+  for (const id of ids) {
+    const { data } = await http.GET('/v1/queues/{queue}/jobs/{id}', {
+      params: { path: { queue, id } },
+      parseAs: 'text',
+    })
+    await io.out(`${json ? toOneLine(data) : formatJob(data)}\n`)
+  }
+}
+
+/** Implements `job errors`. */
+export async function jobErrors({ io, output, http }: HttpContext, queue: string): Promise<void> {
+  const { data } = await http.GET('/v1/queues/{queue}/job-errors', { params: { path: { queue } } })
+  await output.list(data.errors, {
+    empty: 'no failed jobs',
+    columns: [
+      { title: 'JOBS', numeric: true, value: (group) => group.count },
+      { title: 'ERROR-TYPE', name: true, value: (group) => group.error_type || null },
+      { title: 'LAST-JOB', name: true, value: (group) => group.job_id },
+      { title: 'FAILED-AT', value: (group) => group.failed_at },
+      { title: 'ERROR', value: (group) => shorten(group.error) },
+    ],
+  })
+  if (data.other > 0)
+    io.log(`the list omits ${formatCount(data.other, 'failed job')} with rare or old errors`)
+}
+
+function formatJob(text: string): string {
+  const { id, attempts, ...job } = JSON.parse(text) as Job
+  const [payload, result] = rawTexts(text, [['payload'], ['result']])
+  const lines = [id, ...fieldLines({ ...job, payload, result }), ...attempts.flatMap(attemptLines)]
+  // Producers and workers must not be able to control the terminal.
+  return lines.map(escapeControlChars).join('\n')
+}
+
+function attemptLines({ attempt, outcome, owner, progress, log, ...times }: JobAttempt): string[] {
+  const fields = { worker: owner, ...times, progress: progress === null ? null : `${progress}%`, log }
+  const present = Object.entries(fields).filter(([, value]) => value)
+  return [`attempt ${attempt}: ${outcome}`, ...fieldLines(Object.fromEntries(present))]
+}
+
+/** Returns one indented line per field. A text with several lines starts below the field's name. */
+function fieldLines(fields: object): string[] {
+  return Object.entries(fields).flatMap(([name, value]) => {
+    const text = typeof value === 'string' ? value : JSON.stringify(value)
+    const lines = text.trimEnd().replaceAll('\t', '    ').split(/\r?\n/)
+    return lines.length === 1 ? `  ${name} ${lines[0]}` : [`  ${name}`, ...lines.map((line) => `    ${line}`)]
+  })
+}
+
+/** Returns the exact text of the values at `paths` in a JSON document, each as one line. */
+function rawTexts(json: string, paths: Parameters<typeof extractRawJson>[1]): string[] {
+  return extractRawJson(Buffer.from(json), paths).map((raw) => toOneLine(String(raw)))
+}
+
+/** In JSON, a line break can only be whitespace. */
+function toOneLine(json: string): string {
+  return json.replace(/[\r\n]/g, '')
+}
+
+function shorten(text: string): string {
+  return text.length > CELL_CHARACTERS_MAX ? `${text.slice(0, CELL_CHARACTERS_MAX - 1)}…` : text
+}

@@ -1,0 +1,41 @@
+import type { Job } from '../../../sdk/javascript/src/generated/paths.ts'
+import { TimeZone } from '../../base/time-zone.ts'
+import { JOB_STATES } from '../../extensions/jobs/state/job-commands.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { formatTimestamp, parseDuration } from '../common/time-arguments.ts'
+import { parseZonedTime } from '../schedule/schedule-options.ts'
+
+/** The command-line options that select jobs. A job must match all of them. */
+export interface JobFilterOptions {
+  readonly state?: Job['state']
+  readonly search?: string
+  readonly errorType?: string
+  readonly since?: string
+  readonly until?: string
+}
+
+/** Adds the options of `JobFilterOptions`. */
+export function withJobFilterOptions(command: CliCommand): CliCommand {
+  return command
+    .choiceOption('--state <state>', 'select jobs in this state', JOB_STATES)
+    .option('--search <text>', 'select jobs whose payload, group, trace ID, error or result has this text')
+    .option('--error-type <type>', 'select jobs whose last error has this type (see `job errors`)')
+    .option('--since <time>', 'select jobs enqueued since this UTC time or duration ago, such as 2h')
+    .option('--until <time>', 'select jobs enqueued before this UTC time or duration ago')
+}
+
+/** Converts the options to the filter of the HTTP API. Durations count back from `nowMs`. */
+export function toJobFilter({ state, search, errorType, since, until }: JobFilterOptions, nowMs: number) {
+  const toTime = (text: string | undefined, option: string) => {
+    if (text === undefined) return undefined
+    const agoMs = parseDuration(text)
+    return formatTimestamp(agoMs === null ? parseZonedTime(text, new TimeZone('UTC'), option) : nowMs - agoMs)
+  }
+  return {
+    state,
+    search,
+    error_type: errorType,
+    since: toTime(since, '--since'),
+    until: toTime(until, '--until'),
+  }
+}
