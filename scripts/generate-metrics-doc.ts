@@ -23,7 +23,7 @@ const SECTIONS: readonly Section[] = [
   { title: 'Topics and partitions', names: /^(topic|partition|log_)/ },
   {
     title: 'Requests and connections',
-    names: /^(request|response|waiting|connection|network|certificate|endpoint)/,
+    names: /^(request|response|waiting|connection|network|certificate|endpoint|http)/,
   },
   { title: 'Consumer groups and transactions', names: /^(group|transaction|coordinator)/ },
   { title: 'Compaction, retention and scrubbing', names: /^(compaction|retention|scrub)/ },
@@ -66,7 +66,10 @@ restarts. For scraping, alerts and the dashboard, see [Monitoring](../operations
 - \`metrics.partitions.max\` limits the partitions that have their own series, and the number of lag series.
   The remaining lag of each group is summed under the topic \`__other\`.
 - \`metrics.groups.max\` limits the groups that have their own series. The remaining lag is summed under \`__other\`.
-- \`millrace_jobs\` has series for 500 queues. The rest are summed by state under \`__other\`.
+- Job metrics have series for the first 500 queues by name, and their histograms for the first 100. The rest are
+  summed under \`__other\`, where \`millrace_jobs_oldest_waiting_seconds\` is their maximum.
+- HTTP metrics have series for each route that has had a request. Requests that reach no route, because of an
+  unknown path or failed authentication for example, share the method and route \`__other\`.
 - Each other service metric and each quota metric has at most 100 series. The rest are summed under \`__other\`.`,
   ...SECTIONS.flatMap(paragraphsOf),
 ])

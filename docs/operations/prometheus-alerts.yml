@@ -259,15 +259,17 @@ groups:
         annotations:
           summary: "A share group on {{ $labels.instance }} cannot store its progress or its dead letters"
           description: "Delivery from the affected partitions stops. The broker log names the group and the cause."
-      - alert: MillraceJobBacklogGrowing
+      - alert: MillraceHttpServerErrors
+        # The health checks return 503 by design.
         expr: |
-          sum by (job, queue) (millrace_jobs{state="waiting"}) > 1000
-            and sum by (job, queue) (deriv(millrace_jobs{state="waiting"}[30m])) > 0
-        for: 1h
+          sum by (job, instance, method, route) (rate(millrace_http_requests_total{status=~"5..", route!~"/health/.*"}[5m]))
+            / sum by (job, instance, method, route) (rate(millrace_http_requests_total[5m]))
+          > 0.05
+        for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The backlog of job queue {{ $labels.queue }} keeps growing"
-          description: "{{ $value }} jobs are waiting. Check that the queue is not paused, and add workers."
+          summary: "{{ $value | humanizePercentage }} of {{ $labels.method }} {{ $labels.route }} requests on {{ $labels.instance }} get a server error"
+          description: "For status 503, run millrace cluster health and check millrace_endpoint_rejections_total. For status 500, read the broker log."
       - alert: MillraceCoordinatorUnavailable
         expr: sum by (job, instance, coordinator, state) (millrace_coordinator_partitions{state!="serving"}) > 0
         for: 5m
@@ -321,3 +323,53 @@ groups:
         annotations:
           summary: "{{ $value }} definitions of the {{ $labels.service }} service on {{ $labels.instance }} are paused"
           description: "Search the broker log for 'service definition paused', which gives the reason. Grant the permission, save the definition as another user, or delete it."
+  # A failover moves the job metrics to another broker and resets their counters. These rules therefore drop the
+  # instance label, and use max_over_time so that the gap does not resolve an alert.
+  - name: millrace-jobs
+    rules:
+      - alert: MillraceJobsFailing
+        # The counter misses failures before the first scrape of a new leader or queue. The number of retained
+        # failed jobs shows those, but stops growing at the queue's retention limit.
+        expr: |
+          sum by (job, queue) (increase(millrace_jobs_failed_total[15m])) > 0
+            or max by (job, queue) (millrace_jobs{state="failed"}) > (
+              max by (job, queue) (max_over_time(millrace_jobs{state="failed"}[5m] offset 15m))
+                or 0 * max by (job, queue) (millrace_jobs{state="failed"})
+            )
+        labels: { severity: warning }
+        annotations:
+          summary: "Jobs in queue {{ $labels.queue }} failed permanently"
+          description: "Run millrace job errors to see why. Fix the cause, then run millrace job retry with --state failed."
+      - alert: MillraceJobQueueStalled
+        expr: max by (job, queue) (max_over_time(millrace_jobs_queue_stalled[3m])) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Jobs wait in queue {{ $labels.queue }}, but none starts"
+          description: "Run millrace queue list. If the queue has no workers, start them. Otherwise find the hung jobs with millrace job list --state running, cancel them, and give the queue a timeout."
+      - alert: MillraceJobBacklogOld
+        # One paused queue must not hide the others that share the series __other.
+        expr: |
+          max by (job, queue) (max_over_time(millrace_jobs_oldest_waiting_seconds[3m])) > 900
+            unless max by (job, queue) (max_over_time(millrace_jobs_queue_paused{queue!="__other"}[3m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A job in queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}"
+          description: "Add workers, or raise the concurrency and rate limits that millrace queue get shows."
+      - alert: MillraceJobBacklogGrowing
+        expr: |
+          sum by (job, queue) (millrace_jobs{state="waiting"}) > 1000
+            and sum by (job, queue) (deriv(millrace_jobs{state="waiting"}[30m])) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The backlog of job queue {{ $labels.queue }} keeps growing"
+          description: "{{ $value }} jobs are waiting. Check that the queue is not paused, and add workers."
+      - alert: MillraceJobMetricsMissing
+        expr: count by (job) (max_over_time(millrace_jobs_workers[6h])) unless count by (job) (millrace_jobs_workers)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "No broker reports job metrics, so the other job alerts cannot fire"
+          description: "Run millrace cluster health, and check that Prometheus scrapes every broker. If you deleted the last queue, this alert ends after 6 hours."

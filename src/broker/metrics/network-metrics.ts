@@ -1,11 +1,13 @@
 import type { ErrorBoundary } from '../../base/error-boundary.ts'
 import type { AdmissionControl } from '../../gateway/admission/admission-control.ts'
+import type { HttpRequestStats } from '../../gateway/http/request-stats.ts'
 import { errorName } from '../../protocol/error-codes.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
 import type { ClientQuotas } from '../net/quotas/client-quotas.ts'
 import type { ApiCounters } from '../net/request-dispatcher.ts'
 import type { MetricFamily, Series } from './metric-family.ts'
 import { counter, counterBy, durationSamples, gauge, gaugeBy, metricsPer, prefixed } from './metric-family.ts'
+import { OVERFLOW_LABEL } from './topic-metrics.ts'
 
 /** Returns the Kafka network metrics: requests by API, connections by listener, and request memory. */
 export function networkMetrics(
@@ -181,6 +183,37 @@ export function quotaMetrics({ throttles, cluster }: ClientQuotas): MetricFamily
       'Number of usage reports to other brokers for cluster-wide quotas, by outcome: sent or failed.',
       () => Object.entries({ sent: cluster.counters.sent, failed: cluster.counters.failed }),
     ),
+  ]
+}
+
+/** Returns the request metrics of the HTTP listener. The routes and their status codes bound the series. */
+export function httpMetrics({ routes }: HttpRequestStats): MetricFamily[] {
+  const labeled = () =>
+    Array.from(routes, ([route, stats]) => ({
+      ...stats,
+      method: route?.method ?? OVERFLOW_LABEL,
+      route: route?.path ?? OVERFLOW_LABEL,
+    }))
+  return [
+    counterBy(
+      ['method', 'route', 'status'],
+      'millrace_http_requests_total',
+      'Number of HTTP requests, by route template and status code. Status 499 means that the connection closed before the response.',
+      () =>
+        labeled().flatMap(({ method, route, countsByStatus }) =>
+          prefixed(method, prefixed(route, countsByStatus)),
+        ),
+    ),
+    {
+      name: 'millrace_http_request_duration_seconds',
+      type: 'histogram',
+      labels: ['method', 'route'],
+      help: 'Time from receiving the headers of an HTTP request to sending its response. Excludes long polls and streams.',
+      *read() {
+        for (const { method, route, durations } of labeled())
+          if (durations.count > 0) yield* durationSamples({ method, route }, durations)
+      },
+    },
   ]
 }
 

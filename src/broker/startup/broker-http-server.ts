@@ -5,6 +5,7 @@ import type { HttpListener } from '../../gateway/http/http-listener.ts'
 import { LazyHttpListener, type LoadListener } from '../../gateway/http/lazy-http-listener.ts'
 import { LazyRecordHandlers } from '../../gateway/http/lazy-record-handlers.ts'
 import { Profiler } from '../../gateway/http/profiler.ts'
+import { HttpRequestStats } from '../../gateway/http/request-stats.ts'
 import { RoleStore } from '../../security/acl/role-store.ts'
 import type { AclRouteContext } from '../../security/acl/routes.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
@@ -21,6 +22,7 @@ import { groupLagMetrics } from '../metrics/group-lag.ts'
 import { gauge } from '../metrics/metric-family.ts'
 import {
   endpointMetrics,
+  httpMetrics,
   internalErrorMetric,
   networkMetrics,
   peerMetrics,
@@ -89,12 +91,15 @@ export class BrokerHttpServer {
     )
     metrics.add(processMetrics(server.#loopDelay), [ready], diskMetrics(server.fileSystem))
     metrics.add(endpointMetrics(settings.admission.endpoints), [internalErrorMetric(settings.errorBoundary)])
+    const stats = new HttpRequestStats()
+    metrics.add(httpMetrics(stats))
     const isExplicitlyConfigured = settings.isHttpListenerOptional !== true
     const listenerOptions = {
       ...options.httpListener!,
       isRouterPreloaded: isExplicitlyConfigured,
       environment,
       logger,
+      stats,
       connectionsMax: options.get('http.max.connections'),
       descriptors: settings.descriptors,
       admission: settings.admission,

@@ -30,7 +30,8 @@ export const schedulerManifest = {
   metricsSection: {
     title: 'Schedules and jobs',
     prefix: '(schedule|jobs)',
-    intro: 'The broker that leads the scheduler reports these metrics.',
+    intro:
+      'The broker that leads the scheduler reports these metrics. Job counters start at 0 after a failover.',
   },
   memorySplit: { backlog: 70, outbox: 4.5, responses: 2.4, fences: 0.3 },
   metrics: [...SCHEDULER_METRICS, ...JOB_METRICS],

@@ -112,6 +112,10 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
       schema: fastifySchemaOf(route),
       validatorCompiler,
       config: { rawJsonFields: route.rawJsonFields },
+      onRequest(request, _reply, done) {
+        exchangeOf(request).route = route
+        done()
+      },
       preValidation: async (request) => {
         request.params = coerceParameters(request.params, route.parameters)
         request.query = coerceParameters(request.query, route.query)
@@ -312,6 +316,7 @@ async function handle(
       limitReachedResponse('too many long polls and streams are open', limit, 'too-many-waiting'),
     )
   }
+  exchange.isTimed = waitingCount === 0
   waiting.add(waitingCount)
   slot.pin(chargedBytes)
   const end = (): void => {
@@ -323,6 +328,7 @@ async function handle(
   try {
     const result = await invokeRoute(route, request, reply, options)
     body = result.body
+    if (typeof body === 'object' && 'pipe' in body) exchange.isTimed = false
     const bytes = typeof body === 'string' ? body.length : 0
     const fits = bytes <= SMALL_RESPONSE_BYTES || connection.chargeResponse(exchange, bytes)
     void send(reply, fits ? result : memoryLimitResponse())

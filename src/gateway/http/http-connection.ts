@@ -1,7 +1,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
+import type { HttpRoute } from '../../endpoint/http-route.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { REQUEST_UNITS, UNIT_BYTES } from '../admission/fair-queue.ts'
+import { CLIENT_CLOSED_STATUS, type HttpRequestStats } from './request-stats.ts'
 
 /** The most requests that a client may send on a connection without waiting for responses. */
 const PIPELINED_REQUESTS_MAX = 100
@@ -29,6 +31,12 @@ export interface HttpExchange {
   rawBody?: Buffer
   /** False if the request exceeded the memory limit. Its body is then discarded. */
   readonly isAdmitted: boolean
+  /** The monotonic time at which the headers were parsed. */
+  readonly receivedMs: number
+  /** Null until the request has been routed. */
+  route: HttpRoute | null
+  /** False for a long poll or a stream, whose duration depends on the client. */
+  isTimed: boolean
 }
 
 const NO_INPUT: readonly (Buffer | null)[] = []
@@ -48,6 +56,7 @@ export class HttpConnection {
   /** The exchanges whose response has not been sent completely, in request order. */
   readonly pendingExchanges: HttpExchange[] = []
   readonly #socket: Socket
+  readonly #stats: HttpRequestStats
   readonly #start: (exchange: HttpExchange) => void
   /** The number of exchanges at the end of `pendingExchanges` that have not been submitted to a queue yet. */
   #unqueuedCount = 0
@@ -63,8 +72,14 @@ export class HttpConnection {
    * Creates the request scheduling state of one HTTP connection.
    * @param start Starts a request, in a time slice of the user. It must eventually call `startNext`.
    */
-  constructor(socket: Socket, slot: ClientSlot, start: (exchange: HttpExchange) => void) {
+  constructor(
+    socket: Socket,
+    slot: ClientSlot,
+    stats: HttpRequestStats,
+    start: (exchange: HttpExchange) => void,
+  ) {
     this.#socket = socket
+    this.#stats = stats
     this.#start = start
     this.slot = slot
     slot.close = () => socket.destroy()
@@ -122,7 +137,7 @@ export class HttpConnection {
    * Queues a request whose headers have arrived. Closes the connection if pipelined requests exceed a limit.
    */
   receive(request: IncomingMessage, response: ServerResponse, bodyBytesMax: number): void {
-    const { errorBoundary } = this.slot.endpoint
+    const { errorBoundary, admission } = this.slot.endpoint
     errorBoundary.guard(request, this.slot)
     errorBoundary.guard(response, this.slot)
     const bodyBytes = Math.min(Number(request.headers['content-length'] ?? 0), bodyBytesMax)
@@ -133,7 +148,17 @@ export class HttpConnection {
       this.#abort(isAdmitted ? 'pipelined requests per connection' : MEMORY_LIMIT_NAME)
       return
     }
-    const exchange = { connection: this, request, response, bodyBytes, chargedBytes: 0, isAdmitted }
+    const exchange: HttpExchange = {
+      connection: this,
+      request,
+      response,
+      bodyBytes,
+      chargedBytes: 0,
+      isAdmitted,
+      receivedMs: admission.environment.monotonicMs(),
+      route: null,
+      isTimed: true,
+    }
     if (isAdmitted) this.chargeMemory(exchange, bytes)
     else request.resume()
     this.pendingExchanges.push(exchange)
@@ -215,6 +240,15 @@ export class HttpConnection {
     this.pendingExchanges.splice(index, 1)
     this.slot.add(-exchange.chargedBytes)
     this.#idleSince = ++idleSequence
+    this.#record(exchange)
+  }
+
+  #record({ route, response, receivedMs, isTimed }: HttpExchange): void {
+    const durations = this.#stats.count(
+      route,
+      response.headersSent ? response.statusCode : CLIENT_CLOSED_STATUS,
+    )
+    if (isTimed) durations.record(this.slot.endpoint.admission.environment.monotonicMs() - receivedMs)
   }
 
   #abort(limit: string): void {
@@ -228,9 +262,10 @@ export class HttpConnection {
   #onClose(): void {
     this.#unqueuedCount = 0
     // Node notifies only the response that was next to be sent.
-    for (const { response } of this.pendingExchanges.splice(0)) {
-      response.destroy()
-      response.emit('close')
+    for (const exchange of this.pendingExchanges.splice(0)) {
+      this.#record(exchange)
+      exchange.response.destroy()
+      exchange.response.emit('close')
     }
   }
 }

@@ -16,6 +16,7 @@ import type { HttpRoutes } from './http-routes.ts'
 import { loadRouter } from './load-router.ts'
 import { OriginGuard } from './origin-guard.ts'
 import { gatewayProblemResponse, limitReachedResponse } from './problem.ts'
+import { HttpRequestStats } from './request-stats.ts'
 import { RevocationMonitor } from './revocation-monitor.ts'
 import { internalErrorResponse, SECURITY_HEADERS, serveRoute } from './serve-route.ts'
 
@@ -38,6 +39,8 @@ export interface HttpListenerOptions extends SocketListenerOptions {
   readonly publicOrigins?: readonly string[]
   /** Whether to reject changes from browsers. */
   readonly isConsoleReadOnly?: boolean
+  /** Receives the status and duration of each request. */
+  readonly stats?: HttpRequestStats
 }
 
 const KEEP_ALIVE_MS = 75_000
@@ -61,12 +64,14 @@ export class HttpListener {
   readonly #authentication: HttpAuthentication
   readonly #originGuard: OriginGuard
   readonly #revocationMonitor: RevocationMonitor
+  readonly #stats: HttpRequestStats
   #router: FastifyRouter | null = null
   #loading: Promise<FastifyRouter> | null = null
   #isClosing = false
 
   private constructor(options: HttpListenerOptions) {
     this.#options = options
+    this.#stats = options.stats ?? new HttpRequestStats()
     this.#directRoutes = new Map(
       [...options.routes].filter((route) => route.isPlain).map((route) => [route.path, route]),
     )
@@ -197,7 +202,7 @@ export class HttpListener {
       return
     }
     if (certificateUser !== null) this.#authentication.setCertificateUser(socket, certificateUser)
-    this.#connections.set(socket, new HttpConnection(socket, slot, this.#start))
+    this.#connections.set(socket, new HttpConnection(socket, slot, this.#stats, this.#start))
     socket.once('close', () => this.#connections.delete(socket))
     for (const handler of this.#connectionHandlers) handler.call(this.#server, socket)
     // Node pauses its parser while responses are backed up, and fails the request with "Parse Error: Paused"
@@ -216,6 +221,7 @@ export class HttpListener {
     if (this.#isClosing) disableKeepAlive(response)
     const { headers, method } = request
     const route = method === 'GET' || method === 'HEAD' ? this.#directRouteOf(pathOf(request)) : undefined
+    exchange.route = route ?? null
     const isPublic = route?.requires === 'nothing'
     const rejection = isPublic ? null : this.#originGuard.check(headers)
     const login =

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import type { MetricFamily } from '../../../src/broker/metrics/metric-family.ts'
+import { JOB_STATES } from '../../../src/extensions/jobs/state/job-commands.ts'
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
 import { webhooks } from '../../../src/extensions/webhooks/service.ts'
 import { ATTEMPT_STATES } from '../../../src/extensions/webhooks/worker/attempt-record.ts'
@@ -47,7 +48,8 @@ const LABEL_VALUES: Readonly<Record<string, readonly string[]>> = {
   file: ['log', 'journal', 'other'],
   api: Object.keys(API_TABLE),
   error: Object.keys(ERROR_CODES),
-  state: ['serving', 'waiting', ...ATTEMPT_STATES],
+  state: ['serving', ...JOB_STATES, ...ATTEMPT_STATES],
+  queue: ['__other'],
   status: ['active', 'paused', 'disabled'],
   job: ['millrace'],
 }
