@@ -48,6 +48,7 @@ function isError(value: unknown): value is Error {
 }
 
 function truncateStack(stack: string, message: string): string {
+  if (stack.length <= STACK_LENGTH_MAX) return stack
   const framesStart = Math.max(0, stack.indexOf('\n    at ', String(message).length))
   const heading = stack.slice(0, Math.min(framesStart, LINE_LENGTH_MAX))
   return (heading + stack.slice(framesStart)).slice(0, STACK_LENGTH_MAX)
