@@ -114,7 +114,7 @@ describe('millrace job worker', () => {
     // The renewal of the 30 s lease was sent after 10 s.
     environment.advance(12_500)
     expect(await advanceUntilSettled(environment, exitCode, { stepMs: 0 })).toBe(0)
-    expect([...new Set(requests)]).toEqual(['check', 'take', 'renew', 'fail'])
+    expect([...new Set(requests)]).toEqual(['check', 'take', 'renew', 'abandon'])
     close()
   })
 

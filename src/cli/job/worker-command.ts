@@ -7,6 +7,7 @@ import { PAYLOAD_BYTES_MAX, parseObject } from '../../../sdk/javascript/src/tran
 import { Transport } from '../../../sdk/javascript/src/transport/transport.ts'
 import { messageOf } from '../../base/errors.ts'
 import { extractRawJson } from '../../base/json-syntax.ts'
+import { sleep } from '../../base/timing.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -119,12 +120,14 @@ class ShellWorker {
 
   async #execute(job: LeasedJob, lost: AbortSignal): Promise<string | undefined> {
     const { run: command, lease, saveOutput } = this.#options
+    const { io } = this.#context
+    const graceMs = Math.min(lease * GRACE_FRACTION, GRACE_MS_MAX)
     let stdout = ''
     const collect = (text: string): void => {
       if (stdout.length <= PAYLOAD_BYTES_MAX) stdout += text
     }
     let stderr = Buffer.alloc(0)
-    const exited = runChildProcess(this.#context.io, {
+    const exited = runChildProcess(io, {
       command,
       variables: variablesOf(job),
       input: String(job.payload),
@@ -134,15 +137,18 @@ class ShellWorker {
       },
       stopped: this.#interrupted,
       lost,
-      graceMs: Math.min(lease * GRACE_FRACTION, GRACE_MS_MAX),
+      graceMs,
       stopGraceMs: STOP_GRACE_MS,
     })
     this.#processes.add(exited)
-    const code = await exited.finally(() => this.#processes.delete(exited))
+    // After SIGKILL the command can do no more work, so the SDK need not wait for its exit.
+    const killed = once(lost, 'abort').then(() => sleep(io.environment, graceMs))
+    const code = await Promise.race([exited.finally(() => this.#processes.delete(exited)), killed])
     if (code === 0) return saveOutput ? stdout.trimEnd() : undefined
     // An interrupt must not use an attempt, so wait until the stopping worker has released the job.
     if (this.#interrupted.aborted && !lost.aborted) await once(lost, 'abort')
-    throw commandError(code, String(stderr).trim())
+    lost.throwIfAborted()
+    throw commandError(Number(code), String(stderr).trim())
   }
 }
 
