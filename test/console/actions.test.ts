@@ -12,6 +12,7 @@ let api: AdminApi
 beforeAll(async () => {
   const settings = { 'egress.allowed.networks': '127.0.0.0/8' }
   api = await AdminApi.start({ isSecured: true, services: BUILT_IN_SERVICES, settings })
+  await api.call('PUT', '/v1/queues/jobs', {})
 })
 afterAll(() => api.stop())
 
@@ -169,6 +170,19 @@ test('shows a new secret even if its dialog was closed during the request', asyn
   await ui.see(/^whsec_/)
 })
 
+test('a user who may write to a queue can change its jobs, but cannot delete them or pause the queue', async () => {
+  await api.call('POST', '/v1/queues/jobs/jobs', { payload: 1 })
+  const rule = { principal: 'User:alice', type: 'queue', name: 'jobs' }
+  await api.call('POST', '/v1/access/rules', {
+    rules: ['read', 'write'].map((operation) => ({ ...rule, operation })),
+  })
+  const ui = await openPage('queues/jobs', 'alice')
+  await ui.page.getByTitle('You need the delete permission').getByText('Delete all').waitFor()
+  await ui.page.getByTitle('You need the alter permission').getByText('Pause').waitFor()
+  await ui.act('Cancel all')
+  await ui.see('1 job changed')
+})
+
 test('does not round a 64-bit number in a webhook filter', async () => {
   await api.call('PUT', '/v1/webhooks/filtered', WEBHOOK)
   const ui = await openPage('webhooks/filtered')
@@ -204,12 +218,20 @@ test('the CLI accepts the rarely used options of the forms', async () => {
     },
     'schedules/leased': {
       pattern: '@manually',
-      target: { worker: 'reports' },
+      target: { worker: 'jobs', payload: [1, { a: null }] },
       overlap: 'buffer_one',
       priority: 0,
       retry: { attempts: 2, delay_ms: 1_000 },
       deadline_ms: 60_000,
       dead_letter: 'failed',
+    },
+    'queues/full': {
+      retry: { jitter: 0.1, stalls: 2 },
+      timeout_ms: 30_000,
+      concurrency: 8,
+      group_concurrency: 2,
+      rate_limit: { limit: 100, window: '1m', algorithm: 'token_bucket', burst: 5 },
+      group_rate_limit: { limit: 10, window: '1s' },
     },
     'webhooks/full': {
       ...WEBHOOK,

@@ -63,6 +63,7 @@ const SETUP: readonly (readonly [method: string, path: string, body?: object])[]
   ['PUT', 'webhooks/crm', { url: 'http://127.0.0.1:1/', topics: ['orders'], starts_at: 'earliest' }],
   ['PUT', 'queues/emails', {}],
   ['POST', 'queues/emails/jobs', { payload: 'welcome' }],
+  ['PUT', 'queues/reports', {}],
   ['PUT', 'schedules/report', { pattern: '@yearly', target: { worker: 'reports' } }],
   ['POST', 'schedules/report/trigger'],
   ['PUT', 'limits/login', { limit: 5, window: '1h' }],

@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
-import type { LeasedJobs } from '../../sdk/javascript/src/generated/paths.ts'
+import type { EnqueuedJob, LeasedJobs, Queue } from '../../sdk/javascript/src/generated/paths.ts'
+import { BUILT_IN_SERVICES } from '../../src/broker/service-host/hosted-services.ts'
 import { scheduler } from '../../src/extensions/scheduler/service.ts'
 import { MARKUP, useBrowser } from '../support/browser/console-page.ts'
 import { runShownCommand } from '../support/browser/run-shown-command.ts'
@@ -20,8 +21,12 @@ test('creates a queue, follows a job through a failure and a retry, cancels jobs
   await ui.fill({ Name: 'emails', Attempts: '1' })
   await ui.audit('queue-create')
   await ui.submit()
-  await ui.act('Edit', { 'Keep finished jobs for': '2h' })
-  const settings = { retry: { attempts: 1 }, retention_ms: 7_200_000 }
+  await ui.act('Edit', { 'Keep finished jobs for': '2h', 'Rate limit': '100', 'Rate limit window': '1s' })
+  const settings = {
+    retry: { attempts: 1 },
+    retention_ms: 7_200_000,
+    rate_limit: { limit: 100, window: '1s' },
+  }
   expect((await api.call('GET', '/v1/queues/emails')).body).toMatchObject(settings)
 
   const command = await ui.act('Enqueue job', { Payload: '{"user":9007199254740993,"result":[1.0,{}]}' })
@@ -36,11 +41,137 @@ test('creates a queue, follows a job through a failure and a retry, cancels jobs
   await runShownCommand(api.brokers[0]!, command)
   await ui.click('emails')
   await ui.see('Jobs are waiting for a worker')
-  await ui.audit('queue')
+  await ui.see('{"user":9007199254740993,"result":[1.0,{}]}', ui.page.getByRole('table'))
+  await ui.act('Pause')
+  await ui.see('The queue is paused')
+  await ui.act('Resume')
+  await ui.see('Jobs are waiting for a worker')
   await ui.act('Cancel 1 job', {}, await ui.selectAll())
   await ui.see('Cancelled', ui.page.getByRole('table'))
   await ui.click('Job queues')
   await ui.audit('queues')
   await ui.act('Delete', { 'Type emails to confirm': 'emails' }, await ui.selectAll())
   await ui.see('No queues yet')
+})
+
+const TRACE_ID = '0af7651916cd43dd8448eb211c80319c'
+const FETCH_FAILURE = {
+  error: 'TypeError: fetch failed',
+  error_type: 'TypeError',
+  error_cause: 'Error: connect ECONNREFUSED 10.0.0.7:443',
+  error_stack: `TypeError: fetch failed\n    at sendEmail (/app/mailer.js:12:9)\n    at ${MARKUP}`,
+  progress: 40,
+  log: 'rendered the template',
+}
+
+/** Starts a broker whose queue `emails` has one failed job for each report. */
+async function startWithFailures(failures: readonly object[]) {
+  const api = await AdminApi.start({ services: BUILT_IN_SERVICES })
+  onTestFinished(() => api.stop())
+  const post = async <Body>(path: string, body: object) =>
+    (await api.call<Body>('POST', `/v1/queues/emails/${path}`, body)).body
+  await api.call('PUT', '/v1/queues/emails', { retry: { attempts: 1 } })
+  const traceparent = `00-${TRACE_ID}-b7ad6b7169203331-01`
+  await post('job-batches', {
+    jobs: failures.map((_, index) => ({
+      payload: { to: `user${index}@example.com` },
+      group: 'acme',
+      traceparent,
+    })),
+  })
+  const { jobs } = await post<LeasedJobs>('take', { owner: 'mailer-1', max_jobs: 1_000, lease_ms: 600_000 })
+  await post('reports', {
+    reports: jobs.map(({ id, token }, index) => ({ id, token, action: 'fail', ...failures[index] })),
+  })
+  const counts = async () => (await api.call<Queue>('GET', '/v1/queues/emails')).body.counts
+  return { api, post, counts, ids: jobs.map(({ id }) => id) }
+}
+
+test('leads from the overview to the cause of 600 failed jobs, and retries them although a response is lost', async () => {
+  const { api, counts } = await startWithFailures(Array(600).fill(FETCH_FAILURE))
+  const ui = await open(api.httpUrl)
+  await ui.see('600 failed jobs', ui.row('emails'))
+  await ui.click('emails')
+  await ui.see('600', ui.row('TypeError'))
+  await ui.click('TypeError: fetch failed')
+  for (const text of [
+    'ECONNREFUSED',
+    'mailer.js:12',
+    'rendered the template',
+    'mailer-1',
+    '40%',
+    'acme',
+    TRACE_ID,
+  ])
+    await ui.see(text)
+  await ui.audit('job-attempts')
+
+  await ui.click('emails')
+  let requestCount = 0
+  ui.allowFailures('network')
+  await ui.page.route('**/job-actions', async (route) => {
+    if (++requestCount === 1) return route.fetch().then(() => route.abort())
+    if (requestCount === 3) await ui.see('500 jobs changed so far')
+    await route.continue()
+  })
+  await ui.act('Retry these')
+  await ui.see('600 jobs changed')
+  expect(requestCount).toBe(3)
+  expect(await counts()).toMatchObject({ failed: 0, waiting: 600 })
+
+  ui.allowFailures(503)
+  await ui.page.route(/only=failing/, (route) =>
+    route.request().url().includes('/queues')
+      ? route.fulfill({ status: 503, json: { title: 'Unavailable' } })
+      : route.continue(),
+  )
+  await ui.goto('')
+  await ui.see('Unavailable')
+  expect(await ui.page.getByText('Nothing is failing').count()).toBe(0)
+})
+
+test('finds jobs by error type, text, ID and time, and changes only those that match', async () => {
+  const { api, post, counts, ids } = await startWithFailures([
+    FETCH_FAILURE,
+    FETCH_FAILURE,
+    { error: MARKUP },
+  ])
+  const delayed = await post<EnqueuedJob>('jobs', { payload: 'digest', delay_ms: 3_600_000 })
+  const blocked = await post<EnqueuedJob>('jobs', { payload: 'report', depends_on: [delayed.id] })
+  const ui = await open(api.httpUrl, 'queues/emails')
+  const expectJobs = (...expected: string[]) =>
+    expect
+      .poll(() => ui.page.getByRole('table', { name: 'Jobs' }).getByRole('link').allInnerTexts(), {
+        timeout: 30_000,
+      })
+      .toEqual(expected)
+  await expectJobs(blocked.id, delayed.id, ...ids.toReversed())
+  await ui.audit('queue')
+  await ui.click('(no type)')
+  await expectJobs(ids[2]!)
+  await runShownCommand(api.brokers[0]!, await ui.act('Retry all'))
+  await ui.click('Done')
+  expect(await counts()).toMatchObject({ failed: 2, waiting: 1 })
+
+  await ui.goto('queues/emails')
+  const emptyPage = { jobs: [], next: '0-99999999999999' }
+  await ui.page.route(/search=USER1/, (route) => route.fulfill({ json: emptyPage }), { times: 1 })
+  await ui.fill({ Search: 'USER1' }, ui.page)
+  await expectJobs(ids[1]!)
+  await ui.fill({ Search: ids[0]! }, ui.page)
+  await expectJobs(ids[0]!)
+  await ui.act('Delete all', { 'Type emails to confirm': 'emails' })
+  await ui.click('Done')
+  await ui.fill({ Search: '', 'Enqueued until (local time)': '2001-01-01T00:00' }, ui.page)
+  await ui.see('No matching jobs')
+
+  await ui.goto(`queues/emails/${blocked.id}`)
+  await ui.click(delayed.id)
+  await ui.see('"digest"')
+  await ui.act('Run job now')
+  expect(await counts()).toMatchObject({ failed: 1, waiting: 2, delayed: 0, blocked: 1 })
+  // A poll can arrive between the deletion and the navigation.
+  ui.allowFailures(404)
+  await ui.act('Delete job')
+  await ui.see('DependencyFailed')
 })

@@ -55,13 +55,21 @@ test('previews a pattern in its time zone, creates the schedule and its topic, a
 })
 
 test('changes the target in an edit, keeps the other settings, and backfills', async () => {
-  const { fixture, ui, put, read, cli } = await start()
+  const { fixture, api, ui, put, read, cli } = await start()
+  await api.PUT('/v1/queues/{queue}', { params: { path: { queue: 'reports' } }, body: {} })
   await fixture.request('PUT', '/shop', { url: `${fixture.receiver.url}/shop`, topics: ['jobs'] })
   const payload = { value: '{"id":9007199254740993}', headers: { note: `it's ${MARKUP}` } }
   const timing = { pattern: '0 0 1 1 *', start: '2020-01-01T01:00:00.5+01:00', jitter_ms: 1_234 }
-  await put('report', { ...timing, target: { worker: 'reports', ...payload }, retry: { attempts: 5 } })
+  await put('report', {
+    ...timing,
+    target: { worker: 'reports', payload: 1, headers: payload.headers },
+    retry: { attempts: 5 },
+  })
   await ui.goto('schedules/report')
-  const command = await ui.act('Edit', { 'Each run': 'webhook', Webhook: 'shop' })
+  await ui.click('Edit')
+  await ui.dialog.locator('summary', { hasText: 'Payload' }).click()
+  await ui.fill({ 'Each run': 'webhook', Webhook: 'shop', Value: payload.value })
+  const command = await ui.submit()
   const expected = {
     id: 'report',
     ...timing,
@@ -83,6 +91,7 @@ test('changes the target in an edit, keeps the other settings, and backfills', a
 
 test('explains a failed run, links its dependents, and deletes them in order', async () => {
   const { api, ui, put, read } = await start()
+  await api.PUT('/v1/queues/{queue}', { params: { path: { queue: 'etl' } }, body: {} })
   await put('extract', { target: { worker: 'etl' }, retry: { attempts: 1 } })
   await put('load', { depends_on: { all: [{ id: 'extract' }] } })
   await put('report', { depends_on: { all: [{ id: 'extract' }, { id: 'load' }] } })
@@ -95,11 +104,21 @@ test('explains a failed run, links its dependents, and deletes them in order', a
   expect((await read('notify')).depends_on).toEqual({ any: [{ id: 'extract', on: 'failure' }] })
   await ui.page.getByRole('link', { name: 'extract. Active' }).press('Enter')
   await ui.see('Worker queue etl')
+  ui.allowFailures(409)
+  await ui.click('Edit')
+  await ui.dialog.locator('summary', { hasText: 'Payload' }).click()
+  await ui.fill({ 'Worker queue': 'missing', Payload: '{"table":"orders"}' })
+  await ui.click('Save')
+  await ui.see(/queue.*missing/, ui.dialog.getByRole('alert'))
+  await ui.fill({ 'Worker queue': 'etl' })
+  await ui.submit()
+  await ui.see('{"table":"orders"}', ui.page.getByRole('region', { name: 'Settings' }))
   await ui.act('Run now')
   await ui.see('A run is waiting for a worker')
   const params = { path: { queue: 'etl' } }
   const { data } = await api.POST('/v1/queues/{queue}/take', { params, body: { owner: MARKUP } })
-  const { id, token } = data.jobs[0]!
+  const { id, token, payload } = data.jobs[0]!
+  expect(payload).toEqual({ table: 'orders' })
   await api.POST('/v1/queues/{queue}/reports', {
     params,
     body: { reports: [{ id, token, action: 'fail', error: `database timeout ${MARKUP}` }] },

@@ -41,6 +41,11 @@ export function hasStatus(error: unknown, status: number): boolean {
   return error instanceof HttpProblemError && error.status === status
 }
 
+/** Returns whether a request that failed with `error` can succeed if it is repeated. */
+export function isTemporary(error: unknown): boolean {
+  return !(error instanceof HttpProblemError) || error.status >= 429
+}
+
 /** Returns the text to show for a failed request or an invalid input. */
 export function errorMessage(error: unknown): string {
   if (error instanceof HttpProblemError) return error.detail ? error.message : error.title

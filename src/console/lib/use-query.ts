@@ -1,9 +1,8 @@
 import { signal } from '@preact/signals'
 import { useEffect, useState } from 'preact/hooks'
-import { HttpProblemError } from '../../../sdk/javascript/src/client.ts'
 import type { Paths } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { PathWith, RequestInput } from '../../../sdk/javascript/src/http-client.ts'
-import { api } from './api.ts'
+import { api, isTemporary } from './api.ts'
 
 const REFRESH_MS = 3_000
 const TIMEOUT_MS = 20_000
@@ -54,9 +53,12 @@ export function useQuery<Data>(
       } catch (cause) {
         if (signal.aborted) return
         const error = timeout.aborted ? new Error('The broker did not respond in time.') : cause
-        const isTemporary = !(error instanceof HttpProblemError) || error.status >= 429
-        setState((last) => ({ id, error, data: isTemporary && last.id === id ? last.data : undefined }))
-        if (isTemporary) timer = setTimeout(poll, REFRESH_MS)
+        setState((last) => ({
+          id,
+          error,
+          data: isTemporary(error) && last.id === id ? last.data : undefined,
+        }))
+        if (isTemporary(error)) timer = setTimeout(poll, REFRESH_MS)
       }
     }
     return () => {

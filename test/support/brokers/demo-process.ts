@@ -15,7 +15,7 @@ export const DEMO_PAGES = [
   ['webhooks', 'webhooks', 'warehouse'],
   ['webhook', 'webhooks/crm-sync', 'API v1 was retired'],
   ['queues', 'queues', 'thumbnails'],
-  ['queue', 'queues/emails', 'worker-1'],
+  ['queue', 'queues/emails', '@example.com'],
   ['schedules', 'schedules', 'daily-summary'],
   ['schedule', 'schedules/sync-exchange-rates', 'the API key has expired'],
   ['limit', 'limits/api', 'bruno'],

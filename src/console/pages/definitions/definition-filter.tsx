@@ -2,13 +2,13 @@ import { bindParameter, parameter } from '../../lib/router.ts'
 import { Segmented } from '../../ui/fields.tsx'
 import { Filter, listParameters } from '../../ui/table.tsx'
 
-/** Returns the query of a webhook or schedule list for the state of `DefinitionFilter`. */
+/** Returns the query of a webhook, schedule or queue list for the state of `DefinitionFilter`. */
 export function definitionQuery() {
   const { filter: prefix, ...page } = listParameters()
   return { prefix, ...page, ...(parameter('only') === 'failing' && { only: 'failing' as const }) }
 }
 
-/** The controls that filter webhooks or schedules by name and health. */
+/** The controls that filter webhooks, schedules or queues by name and health. */
 export function DefinitionFilter() {
   return (
     <div class="toolbar">

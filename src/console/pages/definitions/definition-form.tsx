@@ -190,7 +190,7 @@ export function flagsOf(
   return Object.fromEntries(
     used.map(({ flag, path, codec = TEXT }) => {
       const value = codec.parse(texts[path]!)
-      return [flag, Array.isArray(value) ? value : texts[path]]
+      return [flag, Array.isArray(value) && codec !== JSON_VALUE ? value : texts[path]]
     }),
   )
 }

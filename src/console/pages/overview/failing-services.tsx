@@ -1,6 +1,7 @@
 import type { Schedule, Webhook } from '../../../../sdk/javascript/src/client.ts'
+import type { Queue } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
-import { formatNumber } from '../../lib/format.ts'
+import { formatCount, formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { Card } from '../../ui/layout.tsx'
@@ -9,22 +10,22 @@ import { LoadedTable } from '../../ui/table.tsx'
 
 const PER_KIND_MAX = 4
 const ERROR_LENGTH_MAX = 120
-const SECTIONS = { Webhook: 'webhooks', Schedule: 'schedules' }
+const SECTIONS = { Queue: 'queues', Webhook: 'webhooks', Schedule: 'schedules' }
 
-/** The webhooks and schedules that fail, each with the reason. */
+/** The job queues, webhooks and schedules that fail, each with the reason. */
 export function FailingServices() {
   const query = useQuery([], loadFailures, { refreshMs: 5_000 })
   return (
     <Card
-      title="Failing webhooks and schedules"
-      description={query.data?.isPartial && 'The Webhooks and Schedules pages list the rest.'}
+      title="Failing queues, webhooks and schedules"
+      description={query.data?.isPartial && 'The Job queues, Webhooks and Schedules pages list the rest.'}
     >
       <LoadedTable
         label="Failures"
         query={query}
         rows={({ failures }) => failures}
         rowKey={({ kind, id }) => `${kind} ${id}`}
-        empty={<Empty title="Nothing is failing" />}
+        empty={<Empty title={query.error ? 'The current state is unknown' : 'Nothing is failing'} />}
         columns={[
           { header: 'Name', cell: ({ kind, id }) => <a href={href([SECTIONS[kind], id])}>{id}</a> },
           { header: 'Kind', cell: ({ kind }) => <Badge tone="bad">{kind}</Badge> },
@@ -37,11 +38,13 @@ export function FailingServices() {
 
 async function loadFailures(signal: AbortSignal) {
   const params = { query: { only: 'failing', limit: PER_KIND_MAX } } as const
-  const [{ data: webhooks }, { data: schedules }] = await Promise.all([
+  const [{ data: queues }, { data: webhooks }, { data: schedules }] = await Promise.all([
+    api.GET('/v1/queues', { params, signal }),
     api.GET('/v1/webhooks', { params, signal }),
     api.GET('/v1/schedules', { params, signal }),
   ])
   const failures = [
+    ...queues.queues.map((each) => ({ kind: 'Queue', id: each.name, problem: queueProblem(each) }) as const),
     ...webhooks.webhooks.map(
       (each) => ({ kind: 'Webhook', id: each.id, problem: webhookProblem(each) }) as const,
     ),
@@ -49,7 +52,17 @@ async function loadFailures(signal: AbortSignal) {
       (each) => ({ kind: 'Schedule', id: each.id, problem: scheduleProblem(each) }) as const,
     ),
   ]
-  return { data: { failures, isPartial: webhooks.next !== null || schedules.next !== null } }
+  return { data: { failures, isPartial: [queues, webhooks, schedules].some(({ next }) => next !== null) } }
+}
+
+function queueProblem({ counts, status }: Queue): string {
+  const waiting = `${formatCount(counts.waiting, 'waiting job')} and ${formatCount(status.workers, 'worker')}`
+  return [
+    counts.failed > 0 && formatCount(counts.failed, 'failed job'),
+    status.stalled && `Stalled with ${waiting}`,
+  ]
+    .filter(Boolean)
+    .join('. ')
 }
 
 function webhookProblem({ state }: Webhook): string {

@@ -58,11 +58,11 @@ function Overview() {
           </>
         )}
       </Stats>
-      {seesCluster && <TrafficCharts rates={rates} />}
       <div class="columns">
-        <LargestLags />
         <FailingServices />
+        <LargestLags />
       </div>
+      {seesCluster && <TrafficCharts rates={rates} />}
       {seesCluster && <Brokers rates={rates.data} />}
     </Page>
   )

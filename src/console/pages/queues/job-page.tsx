@@ -1,12 +1,23 @@
-import type { Job } from '../../../../sdk/javascript/src/generated/paths.ts'
+import type { Job, JobAttempt } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
+import { formatDuration } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { Card, Page, Properties } from '../../ui/layout.tsx'
-import { Loaded } from '../../ui/status.tsx'
+import { Badge, Loaded } from '../../ui/status.tsx'
+import { Table } from '../../ui/table.tsx'
 import { Code, memberJson, Time } from '../../ui/values.tsx'
 import { JobChanges } from './job-actions.tsx'
 import { JobStatus } from './job-status.tsx'
+
+const OUTCOMES = {
+  running: ['Running', 'info'],
+  completed: ['Completed', 'good'],
+  failed: ['Failed', 'bad'],
+  'timed-out': ['Timed out', 'bad'],
+  'lease-lost': ['Lease lost', 'warning'],
+  cancelled: ['Cancelled', 'neutral'],
+} as const
 
 /** Loads a job, with its payload and result as JSON text. */
 async function load(queue: string, id: string, signal: AbortSignal) {
@@ -16,7 +27,7 @@ async function load(queue: string, id: string, signal: AbortSignal) {
   return { data: { ...job, payload: memberJson(text, 'payload'), result: memberJson(text, 'result') } }
 }
 
-/** The page of one job, with its payload and outcome. */
+/** The page of one job, with its payload, attempts and outcome. */
 export function JobPage({ queue, id }: { readonly queue: string; readonly id: string }) {
   const query = useQuery([queue, id], (signal) => load(queue, id, signal), { refreshMs: 2_000 })
   return (
@@ -34,7 +45,7 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
           <>
             {job.error && (
               <Card title="Last error">
-                <Code label="error" text={job.error} />
+                <AttemptDetails {...job.attempts.findLast(({ ended_at }) => ended_at)} error={job.error} />
               </Card>
             )}
             <div class="columns">
@@ -47,21 +58,90 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
                 </Card>
               )}
             </div>
-            <Card title="Details">
-              <Properties
-                of={{
-                  Attempts: job.attempt,
-                  Priority: job.priority,
-                  Worker: job.owner,
-                  Enqueued: <Time value={job.enqueued_at} withMs />,
-                  Due: job.due_at && <Time value={job.due_at} withMs />,
-                  Ended: job.ended_at && <Time value={job.ended_at} withMs />,
-                }}
-              />
-            </Card>
+            {job.attempts.length > 0 && <Attempts attempts={job.attempts} />}
+            <Details job={job} />
           </>
         )}
       </Loaded>
     </Page>
+  )
+}
+
+function Details({ job }: { readonly job: Job }) {
+  return (
+    <Card title="Details">
+      <Properties
+        of={{
+          Attempts: job.attempt,
+          Priority: job.priority,
+          Group: job.group,
+          'Timeout per attempt': job.timeout_ms && formatDuration(job.timeout_ms),
+          'Depends on': job.depends_on?.length ? (
+            <div class="row">
+              {job.depends_on.map((each) => (
+                <a key={each} href={href(['queues', job.queue, each])}>
+                  {each}
+                </a>
+              ))}
+            </div>
+          ) : null,
+          'Trace ID': job.traceparent && <span class="mono">{job.traceparent.split('-')[1]}</span>,
+          Worker: job.owner,
+          Enqueued: <Time value={job.enqueued_at} withMs />,
+          Due: job.due_at && <Time value={job.due_at} withMs />,
+          Ended: job.ended_at && <Time value={job.ended_at} withMs />,
+        }}
+      />
+    </Card>
+  )
+}
+
+function Attempts({ attempts }: { readonly attempts: readonly JobAttempt[] }) {
+  return (
+    <Card title="Attempts" description="The last 10 attempts. Click one to see its error and log.">
+      <Table
+        label="Attempts"
+        rows={attempts.toReversed()}
+        rowKey={({ attempt, started_at: startedAt }) => `attempt ${attempt} at ${startedAt}`}
+        details={(attempt) => <AttemptDetails {...attempt} />}
+        columns={[
+          { header: 'Attempt', kind: 'number', cell: ({ attempt }) => attempt },
+          {
+            header: 'Outcome',
+            cell: ({ outcome }) => <Badge tone={OUTCOMES[outcome][1]}>{OUTCOMES[outcome][0]}</Badge>,
+          },
+          { header: 'Worker', cell: ({ owner }) => owner || null },
+          { header: 'Started', cell: (attempt) => <Time value={attempt.started_at} /> },
+          {
+            header: 'Duration',
+            kind: 'number',
+            cell: ({ started_at: start, ended_at: end }) =>
+              end && formatDuration(Date.parse(end) - Date.parse(start)),
+          },
+          {
+            header: 'Progress',
+            kind: 'number',
+            cell: ({ progress }) => (progress === null ? null : `${Math.floor(progress)}%`),
+          },
+          { header: 'Error', kind: 'fill', cell: ({ error }) => error },
+        ]}
+      />
+    </Card>
+  )
+}
+
+function AttemptDetails(attempt: Partial<JobAttempt>) {
+  const code = (label: string, text?: string | null) => text && <Code label={label} text={text} />
+  return (
+    <Properties
+      of={{
+        Ended: attempt.ended_at && <Time value={attempt.ended_at} withMs />,
+        Type: attempt.error_type,
+        Message: code('error', attempt.error),
+        Cause: code('cause', attempt.error_cause),
+        Stack: code('stack', attempt.error_stack),
+        Log: code('log', attempt.log) || 'None',
+      }}
+    />
   )
 }

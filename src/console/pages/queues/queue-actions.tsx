@@ -9,14 +9,39 @@ import { TextField } from '../../ui/fields.tsx'
 import {
   applyTexts,
   DURATION,
+  type Field,
   type FieldRows,
   Fields,
   flagsOf,
   NUMBER,
   RETRY_FIELDS,
+  settingsOf,
   type Texts,
   textsOf,
 } from '../definitions/definition-form.tsx'
+
+/** Returns the fields of the queue's rate limit, or of the rate limit of each group. */
+function rateFields(path: string, label: string): Field[] {
+  const when = (texts: Texts) => texts[`${path}.limit`] !== ''
+  return [
+    { path: `${path}.limit`, label, codec: NUMBER, hint: 'Attempts that can start per window.' },
+    { path: `${path}.window`, label: `${label} window`, required: true, hint: 'Such as 1s or 1m.', when },
+    { path: `${path}.algorithm`, label: `${label} algorithm`, options: ALGORITHMS, when },
+    {
+      path: `${path}.burst`,
+      label: `${label} burst`,
+      codec: NUMBER,
+      when: (texts) => when(texts) && texts[`${path}.algorithm`]!.endsWith('bucket'),
+    },
+  ]
+}
+
+const ALGORITHMS = {
+  '': 'Sliding window',
+  fixed_window: 'Fixed window',
+  token_bucket: 'Token bucket',
+  leaky_bucket: 'Leaky bucket',
+}
 
 const ROWS: FieldRows = [
   [
@@ -28,7 +53,33 @@ const ROWS: FieldRows = [
       codec: DURATION,
       placeholder: '1h',
     },
+    {
+      path: 'retry.jitter',
+      label: 'Retry jitter (0 to 1)',
+      codec: NUMBER,
+      placeholder: '0.5',
+    },
   ],
+  [
+    { path: 'timeout_ms', label: 'Timeout per attempt', flag: 'timeout', codec: DURATION },
+    {
+      path: 'retry.stalls',
+      label: 'Lost leases to allow',
+      codec: NUMBER,
+      placeholder: '1',
+      hint: 'These use no attempt.',
+    },
+    {
+      path: 'concurrency',
+      label: 'Concurrency',
+      flag: 'concurrency',
+      codec: NUMBER,
+      hint: 'Across all workers.',
+    },
+    { path: 'group_concurrency', label: 'Group concurrency', flag: 'group-concurrency', codec: NUMBER },
+  ],
+  rateFields('rate_limit', 'Rate limit'),
+  rateFields('group_rate_limit', 'Group rate limit'),
   [
     {
       path: 'retention_ms',
@@ -65,10 +116,31 @@ const ROWS: FieldRows = [
 /** The settings of a queue. Each placeholder is the broker's default. */
 export const QUEUE_FIELDS = ROWS.flat()
 
+/** Returns the `queue set` command for a form. A comment names the settings for which the CLI has no option. */
+function setCommand(texts: Texts, settings: QueueSettings): string {
+  const rate = (limit: QueueSettings['rate_limit']) => limit && `${limit.limit}/${limit.window}`
+  const command = cliCommand('queue set', [texts['queue']!], {
+    ...flagsOf(
+      QUEUE_FIELDS.filter(({ flag }) => flag),
+      texts,
+      settings,
+    ),
+    'rate-limit': rate(settings.rate_limit),
+    'group-rate-limit': rate(settings.group_rate_limit),
+  })
+  const omitted = Object.keys(
+    settingsOf(
+      QUEUE_FIELDS.filter(({ flag, path }) => !flag && !/limit\.(limit|window)$/.test(path)),
+      settings,
+    ),
+  )
+  return omitted.length === 0 ? command : `# The CLI uses the default for: ${omitted.join(', ')}\n${command}`
+}
+
 /** The button that creates a queue, or edits `saved`. */
 export function SaveQueue({ saved }: { readonly saved?: Saved<Queue> }) {
   const name = saved?.definition.name ?? ''
-  const build = (texts: Texts) => applyTexts<QueueSettings>(QUEUE_FIELDS, texts, {})
+  const build = (texts: Texts) => applyTexts<QueueSettings>(QUEUE_FIELDS, texts, saved?.definition ?? {})
   return (
     <Action<Texts, { data: Queue }>
       {...(saved
@@ -83,9 +155,7 @@ export function SaveQueue({ saved }: { readonly saved?: Saved<Queue> }) {
           <Fields rows={ROWS} form={form} />
         </>
       )}
-      command={(texts) =>
-        cliCommand('queue set', [texts['queue']!], { ...flagsOf(QUEUE_FIELDS, texts, build(texts)) })
-      }
+      command={(texts) => setCommand(texts, build(texts))}
       submit={(texts, header) =>
         api.PUT('/v1/queues/{queue}', {
           params: { path: { queue: texts['queue']! }, header: { ...header, ...precondition(saved) } },
@@ -94,6 +164,30 @@ export function SaveQueue({ saved }: { readonly saved?: Saved<Queue> }) {
       }
       success="Queue saved"
       onDone={(_, { data }) => saved || navigate(['queues', data.name])}
+    />
+  )
+}
+
+/** The button that pauses a queue, or resumes it if it is paused. */
+export function PauseQueue({ queue: { name, status } }: { readonly queue: Queue }) {
+  const [verb, label, effect] = status.paused
+    ? (['resume', 'Resume', 'Workers receive the waiting jobs and schedule runs again.'] as const)
+    : ([
+        'pause',
+        'Pause',
+        'No job or schedule run starts. Running jobs continue, and you can still enqueue.',
+      ] as const)
+  return (
+    <Action
+      label={label}
+      title={`${label} ${name}`}
+      description={effect}
+      permission={['alter', 'queue', name]}
+      command={() => cliCommand(`queue ${verb}`, [name])}
+      submit={(_, header) =>
+        api.POST(`/v1/queues/{queue}/${verb}`, { params: { path: { queue: name }, header } })
+      }
+      success={`${label}d ${name}`}
     />
   )
 }

@@ -1,23 +1,22 @@
 import type { Queue } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
-import { formatNumber } from '../../lib/format.ts'
-import { bindParameter, href, parameter } from '../../lib/router.ts'
-import { useGet, useQuery } from '../../lib/use-query.ts'
+import { formatCount, formatDuration, formatNumber } from '../../lib/format.ts'
+import { href } from '../../lib/router.ts'
+import { useQuery } from '../../lib/use-query.ts'
 import { withVersion } from '../../lib/versions.ts'
-import { Segmented } from '../../ui/fields.tsx'
 import { Card, Page, Properties, Stat, Stats, Tabs } from '../../ui/layout.tsx'
 import { Requires } from '../../ui/requires.tsx'
-import { Empty, Loaded, Notice } from '../../ui/status.tsx'
-import { listParameters, PagedTable } from '../../ui/table.tsx'
-import { Code, Time } from '../../ui/values.tsx'
+import { Loaded, Notice } from '../../ui/status.tsx'
+import { Code } from '../../ui/values.tsx'
 import { settingsOf } from '../definitions/definition-form.tsx'
-import { EnqueueJob, JobChanges } from './job-actions.tsx'
-import { JOB_STATES, JobStatus, STATE_LABELS } from './job-status.tsx'
-import { DeleteQueues, QUEUE_FIELDS, SaveQueue } from './queue-actions.tsx'
+import { EnqueueJob } from './job-actions.tsx'
+import { ErrorGroups, JobList } from './job-list.tsx'
+import { JOB_STATES, QueueStatus, STATE_LABELS } from './job-status.tsx'
+import { DeleteQueues, PauseQueue, QUEUE_FIELDS, SaveQueue } from './queue-actions.tsx'
 
 const DEFAULT_SETTINGS = Object.fromEntries(
-  QUEUE_FIELDS.map(({ label, placeholder = 'None' }) => [label, `${placeholder} (default)`]),
+  QUEUE_FIELDS.map(({ label, when, placeholder = 'None' }) => [label, !when && `${placeholder} (default)`]),
 )
 
 /** The page of one queue, with its jobs and settings. */
@@ -29,10 +28,13 @@ export function QueuePage({ queue }: { readonly queue: string }) {
     <Page
       title={queue}
       parents={[['Job queues', href(['queues'])]]}
+      status={query.data && <QueueStatus queue={query.data.definition} />}
+      description={query.data && describeActivity(query.data.definition)}
       actions={
         query.data && (
           <>
             <EnqueueJob queue={queue} />
+            <PauseQueue queue={query.data.definition} />
             <SaveQueue saved={query.data} />
             <DeleteQueues names={[queue]} />
           </>
@@ -47,6 +49,7 @@ export function QueuePage({ queue }: { readonly queue: string }) {
               tabs={{
                 Jobs: (
                   <Requires permission={['read', 'queue', queue]}>
+                    {definition.counts.failed > 0 && <ErrorGroups queue={queue} />}
                     <JobList queue={queue} />
                   </Requires>
                 ),
@@ -70,7 +73,13 @@ export function QueuePage({ queue }: { readonly queue: string }) {
   )
 }
 
-function Summary({ queue: { name, counts, blocked_reason: blockedReason } }: { readonly queue: Queue }) {
+function describeActivity({ status: { workers, oldest_waiting_ms: ageMs } }: Queue): string {
+  const oldest = ageMs === null ? '' : ` · The oldest job has waited for ${formatDuration(ageMs)}`
+  return formatCount(workers, 'worker') + oldest
+}
+
+function Summary({ queue }: { readonly queue: Queue }) {
+  const { name, counts, status, blocked_reason: blockedReason } = queue
   return (
     <>
       {blockedReason && (
@@ -78,8 +87,18 @@ function Summary({ queue: { name, counts, blocked_reason: blockedReason } }: { r
           {blockedReason}
         </Notice>
       )}
-      {counts.waiting > 0 && counts.running === 0 && (
-        <Notice tone="warning" title="Jobs are waiting for a worker">
+      {status.paused && (
+        <Notice tone="warning" title="The queue is paused">
+          No job or schedule run starts until you resume the queue.
+        </Notice>
+      )}
+      {status.stalled && status.workers > 0 && (
+        <Notice tone="bad" title="Jobs are waiting, but none has started recently">
+          Check whether the running jobs hang. To end such jobs automatically, set a timeout.
+        </Notice>
+      )}
+      {counts.waiting > 0 && status.workers === 0 && !status.paused && (
+        <Notice tone={status.stalled ? 'bad' : 'warning'} title="Jobs are waiting for a worker">
           <p>Start a worker with an SDK, or run:</p>
           <Code label="worker command" text={cliCommand('job worker', [name], { run: './job.sh' })} />
         </Notice>
@@ -94,42 +113,6 @@ function Summary({ queue: { name, counts, blocked_reason: blockedReason } }: { r
           />
         ))}
       </Stats>
-    </>
-  )
-}
-
-function JobList({ queue }: { readonly queue: string }) {
-  const { cursor, limit } = listParameters()
-  const state = JOB_STATES.find((each) => each === parameter('state'))
-  const params = { path: { queue }, query: { state, cursor, limit } }
-  const list = useGet('/v1/queues/{queue}/jobs', params)
-  return (
-    <>
-      <div class="toolbar">
-        <Segmented<string>
-          label="State"
-          options={{ '': 'All', ...STATE_LABELS }}
-          {...bindParameter('state')}
-        />
-      </div>
-      <PagedTable
-        label="Jobs"
-        query={list}
-        rows={({ jobs }) => jobs}
-        rowKey={({ id }) => id}
-        empty={<Empty title={state ? `No ${state} jobs` : 'No jobs'} />}
-        bulkActions={(rows) => <JobChanges queue={queue} jobs={rows} />}
-        columns={[
-          { header: 'Job', cell: ({ id }) => <a href={href(['queues', queue, id])}>{id}</a> },
-          { header: 'Status', cell: (job) => <JobStatus job={job} /> },
-          { header: 'Worker', kind: 'fill', cell: (job) => job.owner },
-          { header: 'Priority', kind: 'number', cell: (job) => job.priority },
-          { header: 'Attempts', kind: 'number', cell: (job) => job.attempt },
-          { header: 'Enqueued', cell: (job) => <Time value={job.enqueued_at} isRelative /> },
-          { header: 'Due', cell: (job) => job.due_at && <Time value={job.due_at} isRelative /> },
-          { header: 'Ended', cell: (job) => job.ended_at && <Time value={job.ended_at} isRelative /> },
-        ]}
-      />
     </>
   )
 }

@@ -1,14 +1,16 @@
 import { ListChecks } from 'lucide'
 import type { Queue } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
-import { formatNumber } from '../../lib/format.ts'
+import { formatDuration, formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
 import { useGet } from '../../lib/use-query.ts'
 import { Page } from '../../ui/layout.tsx'
-import { type Column, EmptyList, Filter, listParameters, PagedTable } from '../../ui/table.tsx'
+import { Empty } from '../../ui/status.tsx'
+import { type Column, EmptyList, PagedTable } from '../../ui/table.tsx'
+import { DefinitionFilter, definitionQuery } from '../definitions/definition-filter.tsx'
 import { JobPage } from './job-page.tsx'
-import { JOB_STATES, STATE_LABELS } from './job-status.tsx'
+import { JOB_STATES, QueueStatus, STATE_LABELS } from './job-status.tsx'
 import { DeleteQueues, SaveQueue } from './queue-actions.tsx'
 import { QueuePage } from './queue-page.tsx'
 
@@ -21,13 +23,16 @@ export const QUEUES_SECTION: Section = {
     if (!queue) return <QueueList />
     return id ? <JobPage queue={queue} id={id} /> : <QueuePage queue={queue} />
   },
-  async search(prefix, signal) {
-    const { data } = await api.GET('/v1/queues', { params: { query: { prefix, limit: 5 } }, signal })
-    return data.queues.map(({ name }) => name)
-  },
+  search: findQueues,
 }
 
-const COUNT_COLUMNS = JOB_STATES.map(
+/** Returns the first queue names that start with `prefix`. */
+export async function findQueues(prefix: string, signal: AbortSignal): Promise<string[]> {
+  const { data } = await api.GET('/v1/queues', { params: { query: { prefix, limit: 5 } }, signal })
+  return data.queues.map(({ name }) => name)
+}
+
+const COUNT_COLUMNS = JOB_STATES.filter((state) => state !== 'cancelled').map(
   (state): Column<Queue> => ({
     header: STATE_LABELS[state],
     kind: 'number',
@@ -41,8 +46,7 @@ const COUNT_COLUMNS = JOB_STATES.map(
 )
 
 function QueueList() {
-  const { filter: prefix, ...page } = listParameters()
-  const query = { prefix, ...page }
+  const query = definitionQuery()
   const list = useGet('/v1/queues', { query })
   return (
     <Page
@@ -50,16 +54,20 @@ function QueueList() {
       description="Background jobs that run on your workers, with retries."
       actions={<SaveQueue />}
     >
-      <Filter label="Filter by name prefix" />
+      <DefinitionFilter />
       <PagedTable
         label="Queues"
         query={list}
         rows={({ queues }) => queues}
         rowKey={({ name }) => name}
         empty={
-          <EmptyList title="No queues yet">
-            <p>Create a queue, then enqueue a job and start a worker.</p>
-          </EmptyList>
+          query.only ? (
+            <Empty title="No failing queues" />
+          ) : (
+            <EmptyList title="No queues yet">
+              <p>Create a queue, then enqueue a job and start a worker.</p>
+            </EmptyList>
+          )
         }
         bulkActions={(rows) => <DeleteQueues names={rows.map(({ name }) => name)} />}
         columns={[
@@ -67,6 +75,14 @@ function QueueList() {
             header: 'Name',
             kind: 'fill',
             cell: ({ name }) => <a href={href(['queues', name])}>{name}</a>,
+          },
+          { header: 'Status', cell: (queue) => <QueueStatus queue={queue} /> },
+          { header: 'Workers', kind: 'number', cell: ({ status }) => formatNumber(status.workers) },
+          {
+            header: 'Oldest waiting',
+            kind: 'number',
+            cell: ({ status: { oldest_waiting_ms: ageMs } }) =>
+              ageMs === null ? null : formatDuration(ageMs),
           },
           ...COUNT_COLUMNS,
         ]}

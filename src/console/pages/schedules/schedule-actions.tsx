@@ -10,6 +10,7 @@ import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
 import { Notice } from '../../ui/status.tsx'
 import { pipeJson } from '../definitions/definition-actions.tsx'
 import { applyTexts, Fields, flagsOf, type Texts, textsOf } from '../definitions/definition-form.tsx'
+import { findQueues } from '../queues/section.tsx'
 import { findTopics } from '../topics/topic-field.tsx'
 import { findWebhooks } from '../webhooks/section.tsx'
 import { CronParts, CronPreview, PRESETS } from './cron-editor.tsx'
@@ -87,8 +88,9 @@ async function createIfMissing(name: string): Promise<void> {
 
 function ScheduleForm({ form, isNew }: { readonly form: Form<Texts>; readonly isNew: boolean }) {
   const { values, bind, set } = form
-  const { trigger = '', pattern = '', kind, 'target.webhook': webhook = '' } = values
-  const suggestions = useSuggestions(kind === 'webhook' ? kind : null, webhook, findWebhooks) ?? []
+  const { trigger = '', pattern = '', kind = '' } = values
+  const find = kind === 'worker' ? findQueues : findWebhooks
+  const suggestions = useSuggestions(kind === 'topic' ? null : kind, values[`target.${kind}`]!, find) ?? []
   return (
     <>
       <div class="field-row">

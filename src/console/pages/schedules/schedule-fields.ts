@@ -3,6 +3,7 @@ import {
   DURATION,
   type Field,
   type FieldRows,
+  JSON_VALUE,
   listOf,
   NAMED_VALUES,
   NUMBER,
@@ -68,7 +69,7 @@ export const TARGET_FIELDS: readonly Field[] = [
     label: 'Worker queue',
     flag: 'worker',
     required: true,
-    hint: 'Your worker processes poll under this name.',
+    hint: 'The name of an existing job queue.',
     when: kindIs('worker'),
   },
 ]
@@ -76,7 +77,18 @@ export const TARGET_FIELDS: readonly Field[] = [
 /** The optional schedule fields, by heading. */
 export const FIELD_GROUPS: Readonly<Record<string, FieldRows>> = {
   Payload: [
-    [{ path: 'target.value', label: 'Value', flag: 'value', rows: 3 }],
+    [
+      { path: 'target.value', label: 'Value', flag: 'value', rows: 3, when: kindIs('topic', 'webhook') },
+      {
+        path: 'target.payload',
+        label: 'Payload',
+        flag: 'payload',
+        codec: JSON_VALUE,
+        rows: 3,
+        hint: "Any JSON value. The handler receives it like a job's payload.",
+        when: isLeased,
+      },
+    ],
     [
       { path: 'target.key', label: 'Key', flag: 'key', when: kindIs('topic', 'webhook') },
       { path: 'target.headers', label: 'Headers', codec: NAMED_VALUES, rows: 2, placeholder: 'name: value' },

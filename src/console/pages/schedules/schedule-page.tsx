@@ -97,7 +97,7 @@ export function Timing({ schedule }: Props) {
   )
 }
 
-/** The target of a schedule, with a link to its topic or webhook. */
+/** The target of a schedule, with a link to its topic, webhook or queue. */
 export function Target({ schedule }: Props) {
   const { topic, webhook, worker } = schedule.target
   if (topic)
@@ -112,7 +112,11 @@ export function Target({ schedule }: Props) {
         Calls <a href={href(['webhooks', webhook])}>{webhook}</a>
       </>
     )
-  return <>Worker queue {worker}</>
+  return (
+    <>
+      Worker queue <a href={href(['queues', worker!])}>{worker}</a>
+    </>
+  )
 }
 
 function Diagnosis({ schedule, runs }: HistoryProps) {

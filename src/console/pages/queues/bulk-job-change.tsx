@@ -1,0 +1,133 @@
+import { type Signal, useSignal } from '@preact/signals'
+import { useLayoutEffect } from 'preact/hooks'
+import type { BulkJobAction } from '../../../../sdk/javascript/src/generated/paths.ts'
+import { api, isTemporary } from '../../lib/api.ts'
+import type { IdempotencyHeader } from '../../lib/bulk.ts'
+import { cliCommand } from '../../lib/cli-command.ts'
+import { confirmationOf, formatCount } from '../../lib/format.ts'
+import { Action } from '../../ui/action.tsx'
+import { Properties } from '../../ui/layout.tsx'
+import { Bar, Notice } from '../../ui/status.tsx'
+import { Time } from '../../ui/values.tsx'
+import { CHANGES, type JobChangeName } from './job-actions.tsx'
+
+/** A step is sent this often, one second apart, which outlasts a failover. */
+const STEP_TRIES_MAX = 30
+
+/** The conditions that select jobs, all of which must hold. */
+export type JobFilter = Omit<BulkJobAction, 'action' | 'cursor'>
+
+/** The position of a bulk action. `total` estimates the number of jobs to scan. */
+const START = { cursor: '', changed: 0, skipped: 0, remaining: 0, total: 0 }
+type Progress = Signal<typeof START | null>
+
+interface Props {
+  readonly queue: string
+  readonly change: JobChangeName
+  readonly filter: JobFilter
+  /** Names the jobs on the button. */
+  readonly subject: string
+}
+
+/** The button that changes all jobs that match a filter. Closing its dialog stops after the current step. */
+export function BulkJobChange({ queue, change, filter, subject }: Props) {
+  const { label, states, effect, success } = CHANGES[change]
+  const { state, id, search, error_type: errorType, since, until } = filter
+  const progress: Progress = useSignal(null)
+  return (
+    <Action
+      label={label(subject)}
+      description={`${effect} This applies to all jobs that match, on every page:`}
+      {...(change === 'delete' && { variant: 'danger', confirmText: confirmationOf([queue], 'queue') })}
+      permission={[
+        ['read', 'queue', queue],
+        [change === 'delete' ? 'delete' : 'write', 'queue', queue],
+      ]}
+      disabledReason={
+        state && !states.includes(state) ? `This applies only to jobs that are ${states.join(' or ')}.` : null
+      }
+      fields={() => (
+        <>
+          <Properties
+            of={{
+              Queue: queue,
+              State: state ?? states.join(', '),
+              ID: id,
+              Contains: search,
+              'Error type': errorType === '' ? 'None' : errorType,
+              'Enqueued from': since && <Time value={since} />,
+              'Enqueued until': until && <Time value={until} />,
+            }}
+          />
+          <ProgressBar progress={progress} />
+        </>
+      )}
+      command={() =>
+        id
+          ? cliCommand(`job ${change}`, [queue, id])
+          : cliCommand(`job ${change}`, [queue], {
+              all: Object.keys(filter).length === 0,
+              state,
+              search,
+              // `cliCommand` omits an empty value, which would select every error type.
+              ...(errorType === '' ? { 'error-type=': true } : { 'error-type': errorType }),
+              since,
+              until,
+              yes: change === 'delete',
+            })
+      }
+      submit={(_, header) => runSteps(queue, { action: change, ...filter }, header, progress)}
+      success={success}
+      result={({ changed, skipped }) => (
+        <Notice tone={changed > 0 ? 'good' : 'info'} title={`${formatCount(changed, 'job')} changed`}>
+          {skipped > 0 && `Skipped ${formatCount(skipped, 'job')} whose state did not allow the change.`}
+        </Notice>
+      )}
+    />
+  )
+}
+
+function ProgressBar({ progress }: { readonly progress: Progress }) {
+  useLayoutEffect(
+    () => () => {
+      progress.value = null
+    },
+    [],
+  )
+  if (progress.value === null) return null
+  const { changed, remaining, total } = progress.value
+  return (
+    <div role="status">
+      <Bar label="Progress" fraction={1 - remaining / total} />
+      {formatCount(changed, 'job')} changed so far. If you close this dialog, the action stops.
+    </div>
+  )
+}
+
+/** Runs a bulk action to its end. After an error, another call continues with the step that failed. */
+async function runSteps(queue: string, action: BulkJobAction, header: IdempotencyHeader, progress: Progress) {
+  let last = progress.value ?? { ...START }
+  progress.value = last
+  for (let tryCount = 1; progress.value === last; tryCount++) {
+    try {
+      const { data } = await api.POST('/v1/queues/{queue}/job-actions', {
+        params: {
+          path: { queue },
+          header: { 'Idempotency-Key': `${header['Idempotency-Key']}-${last.cursor}` },
+        },
+        body: { ...action, cursor: last.cursor },
+      })
+      const isOpen = progress.value === last
+      const [changed, skipped] = [last.changed + data.changed, last.skipped + data.skipped]
+      if (data.next === null) return { changed, skipped }
+      const total = Math.max(last.total, changed + skipped + data.remaining)
+      last = { cursor: data.next, changed, skipped, remaining: data.remaining, total }
+      if (isOpen) progress.value = last
+      tryCount = 0
+    } catch (error) {
+      if (!isTemporary(error) || tryCount === STEP_TRIES_MAX) throw error
+      await new Promise((resolve) => setTimeout(resolve, 1_000))
+    }
+  }
+  throw new Error(`The action stopped after it changed ${formatCount(last.changed, 'job')}.`)
+}

@@ -1,0 +1,202 @@
+import { X } from 'lucide'
+import type { JobPage, ListedJob } from '../../../../sdk/javascript/src/generated/paths.ts'
+import { api } from '../../lib/api.ts'
+import { formatCount, formatNumber } from '../../lib/format.ts'
+import { bindParameter, href, parameter, setParameters } from '../../lib/router.ts'
+import { useGet, useQuery } from '../../lib/use-query.ts'
+import { Segmented, TextField, TimeField } from '../../ui/fields.tsx'
+import { Icon } from '../../ui/icon.tsx'
+import { Card } from '../../ui/layout.tsx'
+import { Empty, Notice } from '../../ui/status.tsx'
+import { type Column, LoadedTable, listParameters, PagedTable } from '../../ui/table.tsx'
+import { memberJson, splitJson, Time } from '../../ui/values.tsx'
+import { BulkJobChange, type JobFilter } from './bulk-job-change.tsx'
+import { CHANGE_NAMES, JobChanges } from './job-actions.tsx'
+import { JOB_STATES, JobStatus, STATE_LABELS } from './job-status.tsx'
+
+/** How long one page follows the cursor of a search before it shows what it has found. */
+const SEARCH_MS_MAX = 3_000
+const PREVIEW_LENGTH = 200
+const JOB_ID = /^\d+-[0-9a-z]+$/
+/** Stands for the empty error type, because a console URL has no empty parameters. */
+const NO_TYPE = '(no type)'
+
+/** A listed job whose payload is the start of its JSON text. */
+type Row = ListedJob & { readonly payload: string }
+
+/** The failed jobs of a queue, grouped by the type of their error. */
+export function ErrorGroups({ queue }: { readonly queue: string }) {
+  const query = useGet('/v1/queues/{queue}/job-errors', { path: { queue } })
+  const other = query.data?.other ?? 0
+  return (
+    <Card
+      title="Failed jobs by error"
+      description={other > 0 && `This table omits ${formatCount(other, 'failed job')}.`}
+    >
+      <LoadedTable
+        label="Errors"
+        query={query}
+        rows={({ errors }) => errors}
+        rowKey={({ error_type: type }) => type}
+        rowActions={({ error_type: type }) => (
+          <BulkJobChange
+            queue={queue}
+            change="retry"
+            filter={{ state: 'failed', error_type: type }}
+            subject="these"
+          />
+        )}
+        columns={[
+          {
+            header: 'Error type',
+            cell: ({ error_type: type }) => (
+              <a href={href(['queues', queue], { state: 'failed', error_type: type || NO_TYPE })}>
+                {type || NO_TYPE}
+              </a>
+            ),
+          },
+          { header: 'Jobs', kind: 'number', cell: ({ count }) => formatNumber(count) },
+          {
+            header: 'Latest error',
+            kind: 'fill',
+            cell: ({ job_id: id, error }) => (
+              <a href={href(['queues', queue, id])}>{error.slice(0, PREVIEW_LENGTH) || id}</a>
+            ),
+          },
+          { header: 'Last failure', cell: (group) => <Time value={group.failed_at} isRelative /> },
+        ]}
+      />
+    </Card>
+  )
+}
+
+/** The jobs of a queue, newest first, with filters and with the actions on all jobs that match them. */
+export function JobList({ queue }: { readonly queue: string }) {
+  const { cursor, limit } = listParameters()
+  const filter = currentFilter()
+  const list = useQuery(
+    [queue, filter, cursor],
+    async (signal) => {
+      const { search = '', ...rest } = filter
+      const byId =
+        JOB_ID.test(search) && (await findJobs(queue, { ...rest, id: search }, { cursor, limit }, signal))
+      return {
+        data: byId && byId.jobs.length > 0 ? byId : await findJobs(queue, filter, { cursor, limit }, signal),
+      }
+    },
+    // A text search reads the jobs from disk, so it is not polled.
+    filter.search ? { refreshMs: null, debounceMs: 250 } : {},
+  )
+  const { data } = list
+  return (
+    <>
+      <SearchFields />
+      <div class="toolbar">
+        <Segmented<string>
+          label="State"
+          options={{ '': 'All', ...STATE_LABELS }}
+          {...bindParameter('state')}
+        />
+        {filter.error_type !== undefined && (
+          <button
+            type="button"
+            title="Remove this filter"
+            onClick={() => setParameters({ error_type: '', cursor: '' })}
+          >
+            Error type: {parameter('error_type').slice(0, 20)} <Icon of={X} />
+          </button>
+        )}
+        {data && (data.jobs.length > 0 || data.next) && (
+          <fieldset class="row row-end" aria-label="All matching jobs">
+            {CHANGE_NAMES.map((change) => (
+              <BulkJobChange key={change} queue={queue} change={change} filter={data.filter} subject="all" />
+            ))}
+          </fieldset>
+        )}
+      </div>
+      {data?.next && data.jobs.length < limit && (
+        <Notice tone="neutral">Older jobs have not been searched yet. Click Next to continue.</Notice>
+      )}
+      <PagedTable
+        label="Jobs"
+        query={list}
+        rows={({ jobs }) => jobs}
+        rowKey={({ id }) => id}
+        empty={
+          <Empty
+            title={
+              data?.next ? 'No match so far' : Object.keys(filter).length > 0 ? 'No matching jobs' : 'No jobs'
+            }
+          />
+        }
+        bulkActions={(rows) => <JobChanges queue={queue} jobs={rows} />}
+        columns={COLUMNS}
+      />
+    </>
+  )
+}
+
+function SearchFields() {
+  return (
+    <div class="toolbar stretch">
+      <TextField
+        label="Search"
+        placeholder="Job ID, or text in the payload, group, error or result"
+        {...bindParameter('search')}
+      />
+      <TimeField label="Enqueued from" {...bindParameter('since')} />
+      <TimeField label="Enqueued until" {...bindParameter('until')} />
+    </div>
+  )
+}
+
+const COLUMNS: readonly Column<Row>[] = [
+  { header: 'Job', cell: ({ queue, id }) => <a href={href(['queues', queue, id])}>{id}</a> },
+  {
+    header: 'Status',
+    cell: (job) => (
+      <>
+        <JobStatus job={job} /> {job.due_at ? <Time value={job.due_at} isRelative /> : job.owner}
+      </>
+    ),
+  },
+  { header: 'Payload', kind: 'fill', cell: ({ payload }) => <span class="mono">{payload}</span> },
+  { header: 'Last error', cell: ({ error }) => error?.slice(0, PREVIEW_LENGTH) },
+  { header: 'Attempts', kind: 'number', cell: ({ attempt }) => attempt },
+  { header: 'Enqueued', cell: (job) => <Time value={job.enqueued_at} isRelative /> },
+]
+
+function currentFilter(): JobFilter {
+  const state = JOB_STATES.find((each) => each === parameter('state'))
+  const [search, since, until, type] = ['search', 'since', 'until', 'error_type'].map((name) =>
+    parameter(name).trim(),
+  )
+  return {
+    ...(state && { state }),
+    ...(search && { search }),
+    ...(since && { since }),
+    ...(until && { until }),
+    ...(type && { error_type: type === NO_TYPE ? '' : parameter('error_type') }),
+  }
+}
+
+/** Follows the cursor until a page is full, because each request scans only a part of the queue. */
+async function findJobs(
+  queue: string,
+  filter: JobFilter,
+  page: { cursor: string; limit: number },
+  signal: AbortSignal,
+) {
+  const jobs: Row[] = []
+  const endMs = performance.now() + SEARCH_MS_MAX
+  let next: string | null = page.cursor
+  do {
+    const query: JobFilter & typeof page = { ...filter, cursor: next, limit: page.limit - jobs.length }
+    const params = { path: { queue }, query }
+    const { data: text } = await api.GET('/v1/queues/{queue}/jobs', { params, parseAs: 'text', signal })
+    for (const job of splitJson(memberJson(text, 'jobs')))
+      jobs.push({ ...JSON.parse(job), payload: memberJson(job, 'payload').slice(0, PREVIEW_LENGTH) })
+    next = (JSON.parse(text) as JobPage).next
+  } while (next !== null && jobs.length < page.limit && performance.now() < endMs)
+  return { filter, jobs, next }
+}
