@@ -111,7 +111,7 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
   let at = 0
   let valueCount = 0
   const keys = new Set<string>()
-  /** The first keys that are ASCII and have no escapes. */
+  /** The first keys that are ASCII and have no escapes. The items of a batch reuse these strings. */
   const plainKeys: string[] = []
 
   function fail(reason = 'invalid JSON'): never {
@@ -134,18 +134,13 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
     const end = skipScalar(bytes, start)
     if (end === INVALID) fail()
     at = end
-    const text = bytes.utf8Slice(start, end)
-    if (bytes[start] === QUOTE) return unquoteJson(text)
-    return bytes[start]! <= NINE ? Number(text) : JSON.parse(text)
+    return parseScalar(bytes.utf8Slice(start, end))
   }
-  /** Reads an object key. The items of a batch repeat a few keys, whose strings are reused. */
   function key(): string {
     const start = skipWhitespace(bytes, at)
     const known = plainKeys.find((name) => isQuoted(bytes, start, name))
-    if (known !== undefined) {
-      at = start + known.length + 2
-      return known
-    }
+    at = known === undefined ? start : start + known.length + 2
+    if (known !== undefined) return known
     const name = scalar()
     if (typeof name !== 'string') fail()
     if (name === '__proto__') fail('forbidden key __proto__')
@@ -180,6 +175,12 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
 
   const root = value(0)
   return skipWhitespace(bytes, at) === bytes.length ? root : fail()
+}
+
+/** Like `JSON.parse` for a valid scalar, but faster. */
+function parseScalar(text: string): unknown {
+  if (text.charCodeAt(0) === QUOTE) return unquoteJson(text)
+  return text.charCodeAt(0) <= NINE ? Number(text) : JSON.parse(text)
 }
 
 /** Returns whether the bytes at `start` are an ASCII text in quotes. */

@@ -3,7 +3,7 @@ import { metricsByField, type ServiceMetric } from '../../state-machine/service/
 /** The histogram buckets for the wait and run times of jobs. */
 export const DURATION_BOUNDS_SECONDS = [0.01, 0.05, 0.25, 1, 2.5, 10, 30, 60, 300, 900, 3_600, 21_600]
 
-export const JOBS_METRIC: ServiceMetric = {
+const JOBS_METRIC: ServiceMetric = {
   name: 'millrace_jobs',
   type: 'gauge',
   labels: ['queue', 'state'],

@@ -51,7 +51,7 @@ export const RETRY_SCHEMA = exactObject('Retry', {
   required: [],
 })
 
-const RATE_LIMIT = exactObject('JobRateLimit', {
+const RATE_SCHEMA = exactObject('JobRateLimit', {
   description: 'A limit on how many attempts start per window.',
   properties: {
     limit: integer('The number of attempts that can start per window.', { minimum: 1, maximum: AMOUNT_MAX }),
@@ -68,7 +68,7 @@ const RATE_LIMIT = exactObject('JobRateLimit', {
   required: ['limit', 'window'],
 })
 
-export type JobRateLimit = JsonOf<typeof RATE_LIMIT>
+export type JobRateLimit = JsonOf<typeof RATE_SCHEMA>
 
 export function isSameRate(a: JobRateLimit | undefined, b: JobRateLimit | undefined): boolean {
   return (['limit', 'window', 'algorithm', 'burst'] as const).every((field) => a?.[field] === b?.[field])
@@ -93,12 +93,12 @@ export const QUEUE_FIELDS = {
     minimum: 1,
     maximum: RUNNING_JOBS_MAX,
   }),
-  rate_limit: RATE_LIMIT,
+  rate_limit: RATE_SCHEMA,
   group_concurrency: integer('The maximum number of running jobs of each group, across all workers.', {
     minimum: 1,
     maximum: RUNNING_JOBS_MAX,
   }),
-  group_rate_limit: RATE_LIMIT,
+  group_rate_limit: RATE_SCHEMA,
   dead_letter: string('The dead-letter topic for jobs that fail permanently.', {
     minLength: 1,
     maxLength: 249,

@@ -18,6 +18,7 @@ const KEY = Buffer.alloc(7)
 /** The memory of a row, including the unused space in its block. */
 const VALUE_MEMORY_BYTES = 22
 
+/** Encodes values as consecutive rows, for an event. */
 export function encodeAttemptValues(values: readonly AttemptValue[]): Buffer {
   const rows = Buffer.allocUnsafe(values.length * ROW_BYTES)
   let at = 0

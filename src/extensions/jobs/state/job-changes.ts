@@ -1,7 +1,8 @@
 import type { ValueWrite } from '../../../state-machine/service/service-machine.ts'
 import { type AttemptValue, encodeAttemptValues } from './attempt-index.ts'
 import type { JobDependencies } from './dependencies/dependency-index.ts'
-import type { JobDecision, JobTimer } from './job-decision.ts'
+import type { JobTimer } from './job-commands.ts'
+import type { JobDecision } from './job-decision.ts'
 import { encodeJobs, type Job, jobIdOf, jobNumberOfId, STATE_OF_STAGE, type Stage } from './job-row.ts'
 import {
   type AttemptError,

@@ -2,6 +2,7 @@ import type { PageRequest } from '../../../base/page-collector.ts'
 import type { VersionCondition } from '../../../endpoint/version-condition.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { StoredValue } from '../../../state-machine/service/service-machine.ts'
+import type { TimerChange } from '../../../state-machine/state-machine.ts'
 import type { QueueSettings } from '../queue-settings.ts'
 import type { AttemptError, AttemptProgress, JobHeader } from './job-values.ts'
 
@@ -20,7 +21,7 @@ export const JOB_STATES = [
 ] as const
 export type JobState = (typeof JOB_STATES)[number]
 
-/** What an operator can do with a job. `promote` ends its delay. */
+/** The actions that an operator can apply to a job. `promote` ends its delay. */
 export const JOB_ACTIONS = ['retry', 'cancel', 'promote', 'delete'] as const
 export type JobAction = (typeof JOB_ACTIONS)[number]
 
@@ -122,6 +123,8 @@ export type DispatchCommand =
   /** See `QueueMaintenance`. */
   | { readonly kind: 'sweep'; readonly queue: string }
   | { readonly kind: 'recover'; readonly queue: string; readonly after: number }
+
+export type JobTimer = TimerChange<DispatchCommand>
 
 export type JobQuery =
   | { readonly kind: 'show-queue'; readonly queue: string }

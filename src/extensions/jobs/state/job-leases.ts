@@ -1,8 +1,8 @@
 import { NO_CHANGE, type ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import { QUEUE_DEFAULTS } from '../queue-settings.ts'
 import { JobChanges } from './job-changes.ts'
-import type { JobReport, LeasedJob, ReportStatus } from './job-commands.ts'
-import type { JobDecision, JobTimer, Steps } from './job-decision.ts'
+import type { JobReport, JobTimer, LeasedJob, ReportStatus } from './job-commands.ts'
+import type { JobDecision, Steps } from './job-decision.ts'
 import { availableIn, isRunning, type Job, jobIdOf, STATE_OF_STAGE } from './job-row.ts'
 import { type AttemptError, type AttemptRecord, encodeValue, payloadKey, progressKey } from './job-values.ts'
 import {

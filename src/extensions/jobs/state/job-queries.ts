@@ -10,7 +10,7 @@ export const SCAN_BYTES_MAX = 1024 * 1024
 /** The maximum number of jobs whose error type one query looks up. */
 const ERROR_LOOKUPS_MAX = 10_000
 /** The maximum number of error types in a reply. */
-export const ERROR_TYPES_MAX = 20
+const ERROR_TYPES_MAX = 20
 
 /** Returns a job with its payload and the history of its attempts. */
 export function showJob(queue: Queue, job: Job, { readValue }: ServiceContext): JobReply {
@@ -71,6 +71,7 @@ export function groupErrors(queue: Queue, { readValue }: ServiceContext): JobRep
   return { kind: 'errors', errors, failedCount: jobs.countsByState().failed }
 }
 
+/** Returns the fields of a job that need no disk read. */
 export function summarize({ leases }: Queue, job: Job): JobSummary {
   const { stage, priority, attempt, enqueuedMs, atMs, timeoutMs, isResultDropped } = job
   const id = jobIdOf(job)

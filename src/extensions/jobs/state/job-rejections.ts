@@ -8,6 +8,7 @@ export function queueNotFound(name: string): JobReply {
   return jobRejection('queue-not-found', `queue ${name} does not exist: create it first`)
 }
 
+/** The reply does not distinguish an unknown job from a removed one, because no trace of that remains. */
 export function jobNotFound({ queue, id }: { readonly queue: string; readonly id: string }): JobReply {
   return jobRejection(
     'job-not-found',

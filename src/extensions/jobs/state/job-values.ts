@@ -1,5 +1,3 @@
-import type { Job } from './job-row.ts'
-
 /*
  * A job keeps its variable-size data on disk, as stored values (ADR 63). Each value has the key
  * `32 * number + slot`. Slot 0 is the payload. The other slots form a ring with two slots per attempt: its
@@ -9,6 +7,12 @@ const SLOT_COUNT = 32
 const RING_SIZE = 15
 /** The number of ended attempts that a job keeps. */
 export const HISTORY_ATTEMPTS_MAX = 10
+
+/** The fields of a job's row that determine its keys. */
+interface JobKeys {
+  readonly number: number
+  readonly sequence: number
+}
 
 /** The fields that are stored with a job's payload, and passed on to its worker. */
 export interface JobHeader {
@@ -27,7 +31,7 @@ export interface AttemptError {
   readonly errorStack?: string | undefined
 }
 
-/** What a handler has reported so far. Each report replaces both fields. */
+/** The progress that a handler has reported so far. Each report replaces both fields. */
 export interface AttemptProgress {
   /** A percentage. */
   readonly progress?: number | undefined
@@ -59,21 +63,21 @@ export function decodeValue<Header>(text: string | null | undefined): [Partial<H
   return [end > 0 ? JSON.parse(text.slice(0, end)) : {}, text.slice(end + 1)]
 }
 
-export function payloadKey({ number }: Pick<Job, 'number'>): number {
+export function payloadKey({ number }: Pick<JobKeys, 'number'>): number {
   return SLOT_COUNT * number
 }
 
 /** Returns the key of an attempt's record. `age` is 0 for the running or next attempt, and 1 for the last. */
-export function recordKey(job: Job, age: number): number {
+export function recordKey(job: JobKeys, age: number): number {
   return payloadKey(job) + 1 + 2 * ((job.sequence + RING_SIZE - age) % RING_SIZE)
 }
 
-export function progressKey(job: Job, age: number): number {
+export function progressKey(job: JobKeys, age: number): number {
   return recordKey(job, age) + 1
 }
 
 /** Returns the sequence number after a job's current one. It fits in a byte, and is 0 only for a new job. */
-export function nextSequence({ sequence }: Job): number {
+export function nextSequence({ sequence }: JobKeys): number {
   return sequence + 1 === 17 * RING_SIZE ? RING_SIZE : sequence + 1
 }
 

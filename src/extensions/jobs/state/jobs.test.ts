@@ -35,10 +35,12 @@ beforeEach(() => startQueue())
 
 const withdraw = (takeId: string) => fixture.execute({ kind: 'withdraw', queue, takeId })
 
-describe.each([
+const WORK_KINDS = [
   ['job', () => enqueue({})],
   ['schedule run', triggerRun],
-])('the lease on a %s', (_kind, add) => {
+] as const
+
+describe.each(WORK_KINDS)('an attempt at a %s', (_kind, add) => {
   beforeEach(() => void add())
 
   it('expires unless it is renewed, and then rejects the stale worker', () => {
@@ -130,6 +132,10 @@ describe.each([
     fixture.pass(1)
     expect(take()).toHaveLength(1)
   })
+})
+
+describe.each(WORK_KINDS)('the lease on a %s', (_kind, add) => {
+  beforeEach(() => void add())
 
   it.each([
     ['complete', 'fail'],

@@ -3,7 +3,7 @@ import { DURATION_BOUNDS_SECONDS, JOB_COUNTERS } from '../metrics.ts'
 
 type Counts = Record<(typeof JOB_COUNTERS)[number]['field'], number>
 
-/** What the leader has measured for one queue since it became the leader. */
+/** The measurements of one queue since this broker became its leader. */
 export class QueueStats {
   readonly counts = Object.fromEntries(JOB_COUNTERS.map(({ field }) => [field, 0])) as Counts
   /** From when a job became available until its attempt started, in seconds. */

@@ -11,6 +11,7 @@ export function read48(rows: Buffer, at: number): number {
   return read24(rows, at) * 2 ** 24 + read24(rows, at + 3)
 }
 
+/** Ignores a fraction and any higher bits. */
 export function write24(rows: Buffer, at: number, value: number): void {
   rows[at] = value >> 16
   rows[at + 1] = value >> 8

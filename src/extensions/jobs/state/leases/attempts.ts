@@ -1,7 +1,6 @@
 import { backoffMs } from '../../../../base/backoff.ts'
 import type { QueueSettings } from '../../queue-settings.ts'
-import type { DispatchCommand, JobReport, ReportStatus } from '../job-commands.ts'
-import type { JobTimer } from '../job-decision.ts'
+import type { DispatchCommand, JobReport, JobTimer, ReportStatus } from '../job-commands.ts'
 import type { AttemptError } from '../job-values.ts'
 
 const DEFAULT_ATTEMPTS = 3

@@ -1,5 +1,5 @@
 import { getOrCreate } from '../../../../base/collections.ts'
-import type { JobTimer } from '../job-decision.ts'
+import type { JobTimer } from '../job-commands.ts'
 import { expiryTimer } from './attempts.ts'
 
 /** The time that a worker gets to report a timeout itself, with the handler's stack and last log lines. */

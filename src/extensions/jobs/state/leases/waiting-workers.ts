@@ -1,8 +1,7 @@
 import { getOrCreate } from '../../../../base/collections.ts'
 import { type PoolLimits, SlotPool } from '../../../../base/memory-pool.ts'
 import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
-import type { ReportStatus, TakeRequest } from '../job-commands.ts'
-import type { JobTimer } from '../job-decision.ts'
+import type { JobTimer, ReportStatus, TakeRequest } from '../job-commands.ts'
 
 /** The maximum number of waiting workers per worker queue. Each user gets a share. */
 const WAITERS_MAX = 1_000

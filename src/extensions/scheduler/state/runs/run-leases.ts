@@ -1,7 +1,7 @@
 import { NO_CHANGE, type ServiceContext } from '../../../../state-machine/service/service-machine.ts'
 import type { NamedTimers } from '../../../../state-machine/timers/named-timers.ts'
-import type { JobReport, LeasedJob, ReportStatus } from '../../../jobs/state/job-commands.ts'
-import type { JobDecision, JobTimer, Steps } from '../../../jobs/state/job-decision.ts'
+import type { JobReport, JobTimer, LeasedJob, ReportStatus } from '../../../jobs/state/job-commands.ts'
+import type { JobDecision, Steps } from '../../../jobs/state/job-decision.ts'
 import { encodeValue } from '../../../jobs/state/job-values.ts'
 import {
   BLOCKED_RETRY_MS,
