@@ -28,6 +28,8 @@ const ACTIONS: Record<JobAction, (job: Job, changes: JobChanges) => string | nul
     const { groups, dependencies } = changes.queue.jobs
     if (groups.isNew(job.group) && groups.size >= GROUPS_MAX)
       return `at most ${GROUPS_MAX} groups can have unfinished jobs`
+    if (groups.isNew(job.group) && changes.queue.isFull())
+      return 'the queue is too full for another group: wait for workers to finish jobs, or delete jobs'
     const upstream = dependencyState(dependencies.dependenciesOf(job.number), changes)
     if (upstream.reason !== undefined) return `it cannot start, because ${upstream.reason}`
     const retried = availableIn({ ...job, attempt: 0, stallCount: 0 }, 0, changes.wallMs)

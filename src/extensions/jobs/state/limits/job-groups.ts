@@ -24,9 +24,8 @@ export interface Group {
 export class JobGroups {
   readonly #groups = new Map<number, Group>()
   readonly #ungrouped = createGroup(0)
-  /** Holds every group that can start a job, and possibly others. */
+  /** Holds every group that can start a job, and possibly others. The first has the next turn. */
   readonly #rotation = new Set<Group>()
-  #cursor = this.#rotation.values()
   readonly #throttled = new SortedRows(WAKE_KEY.length)
 
   get size(): number {
@@ -58,12 +57,15 @@ export class JobGroups {
     this.#groups.delete(group.id)
   }
 
-  /** Returns the group whose turn it is, or undefined if no group can start a job. */
-  next(): Group | undefined {
-    const { value } = this.#cursor.next()
-    if (value !== undefined) return value
-    this.#cursor = this.#rotation.values()
-    return this.#cursor.next().value
+  /** Yields the groups in the order of their turns. A group appears again after `endTurn`. */
+  turns(): Iterable<Group> {
+    return this.#rotation
+  }
+
+  /** Moves a group to the end of the rotation, ahead of the groups that join it later. */
+  endTurn(group: Group): void {
+    this.#rotation.delete(group)
+    this.#rotation.add(group)
   }
 
   /** Takes a group out of the rotation until the monotonic time `wakeMs`, or else until one of its jobs changes. */

@@ -94,6 +94,21 @@ describe('groups', () => {
     expect([groupsOf(jobs), jobs[0]!.id]).toEqual(['a-babaa', ids[3]])
   })
 
+  it('get another turn while new groups keep arriving', () => {
+    enqueue(...many(9, { group: 'a' }))
+    const jobs = [...'bcdefg'].flatMap((group) => {
+      enqueue({ group })
+      return take({ countMax: 1 })
+    })
+    expect(groupsOf(jobs)).toBe('abacda')
+  })
+
+  it("keep their turn if another group's payloads have filled a take", () => {
+    const payload = '1'.repeat(250_000)
+    enqueue(...many(8, { group: 'a', payload }), ...many(8, { group: 'b', payload }))
+    expect([take({ countMax: 8 }), take({ countMax: 8 })].map(groupsOf)).toEqual(['aaaa', 'bbbb'])
+  })
+
   it('have their own concurrency, which does not apply to jobs without a group', () => {
     put({ group_concurrency: 2 })
     enqueue(...many(5, { group: 'a' }), ...many(3), ...many(5, { group: 'b' }))
@@ -137,6 +152,19 @@ describe('groups', () => {
     const ids = enqueue({ group: 'last' })
     fixture.restart()
     expect(wait()()).toMatchObject({ jobs: [{ id: ids[0] }] })
+  })
+
+  it('are not added by a retry while their queue is full', () => {
+    const memory = limitedMemory(20_000)
+    startQueue(memory)
+    const ids = Array.from({ length: 60 }, (_, index) => {
+      const [id] = enqueue({ group: `${index}` })
+      change('cancel', id)
+      return id
+    })
+    const replies = ids.map((id) => change('retry', id))
+    expect(memory.backlog.usedBytes).toBeLessThan(20_500)
+    expect(replies.at(-1)).toMatchObject({ reason: 'job-state-conflict' })
   })
 
   it('are limited to 100,000 per queue', () => {

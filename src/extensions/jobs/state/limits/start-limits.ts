@@ -33,9 +33,8 @@ export function chooseJobs(
   const turns = new Map<Group, { readonly count: number; readonly last: Job }>()
   groups.wake(monotonicMs)
   let turnCount = 0
-  for (; chosen.length < countMax && turnCount < TURNS_MAX; turnCount++) {
-    const group = groups.next()
-    if (group === undefined) break
+  for (const group of groups.turns()) {
+    if (chosen.length >= countMax || ++turnCount === TURNS_MAX) break
     const { count = 0, last } = turns.get(group) ?? {}
     const freeCount = groupCountMax(queue, group, wallMs) - count
     if (freeCount <= 0) {
@@ -47,6 +46,8 @@ export function chooseJobs(
     const share = Math.min(freeCount, Math.ceil((countMax - chosen.length) / groups.rotationSize))
     const next = jobs.waitingOf(group.id, last, share, (job) => allowance.take(job.payloadBytes))
     chosen.push(...next)
+    // A group whose first payload does not fit keeps its turn for the next request.
+    if (next.length > 0) groups.endTurn(group)
     if (next.length < share) break
     turns.set(group, { count: count + share, last: next.at(-1)! })
   }
