@@ -16,6 +16,11 @@ import {
   startQueue,
   take,
 } from '../../../../../test/support/fixtures/queue-fixture.ts'
+import { unlimitedMemory } from '../../../../state-machine/service/memory-budget.ts'
+import { JobChanges } from '../job-changes.ts'
+import { LeaseIndex } from '../leases/lease-index.ts'
+import { type QueueEvent, QueueStore } from '../queue-store.ts'
+import { resolveDependencies } from './resolve-dependencies.ts'
 
 beforeEach(() => startQueue())
 
@@ -32,6 +37,14 @@ it('starts a job when all of its dependencies have completed and its delay has p
   report('complete', jobs.slice(1))
   expect(idsOf(take())).toEqual([ids[0]])
   expect(statesOf(enqueue({ dependsOn: [first!] }))).toEqual(['waiting'])
+})
+
+it('adds no delay to a dependent if the clock has stepped back', () => {
+  const ids = enqueueChain()
+  const jobs = take()
+  fixture.wallMs -= MINUTE / 2
+  report('complete', jobs)
+  expect(statesOf(ids)).toEqual(['completed', 'waiting', 'blocked'])
 })
 
 it.each([
@@ -59,6 +72,15 @@ it('continues a cascade after a failover', () => {
   fixture.events.length = length + 2
   fixture.restart()
   expect(counts().cancelled).toBe(901)
+})
+
+it('takes several steps for the many finished jobs that a replay finds', () => {
+  const queues = new QueueStore(unlimitedMemory(), new LeaseIndex(0))
+  queues.apply(fixture.events[0] as QueueEvent)
+  const { dependencies } = queues.get(queue)!.jobs
+  for (let number = 1; number <= 10_000; number++) dependencies.finished.set(number, 0)
+  resolveDependencies(new JobChanges(queues.get(queue)!, fixture.wallMs))
+  expect(dependencies.finished.size).toBe(5_000)
 })
 
 it('retries dependents only after their dependencies, which a bulk action does', () => {

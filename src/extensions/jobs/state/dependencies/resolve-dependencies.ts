@@ -18,6 +18,8 @@ export function resolveDependencies(changes: JobChanges): void {
       if (cost >= STEP_COST_MAX) return
     }
     finished.delete(number)
+    // After a replay, the list has many jobs whose dependents are gone.
+    if (++cost >= STEP_COST_MAX) return
   }
   for (const number of unchecked) {
     unchecked.delete(number)
@@ -63,7 +65,9 @@ function check(number: number, changes: JobChanges): number {
 function unblock(job: Job, dependencies: readonly number[], changes: JobChanges): void {
   const { wallMs } = changes
   const { state, reason } = dependencyState(dependencies, changes)
-  if (state === 'completed') changes.set(availableIn(job, Math.max(0, job.atMs - wallMs), wallMs))
+  // If the clock has stepped back, more than the job's full delay may seem to be left.
+  const leftMs = Math.max(0, Math.min(job.delayMs, job.atMs - wallMs))
+  if (state === 'completed') changes.set(availableIn(job, leftMs, wallMs))
   if (state !== 'failed' && state !== 'cancelled') return
   const errorType = state === 'failed' ? 'DependencyFailed' : 'DependencyCancelled'
   const error = `the job did not start, because ${reason}`
