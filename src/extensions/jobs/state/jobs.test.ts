@@ -16,6 +16,7 @@ import {
   NOON,
   put,
   queue,
+  queueState,
   replyOf,
   report,
   scan,
@@ -486,6 +487,14 @@ describe('a job', () => {
       expect(counts().waiting).toBe(2)
     },
   )
+
+  it('counts as waiting from when the clock was corrected', () => {
+    enqueue({})
+    fixture.wallMs -= 60 * MINUTE
+    fixture.restart()
+    fixture.pass(2 * MINUTE)
+    expect(queueState().status).toMatchObject({ oldestWaitingMs: 2 * MINUTE, isStalled: true })
+  })
 
   it('is not removed because of an unconfirmed clock step', () => {
     put({ retention_ms: MINUTE })

@@ -11,7 +11,7 @@ import type { JobTimer } from './job-commands.ts'
 import { writeDeadLetters } from './job-dead-letters.ts'
 import type { JobDecision, Steps } from './job-decision.ts'
 import { timeoutMsOf } from './job-leases.ts'
-import { availableIn, isRunning, type Job, jobIdOf } from './job-row.ts'
+import { availableIn, isFinished, isRunning, type Job, jobIdOf } from './job-row.ts'
 import { BLOCKED_RETRY_MS } from './leases/attempts.ts'
 import type { LeaseIndex } from './leases/lease-index.ts'
 import type { WorkSource } from './leases/work-source.ts'
@@ -221,12 +221,12 @@ function planSweep(
 }
 
 /**
- * Returns a job whose delay and deduplication window start now, if they start in the future, or else null. An
+ * Returns a job whose wait and deduplication window start now, if they start in the future, or else null. An
  * end time stays: if this clock is the wrong one, retention would remove the job once the clock is corrected.
  */
 function clampTimes(job: Job, wallMs: number): Job | null {
-  const { stage, delayMs, enqueuedMs, atMs } = job
-  const atMsMax = stage === 'delayed' || stage === 'blocked' ? wallMs + delayMs : atMs
+  const { delayMs, enqueuedMs, atMs } = job
+  const atMsMax = isFinished(job) ? atMs : wallMs + delayMs
   const aheadMs = Math.max(enqueuedMs - wallMs, atMs - atMsMax)
   if (aheadMs <= CLOCK_SKEW_MS_MAX) return null
   return { ...job, enqueuedMs: Math.min(enqueuedMs, wallMs), atMs: Math.min(atMs, atMsMax) }
