@@ -56,4 +56,51 @@ export const JOB_MUTANTS: readonly JobMutant[] = [
     symptom: /dead-letters/,
     edits: [edit(`${JOBS}/job-dead-letters.js`, ')), effects }', ')), effects: effects.slice(0, 1) }')],
   },
+  {
+    name: 'jobs: the concurrency limit ignores the leases of the previous leader',
+    symptom: /(?<!group-)concurrency/,
+    edits: [
+      edit(
+        `${JOBS}/queue-maintenance.js`,
+        'return recoveryTimer(queue, 0);',
+        'queue.leases.inherited = this.#index.lastToken; return recoveryTimer(queue, 0);',
+      ),
+      edit(
+        `${JOBS}/limits/start-limits.js`,
+        'leases.size',
+        '[...leases.values()].filter(({ token }) => token > (leases.inherited ?? 0)).length',
+      ),
+    ],
+  },
+  {
+    name: "jobs: a group's concurrency limit ignores its running jobs",
+    symptom: /group-concurrency/,
+    edits: [edit(`${JOBS}/limits/start-limits.js`, 'concurrency - group.runningCount', 'concurrency')],
+  },
+  {
+    name: 'jobs: the starts of a group do not count towards its rate limit',
+    symptom: /group-rate/,
+    edits: [edit(`${JOBS}/job-leases.js`, "'group_rate_limit', groups,", "'group_rate_limit', [],")],
+  },
+  {
+    name: 'jobs: a paused queue grants leases',
+    symptom: /started-while-paused/,
+    edits: [edit(`${JOBS}/limits/start-limits.js`, 'if (stored.isPaused)', 'if (false)')],
+  },
+  {
+    name: 'jobs: a job does not wait for a running dependency',
+    symptom: /dependency/,
+    edits: [
+      edit(
+        `${JOBS}/dependencies/resolve-dependencies.js`,
+        "state !== 'completed';",
+        "state !== 'completed' && state !== 'running';",
+      ),
+    ],
+  },
+  {
+    name: 'jobs: a snooze has no delay',
+    symptom: /snooze/,
+    edits: [edit(`${JOBS}/job-leases.js`, 'report.delayMs ?? 0', '0')],
+  },
 ]

@@ -7,6 +7,8 @@ import { COMMITTED, EARLIEST, offsetOf, readPartition } from './consumers.ts'
 import { callRoute } from './route-calls.ts'
 import { Violation } from './violation.ts'
 
+/** The rules that compare the times of clients and brokers. */
+const CLOCK_RULES = ['early', 'rate', 'group-rate']
 const FILLER_BYTES = 4 * 1024
 /** The time for the dead letters of the last jobs to be written. */
 const DEAD_LETTERS_MS = 10_000
@@ -25,7 +27,7 @@ export class JobClients {
     this.#client = simulation.newClient('jobs')
     const { process } = this.#client
     this.#workload = new JobWorkload({
-      pauseMs: simulation.profile.pauseMs / 2,
+      pauseMs: simulation.profile.pauseMs,
       fillerBytes: FILLER_BYTES,
       random: () => process.random(),
       nowMs: () => simulation.clock.nowMs,
@@ -71,7 +73,7 @@ export class JobClients {
 
   #throwOnViolation(): void {
     for (const { rule, detail } of this.#workload.history.violations())
-      if (rule !== 'early' || !this.#simulation.hasClockJumped)
+      if (!CLOCK_RULES.includes(rule) || !this.#simulation.hasClockJumped)
         throw new Violation(`jobs: ${rule}: ${detail}`)
   }
 

@@ -35,7 +35,8 @@ describe('cluster simulation', () => {
 
   it('preserves the guarantees of jobs under stale reports and log trimming', async () => {
     const { states } = await simulate(scenarioOf(6, { hosts: 'jobs', workloads: [], ...OPTIONS, minutes: 1 }))
-    for (const name of ['completions', 'staleReports', 'deduplicated', 'deadLetters', 'logTrims'])
+    const names = ['completions', 'staleReports', 'deduplicated', 'deadLetters', 'logTrims']
+    for (const name of [...names, 'dependents', 'snoozes', 'pauses', 'timeouts'])
       expect(states.counts.get(`jobs: ${name}`), name).toBeGreaterThan(0)
   }, 60_000)
 })

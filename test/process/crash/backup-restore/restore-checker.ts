@@ -147,6 +147,7 @@ export async function checkJobs(
   const violations = new Violations<Rule>()
   const workload = httpJobWorkload([http])
   await mapConcurrently(jobs, async (job) => {
+    if (job.finalState === 'deleted') return
     const stored = await workload.lookUp(job)
     if (!isDeepStrictEqual(stored?.payload, job.payload))
       violations.report('lost', `the payload of job ${job.id}`)

@@ -39,7 +39,8 @@ const DEAD_LETTER_POLLS_MAX = 40
  */
 export async function runJobRounds(plan: JobPlan): Promise<JobRunReport> {
   const random = seededRandom(plan.seed)
-  const broker = await startBrokers(plan, random)
+  const kills = { leaderKills: 0, isLeaderSpared: false }
+  const broker = await startBrokers(plan, random, kills)
   const abandonment = new AbortController()
   const workload = httpJobWorkload(broker.http, abandonment.signal)
   const workers = new WorkerProcesses(workload, random)
@@ -49,7 +50,7 @@ export async function runJobRounds(plan: JobPlan): Promise<JobRunReport> {
     await workload.createQueues()
     await workers.start()
     let isFinished = false
-    const faults = injectFaults(plan, { broker, cluster, workers, workload, random }).finally(() => {
+    const faults = injectFaults(plan, { broker, cluster, workers, workload, random, kills }).finally(() => {
       isFinished = true
     })
     const [logTrims] = await Promise.all([faults, workload.run(() => isFinished)])
@@ -59,7 +60,13 @@ export async function runJobRounds(plan: JobPlan): Promise<JobRunReport> {
       history.checkDeadLetters(await readDeadLetters(cluster, history))
     }
     return {
-      counts: { brokerKills: broker.stopTimesMs.length, ...workers.counts, logTrims, ...history.counts },
+      counts: {
+        brokerKills: broker.stopTimesMs.length,
+        leaderKills: kills.leaderKills,
+        ...workers.counts,
+        logTrims,
+        ...history.counts,
+      },
       violations: [...history.violations(), ...workers.violations, ...broker.loggedErrors],
     }
   } finally {
@@ -70,11 +77,22 @@ export async function runJobRounds(plan: JobPlan): Promise<JobRunReport> {
   }
 }
 
-async function startBrokers(plan: JobPlan, random: () => number): Promise<CrashingBroker> {
+/** Counts the kills of the queues' leader. In the other rounds, only the dead-letter topic's leader is killed. */
+interface Kills {
+  leaderKills: number
+  isLeaderSpared: boolean
+}
+
+async function startBrokers(plan: JobPlan, random: () => number, kills: Kills): Promise<CrashingBroker> {
   const { directory, brokers, seed, entry } = plan
   if (brokers === 1) return await CrashingBroker.start(directory, null, entry)
   const server = await clusterServer(directory, {}, brokers, seed, {
-    choose: (bootstrap) => randomLeader(bootstrap, [SERVICE_TOPIC, SERVICE_TOPIC, DEAD_LETTER_TOPIC], random),
+    async choose(bootstrap) {
+      const leader = await randomLeader(bootstrap, [SERVICE_TOPIC], random)
+      const victim = random() < 2 / 3 ? leader : await randomLeader(bootstrap, [DEAD_LETTER_TOPIC], random)
+      kills.isLeaderSpared = victim !== leader
+      return victim
+    },
     ...(entry !== undefined && { entryOf: () => entry }),
   })
   return await CrashingBroker.start(directory, server)
@@ -86,12 +104,13 @@ interface RunningTest {
   readonly workers: WorkerProcesses
   readonly workload: JobWorkload
   readonly random: () => number
+  readonly kills: Kills
 }
 
 /** Runs the rounds, up to the first violation. Resolves to the number of rounds in which the log was trimmed. */
 async function injectFaults(
   { rounds, log }: JobPlan,
-  { broker, cluster, workers, workload: { history }, random }: RunningTest,
+  { broker, cluster, workers, workload: { history }, random, kills }: RunningTest,
 ): Promise<number> {
   const warmUp = async (): Promise<void> => {
     while ((await logStartOffset(cluster)) === 0 || history.counts.staleReports === 0) await sleep(POLL_MS)
@@ -102,7 +121,9 @@ async function injectFaults(
     await workers.injectFaults()
     logStarts.add(await logStartOffset(cluster))
     await sleep(random() * LOAD_MS_MAX)
+    kills.isLeaderSpared = false
     await broker.killAndRestart(random)
+    if (!kills.isLeaderSpared) kills.leaderKills++
     await progress(workers)
     log?.(`round ${round} of ${rounds}: ${history.counts.completions} jobs completed`)
   }

@@ -5,7 +5,7 @@ import { sleep } from '../../../support/runtime/wait.ts'
 // lease. It exits if a worker stops with an error, or when stdin closes.
 const [url, lease] = process.argv.slice(2) as [string, string]
 const leaseMs = Number(lease)
-const FAILURE_PROBABILITIES = { flaky: 0.1, failing: 1 }
+const FAILURE_PROBABILITIES = { flaky: 0.1, failing: 1, limited: 0.1 }
 
 const { jobs } = new Millrace({ url })
 const workers = Object.entries(FAILURE_PROBABILITIES).map(([queue, failureProbability]) =>
