@@ -1,9 +1,10 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { findPythonWith } from '../support/clients/external-clients.ts'
-import { run } from '../support/runtime/child-process.ts'
+import { Child, run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
+import { testDirectory } from '../support/runtime/test-directory.ts'
 import { startHttpBroker } from './brokers.ts'
 import { describeExamples } from './describe-examples.ts'
 import { describeScenarios } from './describe-scenarios.ts'
@@ -18,6 +19,29 @@ const REQUEST_FOUR_TIMES = `
 from fastapi.testclient import TestClient
 with TestClient(app) as web:
     print([web.get("/").status_code for _ in range(4)])`
+const HUNG_TASKS = `
+import asyncio, time
+from millrace import AsyncMillrace, Millrace
+client = Millrace()
+
+@client.task(retry={"attempts": 1})
+def sleep_in_thread():
+    print("thread", flush=True)
+    time.sleep(3600)
+
+async def swallow(job):
+    print("coroutine", flush=True)
+    while True:
+        try:
+            await asyncio.sleep(3600)
+        except asyncio.CancelledError:
+            pass
+
+client.queues.set("swallow")
+worker = AsyncMillrace().jobs.worker("swallow", swallow, stop_timeout=0)
+for timeout in (1, None):
+    sleep_in_thread.options(timeout=timeout).enqueue()
+client.jobs.enqueue("swallow", None)`
 
 describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title}`, () => {
   beforeAll(async () => {
@@ -34,17 +58,42 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     const broker = await startHttpBroker()
     onTestFinished(broker.kill)
     const guide = readFileSync(join(packageRoot, 'docs/guides/sdk-python.md'), 'utf8')
+    const directory = testDirectory()
+    const options = { directory, environment: { MILLRACE_URL: broker.url } }
     const outputs: Record<string, string> = {}
     for (const [, file, code] of guide.matchAll(/```python file=(\S+)\n(.*?)```/gs)) {
-      const args = ['-c', `${code}${file === 'web.py' ? REQUEST_FOUR_TIMES : ''}`]
-      outputs[file!] = (await run(PYTHON, args, { environment: { MILLRACE_URL: broker.url } })).stdout
+      writeFileSync(join(directory, file!), `${code}${file === 'web.py' ? REQUEST_FOUR_TIMES : ''}`)
+      if (file === 'shop.py') {
+        const worker = new Child(join(VENV, 'bin/millrace-worker'), ['shop'], options)
+        onTestFinished(() => void worker.process.kill('SIGKILL'))
+      } else outputs[file!] = (await run(PYTHON, [file!], options)).stdout
     }
     expect(outputs).toEqual({
       'hello.py': 'Hello, Ann\n',
+      'checkout.py': '3.30 2027-01-31\n',
+      'test_shop.py': '',
       'web.py': '[200, 200, 200, 429]\n',
       'lock.py': expect.stringMatching(/page 2 with fencing token \d+\ncleaning up\n$/),
       'calls.py': 'mail 2\n',
     })
+  })
+
+  it('releases the jobs of hung handlers on SIGTERM, and exits', async ({ onTestFinished }) => {
+    const broker = await startHttpBroker()
+    onTestFinished(broker.kill)
+    const directory = testDirectory()
+    writeFileSync(join(directory, 'hung.py'), HUNG_TASKS)
+    const options = { directory, environment: { MILLRACE_URL: broker.url } }
+    const worker = new Child(PYTHON, ['-m', 'millrace', 'hung', '--stop-timeout', '0'], options)
+    onTestFinished(() => void worker.process.kill('SIGKILL'))
+    await worker.waitFor('stdout', /coroutine/)
+    await worker.waitFor('stdout', /thread.*thread/s)
+
+    expect(await worker.kill('SIGTERM')).toMatchObject({ code: 0 })
+    for (const queue of ['sleep_in_thread', 'swallow'])
+      expect(await broker.send(`GET /v1/queues/${queue}/jobs?state=waiting`)).toMatchObject({
+        jobs: [{ attempt: 0 }],
+      })
   })
 
   describeExamples({

@@ -8,6 +8,8 @@ from fake_broker import FakeBroker
 from typing_extensions import assert_type
 
 from millrace import LeasedJob, Millrace
+from millrace._bridge import frame_working_on
+from millrace._failure import current_stack
 
 pytestmark = pytest.mark.skipif(os.name != "posix", reason="needs fork and signals")
 
@@ -33,6 +35,17 @@ def test_a_second_signal_releases_the_job_of_a_stuck_handler(broker: FakeBroker)
     Millrace("http://a").jobs.worker("mail", handler, stop_timeout=3600).run()
     assert broker.outcomes["a"]["action"] == "release"
     test_ended.set()
+
+
+def test_a_timeout_can_read_the_stack_of_a_thread(broker: FakeBroker) -> None:
+    def handler(job: LeasedJob) -> str:
+        worker.stop()
+        return current_stack(frame_working_on(job), None)
+
+    broker.waiting = ["a"]
+    worker = Millrace("http://a").jobs.worker("mail", handler)
+    worker.run()
+    assert "return current_stack(" in broker.outcomes["a"]["result"]
 
 
 def test_ctrl_c_releases_a_lock(broker: FakeBroker) -> None:

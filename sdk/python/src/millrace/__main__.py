@@ -5,6 +5,7 @@ import asyncio
 import importlib
 import logging
 import os
+import signal
 import sys
 import threading
 from collections import Counter
@@ -42,6 +43,8 @@ def main() -> int:
         workers = _find_workers(values, arguments.queues, options)
     except MillraceError as error:
         parser.error(str(error))
+    # A worker handles signals only if no other code does, and an imported library may have set a handler.
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
     return asyncio.run(_run(workers))
 
 
