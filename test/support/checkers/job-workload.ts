@@ -361,7 +361,8 @@ export class JobWorkload {
   async #call<Body>(firstRequest: JobRequest): Promise<Body> {
     for (let request = firstRequest; ; await this.#environment.sleep(RETRY_BACKOFF_MS)) {
       const reply = await this.send(request)
-      if (reply === null || reply.status === 503) continue
+      // An overloaded broker returns 408 if it has not read the request in time.
+      if (reply === null || reply.status === 503 || reply.status === 408) continue
       if (reply.status < 300) return reply.body as Body
       if (reply.status === 404 && request.method === 'GET') return null as Body
       const problem = JSON.stringify(reply.body)
