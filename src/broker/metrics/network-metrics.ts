@@ -1,6 +1,6 @@
 import type { ErrorBoundary } from '../../base/error-boundary.ts'
 import type { AdmissionControl } from '../../gateway/admission/admission-control.ts'
-import type { HttpRequestStats } from '../../gateway/http/request-stats.ts'
+import type { HttpRequestStats } from '../../gateway/admission/http-request-stats.ts'
 import { errorName } from '../../protocol/error-codes.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
 import type { ClientQuotas } from '../net/quotas/client-quotas.ts'

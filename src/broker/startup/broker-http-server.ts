@@ -1,11 +1,11 @@
 import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
+import { HttpRequestStats } from '../../gateway/admission/http-request-stats.ts'
 import type { LocalBrokerAddress } from '../../gateway/http/gateway-kafka-client.ts'
 import { HealthProbes } from '../../gateway/http/health.ts'
 import type { HttpListener } from '../../gateway/http/http-listener.ts'
 import { LazyHttpListener, type LoadListener } from '../../gateway/http/lazy-http-listener.ts'
 import { LazyRecordHandlers } from '../../gateway/http/lazy-record-handlers.ts'
 import { Profiler } from '../../gateway/http/profiler.ts'
-import { HttpRequestStats } from '../../gateway/http/request-stats.ts'
 import { RoleStore } from '../../security/acl/role-store.ts'
 import type { AclRouteContext } from '../../security/acl/routes.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
@@ -91,7 +91,7 @@ export class BrokerHttpServer {
     )
     metrics.add(processMetrics(server.#loopDelay), [ready], diskMetrics(server.fileSystem))
     metrics.add(endpointMetrics(settings.admission.endpoints), [internalErrorMetric(settings.errorBoundary)])
-    const stats = new HttpRequestStats()
+    const stats = new HttpRequestStats(environment)
     metrics.add(httpMetrics(stats))
     const isExplicitlyConfigured = settings.isHttpListenerOptional !== true
     const listenerOptions = {

@@ -1,4 +1,4 @@
-import type { BulkJobAction } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { BulkJobAction, BulkJobResult } from '../../../sdk/javascript/src/generated/paths.ts'
 import { Transport } from '../../../sdk/javascript/src/transport/transport.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
@@ -49,8 +49,12 @@ async function changeMatches(context: HttpContext, action: Action, queue: string
   let scanCount: number | undefined
   try {
     for (let cursor: string | null = ''; cursor !== null; ) {
-      const input = { path: { queue }, body: { action, ...filter, cursor: cursor as string } }
-      const step = await transport.call('post', '/v1/queues/{queue}/job-actions', input, policy)
+      const step: BulkJobResult = await transport.call(
+        'post',
+        '/v1/queues/{queue}/job-actions',
+        { path: { queue }, body: { action, ...filter, cursor } },
+        policy,
+      )
       total.changed += step.changed
       total.skipped += step.skipped
       scanCount ??= step.changed + step.skipped + step.remaining

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net'
 import type { HttpRoute } from '../../endpoint/http-route.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { REQUEST_UNITS, UNIT_BYTES } from '../admission/fair-queue.ts'
-import { CLIENT_CLOSED_STATUS, type HttpRequestStats } from './request-stats.ts'
+import { CLIENT_CLOSED_STATUS, type HttpRequestStats } from '../admission/http-request-stats.ts'
 
 /** The most requests that a client may send on a connection without waiting for responses. */
 const PIPELINED_REQUESTS_MAX = 100
@@ -137,7 +137,7 @@ export class HttpConnection {
    * Queues a request whose headers have arrived. Closes the connection if pipelined requests exceed a limit.
    */
   receive(request: IncomingMessage, response: ServerResponse, bodyBytesMax: number): void {
-    const { errorBoundary, admission } = this.slot.endpoint
+    const { errorBoundary } = this.slot.endpoint
     errorBoundary.guard(request, this.slot)
     errorBoundary.guard(response, this.slot)
     const bodyBytes = Math.min(Number(request.headers['content-length'] ?? 0), bodyBytesMax)
@@ -155,7 +155,7 @@ export class HttpConnection {
       bodyBytes,
       chargedBytes: 0,
       isAdmitted,
-      receivedMs: admission.environment.monotonicMs(),
+      receivedMs: this.#stats.clock.monotonicMs(),
       route: null,
       isTimed: true,
     }
@@ -248,7 +248,7 @@ export class HttpConnection {
       route,
       response.headersSent ? response.statusCode : CLIENT_CLOSED_STATUS,
     )
-    if (isTimed) durations.record(this.slot.endpoint.admission.environment.monotonicMs() - receivedMs)
+    if (isTimed) durations.record(this.#stats.clock.monotonicMs() - receivedMs)
   }
 
   #abort(limit: string): void {

@@ -9,6 +9,7 @@ import { createPermissionCheck, createVisibilityCheck } from '../../model/securi
 import { DEFAULT_ADMISSION_LIMITS, LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { Endpoint, type SocketListenerOptions } from '../admission/endpoint.ts'
+import { HttpRequestStats } from '../admission/http-request-stats.ts'
 import type { FastifyRouter } from './fastify-router.ts'
 import { HttpAuthentication } from './http-authentication.ts'
 import { HttpConnection, type HttpExchange } from './http-connection.ts'
@@ -16,7 +17,6 @@ import type { HttpRoutes } from './http-routes.ts'
 import { loadRouter } from './load-router.ts'
 import { OriginGuard } from './origin-guard.ts'
 import { gatewayProblemResponse, limitReachedResponse } from './problem.ts'
-import { HttpRequestStats } from './request-stats.ts'
 import { RevocationMonitor } from './revocation-monitor.ts'
 import { internalErrorResponse, SECURITY_HEADERS, serveRoute } from './serve-route.ts'
 
@@ -71,7 +71,7 @@ export class HttpListener {
 
   private constructor(options: HttpListenerOptions) {
     this.#options = options
-    this.#stats = options.stats ?? new HttpRequestStats()
+    this.#stats = options.stats ?? new HttpRequestStats(options.environment)
     this.#directRoutes = new Map(
       [...options.routes].filter((route) => route.isPlain).map((route) => [route.path, route]),
     )

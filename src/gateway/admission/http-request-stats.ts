@@ -1,7 +1,8 @@
+import type { Environment } from '../../base/environment.ts'
 import { Histogram } from '../../base/histogram.ts'
 import type { HttpRoute } from '../../endpoint/http-route.ts'
 
-/** What has been measured for one route. */
+/** The request counts and durations of one route. */
 interface RouteStats {
   readonly countsByStatus: Map<number, number>
   /** In milliseconds. */
@@ -15,6 +16,12 @@ export const CLIENT_CLOSED_STATUS = 499
 export class HttpRequestStats {
   /** The routes that have had a request. Null stands for all requests that reached no route. */
   readonly routes = new Map<HttpRoute | null, RouteStats>()
+  /** The clock that times the requests. */
+  readonly clock: Pick<Environment, 'monotonicMs'>
+
+  constructor(clock: HttpRequestStats['clock']) {
+    this.clock = clock
+  }
 
   /** Counts a request, and returns the histogram for its duration. */
   count(route: HttpRoute | null, status: number): Histogram {
