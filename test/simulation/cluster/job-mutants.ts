@@ -20,8 +20,8 @@ export const JOB_MUTANTS: readonly JobMutant[] = [
     edits: [
       edit(
         `${JOBS}/queue-maintenance.js`,
-        'const { stage, delayMs, enqueuedMs, atMs } = job;',
-        "const { stage, delayMs, enqueuedMs, atMs } = job; if (stage === 'completed') return { ...job, stage: 'waiting' };",
+        'function clampTimes(job, wallMs) {',
+        "function clampTimes(job, wallMs) { if (job.stage === 'completed') return { ...job, stage: 'waiting' };",
       ),
     ],
   },
