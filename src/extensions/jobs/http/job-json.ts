@@ -69,6 +69,9 @@ function attemptJson({ record, progress }: StoredAttempt, job: JobSummary) {
 export function leasedJobsText(jobs: readonly LeasedJob[]): string {
   const texts = jobs.map(({ id, token, attempt, payload, timeoutMs, schedule }) => {
     const [header, payloadText] = decodeValue<JobHeader>(payload.text)
+    // Most jobs have no optional fields, and a template is several times faster than `JSON.stringify`.
+    if (schedule === undefined && timeoutMs === undefined && payload.text?.startsWith('\n'))
+      return `{"id":"${id}","token":${token},"attempt":${attempt},"payload":${payloadText}}`
     const origin = schedule
       ? {
           schedule_id: schedule.id,

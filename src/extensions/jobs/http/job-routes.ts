@@ -26,11 +26,10 @@ import {
   VALUE_BYTES_MAX,
 } from './job-schemas.ts'
 import { SEARCH_ROUTES } from './job-search-routes.ts'
-import { jobProblem, jobsUnavailableProblem } from './problems.ts'
+import { jobProblem } from './problems.ts'
 import { OF_QUEUE, type QueueRequest, queueAccess } from './queue-access.ts'
 import type { QueueFacade } from './queue-facade.ts'
 
-const TAKE_ID_BYTES = 12
 /** The maximum number of dependencies in one request. It bounds the time that storing them takes. */
 const REQUEST_DEPENDENCIES_MAX = 5_000
 /** The number of characters that are kept of each part of a report. */
@@ -207,8 +206,7 @@ async function poll(
   if (next === undefined) return queues.submit({ kind: 'poll', queue, reports }, 'polled', request)
   const { request_id: retryId, owner, lease_ms: leaseMs, max_jobs: countMax } = next
   requireUnicode(retryId, 'request_id')
-  const environment = queues.port.environment ?? failWith(jobsUnavailableProblem({ rejected: 'loading' }))
-  const id = environment.randomBytes(TAKE_ID_BYTES).toString('base64url')
+  const id = queues.newTakeId()
   const take = { id, retryId, owner, leaseMs, countMax, waitMs: 0 }
   const withdraw = () => queues.withdraw(queue, id, request)
   const aborted = waitMs > 0 ? request.aborted : null

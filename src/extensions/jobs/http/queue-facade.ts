@@ -12,6 +12,7 @@ import { withReplyMemory } from './reply-memory.ts'
 const UNREADABLE_DELAY_MS = 30_000
 /** How often one request takes other jobs after it got only unreadable ones. */
 const RETAKES_MAX = 100
+const TAKE_ID_BYTES = 12
 
 /** The port of the service that hosts the queues. It has more kinds of replies than `JobReply`. */
 type Port = RoutePort<JobCommand, unknown, JobQuery>
@@ -25,6 +26,8 @@ export class QueueFacade {
   readonly port: Port
   /** The routing key of the state machine that holds all queues. */
   readonly #key: string
+  #takeIdPrefix: string | undefined
+  #takeCount = 0
 
   constructor(port: Port, key: string) {
     this.port = port
@@ -63,6 +66,13 @@ export class QueueFacade {
       if (take !== undefined) jobs = next.jobs
     }
     return { ...reply, jobs }
+  }
+
+  /** Returns a `TakeRequest.id` that is unique across brokers and restarts. */
+  newTakeId(): string {
+    const environment = this.port.environment ?? failWith(jobsUnavailableProblem({ rejected: 'loading' }))
+    this.#takeIdPrefix ??= environment.randomBytes(TAKE_ID_BYTES).toString('base64url')
+    return `${this.#takeIdPrefix} ${this.#takeCount++}`
   }
 
   /** Withdraws a worker's `take`. With the same principal, a forwarded command cannot overtake that `take`. */

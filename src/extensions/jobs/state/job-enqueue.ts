@@ -49,7 +49,7 @@ export function enqueueJobs(
   const rejection = capacityRejection(store, queue, added, dependencyCount)
   if (rejection !== null) return replyWith(requestId, rejection)
   queue.stats.counts.enqueued += added.length
-  return { ...changes.toDecision(), replies: [{ requestId, reply: { kind: 'enqueued', ids, duplicates } }] }
+  return { replies: [{ requestId, reply: { kind: 'enqueued', ids, duplicates } }], ...changes.toDecision() }
 }
 
 /** Returns the distinct IDs of a job's dependencies, or an error. `earlier` has the IDs of the batch so far. */

@@ -85,7 +85,8 @@ export class SchedulerMachine
     if (step.done === true) return NO_CHANGE
     const marked = this.#starter.withNotifications(step.value)
     const decision = this.#stores.history.recordTransitions(marked, context)
-    return { ...decision, next: () => this.#inSteps(steps, context) }
+    // V8 builds this object many times faster if the spread comes last.
+    return { next: () => this.#inSteps(steps, context), ...decision }
   }
 
   query(query: SchedulerQuery, context: ServiceContext): SchedulerReply {

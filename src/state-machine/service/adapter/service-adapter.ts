@@ -195,7 +195,11 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
   ): AdapterDecision<Command, Event, Reply> {
     const context = this.contextFactory.create(baseContext, principal)
     if (idempotency !== undefined) {
-      const userKey = { ...idempotency, user: principal ?? ANONYMOUS.name }
+      const userKey = {
+        key: idempotency.key,
+        requestHash: idempotency.requestHash,
+        user: principal ?? ANONYMOUS.name,
+      }
       const reply = this.#idempotency.begin(userKey, requestId, context.wallMs)
       if (reply !== null) return { ...EMPTY_DECISION, replies: [{ requestId, reply }] }
     }
