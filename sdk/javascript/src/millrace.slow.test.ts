@@ -20,6 +20,7 @@ import { COST_MAX, KEY_LENGTH_MAX } from './middleware/request-limiter.ts'
 import {
   expressRateLimit,
   HungHandlerError,
+  type JobHandler,
   LockLostError,
   Millrace,
   SnoozeError,
@@ -235,6 +236,17 @@ describe('jobs', () => {
       state: 'failed',
       error: expect.stringContaining(error),
     })
+  })
+
+  it.each<JobHandler>([
+    (...args) => args[1].aborted,
+    (_job, signal = AbortSignal.abort()) => signal.aborted,
+    ((_job: unknown, signal: AbortSignal) => signal.aborted).bind(null),
+  ])('passes a signal to a handler that does not declare two plain parameters: %#', async (handler) => {
+    const { queues, jobs, name } = connect()
+    await queues.set(name, { retry: { attempts: 1 } })
+    jobs.worker(name, handler)
+    expect(await jobs.waitFor(name, (await jobs.enqueue(name, null)).id)).toMatchObject({ result: false })
   })
 
   it('stores the causes, first frames and last log lines of many huge failures', async () => {

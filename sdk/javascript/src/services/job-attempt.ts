@@ -18,6 +18,8 @@ export interface AttemptContext {
   readonly time: ClientTime
   readonly queue: string
   readonly leaseMs: number
+  /** False if the handler cannot access its second argument. */
+  readonly needsSignal: boolean
   /** Sends a report, retrying through outages. Never rejects. */
   report(report: EncodedReport): Promise<JobReportResult>
   readResult(id: string, signal: AbortSignal): Promise<unknown>
@@ -74,14 +76,14 @@ export class JobAttempt {
   }
 
   async run(handler: (job: RunningJob, signal: AbortSignal) => unknown): Promise<void> {
-    const { time, queue } = this.#context
+    const { time, queue, needsSignal } = this.#context
     const { timeout_ms: timeoutMs } = this.job
     this.#state = 'running'
     let ending: Ending
     try {
       if (isTracing()) this.#span = await startSpan(queue, { job: this.job })
-      const { signal } = this.#cancellation
-      if (this.#interruption) throw signal.reason
+      if (this.#interruption) throw this.#cancellation.signal.reason
+      const signal = (needsSignal ? this.#cancellation.signal : undefined) as AbortSignal
       if (timeoutMs !== undefined) this.#deadlineTimer = time.setTimer(timeoutMs, () => this.#timeOut())
       const job = Object.assign(new JobFunctions(this), this.job)
       const result = await (this.#span ? this.#span.run(() => handler(job, signal)) : handler(job, signal))

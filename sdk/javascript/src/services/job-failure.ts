@@ -3,7 +3,7 @@ import { NonRetryableError } from '../errors.ts'
 import type { JobReport } from '../generated/paths.ts'
 
 /** The fields of a `fail` report. */
-export type JobFailure = Pick<JobReport, 'error' | 'error_type' | 'error_cause' | 'error_stack' | 'retryable'>
+type JobFailure = Pick<JobReport, 'error' | 'error_type' | 'error_cause' | 'error_stack' | 'retryable'>
 
 // The broker's limits, in characters.
 const ERROR_LENGTH_MAX = 10_000

@@ -3,7 +3,7 @@ import type { LeasedJob } from '../generated/paths.ts'
 import { logError } from '../transport/node-runtime.ts'
 
 /** The W3C trace context of a job. */
-export type TraceContext = Pick<LeasedJob, 'traceparent' | 'tracestate'>
+type TraceContext = Pick<LeasedJob, 'traceparent' | 'tracestate'>
 
 /** The span of an enqueue or an attempt. */
 export interface JobSpan {
@@ -18,15 +18,22 @@ export interface JobSpan {
   }): void
 }
 
-/** The global under which all 1.x copies of `@opentelemetry/api` share the tracer provider. */
+/** The global through which all 1.x copies of `@opentelemetry/api` share what the application registers. */
 const REGISTRY = Symbol.for('opentelemetry.js.api.1')
 const TRACESTATE_LENGTH_MAX = 512
 
 let loadedApi: Promise<typeof OpenTelemetry | null> | undefined
 
+/** The API's own accessors would ignore this if the application's copy is older, as when npm links the SDK. */
+function registered():
+  | { trace?: OpenTelemetry.TracerProvider; context?: OpenTelemetry.ContextManager }
+  | undefined {
+  return (globalThis as { [REGISTRY]?: object })[REGISTRY]
+}
+
 /** Returns whether the application has registered a tracer provider. Until then, the API is not loaded. */
 export function isTracing(): boolean {
-  return (globalThis as { [REGISTRY]?: { trace?: unknown } })[REGISTRY]?.trace !== undefined
+  return registered()?.trace !== undefined
 }
 
 async function loadApi(): Promise<typeof OpenTelemetry | null> {
@@ -50,6 +57,7 @@ export async function startSpan(
   loadedApi ??= loadApi()
   const api = await loadedApi
   if (api === null) return null
+  const { trace = api.trace, context = api.context } = registered() ?? {}
   const operation = job ? 'process' : 'send'
   const attributes = {
     'messaging.system': 'millrace',
@@ -59,13 +67,11 @@ export async function startSpan(
     ...(batchSize !== undefined && { 'messaging.batch.message_count': batchSize }),
   }
   const kind = job ? api.SpanKind.CONSUMER : api.SpanKind.PRODUCER
-  const parent = job ? extract(api, job) : api.context.active()
-  const span = api.trace
-    .getTracer('millrace')
-    .startSpan(`${operation} ${queue}`, { kind, attributes }, parent)
+  const parent = job ? extract(api, job) : context.active()
+  const span = trace.getTracer('millrace').startSpan(`${operation} ${queue}`, { kind, attributes }, parent)
   return {
     traceContext: () => (api.isSpanContextValid(span.spanContext()) ? inject(span.spanContext()) : {}),
-    run: (work) => api.context.with(api.trace.setSpan(parent, span), work),
+    run: (work) => context.with(api.trace.setSpan(parent, span), work),
     end({ id, failure }) {
       if (id !== undefined) span.setAttribute('messaging.message.id', id)
       if (failure !== undefined) {

@@ -47,6 +47,11 @@ const DAY_MS = 86_400_000
 const TOLERATED_HUNG_MIN = 10
 /** The fraction of its lease after which a running job gets a renewal timer. */
 const SHORT_JOB_FRACTION = 1 / 50
+/**
+ * Matches the source of a handler such as `async ({ payload }) => ...`, which cannot access a signal. Creating one
+ * takes a tenth of a busy client's CPU time on Node.js 20. `length` would miss rest parameters and `arguments`.
+ */
+const SINGLE_PARAMETER_ARROW = /^(async\s*)?(\w+|\(\s*(\w*|{[\w\s,:]*})\s*\))\s*=>/
 
 /** A running job worker. It renews the leases of its jobs, and retries through outages of any length. */
 export class Worker {
@@ -104,6 +109,7 @@ export class Worker {
       time: runtime,
       queue,
       leaseMs,
+      needsSignal: !SINGLE_PARAMETER_ARROW.test(Function.prototype.toString.call(handler)),
       report: (report) => reports.add(queue, report),
       readResult: async (id, signal) =>
         (await transport.call('get', '/v1/queues/{queue}/jobs/{id}', { path: { queue, id } }, { signal }))

@@ -80,7 +80,7 @@ export class Batcher<Result, Item extends { readonly json: string } = { readonly
         throw new MillraceError(
           'the response does not match the request: check that the URL is that of a broker',
         )
-      for (const [index, { resolve }] of batch.entries()) resolve(results[index]!)
+      for (let index = 0; index < batch.length; index++) batch[index]!.resolve(results[index]!)
     } catch (error) {
       if (batch.length > 1 && mayConcernOneItem(error)) {
         // The broker applied nothing. Bisect the batch, so that only the responsible items fail.

@@ -16,14 +16,15 @@ export const BODY_BYTES_MAX = 1024 * 1024
 export const PAYLOAD_BYTES_MAX = 256 * 1024
 
 /** Returns the path and query of a request. Omits undefined query parameters. */
-export function formatTarget(template: string, path: object = {}, query: object = {}): string {
-  const pathname = template.replace(/{(\w+)}/g, (_, name: string) => {
-    const value: unknown = Reflect.get(path, name)
+export function formatTarget(template: string, path: object = {}, query?: object): string {
+  let pathname = template
+  for (const [name, value] of Object.entries(path)) {
     // Dot segments would select another route even if escaped. Lone surrogates cannot be escaped.
     if (typeof value !== 'string' || /^\.{0,2}$|\p{Surrogate}/u.test(value))
       throw new InvalidRequestError(`the ${name} '${value}' cannot be part of a URL: use another name`)
-    return encodeURIComponent(value)
-  })
+    pathname = pathname.replace(`{${name}}`, encodeURIComponent(value))
+  }
+  if (query === undefined) return pathname
   const parameters = Object.entries(query).filter(([, value]) => value !== undefined)
   return parameters.length === 0 ? pathname : `${pathname}?${new URLSearchParams(parameters)}`
 }
