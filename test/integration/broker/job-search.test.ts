@@ -89,10 +89,7 @@ it('retries the failed jobs of one error type in steps, each of which is safe to
   const action = { action: 'retry', state: 'failed', error_type: 'TypeError' }
   const first = await call('POST /bulk/job-actions', action, { 'idempotency-key': 'step-1' })
   expect(first).toMatchObject({ changed: 500, remaining: 150 })
-  expect(await call('POST /bulk/job-actions', action, { 'idempotency-key': 'step-1' })).toMatchObject({
-    changed: 500,
-    next: first.next,
-  })
+  expect(await call('POST /bulk/job-actions', action, { 'idempotency-key': 'step-1' })).toEqual(first)
   expect(await call('POST /bulk/job-actions', { ...action, cursor: first.next })).toMatchObject({
     changed: 100,
     next: null,

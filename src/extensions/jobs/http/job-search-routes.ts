@@ -53,23 +53,19 @@ const changeJobs = defineRoute('POST', '/v1/queues/:queue/job-actions', {
   ],
   async handle(request, queues: QueueFacade) {
     const { action, state } = request.body
-    const found = await findJobs(queues, request, request.body, { limit: STEP_JOBS, isOldestFirst: true })
-    const ids = found.jobs.map(({ job }) => job.id)
-    const command = {
-      kind: 'change-jobs',
-      ...request.parameters,
-      action,
-      ids,
-      state,
-      next: found.next,
-    } as const
-    // The position is part of the reply, so a retry with an Idempotency-Key continues at the right job.
-    const { changedCount, skippedCount, next } = await queues.submit(command, 'jobs-changed', request)
+    const { jobs, next, before } = await findJobs(queues, request, request.body, {
+      limit: STEP_JOBS,
+      isOldestFirst: true,
+    })
+    const ids = jobs.map(({ job }) => job.id)
+    const command = { kind: 'change-jobs', ...request.parameters, action, ids, state, next, before } as const
+    // The response uses only the reply, because a retry with an Idempotency-Key scans other jobs.
+    const reply = await queues.submit(command, 'jobs-changed', request)
     return jsonResponse(200, {
-      changed: changedCount,
-      skipped: skippedCount,
-      remaining: next === null ? 0 : found.unscannedCount,
-      next: next === null ? null : `${next}-${found.before}`,
+      changed: reply.changedCount,
+      skipped: reply.skippedCount,
+      remaining: reply.unscannedCount,
+      next: reply.next === null ? null : `${reply.next}-${reply.before}`,
     })
   },
 })
@@ -131,7 +127,7 @@ async function findJobs(
       bytes >= SCAN_BYTES_MAX / 2 ||
       stepCount === STEPS_MAX
     )
-      return { jobs, next, before, unscannedCount: page.unscannedCount }
+      return { jobs, next, before }
     if (options.isOldestFirst) after = next
     else before = next
     await new TimeSlice(queues.port.environment!).next()

@@ -75,7 +75,7 @@ export function changeJob(
 /** Applies an operator's action to many jobs, oldest first, so that a job is retried before its dependents. */
 export function changeJobs(
   changes: JobChanges,
-  { ids, action, state, next }: Extract<JobCommand, { kind: 'change-jobs' }>,
+  { ids, action, state, next: pageEnd, before }: Extract<JobCommand, { kind: 'change-jobs' }>,
   requestId: number,
 ): JobDecision {
   let doneCount = 0
@@ -85,11 +85,14 @@ export function changeJobs(
     ACTIONS[action](job, changes)
     cost += changes.queue.jobs.dependencies.dependenciesOf(job.number).length
   }
+  const next = doneCount < ids.length ? jobNumberOfId(ids[doneCount - 1]!) : pageEnd
   const reply = {
     kind: 'jobs-changed',
     changedCount: changes.size,
     skippedCount: doneCount - changes.size,
-    next: doneCount < ids.length ? jobNumberOfId(ids[doneCount - 1]!) : next,
+    next,
+    before,
+    unscannedCount: next === null ? 0 : changes.queue.jobs.countBetween(next, before),
   } as const
   return { ...changes.toDecision(), replies: [{ requestId, reply }] }
 }

@@ -30,7 +30,7 @@ export function showJob(queue: Queue, job: Job, { readValue }: ServiceContext): 
 /** Runs one step of a scan. An unreadable value is left out, so that it does not hide the other jobs. */
 export function scanJobs(queue: Queue, query: JobScan, { readValue }: ServiceContext): JobReply {
   const { jobs: table, hasher } = queue
-  const { errorType, id, values, limit, isOldestFirst } = query
+  const { errorType, id, values, limit } = query
   const only = id === undefined ? null : (table.find(id)?.number ?? 0)
   const after = only === null ? query.after : Math.max(query.after, only - 1)
   const before = only === null ? query.before : Math.min(query.before, only + 1)
@@ -50,9 +50,7 @@ export function scanJobs(queue: Queue, query: JobScan, { readValue }: ServiceCon
       bytes < SCAN_BYTES_MAX
     )
   })
-  const unscannedCount =
-    next === null ? 0 : isOldestFirst ? table.countBetween(next, before) : table.countBetween(after, next)
-  return { kind: 'jobs', jobs, next, newest: table.newestNumber(), unscannedCount }
+  return { kind: 'jobs', jobs, next, newest: table.newestNumber() }
 }
 
 /** Groups the most recently failed jobs by the type of their last error, the most frequent type first. */

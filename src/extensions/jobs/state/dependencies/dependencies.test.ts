@@ -87,7 +87,15 @@ it('retries dependents only after their dependencies, which a bulk action does',
   const ids = enqueueChain()
   report('fail', take(), { isRetryable: false })
   expect(change('retry', ids[1])).toMatchObject({ detail: expect.stringContaining(`dependency ${ids[0]}`) })
-  fixture.execute({ kind: 'change-jobs', queue, action: 'retry', ids, state: 'failed', next: null })
+  fixture.execute({
+    kind: 'change-jobs',
+    queue,
+    action: 'retry',
+    ids,
+    state: 'failed',
+    next: null,
+    before: 0,
+  })
   expect(statesOf(ids)).toEqual(['waiting', 'blocked', 'blocked'])
   for (const _ of ids) report('complete', take())
   expect(counts().completed).toBe(3)
