@@ -13,8 +13,12 @@ import {
   progressKey,
   recordKey,
 } from './job-values.ts'
+import { SHORT_ERROR_LENGTH } from './leases/attempts.ts'
 import type { Lease } from './leases/lease-index.ts'
 import type { Queue } from './queue-store.ts'
+
+/** An attempt's record up to this length is stored as it is, even in a full queue. */
+const SHORT_RECORD_LENGTH = 250
 
 /** Collects the changes that one step makes to the jobs of a queue. Its lookups include those changes. */
 export class JobChanges {
@@ -66,8 +70,8 @@ export class JobChanges {
 
   /**
    * Stores the record of the attempt that held `lease`, and removes the oldest one from a full history. In a full
-   * queue, it replaces the previous record. Without a lease, the record explains why the job did not start.
-   * Returns the job to pass to `set` or `finish`.
+   * queue, it is shortened and replaces the previous record. Without a lease, the record explains why the job did
+   * not start. Returns the job to pass to `set` or `finish`.
    */
   addRecord(
     job: Job,
@@ -79,7 +83,10 @@ export class JobChanges {
     const { wallMs: endedMs, queue } = this
     const { owner = '', startedMs = endedMs } = lease ?? {}
     if (lease !== undefined) queue.stats.runTime.record(Math.max(0, endedMs - startedMs) / 1_000)
-    const text = encodeValue({ attempt: job.attempt, owner, startedMs, endedMs, outcome, ...error }, result)
+    const record = { attempt: job.attempt, owner, startedMs, endedMs, outcome, ...error }
+    const header = encodeValue(record)
+    const isShortened = header.length > SHORT_RECORD_LENGTH && queue.isFull()
+    const text = (isShortened ? encodeValue(shorten(record)) : header) + result
     this.store(recordKey(job, 0), text, error === null ? 0 : queue.hasher.errorType(error.errorType))
     if (job.sequence >= HISTORY_ATTEMPTS_MAX) this.#removeRecord(job, HISTORY_ATTEMPTS_MAX)
     if (job.sequence > 0 && queue.isFull()) this.#removeRecord(job, 1)
@@ -109,4 +116,11 @@ export class JobChanges {
     } as const
     return { events: [event], timers, values }
   }
+}
+
+/** Drops a record's stack and cause. Other text is cut to printable ASCII, which takes one byte per character. */
+function shorten({ errorStack: _stack, errorCause: _cause, ...record }: AttemptRecord): AttemptRecord {
+  const cut = (text: string) => text.slice(0, SHORT_ERROR_LENGTH).replace(/[^ -~]/g, '?')
+  const { owner, error, errorType } = record
+  return { ...record, owner: cut(owner), error: error && cut(error), errorType: errorType && cut(errorType) }
 }

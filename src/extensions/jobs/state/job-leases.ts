@@ -14,7 +14,6 @@ import {
   isFree,
   repeatedReportStatus,
   retryDelayMs,
-  SHORT_ERROR_LENGTH,
   truncateError,
 } from './leases/attempts.ts'
 import { isHeldBy, type Lease, type LeaseIndex } from './leases/lease-index.ts'
@@ -153,9 +152,7 @@ export class JobLeases implements WorkSource {
 
   #fail(changes: JobChanges, job: Job, lease: Lease, report: JobReport, context: ServiceContext): void {
     const { token, errorType, errorCause, errorStack, isRetryable = true } = report
-    const full = { error: truncateError(report.error), errorType, errorCause, errorStack }
-    const fits = this.#queues.canStore(changes.queue, [full.error, errorCause, errorStack].join(''))
-    const error = fits ? full : { error: truncateError(full.error, SHORT_ERROR_LENGTH), errorType }
+    const error = { error: truncateError(report.error), errorType, errorCause, errorStack }
     const outcome = errorType === INTERRUPTION_ERRORS.timeout.errorType ? 'timed-out' : 'failed'
     failAttempt(changes, { ...job, reportedToken: token }, lease, { outcome, error, isRetryable }, context)
   }

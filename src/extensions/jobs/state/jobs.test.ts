@@ -427,8 +427,9 @@ describe('a job', () => {
     put({ retry: { attempts: 9, delay_ms: 0 } })
     const [id] = enqueue({})
     memory.backlog.add(100_000)
-    for (const error of ['a', 'b', 'c']) report('fail', take(), { error, log: 'line' })
-    expect(show(id).attempts).toMatchObject([{ attempt: 3, error: 'c', log: '' }])
+    for (const error of ['a', 'b', 'c\0'])
+      report('fail', take(), { error, errorStack: 's'.repeat(200), log: 'line' })
+    expect(show(id).attempts).toMatchObject([{ attempt: 3, error: 'c?', error_stack: null, log: '' }])
   })
 
   it('can be promoted while delayed, and deleted in any state', () => {

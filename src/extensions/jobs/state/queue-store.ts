@@ -29,9 +29,9 @@ const RANGE_SIZE = 2 ** 16
 const CHECKPOINT_EVENT_JOBS = 500
 /** A checkpoint event ends with the job that takes it past this many attempt values and dependencies. */
 const CHECKPOINT_EVENT_DETAILS = 2_000
-/** A result or error up to this size is always stored. It adds no more to the log than the job's rows. */
+/** A result up to this size is always stored. It adds no more to the log than the job's rows. */
 const TINY_OUTCOME_BYTES = 128
-/** A result or error up to this size is stored while the disk has no space for any queue. */
+/** A result up to this size is stored while the disk has no space for any queue. */
 const SMALL_OUTCOME_BYTES = 1_024
 /** Replaces a lease that a log repair has discarded. No worker has its token, so it expires. */
 const LOST_LEASE: Lease = { token: 0, owner: '', leaseMs: 30_000 }
@@ -152,7 +152,7 @@ export class QueueStore implements ValueCapability {
     return this.#memory.disk.of(owner?.name).resource(`queue ${name}`)
   }
 
-  /** Returns whether a queue has the disk space for a job's result or error. */
+  /** Returns whether a queue has the disk space for a job's result. */
   canStore({ stored }: Queue, outcome: string): boolean {
     const bytes = Buffer.byteLength(outcome)
     const isLowOnSpace = !this.#memory.disk.fitsLocally(1)
