@@ -85,7 +85,9 @@ export class Prober {
     for (const path of FIXTURES[kind].views)
       state.push(await this.#endpoints.adminText(`GET ${path.replace('$', name)}`))
     // These fields change with the clock.
-    return state.map((view) => view.replace(/"(period|lag|expires_in)_ms":\d+/g, ''))
+    return state.map((view) =>
+      view.replace(/"(period|lag|expires_in|oldest_waiting)_ms":\d+|"stalled":\w+/g, ''),
+    )
   }
 
   /** Sends one request for the resource `name`, and validates the response. */
