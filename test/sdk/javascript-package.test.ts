@@ -37,9 +37,9 @@ async function outputOf(program: string): Promise<string> {
   return (await run(process.execPath, args, { directory, environment })).stdout
 }
 
-/** Returns the code block of the SDK's guide that contains `text`. */
-function guideCode(language: 'js' | 'ts', text: string): string {
-  const blocks = readFileSync(join(packageRoot, 'docs/guides/sdk-javascript.md'), 'utf8').split('```')
+/** Returns the code block of a guide that contains `text`. */
+function guideCode(language: 'js' | 'ts', text: string, guide = 'sdk-javascript'): string {
+  const blocks = readFileSync(join(packageRoot, `docs/guides/${guide}.md`), 'utf8').split('```')
   return blocks.find((block) => block.startsWith(`${language}\n`) && block.includes(text))!.slice(2)
 }
 
@@ -83,6 +83,10 @@ it('can be bundled into an application that does not have OpenTelemetry', async 
 
 it('passes the handler test in docs/guides/sdk-javascript.md', async () => {
   expect(await outputOf(guideCode('js', 'createTestJob'))).toMatch(/pass 1\n/)
+})
+
+it('runs the example with dependencies in docs/guides/jobs.md', async () => {
+  expect(await outputOf(guideCode('js', 'dependsOn', 'jobs'))).toBe('25\n')
 })
 
 it('has a single file that a browser can load directly', () => {
