@@ -1,6 +1,6 @@
 import { once, setMaxListeners } from 'node:events'
 import { InvalidArgumentError, Option } from 'commander'
-import { MillraceError, QueueNotFoundError } from '../../../sdk/javascript/src/errors.ts'
+import { HungHandlerError, MillraceError, QueueNotFoundError } from '../../../sdk/javascript/src/errors.ts'
 import type { LeasedJob, LeasedJobs } from '../../../sdk/javascript/src/generated/paths.ts'
 import { Worker } from '../../../sdk/javascript/src/services/worker.ts'
 import { PAYLOAD_BYTES_MAX, parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
@@ -98,7 +98,8 @@ class ShellWorker {
       {
         concurrency: Math.min(this.#options.concurrency, this.#options.count),
         leaseMs: this.#options.lease,
-        onError: (error) => io.log(`${messageOf(error)}; retrying`),
+        onError: (error) =>
+          io.log(messageOf(error) + (error instanceof HungHandlerError ? '' : '; retrying')),
         onOutcome: ({ id, schedule_id: schedule }, state) =>
           void output.status({ [schedule ? 'run_id' : 'id']: id, state }, `${id} ${state}`),
       },

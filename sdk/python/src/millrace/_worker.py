@@ -196,7 +196,7 @@ class AsyncWorker(AsyncRunner):
             attempt.renewed(sent_at)
             if status == "stopping":
                 reason = "the job was cancelled"
-                attempt.interrupt(reason, {"action": "fail", "error": reason})
+                attempt.interrupt(reason, {"action": "fail", "error": reason, "error_type": "JobCancelled"})
 
     def _start_jobs(self, jobs: list[JsonObject], sent_at: float) -> None:
         for body in jobs:
