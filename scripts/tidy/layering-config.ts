@@ -372,7 +372,10 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:crypto', 'node:events', 'node:os', 'node:querystring', 'node:tls'],
     calls: ['console', 'process', 'random', 'timer'],
   },
-  { files: ['sdk/javascript/src/services/job-failure.ts'], modules: ['node:util'] },
+  {
+    files: ['sdk/javascript/src/services/job-attempt.ts', 'sdk/javascript/src/services/job-failure.ts'],
+    modules: ['node:util'],
+  },
   { files: ['sdk/javascript/src/middleware/request-limiter.ts'], modules: ['node:crypto'] },
   {
     files: [

@@ -142,7 +142,7 @@ class RandomLeader {
         ? { kind: 'change-job', action, queue, id }
         : {
             kind: 'change-jobs',
-            before: 2 ** 46,
+            end: 2 ** 46,
             action,
             queue,
             ids,

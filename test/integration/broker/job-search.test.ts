@@ -108,6 +108,19 @@ it('does not apply a bulk action to jobs that are enqueued after its first step'
   expect(await payloadsOf('late', '')).toEqual(['late'])
 })
 
+it('deletes dependents before their dependencies, so that none of them fails', async () => {
+  await call('PUT /chain', {})
+  const jobs = Array.from({ length: 600 }, (_, index) => ({
+    payload: 1,
+    depends_on: index === 0 ? [] : [`#${index - 1}`],
+  }))
+  await call('POST /chain/job-batches', { jobs })
+  const action = { action: 'delete', state: 'blocked' }
+  const { next: cursor } = await call('POST /chain/job-actions', action)
+  await call('POST /chain/job-actions', { ...action, cursor })
+  expect((await call('GET /chain')).counts).toMatchObject({ waiting: 1, blocked: 0, failed: 0 })
+})
+
 it('truncates a huge error and log', async () => {
   await createQueue('huge', 1)
   const text = `${'x'.repeat(150_000)}end`

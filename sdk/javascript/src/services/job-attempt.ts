@@ -1,3 +1,4 @@
+import { types } from 'node:util'
 import { LeaseLostError, SnoozeError } from '../errors.ts'
 import type { JobReport, JobReportResult, LeasedJob } from '../generated/paths.ts'
 import { Lease } from '../lease.ts'
@@ -225,7 +226,8 @@ export class JobAttempt {
 const LEASE_LOST = { error: 'the worker lost the lease', error_type: 'LeaseExpired' }
 
 function endingOf(error: unknown): Ending {
-  return error instanceof SnoozeError
+  // `instanceof` throws for a revoked Proxy.
+  return !types.isProxy(error) && error instanceof SnoozeError
     ? { outcome: 'snoozed', fields: { action: 'release', delay_ms: error.delayMs } }
     : { outcome: 'failed', fields: { action: 'fail', ...describeFailure(error) }, error }
 }

@@ -87,7 +87,7 @@ class Attempt:
             outcome = {"action": "complete", "result": parse(result)}
         except SnoozeError as snooze:
             outcome = {"action": "release", "delay_ms": milliseconds(snooze.delay)}
-        except (KeyboardInterrupt, GeneratorExit):
+        except KeyboardInterrupt:
             raise
         except BaseException as error:
             if self.lease.reason:

@@ -121,7 +121,7 @@ export const JOB_ROUTE_DOCS = {
   changeJobs: {
     summary: 'Retry, cancel, promote or delete the jobs that match a filter',
     description:
-      'Runs one step of a bulk action, which changes up to 500 jobs, oldest first. Repeat the request with `cursor` until `next` is null. Jobs that are enqueued after the first step are not affected. You also need `delete` on the queue to delete jobs, and `write` for the other actions.',
+      'Runs one step of a bulk action, which changes up to 500 jobs. Deletion starts with the newest job, and the other actions with the oldest. Repeat the request with `cursor` until `next` is null. Jobs that are enqueued after the first step are not affected. You also need `delete` on the queue to delete jobs, and `write` for the other actions.',
     example: {
       parameters: OF_QUEUE,
       request: { action: 'retry', state: 'failed', error_type: 'TypeError' },
@@ -168,7 +168,7 @@ export const JOB_ROUTE_DOCS = {
   deleteJob: {
     summary: 'Delete a job',
     description:
-      'Deletes a job in any state. Its worker loses the lease, and jobs that still wait for it fail.',
+      'Deletes a job. Its worker loses the lease, and jobs that still wait for it fail. Fails with `job-state-conflict` (409) if unfinished jobs need its result.',
     responses: { 200: 'The job was deleted. The body is its last state.' },
     example: { parameters: OF_JOB, response: JOB },
   },

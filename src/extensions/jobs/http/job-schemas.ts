@@ -191,7 +191,8 @@ export const JOB_FILTER = {
   id: string('Select only the job with this ID.', { maxLength: 300 }),
   search: string(
     'Select only jobs whose payload, group, trace ID, last error or result contains this text, in any case.',
-    { minLength: 1, maxLength: 300 },
+    // V8 finds a text in linear time only if it has up to 250 characters, also in lower case.
+    { minLength: 1, maxLength: 120 },
   ),
   error_type: string('Select only jobs whose last attempt had an error of this class.', { maxLength: 200 }),
   since: string('Select only jobs that were enqueued at or after this RFC 3339 timestamp.'),

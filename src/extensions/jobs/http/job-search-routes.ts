@@ -1,6 +1,5 @@
 import { sumBy } from '../../../base/collections.ts'
 import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
-import { TimeSlice } from '../../../base/time-slice.ts'
 import { defineRoute } from '../../../endpoint/define-route.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
 import { jsonResponse } from '../../../endpoint/http-route.ts'
@@ -26,6 +25,8 @@ import type { QueueFacade } from './queue-facade.ts'
 const STEPS_MAX = 20
 /** The number of jobs that one step of a text search or bulk action handles. */
 const STEP_JOBS = 500
+/** The size of the values that a search reads in one of its user's time slices. */
+const SLICE_BYTES = 64 * 1024
 /** Larger than every job number. */
 const NUMBER_END = 2 ** 46
 
@@ -37,9 +38,9 @@ const listJobs = defineRoute('GET', '/v1/queues/:queue/jobs', {
   responseSchemas: { 200: JOB_PAGE_SCHEMA },
   async handle(request, queues: QueueFacade) {
     const { limit } = request.query
-    const { jobs, next } = await findJobs(queues, request, request.query, { limit, values: 'errors' })
-    const texts = jobs.map((job) => jobText(request.parameters.queue, job))
-    return rawJsonResponse({ next: next && `0-${next}` }, { jobs: `[${texts.join()}]` })
+    const page = await findJobs(queues, request, request.query, { limit, values: 'errors' })
+    const texts = page.jobs.map((job) => jobText(request.parameters.queue, job))
+    return rawJsonResponse({ next: toCursor(page) }, { jobs: `[${texts.join()}]` })
   },
 })
 
@@ -53,19 +54,21 @@ const changeJobs = defineRoute('POST', '/v1/queues/:queue/job-actions', {
   ],
   async handle(request, queues: QueueFacade) {
     const { action, state } = request.body
-    const { jobs, next, before } = await findJobs(queues, request, request.body, {
+    // A job is deleted after its dependents, so that they do not fail. It is retried before them.
+    const isOldestFirst = action !== 'delete'
+    const { jobs, next, end } = await findJobs(queues, request, request.body, {
       limit: STEP_JOBS,
-      isOldestFirst: true,
+      isOldestFirst,
     })
     const ids = jobs.map(({ job }) => job.id)
-    const command = { kind: 'change-jobs', ...request.parameters, action, ids, state, next, before } as const
+    const command = { kind: 'change-jobs', ...request.parameters, action, ids, state, next, end } as const
     // The response uses only the reply, because a retry with an Idempotency-Key scans other jobs.
     const reply = await queues.submit(command, 'jobs-changed', request)
     return jsonResponse(200, {
       changed: reply.changedCount,
       skipped: reply.skippedCount,
       remaining: reply.unscannedCount,
-      next: reply.next === null ? null : `${reply.next}-${reply.before}`,
+      next: toCursor(reply),
     })
   },
 })
@@ -88,7 +91,7 @@ export const SEARCH_ROUTES = { listJobs, listJobErrors, changeJobs }
 
 /**
  * Scans a queue in steps, until it has found `limit` jobs or done the work that one request may. `next` is the
- * number of the last scanned job, and `before` excludes the jobs that are enqueued after the scan has started.
+ * number of the last scanned job, and `end` is where the scan ends. It excludes jobs that are enqueued later.
  */
 async function findJobs(
   queues: QueueFacade,
@@ -116,9 +119,9 @@ async function findJobs(
     const step =
       text === undefined ? { limit: freeCount } : ({ limit: STEP_JOBS, values: 'results' } as const)
     const page = await queues.query({ ...query, ...step, after, before }, 'jobs', request)
-    const matches = text === undefined ? page.jobs : page.jobs.filter((job) => containsText(job, text))
+    const matches = text === undefined ? page.jobs : await filterByText(page.jobs, text, request)
     jobs.push(...matches.slice(0, freeCount))
-    bytes += sumBy(matches, ({ payload, last }) => (payload?.text?.length ?? 0) + (last?.text?.length ?? 0))
+    bytes += sumBy(matches, lengthOf)
     const next = matches.length > freeCount ? jobNumberOfId(jobs.at(-1)!.job.id) : page.next
     before = Math.min(before, page.newest + 1)
     if (
@@ -127,11 +130,16 @@ async function findJobs(
       bytes >= SCAN_BYTES_MAX / 2 ||
       stepCount === STEPS_MAX
     )
-      return { jobs, next, before }
+      return { jobs, next, end: options.isOldestFirst ? before : after }
     if (options.isOldestFirst) after = next
     else before = next
-    await new TimeSlice(queues.port.environment!).next()
+    await request.traffic?.nextSlice(SLICE_BYTES)
   }
+}
+
+/** Encodes the range of job numbers that a scan has left. */
+function toCursor({ next, end }: { readonly next: number | null; readonly end: number }): string | null {
+  return next === null ? null : `${Math.min(next, end)}-${Math.max(next, end)}`
 }
 
 function parseTime(name: string, text: string | undefined): number | undefined {
@@ -139,12 +147,28 @@ function parseTime(name: string, text: string | undefined): number | undefined {
   return parseRfc3339(text) ?? failWith(jobProblem('bad-request', `${name} must ${TIMESTAMP_REQUIREMENT}`))
 }
 
+async function filterByText(jobs: readonly StoredJob[], text: string, { traffic }: QueueRequest) {
+  const matches: StoredJob[] = []
+  let bytes = 0
+  for (const job of jobs) {
+    bytes += lengthOf(job)
+    if (bytes >= SLICE_BYTES) await traffic?.nextSlice(bytes)
+    bytes %= SLICE_BYTES
+    if (containsText(job, text)) matches.push(job)
+  }
+  return matches
+}
+
+function lengthOf({ payload, last }: StoredJob): number {
+  return (payload?.text?.length ?? 0) + (last?.text?.length ?? 0)
+}
+
 function containsText({ payload, last }: StoredJob, text: string): boolean {
   const [{ group, traceparent }, payloadText] = decodeValue<JobHeader>(payload?.text)
   const [{ error, errorType, errorCause, errorStack }, result] = decodeValue<AttemptRecord>(last?.text)
   const parts = [
-    unescapeJson(payloadText),
-    unescapeJson(result),
+    ...spellingsOf(payloadText),
+    ...spellingsOf(result),
     group,
     traceparent,
     error,
@@ -156,9 +180,7 @@ function containsText({ payload, last }: StoredJob, text: string): boolean {
   return parts.some((part) => part?.toLowerCase().includes(lowerCase))
 }
 
-/** Replaces the optional escapes in JSON text, which some serializers use for all non-ASCII characters. */
-function unescapeJson(json: string): string {
-  return json.replace(/(?:\\u[0-9a-fA-F]{4}|\\\/)+|\\\\/g, (escapes) =>
-    escapes === '\\\\' ? escapes : JSON.parse(`"${escapes}"`),
-  )
+/** Returns JSON text, and the same without optional escapes, which some serializers use for all non-ASCII text. */
+function spellingsOf(json: string): string[] {
+  return /\\[u/]/.test(json) ? [json, JSON.stringify(JSON.parse(json))] : [json]
 }

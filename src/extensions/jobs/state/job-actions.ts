@@ -20,6 +20,9 @@ import { GROUPS_MAX } from './limits/job-groups.ts'
 /** A bulk action ends its step after it has checked this many dependencies. */
 const STEP_DEPENDENCIES_MAX = 10_000
 
+/** A completed job that has this many dependents is assumed to be needed. */
+const DEPENDENTS_MAX = 1_000
+
 /** Each function applies an operator's action to a job, or returns why the job's state does not allow it. */
 const ACTIONS: Record<JobAction, (job: Job, changes: JobChanges) => string | null> = {
   retry(job, changes) {
@@ -48,6 +51,13 @@ const ACTIONS: Record<JobAction, (job: Job, changes: JobChanges) => string | nul
     return null
   },
   delete(job, changes) {
+    if (STATE_OF_STAGE[job.stage] === 'completed') {
+      const dependents = changes.queue.jobs.dependencies.dependentsOf(job.number, DEPENDENTS_MAX)
+      const needsResult = (number: number) =>
+        STATE_OF_STAGE[changes.stageOf(number)] !== null && !isFinished(changes.get(number)!)
+      if (dependents.length === DEPENDENTS_MAX || dependents.some(needsResult))
+        return 'other jobs still need its result: delete them first'
+    }
     if (isRunning(job)) changes.timers.push(cancelLeaseTimer(jobIdOf(job)))
     changes.set({ ...job, stage: 'removed', payloadBytes: 0 })
     return null
@@ -72,10 +82,10 @@ export function changeJob(
   return { ...changes.toDecision(), replies: [{ requestId, reply }] }
 }
 
-/** Applies an operator's action to many jobs, oldest first, so that a job is retried before its dependents. */
+/** Applies an operator's action to many jobs, in the order of their IDs in the command. */
 export function changeJobs(
   changes: JobChanges,
-  { ids, action, state, next: pageEnd, before }: Extract<JobCommand, { kind: 'change-jobs' }>,
+  { ids, action, state, next: pageEnd, end }: Extract<JobCommand, { kind: 'change-jobs' }>,
   requestId: number,
 ): JobDecision {
   let doneCount = 0
@@ -83,7 +93,10 @@ export function changeJobs(
     const job = changes.find(ids[doneCount]!)
     if (job === undefined || (state !== undefined && STATE_OF_STAGE[job.stage] !== state)) continue
     ACTIONS[action](job, changes)
-    cost += changes.queue.jobs.dependencies.dependenciesOf(job.number).length
+    const { dependencies } = changes.queue.jobs
+    cost +=
+      dependencies.dependenciesOf(job.number).length +
+      dependencies.dependentsOf(job.number, DEPENDENTS_MAX).length
   }
   const next = doneCount < ids.length ? jobNumberOfId(ids[doneCount - 1]!) : pageEnd
   const reply = {
@@ -91,8 +104,9 @@ export function changeJobs(
     changedCount: changes.size,
     skippedCount: doneCount - changes.size,
     next,
-    before,
-    unscannedCount: next === null ? 0 : changes.queue.jobs.countBetween(next, before),
+    end,
+    unscannedCount:
+      next === null ? 0 : changes.queue.jobs.countBetween(Math.min(next, end), Math.max(next, end)),
   } as const
   return { ...changes.toDecision(), replies: [{ requestId, reply }] }
 }

@@ -81,14 +81,14 @@ export type JobCommand = { readonly queue: string } & (
   /** Adds all of the jobs or none. */
   | { readonly kind: 'enqueue'; readonly jobs: readonly NewJob[] }
   | { readonly kind: 'change-job'; readonly action: JobAction; readonly id: string }
-  /** Applies an action to the jobs of a scan's page that are still in `state`. `next` and `before` are the scan's. */
+  /** Applies an action to the jobs of a scan's page that are still in `state`. The scan continues from `next` to `end`. */
   | {
       readonly kind: 'change-jobs'
       readonly action: JobAction
       readonly ids: readonly string[]
       readonly state: JobState | undefined
       readonly next: number | null
-      readonly before: number
+      readonly end: number
     }
   /** Applies a worker's reports in order, and then leases more work to it. */
   | { readonly kind: 'poll'; readonly reports: readonly JobReport[]; readonly take?: TakeRequest | undefined }
@@ -249,13 +249,13 @@ export type JobReply =
   | { readonly kind: 'enqueued'; readonly ids: readonly string[]; readonly duplicates: readonly number[] }
   /** The reply to `change-job`. For `delete`, it has the state before the deletion. */
   | { readonly kind: 'job-changed'; readonly job: JobSummary }
-  /** The reply to `change-jobs`. The scan continues between the job numbers `next` and `before`. */
+  /** The reply to `change-jobs`. The scan continues between the job numbers `next` and `end`. */
   | {
       readonly kind: 'jobs-changed'
       readonly changedCount: number
       readonly skippedCount: number
       readonly next: number | null
-      readonly before: number
+      readonly end: number
       readonly unscannedCount: number
     }
   /** The reply to `show-job`, with the oldest attempt first. */

@@ -133,6 +133,7 @@ function capacityRejection(
       .rejection(rowBytes + newGroups.size * GROUP_BYTES + dependencyCount * DEPENDENCY_BYTES) ??
     store.diskOf(stored).rejection(sumBy(added, (job) => job.payloadBytes))
   if (reason === null) return null
-  const detail = `cannot add jobs to queue ${stored.name}: ${reason}: wait for workers to finish jobs, or shorten the queue's retention`
+  const windowAdvice = queue.rates.group_rate_limit ? ' or the window of its group_rate_limit' : ''
+  const detail = `cannot add jobs to queue ${stored.name}: ${reason}: wait for workers to finish jobs, or shorten the queue's retention${windowAdvice}`
   return jobRejection('too-many-jobs', detail)
 }

@@ -95,7 +95,7 @@ export class JobQueues {
 
   #isFailing(queue: Queue, context: ServiceContext): boolean {
     const { jobs } = queue
-    if (jobs.count('failed') + jobs.count('dead-lettering') > 0) return true
+    if (jobs.count('failed') + jobs.count('dead-lettering') + jobs.count('pinned-failed') > 0) return true
     return jobs.count('waiting') > 0 && this.#monitor.statusOf(queue, context).isStalled
   }
 

@@ -12,12 +12,14 @@ export const STATE_OF_STAGE = {
   /** Cancelled while running. */
   stopping: 'running',
   completed: 'completed',
-  /** Completed and past its retention, but a dependent job may still read its result. */
-  pinned: 'completed',
   failed: 'failed',
   /** Failed, and exempt from retention until its dead letter is in the outbox. */
   'dead-lettering': 'failed',
   cancelled: 'cancelled',
+  /** Past its retention, but a dependent job may still need its result or its retry. */
+  'pinned-completed': 'completed',
+  'pinned-failed': 'failed',
+  'pinned-cancelled': 'cancelled',
   /** Removed by retention, but its deduplication ID is still in use. */
   tombstone: null,
   /** Appears only in events, to delete the row. */
@@ -167,6 +169,10 @@ export function jobNumberOfId(id: string): number {
 
 export function isRunning({ stage }: Job): boolean {
   return stage === 'running' || stage === 'stopping'
+}
+
+export function isPinned(stage: Stage): boolean {
+  return stage.startsWith('pinned')
 }
 
 export function isFinished(job: Job): boolean {

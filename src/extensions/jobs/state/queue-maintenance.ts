@@ -203,14 +203,12 @@ function planSweep(
     // After the clock has stepped back, older jobs sort last. They must not displace the newest results.
     if (surplus > 0) surplus -= Math.min(countMax, jobs.countEndedAfter(stage, wallMs))
     for (const job of overdue(stage, ({ atMs }) => (surplus-- > 0 ? 0 : atMs + retentionMs - expiryMs))) {
-      // Its dependents must first see how the job has ended.
-      if (jobs.dependencies.finished.has(job.number)) continue
-      const isPinned = stage === 'completed' && jobs.dependencies.hasDependents(job.number)
+      const isPinned = jobs.dependencies.hasDependents(job.number)
       const isNeeded = holdsDeduplicationId(job, settings, wallMs)
       if (isNeeded) waitMs = Math.min(waitMs, windowEndMs(job, settings) - wallMs)
       changed.push(
         isPinned
-          ? { ...job, stage: 'pinned' }
+          ? { ...job, stage: `pinned-${stage}` }
           : { ...job, stage: isNeeded ? 'tombstone' : 'removed', payloadBytes: 0 },
       )
     }

@@ -1,4 +1,4 @@
-import { beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { limitedMemory } from '../../../../../test/support/fakes/service-memory-budget.ts'
 import {
   change,
@@ -18,6 +18,7 @@ import {
 } from '../../../../../test/support/fixtures/queue-fixture.ts'
 import { unlimitedMemory } from '../../../../state-machine/service/memory-budget.ts'
 import { JobChanges } from '../job-changes.ts'
+import { JobTable } from '../job-table.ts'
 import { LeaseIndex } from '../leases/lease-index.ts'
 import { type QueueEvent, QueueStore } from '../queue-store.ts'
 import { resolveDependencies } from './resolve-dependencies.ts'
@@ -94,7 +95,7 @@ it('retries dependents only after their dependencies, which a bulk action does',
     ids,
     state: 'failed',
     next: null,
-    before: 0,
+    end: 0,
   })
   expect(statesOf(ids)).toEqual(['waiting', 'blocked', 'blocked'])
   for (const _ of ids) report('complete', take())
@@ -125,3 +126,34 @@ it.each([
   expect(fixture.execute(command)).toMatchObject({ reason: 'invalid-dependency' })
   expect(counts()).toMatchObject({ waiting: 0, blocked: 0 })
 })
+
+it('keeps a failed job while its dependents exist, so that they can be retried', () => {
+  put({ retention_jobs: 2 })
+  const ids = enqueue({}, ...many(3, { dependsOn: ['#0'] }))
+  report('fail', take(), { isRetryable: false })
+  expect(statesOf(ids)).toEqual(['failed', undefined, 'failed', 'failed'])
+  for (const id of ids) change('retry', id)
+  expect(statesOf(ids)).toEqual(['waiting', undefined, 'blocked', 'blocked'])
+})
+
+it('deletes a result only when no unfinished job needs it', () => {
+  const [first, second] = enqueueChain()
+  report('complete', take())
+  expect(change('delete', first)).toMatchObject({ reason: 'job-state-conflict' })
+  change('cancel', second)
+  expect(change('delete', first).kind).toBe('job-changed')
+})
+
+it.each(['oldest', 'newest'])(
+  'reads shared dependencies in linear time if the %s completes first',
+  (order) => {
+    const dependsOn = enqueue(...many(200))
+    enqueue(...many(10, { dependsOn }))
+    const jobs = order === 'oldest' ? take() : take().toReversed()
+    const lookups = vi.spyOn(JobTable.prototype, 'stageOf')
+    onTestFinished(() => lookups.mockRestore())
+    for (const job of jobs) report('complete', [job])
+    expect(counts().waiting).toBe(10)
+    expect(lookups.mock.calls.length).toBeLessThan(5 * 200 * 10)
+  },
+)

@@ -1,12 +1,12 @@
-import { isFinished, type Job } from '../job-row.ts'
+import { isFinished, isPinned, type Job } from '../job-row.ts'
 import { read48, write48 } from '../row-fields.ts'
 import { SortedRows } from '../sorted-rows.ts'
 
 /** The numbers of a job and of the jobs that it depends on. */
 export type JobDependencies = readonly [dependent: number, dependencies: readonly number[]]
 
-/** The memory of one dependency: two rows, and an entry in a work list. */
-export const DEPENDENCY_BYTES = 70
+/** The memory of one dependency: two rows, and its job's entries in the work lists. */
+export const DEPENDENCY_BYTES = 100
 /** Layout: two job numbers of 6 bytes. */
 const PAIR = Buffer.alloc(12)
 
@@ -21,6 +21,8 @@ export class DependencyIndex {
   readonly unchecked = new Set<number>()
   /** The finished jobs whose dependents must be checked, each with the last dependent that was. */
   readonly finished = new Map<number, number>()
+  /** The first dependency of each blocked job that may not have completed. */
+  readonly #awaited = new Map<number, number>()
   size = 0
 
   get hasWork(): boolean {
@@ -34,6 +36,21 @@ export class DependencyIndex {
   /** Returns up to `countMax` of a job's dependents that have a number above `after`. */
   dependentsOf(number: number, countMax: number, after = 0): number[] {
     return this.size === 0 ? [] : this.#byDependency.range(pair(number, after + 1), 6, countMax, secondOf)
+  }
+
+  /**
+   * Returns whether a job has a dependency that has not completed. Each call continues where the last one
+   * stopped, so a job's dependencies are read once, in whatever order they complete.
+   */
+  isWaiting(dependent: number, isCompleted: (dependency: number) => boolean): boolean {
+    let isWaiting = false
+    this.#byDependent.scan(pair(dependent, this.#awaited.get(dependent) ?? 0), 1, (rows, at) => {
+      if (read48(rows, at) !== dependent) return false
+      isWaiting = !isCompleted(secondOf(rows, at))
+      if (isWaiting) this.#awaited.set(dependent, secondOf(rows, at))
+      return !isWaiting
+    })
+    return isWaiting
   }
 
   hasDependents(number: number): boolean {
@@ -58,7 +75,8 @@ export class DependencyIndex {
   /** Updates the work lists for a job's new row. */
   onChanged(job: Job): void {
     const { number, stage } = job
-    if (stage === 'blocked' || stage === 'pinned') this.unchecked.add(number)
+    if (this.#awaited.size > 0) this.#awaited.delete(number)
+    if (stage === 'blocked' || isPinned(stage)) this.unchecked.add(number)
     else if (this.size === 0) this.unchecked.delete(number)
     else if (isFinished(job)) {
       if (this.hasDependents(number)) this.finished.set(number, 0)

@@ -1,29 +1,43 @@
 import type { JobChanges } from '../job-changes.ts'
 import type { JobState } from '../job-commands.ts'
-import { availableIn, type Job, jobIdOf, STATE_OF_STAGE } from '../job-row.ts'
+import { availableIn, isPinned, type Job, jobIdOf, STATE_OF_STAGE } from '../job-row.ts'
 
 /** The work of one step, counted in dependencies. It takes a few milliseconds. */
 const STEP_COST_MAX = 5_000
 const JOB_COST = 20
+const LOOKUP_COST = 2
 
-/** Checks some of the jobs in a queue's dependency work lists. */
+/** Checks some of the jobs in each of a queue's dependency work lists. */
 export function resolveDependencies(changes: JobChanges): void {
-  const { unchecked, finished } = changes.queue.jobs.dependencies
+  const { unchecked } = changes.queue.jobs.dependencies
+  checkDependents(changes)
   let cost = 0
-  for (const [number, after] of finished) {
-    const dependents = changes.queue.jobs.dependencies.dependentsOf(number, STEP_COST_MAX / JOB_COST, after)
-    for (const dependent of dependents) {
-      cost += check(dependent, changes)
-      finished.set(number, dependent)
-      if (cost >= STEP_COST_MAX) return
-    }
-    finished.delete(number)
-    // After a replay, the list has many jobs whose dependents are gone.
-    if (++cost >= STEP_COST_MAX) return
-  }
   for (const number of unchecked) {
     unchecked.delete(number)
     cost += check(number, changes)
+    if (cost >= STEP_COST_MAX) return
+  }
+}
+
+/** Checks the blocked dependents of the jobs that have finished. */
+function checkDependents(changes: JobChanges): void {
+  const index = changes.queue.jobs.dependencies
+  let cost = 0
+  const isCompleted = (number: number) => {
+    cost++
+    return STATE_OF_STAGE[changes.stageOf(number)] === 'completed'
+  }
+  for (const [number, after] of index.finished) {
+    const hasCompleted = isCompleted(number)
+    for (const dependent of index.dependentsOf(number, STEP_COST_MAX / LOOKUP_COST, after)) {
+      cost += LOOKUP_COST
+      const isBlocked = changes.stageOf(dependent) === 'blocked'
+      if (isBlocked && !(hasCompleted && index.isWaiting(dependent, isCompleted)))
+        cost += check(dependent, changes)
+      index.finished.set(number, dependent)
+      if (cost >= STEP_COST_MAX) return
+    }
+    index.finished.delete(number)
     if (cost >= STEP_COST_MAX) return
   }
 }
@@ -39,8 +53,7 @@ export function dependencyState(
   let isBlocked = false
   for (const number of dependencies) {
     const state = STATE_OF_STAGE[changes.stageOf(number)]
-    if (state === null)
-      return { state: 'failed', reason: 'one of its dependencies has expired or was deleted' }
+    if (state === null) return { state: 'failed', reason: 'one of its dependencies was deleted' }
     if (state === 'failed' || state === 'cancelled')
       return { state, reason: `its dependency ${jobIdOf(changes.get(number)!)} is ${state}` }
     isBlocked ||= state !== 'completed'
@@ -57,8 +70,7 @@ function check(number: number, changes: JobChanges): number {
   if (stage === 'blocked') unblock(changes.get(number)!, dependencies, changes)
   else if (dependencies.length > 0 && (state === 'completed' || state === null))
     changes.setDependencies(number, [])
-  if (stage === 'pinned' && !index.hasDependents(number))
-    changes.set({ ...changes.get(number)!, stage: 'completed' })
+  if (isPinned(stage) && !index.hasDependents(number)) changes.set({ ...changes.get(number)!, stage: state! })
   return JOB_COST + dependencies.length
 }
 
