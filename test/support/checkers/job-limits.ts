@@ -1,12 +1,12 @@
 import { groupBy } from '../../../src/base/collections.ts'
 
-/** When a client did or saw something. `order` numbers the events of all clients, and needs no clock. */
+/** The time of an event at a client. `order` numbers the events of all clients, and needs no clock. */
 export interface Instant {
   readonly order: number
   readonly ms: number
 }
 
-/** What the clients know about one lease. The broker granted it between `requested` and `received`. */
+/** A lease as the clients observed it. The broker granted it between `requested` and `received`. */
 export interface ObservedLease {
   readonly group: string | undefined
   /** When the take was first sent. Any of its retries may have returned the lease. */
