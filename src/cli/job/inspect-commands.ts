@@ -57,16 +57,19 @@ export async function jobGet(
 }
 
 /** Implements `job errors`. */
-export async function jobErrors({ io, output, http }: HttpContext, queue: string): Promise<void> {
+export async function jobErrors({ io, output, http, json }: HttpContext, queue: string): Promise<void> {
   const { data } = await http.GET('/v1/queues/{queue}/job-errors', { params: { path: { queue } } })
-  await output.list(data.errors, {
+  const perMessage = data.errors.flatMap((group) =>
+    group.messages.map((each) => ({ ...group, messages: [each] })),
+  )
+  await output.list(json ? data.errors : perMessage, {
     empty: 'no failed jobs',
     columns: [
-      { title: 'JOBS', numeric: true, value: (group) => group.count },
-      { title: 'ERROR-TYPE', name: true, value: (group) => group.error_type || null },
-      { title: 'LAST-JOB', name: true, value: (group) => group.job_id },
-      { title: 'FAILED-AT', value: (group) => group.failed_at },
-      { title: 'ERROR', value: (group) => shorten(group.error) },
+      { title: 'JOBS', numeric: true, value: (row) => row.messages[0]!.count },
+      { title: 'ERROR-TYPE', name: true, value: (row) => row.error_type || null },
+      { title: 'TYPE-TOTAL', numeric: true, value: (row) => row.count },
+      { title: 'LAST-JOB', name: true, value: (row) => row.messages[0]!.job_id },
+      { title: 'ERROR', value: (row) => shorten(row.messages[0]!.error) },
     ],
   })
   if (data.other > 0)

@@ -81,7 +81,7 @@ it('retries the failed jobs of one error type in steps, each of which is safe to
   }))
   expect(await call('GET /bulk/job-errors')).toMatchObject({
     errors: [
-      { error_type: 'TypeError', count: 600, error: 'no paper' },
+      { error_type: 'TypeError', count: 600, messages: [{ error: 'no paper', count: 600 }] },
       { error_type: 'RangeError', count: 300 },
     ],
     other: 0,

@@ -2824,17 +2824,25 @@ export type EnqueuedJobs = {
   "jobs": (EnqueuedJob)[]
 }
 
+/** The failed jobs whose error messages start alike, apart from numbers and hexadecimal IDs. */
+export type JobErrorMessage = {
+  /** The error message of the job that failed last, which is `job_id`. */
+  "error": string
+  /** The number of failed jobs. */
+  "count": number
+  /** The ID of the job. Treat it as an opaque string. */
+  "job_id": string
+}
+
 /** The failed jobs whose last error has the same class. */
 export type JobErrorGroup = {
   /** The class of the error. Empty if the worker reported none. */
   "error_type": string
   /** The number of failed jobs. */
   "count": number
-  /** The error message of the job that failed last. */
-  "error": string
-  /** The ID of the job. Treat it as an opaque string. */
-  "job_id": string
-  /** When that job failed, as an RFC 3339 timestamp. */
+  /** The 3 most frequent messages, the most frequent first. */
+  "messages": (JobErrorMessage)[]
+  /** When the last of these jobs failed, as an RFC 3339 timestamp. */
   "failed_at": string
 }
 

@@ -57,11 +57,15 @@ export function ErrorGroups({ queue }: { readonly queue: string }) {
           },
           { header: 'Jobs', kind: 'number', cell: ({ count }) => formatNumber(count) },
           {
-            header: 'Latest error',
+            header: 'Most frequent messages',
             kind: 'fill',
-            cell: ({ job_id: id, error }) => (
-              <a href={href(['queues', queue, id])}>{error.slice(0, PREVIEW_LENGTH) || id}</a>
-            ),
+            cell: ({ messages }) =>
+              messages.map(({ job_id: id, error, count }) => (
+                <div key={id} class="error-message">
+                  {formatNumber(count)} ×{' '}
+                  <a href={href(['queues', queue, id])}>{error.slice(0, PREVIEW_LENGTH) || id}</a>
+                </div>
+              )),
           },
           { header: 'Last failure', cell: (group) => <Time value={group.failed_at} isRelative /> },
         ]}
@@ -71,7 +75,7 @@ export function ErrorGroups({ queue }: { readonly queue: string }) {
 }
 
 /** The jobs of a queue, newest first, with filters and with the actions on all jobs that match them. */
-export function JobList({ queue }: { readonly queue: string }) {
+export function JobList({ queue, isBusy }: { readonly queue: string; readonly isBusy: boolean }) {
   const { cursor, limit } = listParameters()
   const filter = currentFilter()
   const list = useQuery(
@@ -84,8 +88,8 @@ export function JobList({ queue }: { readonly queue: string }) {
         data: byId && byId.jobs.length > 0 ? byId : await findJobs(queue, filter, { cursor, limit }, signal),
       }
     },
-    // A text search reads the jobs from disk, so it is not polled.
-    filter.search ? { refreshMs: null, debounceMs: 250 } : {},
+    // A text search reads the jobs from disk, so it is polled only while jobs run or wait, and once afterwards.
+    filter.search ? { ...(!isBusy && { refreshMs: null }), debounceMs: 250 } : {},
   )
   const { data } = list
   return (

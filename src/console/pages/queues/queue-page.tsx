@@ -50,7 +50,10 @@ export function QueuePage({ queue }: { readonly queue: string }) {
                 Jobs: (
                   <Requires permission={['read', 'queue', queue]}>
                     {definition.counts.failed > 0 && <ErrorGroups queue={queue} />}
-                    <JobList queue={queue} />
+                    <JobList
+                      queue={queue}
+                      isBusy={definition.counts.waiting + definition.counts.running > 0}
+                    />
                   </Requires>
                 ),
                 Settings: (

@@ -109,8 +109,7 @@ export const JOB_ROUTE_DOCS = {
           {
             error_type: 'TypeError',
             count: 600,
-            error: 'TypeError: fetch failed',
-            job_id: OF_JOB.id,
+            messages: [{ error: 'TypeError: fetch failed', count: 600, job_id: OF_JOB.id }],
             failed_at: ENDED_AT,
           },
         ],

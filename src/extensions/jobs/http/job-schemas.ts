@@ -239,14 +239,22 @@ export const BULK_RESULT_SCHEMA = object('BulkJobResult', {
   },
 })
 
+const ERROR_MESSAGE = object('JobErrorMessage', {
+  description: 'The failed jobs whose error messages start alike, apart from numbers and hexadecimal IDs.',
+  properties: {
+    error: string('The error message of the job that failed last, which is `job_id`.'),
+    count: nonNegativeInteger('The number of failed jobs.'),
+    job_id: JOB_ID,
+  },
+})
+
 const ERROR_GROUP = object('JobErrorGroup', {
   description: 'The failed jobs whose last error has the same class.',
   properties: {
     error_type: string('The class of the error. Empty if the worker reported none.'),
     count: nonNegativeInteger('The number of failed jobs.'),
-    error: string('The error message of the job that failed last.'),
-    job_id: JOB_ID,
-    failed_at: string('When that job failed, as an RFC 3339 timestamp.'),
+    messages: arrayOf(ERROR_MESSAGE, 'The 3 most frequent messages, the most frequent first.'),
+    failed_at: string('When the last of these jobs failed, as an RFC 3339 timestamp.'),
   },
 })
 

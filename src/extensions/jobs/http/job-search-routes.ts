@@ -78,9 +78,18 @@ const listJobErrors = defineRoute('GET', '/v1/queues/:queue/job-errors', {
   responseSchemas: { 200: JOB_ERRORS_SCHEMA },
   async handle(request, queues: QueueFacade) {
     const reply = await queues.query({ kind: 'list-errors', ...request.parameters }, 'errors', request)
-    const errors = reply.errors.map(({ job, last, count }) => {
-      const [{ errorType = '', error = '' }] = decodeValue<AttemptRecord>(last?.text)
-      return { error_type: errorType, count, error, job_id: job.id, failed_at: formatTime(job.endedMs!) }
+    const errors = reply.errors.map(({ count, endedMs, messages }) => {
+      const records = messages.map(({ last }) => decodeValue<AttemptRecord>(last.text)[0])
+      return {
+        error_type: records.find(({ errorType }) => errorType)?.errorType ?? '',
+        count,
+        messages: messages.map(({ id, count }, index) => ({
+          error: records[index]!.error ?? '',
+          count,
+          job_id: id,
+        })),
+        failed_at: formatTime(endedMs),
+      }
     })
     return jsonResponse(200, { errors, other: reply.failedCount - sumBy(errors, ({ count }) => count) })
   },

@@ -2,7 +2,7 @@ import { ByteBudget } from '../../../base/byte-budget.ts'
 import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import type { JobCommand, JobQuery } from '../state/job-commands.ts'
-import { SCAN_BYTES_MAX } from '../state/job-queries.ts'
+import { ERROR_MESSAGES_MAX, ERROR_TYPES_MAX, SCAN_BYTES_MAX } from '../state/job-queries.ts'
 import { TAKE_BYTES_MAX } from '../state/leases/work-source.ts'
 import { VALUE_BYTES_MAX } from './job-schemas.ts'
 import { jobsUnavailableProblem } from './problems.ts'
@@ -10,6 +10,8 @@ import { jobsUnavailableProblem } from './problems.ts'
 /** The total size of the replies that one user may await on one broker. */
 const USER_BYTES_MAX = 32 * 1024 * 1024
 const LIST_ENTRY_BYTES = 1_024
+/** The record of a failed attempt has about 22,000 characters at most, and JSON can take 6 bytes for each. */
+const ERROR_RECORD_BYTES_MAX = 136 * 1024
 
 const budgets = new WeakMap<object, ByteBudget>()
 
@@ -45,8 +47,9 @@ function replyBytesMax(message: JobCommand | JobQuery): number {
       // `countMax` is no bound, because a repeated request returns the leases of the first.
       return message.take?.waitMs === 0 ? TAKE_BYTES_MAX : 0
     case 'show-job':
-    case 'list-errors':
       return 4 * VALUE_BYTES_MAX
+    case 'list-errors':
+      return ERROR_TYPES_MAX * ERROR_MESSAGES_MAX * ERROR_RECORD_BYTES_MAX
     case 'list-jobs':
       return message.limit * LIST_ENTRY_BYTES + (message.values ? SCAN_BYTES_MAX + 2 * VALUE_BYTES_MAX : 0)
     case 'list-queues':

@@ -10,23 +10,26 @@ export interface AttemptValue {
   readonly bytes: number
   /** A keyed hash of the error type, or 0 if the value has no error. */
   readonly errorHash: number
+  /** A keyed 16-bit hash of the error message, or 0 if the value has no error. */
+  readonly messageHash: number
 }
 
-/** Layout of a row: job number (6 bytes), slot (1), offset (6), size (3), error hash (4). */
-const ROW_BYTES = 20
+/** Layout of a row: job number (6 bytes), slot (1), offset (6), size (3), error hash (4), message hash (2). */
+const ROW_BYTES = 22
 const KEY = Buffer.alloc(7)
 /** The memory of a row, including the unused space in its block. */
-const VALUE_MEMORY_BYTES = 22
+const VALUE_MEMORY_BYTES = 24
 
 /** Encodes values as consecutive rows, for an event. */
 export function encodeAttemptValues(values: readonly AttemptValue[]): Buffer {
   const rows = Buffer.allocUnsafe(values.length * ROW_BYTES)
   let at = 0
-  for (const { key, offset, bytes, errorHash } of values) {
+  for (const { key, offset, bytes, errorHash, messageHash } of values) {
     rows.set(rowKey(key), at)
     write48(rows, at + 7, offset)
     write24(rows, at + 13, bytes)
     rows.writeInt32BE(errorHash, at + 16)
+    rows.writeUInt16BE(messageHash, at + 20)
     at += ROW_BYTES
   }
   return rows
@@ -86,5 +89,6 @@ function decodeRow(rows: Buffer, at: number): AttemptValue {
     offset: read48(rows, at + 7),
     bytes: read24(rows, at + 13),
     errorHash: rows.readInt32BE(at + 16),
+    messageHash: rows.readUInt16BE(at + 20),
   }
 }

@@ -87,7 +87,7 @@ export class JobChanges {
     const header = encodeValue(record)
     const isShortened = header.length > SHORT_RECORD_LENGTH && queue.isFull()
     const text = (isShortened ? encodeValue(shorten(record)) : header) + result
-    this.store(recordKey(job, 0), text, error === null ? 0 : queue.hasher.errorType(error.errorType))
+    this.store(recordKey(job, 0), text, error)
     if (job.sequence >= HISTORY_ATTEMPTS_MAX) this.#removeRecord(job, HISTORY_ATTEMPTS_MAX)
     if (job.sequence > 0 && queue.isFull()) this.#removeRecord(job, 1)
     return { ...job, sequence: nextSequence(job) }
@@ -99,8 +99,10 @@ export class JobChanges {
   }
 
   /** Stores a value of an attempt. An empty text removes the value. */
-  store(key: number, text: string, errorHash = 0): void {
-    this.#attempts.push({ key, offset: 0, bytes: Buffer.byteLength(text), errorHash })
+  store(key: number, text: string, error: AttemptError | null = null): void {
+    const errorHash = error === null ? 0 : this.queue.hasher.errorType(error.errorType)
+    const messageHash = error === null ? 0 : this.queue.hasher.errorMessage(error.error)
+    this.#attempts.push({ key, offset: 0, bytes: Buffer.byteLength(text), errorHash, messageHash })
     if (text !== '') this.values.push({ key, text })
   }
 

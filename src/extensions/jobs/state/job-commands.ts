@@ -270,10 +270,18 @@ export type JobReply =
       readonly next: number | null
       readonly newest: number
     }
-  /** The reply to `list-errors`: the failed jobs by error type, each with the one that failed last. */
+  /** The reply to `list-errors`: the failed jobs by error type. A message has the job that failed last with it. */
   | {
       readonly kind: 'errors'
-      readonly errors: readonly (StoredJob & { readonly count: number })[]
+      readonly errors: readonly {
+        readonly count: number
+        readonly endedMs: number
+        readonly messages: readonly {
+          readonly id: string
+          readonly last: StoredValue
+          readonly count: number
+        }[]
+      }[]
       readonly failedCount: number
     }
   /** The reply to `poll`, with one status for each report. */

@@ -2,7 +2,7 @@ import { groupBy } from '../../../base/collections.ts'
 import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import type { JobReply, JobScan, JobSummary, StoredAttempt, StoredJob } from './job-commands.ts'
 import { isFinished, type Job, jobIdOf, STATE_OF_STAGE } from './job-row.ts'
-import { HISTORY_ATTEMPTS_MAX, payloadKey, progressKey, recordKey } from './job-values.ts'
+import { HISTORY_ATTEMPTS_MAX, jobNumberOfKey, payloadKey, progressKey, recordKey } from './job-values.ts'
 import type { Queue } from './queue-store.ts'
 
 /** A step of a scan ends with the job that takes its stored values past this size. */
@@ -10,7 +10,9 @@ export const SCAN_BYTES_MAX = 1024 * 1024
 /** The maximum number of jobs whose error type one query looks up. */
 const ERROR_LOOKUPS_MAX = 10_000
 /** The maximum number of error types in a reply. */
-const ERROR_TYPES_MAX = 20
+export const ERROR_TYPES_MAX = 20
+/** The maximum number of messages of one error type in a reply. */
+export const ERROR_MESSAGES_MAX = 3
 
 /** Returns a job with its payload and the history of its attempts. */
 export function showJob(queue: Queue, job: Job, { readValue }: ServiceContext): JobReply {
@@ -53,20 +55,27 @@ export function scanJobs(queue: Queue, query: JobScan, { readValue }: ServiceCon
   return { kind: 'jobs', jobs, next, newest: table.newestNumber() }
 }
 
-/** Groups the most recently failed jobs by the type of their last error, the most frequent type first. */
-export function groupErrors(queue: Queue, { readValue }: ServiceContext): JobReply {
-  const { jobs } = queue
-  const recent = jobs.lastEnded('dead-lettering', ERROR_LOOKUPS_MAX)
-  recent.push(...jobs.lastEnded('failed', ERROR_LOOKUPS_MAX - recent.length))
-  const errors = [...groupBy(recent, (job) => jobs.attempts.get(recordKey(job, 1))?.errorHash).values()]
-    .sort((a, b) => b.length - a.length)
-    .slice(0, ERROR_TYPES_MAX)
-    .map(([job, ...others]) => ({
-      job: summarize(queue, job!),
-      last: readValue(recordKey(job!, 1), true),
-      count: 1 + others.length,
-    }))
+/** Groups the most recently failed jobs by the type of their last error, and then by its message. */
+export function groupErrors({ jobs }: Queue, { readValue }: ServiceContext): JobReply {
+  const newest = jobs.lastRecordKeys('dead-lettering', ERROR_LOOKUPS_MAX)
+  const records = newest
+    .concat(jobs.lastRecordKeys('failed', ERROR_LOOKUPS_MAX - newest.length))
+    .map((key) => jobs.attempts.get(key) ?? { key, errorHash: 0, messageHash: 0 })
+  const lastJob = (group: typeof records) => jobs.get(jobNumberOfKey(group[0]!.key))!
+  const errors = largestGroups(records, (each) => each.errorHash, ERROR_TYPES_MAX).map((ofType) => ({
+    count: ofType.length,
+    endedMs: lastJob(ofType).atMs,
+    messages: largestGroups(ofType, (each) => each.messageHash, ERROR_MESSAGES_MAX).map((group) => ({
+      id: jobIdOf(lastJob(group)),
+      last: readValue(group[0]!.key, true),
+      count: group.length,
+    })),
+  }))
   return { kind: 'errors', errors, failedCount: jobs.countsByState().failed }
+}
+
+function largestGroups<Item>(items: Item[], keyOf: (item: Item) => number, countMax: number): Item[][] {
+  return [...groupBy(items, keyOf).values()].sort((a, b) => b.length - a.length).slice(0, countMax)
 }
 
 /** Returns the fields of a job that need no disk read. */

@@ -142,6 +142,7 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
 export const ROW_FIELDS = {
   number: (rows: Buffer, at: number) => read48(rows, at + AT.number),
   stage: (rows: Buffer, at: number) => STAGES[rows[at + AT.stage]!]!,
+  sequence: (rows: Buffer, at: number) => rows[at + AT.sequence]!,
   enqueuedMs: (rows: Buffer, at: number) => read48(rows, at + AT.enqueuedMs),
   /** Undefined if the payload was removed. */
   payloadOffset: (rows: Buffer, at: number) =>

@@ -16,7 +16,7 @@ import {
   type Stage,
   writePayloadOffset,
 } from './job-row.ts'
-import { jobNumberOfKey, slotOfKey } from './job-values.ts'
+import { jobNumberOfKey, recordKey, slotOfKey } from './job-values.ts'
 import { GROUP_BYTES, JobGroups } from './limits/job-groups.ts'
 import { read48, write48 } from './row-fields.ts'
 import { SortedRows } from './sorted-rows.ts'
@@ -141,14 +141,18 @@ export class JobTable {
     )
   }
 
-  /** Returns up to `countMax` jobs of a finished stage. The job that ended last comes first. */
-  lastEnded(stage: Stage, countMax: number): Job[] {
-    const jobs: Job[] = []
+  /** Returns the last record's key for up to `countMax` jobs of a finished stage, the last to end first. */
+  lastRecordKeys(stage: Stage, countMax: number): number[] {
+    const found: number[] = []
     const count = Math.min(countMax, this.count(stage))
     STAGE_END_KEY[0] = STAGES.indexOf(stage) + 1
     if (count > 0)
-      this.#order.scan(STAGE_END_KEY, -1, (keys, at) => jobs.push(this.get(read48(keys, at + 7))!) < count)
-    return jobs
+      this.#order.scan(STAGE_END_KEY, -1, (keys, at) => {
+        const number = read48(keys, at + 7)
+        const sequence = this.#rows.get(numberKey(number), ROW_FIELDS.sequence)!
+        return found.push(recordKey({ number, sequence }, 1)) < count
+      })
+    return found
   }
 
   /**

@@ -266,17 +266,21 @@ describe('a queue', () => {
     ])
   })
 
-  it('groups its failed jobs by error type', () => {
-    enqueue(...many(3))
-    for (const errorType of ['A', 'B', 'B'])
-      report('fail', take({ countMax: 1 }), { errorType, isRetryable: false })
+  it('groups its failed jobs by error type, and by message apart from numbers and IDs', () => {
+    const errors = ['no user 7', 'no user c0ffee-beef', 'no user 1234', 'full', 'full', 'rare', 'late']
+    enqueue(...many(errors.length + 1))
+    report('fail', take({ countMax: 1 }), { errorType: 'A', isRetryable: false })
+    for (const error of errors)
+      report('fail', take({ countMax: 1 }), { error, errorType: 'B', isRetryable: false })
     fixture.restart()
-    const { errors } = replyOf('errors', fixture.query({ kind: 'list-errors', queue }))
-    expect(errors.map(({ count, last }) => [count, decodeValue(last!.text)[0]])).toMatchObject([
-      [2, { errorType: 'B' }],
-      [1, { errorType: 'A' }],
+    const groups = replyOf('errors', fixture.query({ kind: 'list-errors', queue })).errors
+    expect(groups.map(({ count }) => count)).toEqual([7, 1])
+    expect(groups[0]!.messages.map(({ count, last }) => [count, decodeValue(last.text)[0]])).toMatchObject([
+      [3, { errorType: 'B', error: 'no user 1234' }],
+      [2, { error: 'full' }],
+      [1, { error: 'late' }],
     ])
-    expect(scan({ errorType: 'B' }).jobs).toHaveLength(2)
+    expect(scan({ errorType: 'B' }).jobs).toHaveLength(7)
   })
 
   it('is stalled if its jobs wait without workers, or behind hung ones, unless it is paused', () => {

@@ -1,6 +1,10 @@
 import { type HashSecret, keyHash } from '../../../base/rate/key-hash.ts'
 import type { DeduplicationHash } from './job-row.ts'
 
+/** Matches a number or a hexadecimal ID. The lookbehind keeps the search linear. */
+const NUMBER_OR_ID = /(?<![\da-f-])[a-f-]*\d[\da-f-]*/gi
+const HASHED_MESSAGE_LENGTH = 200
+
 /**
  * Hashes the strings that a queue's fixed-size rows refer to. A client cannot construct a collision, because
  * the queue's key is secret.
@@ -27,6 +31,13 @@ export class QueueHasher {
   /** Returns 32 bits that are never 0. */
   errorType(type = ''): number {
     return this.#word(type, 0) || 1
+  }
+
+  /** Returns 16 bits, which are equal for messages that differ only in numbers and IDs. */
+  errorMessage(message = ''): number {
+    // The second cut comes last, so that the length of an ID does not move it.
+    const text = message.slice(0, 2 * HASHED_MESSAGE_LENGTH).replace(NUMBER_OR_ID, '')
+    return this.#word(text.slice(0, HASHED_MESSAGE_LENGTH), 0) & 0xffff
   }
 
   #word(text: string, index: number): number {
