@@ -88,11 +88,15 @@ async function startWithFailures(failures: readonly object[]) {
 }
 
 test('leads from the overview to the cause of 600 failed jobs, and retries them although a response is lost', async () => {
-  const { api, counts } = await startWithFailures(Array(600).fill(FETCH_FAILURE))
+  const { api, counts } = await startWithFailures([
+    ...Array(400).fill(FETCH_FAILURE),
+    ...Array(200).fill({ ...FETCH_FAILURE, error: 'TypeError: Cannot read properties of undefined' }),
+  ])
   const ui = await open(api.httpUrl)
   await ui.see('600 failed jobs', ui.row('emails'))
   await ui.click('emails')
   await ui.see('600', ui.row('TypeError'))
+  await ui.see('200 × TypeError: Cannot read properties of undefined')
   await ui.click('TypeError: fetch failed')
   for (const text of [
     'ECONNREFUSED',
@@ -128,6 +132,27 @@ test('leads from the overview to the cause of 600 failed jobs, and retries them 
   await ui.goto('')
   await ui.see('Unavailable')
   expect(await ui.page.getByText('Nothing is failing').count()).toBe(0)
+})
+
+test('lists the queues with the most failed jobs first, and updates search results while jobs wait', async () => {
+  const { api, post, ids } = await startWithFailures([FETCH_FAILURE, FETCH_FAILURE])
+  for (const name of ['a', 'b', 'c', 'd']) {
+    const path = `/v1/queues/${name}`
+    await api.call('PUT', path, { retry: { attempts: 1 } })
+    await api.call('POST', `${path}/jobs`, { payload: null })
+    const { id, token } = (await api.call<LeasedJobs>('POST', `${path}/take`, {})).body.jobs[0]!
+    await api.call('POST', `${path}/reports`, { reports: [{ id, token, action: 'fail' }] })
+  }
+  const ui = await open(api.httpUrl)
+  await ui.see('Only 4 of each kind are shown')
+  const links = ui.page.getByRole('table', { name: 'Failures' }).getByRole('link')
+  expect(await links.allInnerTexts()).toEqual(['emails', 'a', 'b', 'c'])
+
+  await post(`jobs/${ids[0]}/retry`, {})
+  await ui.goto('queues/emails?search=user0')
+  await ui.see('Waiting', ui.row(ids[0]!))
+  await post(`jobs/${ids[0]}/cancel`, {})
+  await ui.see('Cancelled', ui.row(ids[0]!))
 })
 
 test('finds jobs by error type, text, ID and time, and changes only those that match', async () => {

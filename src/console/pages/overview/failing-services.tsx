@@ -9,6 +9,8 @@ import { Badge, Empty } from '../../ui/status.tsx'
 import { LoadedTable } from '../../ui/table.tsx'
 
 const PER_KIND_MAX = 4
+/** The number of failing queues from which the worst are chosen. */
+const RANKED_QUEUES_MAX = 100
 const ERROR_LENGTH_MAX = 120
 const SECTIONS = { Queue: 'queues', Webhook: 'webhooks', Schedule: 'schedules' }
 
@@ -18,7 +20,10 @@ export function FailingServices() {
   return (
     <Card
       title="Failing queues, webhooks and schedules"
-      description={query.data?.isPartial && 'The Job queues, Webhooks and Schedules pages list the rest.'}
+      description={
+        query.data?.isPartial &&
+        `Only ${PER_KIND_MAX} of each kind are shown. The Job queues, Webhooks and Schedules pages list the rest.`
+      }
     >
       <LoadedTable
         label="Failures"
@@ -39,12 +44,17 @@ export function FailingServices() {
 async function loadFailures(signal: AbortSignal) {
   const params = { query: { only: 'failing', limit: PER_KIND_MAX } } as const
   const [{ data: queues }, { data: webhooks }, { data: schedules }] = await Promise.all([
-    api.GET('/v1/queues', { params, signal }),
+    api.GET('/v1/queues', { params: { query: { ...params.query, limit: RANKED_QUEUES_MAX } }, signal }),
     api.GET('/v1/webhooks', { params, signal }),
     api.GET('/v1/schedules', { params, signal }),
   ])
+  const worst = queues.queues
+    .toSorted(
+      (a, b) => Number(b.status.stalled) - Number(a.status.stalled) || b.counts.failed - a.counts.failed,
+    )
+    .slice(0, PER_KIND_MAX)
   const failures = [
-    ...queues.queues.map((each) => ({ kind: 'Queue', id: each.name, problem: queueProblem(each) }) as const),
+    ...worst.map((each) => ({ kind: 'Queue', id: each.name, problem: queueProblem(each) }) as const),
     ...webhooks.webhooks.map(
       (each) => ({ kind: 'Webhook', id: each.id, problem: webhookProblem(each) }) as const,
     ),
@@ -52,7 +62,9 @@ async function loadFailures(signal: AbortSignal) {
       (each) => ({ kind: 'Schedule', id: each.id, problem: scheduleProblem(each) }) as const,
     ),
   ]
-  return { data: { failures, isPartial: [queues, webhooks, schedules].some(({ next }) => next !== null) } }
+  const isPartial =
+    worst.length < queues.queues.length || [queues, webhooks, schedules].some(({ next }) => next !== null)
+  return { data: { failures, isPartial } }
 }
 
 function queueProblem({ counts, status }: Queue): string {
