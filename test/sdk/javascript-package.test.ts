@@ -112,6 +112,7 @@ it('has complete types for ES modules and CommonJS', async () => {
     // @ts-expect-error: the result has the wrong type
     millrace.jobs.worker('mail', async () => 1)
     new Millrace().jobs.worker<string>('any', ({ payload }) => payload.length)
+    millrace.jobs.worker('mail', () => 'id', { onOutcome: ({ payload }) => payload.to satisfies string })
     new Millrace().jobs.enqueue('any', 1)
     new Millrace().limits.check('login').then(({ allowed }) => allowed satisfies boolean)
     // @ts-expect-error: name is required

@@ -264,6 +264,7 @@ describe('jobs', () => {
       name,
       ({ progress, log }) => {
         for (const percent of [200, Number.NaN]) progress(percent)
+        expect(() => progress({ done: 1 } as never)).toThrow(/takes a percentage/)
         for (const line of ['x'.repeat(5_000), 'last']) log(line)
         charge()
       },

@@ -122,6 +122,22 @@ def test_mistakes_fail_before_any_request(client: AsyncMillrace) -> None:
             mistake()
 
 
+async def test_depends_on_takes_enqueued_jobs_and_ids(client: AsyncMillrace, broker: FakeBroker) -> None:
+    @client.task
+    async def bill() -> None: ...
+
+    broker.always |= {"getQueue": {"name": "bill"}, "enqueueJob": {"id": "1-a"}}
+    jobs = [await bill.enqueue_async(), await client.jobs.enqueue("bill", None)]
+    await bill.options(depends_on=[*jobs, "2-b"]).enqueue_async()
+    assert broker.received["enqueueJob"][-1].body["depends_on"] == ["1-a", "1-a", "2-b"]
+
+
+def test_progress_rejects_a_value_that_is_not_a_number() -> None:
+    half: Any = "50"
+    with FakeJob(None), pytest.raises(TypeError, match="takes a percentage"):
+        current_job().progress(half)
+
+
 def test_a_fake_job_is_current_only_in_its_block() -> None:
     with FakeJob({"id": ID}, dependency_results=[Decimal(1)]) as job:
         assert (current_job().payload, current_job().dependency_results()) == ({"id": str(ID)}, ["1"])

@@ -5,7 +5,7 @@ import { Lease } from '../lease.ts'
 import type { ClientTime } from '../time.ts'
 import { toJobValue } from '../transport/encoding.ts'
 import { describeFailure, toText } from './job-failure.ts'
-import type { RunningJob } from './running-job.ts'
+import { type RunningJob, validPercent } from './running-job.ts'
 import { isTracing, type JobSpan, startSpan } from './tracing.ts'
 
 /** A serialized `JobReport`. If `freesSlot` is true, the worker can take another job in the same request. */
@@ -113,7 +113,7 @@ export class JobAttempt {
   }
 
   setProgress(percent: number): void {
-    if (typeof percent === 'number' && !Number.isNaN(percent))
+    if (!Number.isNaN(validPercent(percent)))
       this.#updateProgress({ progress: Math.min(Math.max(percent, 0), 100) })
   }
 

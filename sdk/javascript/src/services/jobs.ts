@@ -200,19 +200,23 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
   worker<Payload = unknown>(
     queue: string extends keyof Types ? string : never,
     handler: JobHandler<Payload>,
-    options?: WorkerOptions,
+    options?: WorkerOptions<Payload>,
   ): Worker
   /** Starts a worker for a queue whose payload and result types the client declares. */
   worker<Name extends keyof Types & string>(
     queue: Name,
     handler: JobHandler<Types[Name]['payload'], ResultOf<Types[Name]>>,
-    options?: WorkerOptions,
+    options?: WorkerOptions<Types[Name]['payload']>,
   ): Worker
-  worker(queue: string, handler: JobHandler<never>, options: WorkerOptions = {}): Worker {
+  worker(queue: string, handler: JobHandler<never>, options: WorkerOptions<never> = {}): Worker {
     const { stoppers } = this.#transport
     const stop = () => worker.stop({ timeoutMs: 0 })
-    const worker: Worker = new Worker(this.#transport, queue, handler as JobHandler, options, () =>
-      stoppers.delete(stop),
+    const worker: Worker = new Worker(
+      this.#transport,
+      queue,
+      handler as JobHandler,
+      options as WorkerOptions,
+      () => stoppers.delete(stop),
     )
     stoppers.add(stop)
     return worker

@@ -11,6 +11,12 @@ export interface RunningJob<Payload = unknown> extends LeasedJob {
   readonly dependencyResults: () => Promise<unknown[]>
 }
 
+/** Returns the argument of `progress`. Throws a `TypeError` if it is not a number. */
+export function validPercent(percent: unknown): number {
+  if (typeof percent === 'number') return percent
+  throw new TypeError(`progress() takes a percentage, a number from 0 to 100; got ${typeof percent}`)
+}
+
 /** A job for a unit test, which records what its handler reports. */
 export interface TestJob<Payload = unknown> extends RunningJob<Payload> {
   /** The arguments of all calls to `progress`. */
@@ -34,7 +40,7 @@ export function createTestJob<Payload>(
     payload,
     progressValues,
     logLines,
-    progress: (percent) => void progressValues.push(percent),
+    progress: (percent) => void progressValues.push(validPercent(percent)),
     log: (line) => void logLines.push(line),
     dependencyResults: async () => [...(options.dependencyResults ?? [])],
   }

@@ -25,7 +25,7 @@ export type JobHandler<Payload = unknown, Result = unknown> = (
 ) => Result | PromiseLike<Result>
 
 /** The options of a job worker. */
-export interface WorkerOptions {
+export interface WorkerOptions<Payload = unknown> {
   /** The maximum number of jobs that run at the same time. Default: 1. */
   readonly concurrency?: number | undefined
   /** How long a job stays leased to a crashed worker, from 1 s to 1 day. Default: 30 s. */
@@ -38,7 +38,9 @@ export interface WorkerOptions {
    */
   readonly onError?: ((error: unknown) => void) | undefined
   /** Called after each attempt is reported, with the error if it failed. Default: log failures to stderr. */
-  readonly onOutcome?: ((job: LeasedJob, outcome: AttemptOutcome, error?: unknown) => void) | undefined
+  readonly onOutcome?:
+    | ((job: LeasedJob & { payload: Payload }, outcome: AttemptOutcome, error?: unknown) => void)
+    | undefined
 }
 
 const DEFAULT_STOP_TIMEOUT_MS = 30_000

@@ -6,7 +6,7 @@ from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, Protocol
+from typing import Any, Protocol, SupportsFloat
 
 from ._bridge import block_on
 from .errors import LeaseLostError, MillraceError
@@ -57,6 +57,8 @@ class LeasedJob:
 
     def progress(self, percent: float) -> None:
         """Reports this attempt's progress, clamped to 0 to 100. Ignores NaN, and does not block."""
+        if not isinstance(percent, SupportsFloat):
+            raise TypeError(f"progress() takes a percentage, a number from 0 to 100; got {percent!r}")
         if not math.isnan(percent):
             self._runtime.set_progress(min(max(float(percent), 0), 100))
 

@@ -10,6 +10,7 @@ from typing import TypedDict
 import httpx
 
 from .errors import InvalidRequestError, MillraceError
+from .models import EnqueuedJob
 
 
 class ClientOptions(TypedDict, total=False):
@@ -50,7 +51,7 @@ class JobOptions(TypedDict, total=False):
     deduplication_id: str | None
     timeout: float | None
     group: str | None
-    depends_on: Sequence[str] | None
+    depends_on: Sequence[str | EnqueuedJob] | None
 
 
 def check_names(options: Mapping[str, object], declaration: type) -> None:

@@ -201,13 +201,13 @@ class AsyncJobs(FenceableService):
         deduplication_id: str | None = None,
         timeout: float | None = None,
         group: str | None = None,
-        depends_on: Sequence[str] | None = None,
+        depends_on: Sequence[str | EnqueuedJob] | None = None,
     ) -> EnqueuedJob:
         """Stores a job that is due after `delay` seconds. A higher `priority` (0 to 9) runs first.
 
         If an unfinished or recent job has the same `deduplication_id`, that job is returned instead.
         An attempt fails after `timeout` seconds. `group` is a key for the queue's limits, such as a customer.
-        The job starts only after the jobs with the IDs in `depends_on`, in the same queue, have completed.
+        The job starts only after the jobs or job IDs in `depends_on`, in the same queue, have completed.
         Raises `QueueNotFoundError`, or `PayloadTooLargeError` if the payload exceeds 256 KiB as JSON.
         """
         body = _job_body(NewJob(payload, delay, priority, deduplication_id, timeout, group, depends_on))
@@ -298,7 +298,8 @@ def _job_body(job: NewJob) -> JsonObject:
         deduplication_id=job.deduplication_id,
         timeout_ms=None if job.timeout is None else milliseconds(job.timeout),
         group=job.group,
-        depends_on=job.depends_on,
+        depends_on=job.depends_on
+        and [each.id if isinstance(each, EnqueuedJob) else each for each in job.depends_on],
     )
 
 

@@ -145,8 +145,8 @@ class NewJob:
     deduplication_id: str | None = None
     timeout: float | None = None
     group: str | None = None
-    depends_on: Sequence[str] | None = None
-    """Job IDs, or "#N" for the earlier job with index N in the same batch."""
+    depends_on: "Sequence[str | EnqueuedJob] | None" = None
+    """Enqueued jobs, job IDs, or "#N" for the earlier job with index N in the same batch."""
 
 
 @dataclass(frozen=True)
