@@ -1,10 +1,13 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
+import { MemoryMachineLog } from '../../../test/support/fakes/memory-state-machine-log.ts'
+import { startMetadataNode } from '../../../test/support/fixtures/metadata-fixture.ts'
 import {
   directoryOf,
   MetadataCluster,
 } from '../../../test/support/fixtures/metadata-state-machine-fixture.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { BROKERS_MAX } from './broker-registration.ts'
+import type { CommandOf } from './metadata-command.ts'
 
 describe('broker registration', () => {
   it('assigns the next unused ID, and the same ID again for the same directory', () => {
@@ -108,4 +111,15 @@ describe('broker registration', () => {
     expect(unregister(2).errorCode).toBe(ERROR_CODES.NONE)
     expect([...cluster.state.brokers.keys()]).toEqual([1])
   })
+})
+
+it("keeps a broker's addresses if it reports its disk space while its metadata is stale", async () => {
+  const node = await startMetadataNode(new MemoryMachineLog())
+  const endpoints = [{ listener: 'PLAINTEXT', host: 'broker-1', port: 9092 }]
+  const submit = vi.spyOn(node, 'submit')
+  await node.register({ endpoints, peerAddress: null })
+  // Gives the image the registration of a join, which has no addresses.
+  await node.submit({ ...(submit.mock.lastCall![0] as CommandOf<'register-broker'>), endpoints: [] })
+  await node.reportDiskSpace(true)
+  expect([...node.image.brokers.values()]).toMatchObject([{ endpoints, isDiskLow: true }])
 })

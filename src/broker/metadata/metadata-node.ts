@@ -137,6 +137,8 @@ export class MetadataNode {
   readonly #incarnation: Uuid
   #brokerEpoch = -1
   #isDiskLow = false
+  /** The addresses that this process has registered, or null before `register`. */
+  #addresses: BrokerAddresses | null = null
   #isClosed = false
   readonly #closeCallbacks: (() => void)[] = []
 
@@ -266,6 +268,7 @@ export class MetadataNode {
   async register(addresses = NO_ADDRESSES, onWait?: (reason: Rejection) => void): Promise<void> {
     const { options, logger } = this.#context
     const { nodeId } = options
+    this.#addresses = addresses
     await this.#fencePreviousIncarnation()
     const rejection = await this.#registerWithRetries(addresses, onWait)
     const registration = this.#image.brokers.get(nodeId)
@@ -294,10 +297,9 @@ export class MetadataNode {
    * must retry if the image does not change.
    */
   async reportDiskSpace(isDiskLow: boolean): Promise<void> {
-    const registration = this.#image.brokers.get(this.#context.options.nodeId)
-    if (registration === undefined) return
     this.#isDiskLow = isDiskLow
-    await this.submit(this.#registrationCommand(registration))
+    // The image may still have an old registration, whose addresses must not replace the current ones.
+    if (this.#addresses !== null) await this.submit(this.#registrationCommand(this.#addresses))
   }
 
   #registrationCommand({
