@@ -57,9 +57,11 @@ export function scanJobs(queue: Queue, query: JobScan, { readValue }: ServiceCon
 
 /** Groups the most recently failed jobs by the type of their last error, and then by its message. */
 export function groupErrors({ jobs }: Queue, { readValue }: ServiceContext): JobReply {
-  const newest = jobs.lastRecordKeys('dead-lettering', ERROR_LOOKUPS_MAX)
+  // A pinned job is the cause of other failures, so those must not displace it.
+  const pinned = jobs.lastRecordKeys('pinned-failed', ERROR_LOOKUPS_MAX / 2)
+  const newest = jobs.lastRecordKeys('dead-lettering', ERROR_LOOKUPS_MAX - pinned.length)
   const records = newest
-    .concat(jobs.lastRecordKeys('failed', ERROR_LOOKUPS_MAX - newest.length))
+    .concat(jobs.lastRecordKeys('failed', ERROR_LOOKUPS_MAX - pinned.length - newest.length), pinned)
     .map((key) => jobs.attempts.get(key) ?? { key, errorHash: 0, messageHash: 0 })
   const lastJob = (group: typeof records) => jobs.get(jobNumberOfKey(group[0]!.key))!
   const errors = largestGroups(records, (each) => each.errorHash, ERROR_TYPES_MAX).map((ofType) => ({
