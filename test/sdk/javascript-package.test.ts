@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { lockService } from '../../src/extensions/locks/service.ts'
 import { rateLimiterService } from '../../src/extensions/rate-limiter/service.ts'
+import { scheduler } from '../../src/extensions/scheduler/service.ts'
 import { MemoryBroker } from '../support/brokers/memory-broker.ts'
 import { run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
@@ -26,7 +27,7 @@ beforeAll(async () => {
   const tarballs = stdout.trim().split('\n')
   tarball = tarballs[0]!
   await npm('install', '--no-audit', ...tarballs)
-  broker = await MemoryBroker.withServices(lockService.clone(), rateLimiterService.clone())
+  broker = await MemoryBroker.withServices(lockService.clone(), rateLimiterService.clone(), scheduler.clone())
 })
 afterAll(() => broker?.stop())
 

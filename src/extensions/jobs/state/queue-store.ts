@@ -155,10 +155,9 @@ export class QueueStore implements ValueCapability {
   /** Returns whether a queue has the disk space for a job's result. */
   canStore({ stored }: Queue, outcome: string): boolean {
     const bytes = Buffer.byteLength(outcome)
+    if (bytes <= TINY_OUTCOME_BYTES) return true
     const isLowOnSpace = !this.#memory.disk.fitsLocally(1)
-    return (
-      bytes <= (isLowOnSpace ? SMALL_OUTCOME_BYTES : TINY_OUTCOME_BYTES) || this.diskOf(stored).canGrow(bytes)
-    )
+    return (isLowOnSpace && bytes <= SMALL_OUTCOME_BYTES) || this.diskOf(stored).canGrow(bytes)
   }
 
   /** Returns why the owner of `stored` cannot be charged for an existing queue, or null if it can. */

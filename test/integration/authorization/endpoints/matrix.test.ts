@@ -15,7 +15,8 @@ import { expectedOutcome, Prober, protocolOf, routeOf, type Subject } from './pr
 import { FIXTURES, type FixtureKind, NAMES } from './resource-fixtures.ts'
 
 const [NAME, OTHER_NAME] = NAMES
-const TIMEOUT_MS = 240_000
+/** The matrix grows with each route, and a busy machine takes several times as long. */
+const TIMEOUT_MS = 600_000
 /** Longer than any service waits before it persists usage or progress. */
 const SETTLE_MS = 20_000
 const KINDS = Object.keys(FIXTURES) as FixtureKind[]
