@@ -45,7 +45,7 @@ test('shows traffic, lag, and why webhooks and schedules fail', async () => {
     reports: [{ id, token, action: 'fail', error: MARKUP }],
   })
   const ui = await open(api.httpUrl)
-  await ui.see('No members', ui.row(MARKUP))
+  await ui.see(MARKUP, ui.row('No members'))
   await ui.see('waiting for a retry', ui.row('crm'))
   await ui.see(MARKUP, ui.row('report'))
   const legend = (name: string) => ui.page.getByRole('figure', { name }).innerText()

@@ -47,7 +47,7 @@ export function describeExamples({ language, application, commandFor }: Examples
       const app = new Child(command, args, options())
       onTestFinished(() => void app.process.kill('SIGKILL'))
       const findUrl = () =>
-        /on (http:\S+)/.exec(app.stdout + app.stderr)?.[1] ?? expect.fail(app.stdout + app.stderr)
+        /on (http:\/\/[\w.]+:\d+)/.exec(app.stdout + app.stderr)?.[1] ?? expect.fail(app.stdout + app.stderr)
       const url = await vi.waitFor(findUrl, STARTUP_MS)
 
       const statuses: number[] = []

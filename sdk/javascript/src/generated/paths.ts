@@ -6527,7 +6527,7 @@ export interface Paths {
   "/v1/queues/{queue}/job-actions": {
     get?: never
     put?: never
-    /** Retry, cancel, promote or delete the jobs that match a filter */
+    /** Retry, cancel, promote or delete jobs in bulk */
     post: {
       parameters: { query?: never; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */

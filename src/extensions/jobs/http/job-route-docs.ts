@@ -118,7 +118,7 @@ export const JOB_ROUTE_DOCS = {
     },
   },
   changeJobs: {
-    summary: 'Retry, cancel, promote or delete the jobs that match a filter',
+    summary: 'Retry, cancel, promote or delete jobs in bulk',
     description:
       'Runs one step of a bulk action, which changes up to 500 jobs. Deletion starts with the newest job, and the other actions with the oldest. Repeat the request with `cursor` until `next` is null. Jobs that are enqueued after the first step are not affected. You also need `delete` on the queue to delete jobs, and `write` for the other actions.',
     example: {
