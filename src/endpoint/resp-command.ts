@@ -67,6 +67,8 @@ export function wrongArity(name: string): ErrorReply {
 /** A Redis connection, as a command handler sees it. Encoded data is RESP in a latin1 string. */
 export interface RespPeer {
   readonly protocol: 2 | 3
+  /** The database that the client has selected. */
+  database: number
   readonly login: Caller & {
     /** True if `authorize` allows everything and audits nothing. */
     readonly isUnrestricted: boolean
@@ -83,6 +85,8 @@ export interface RespPeer {
    * A connection's functions must be called in the order in which they were returned.
    */
   replyLater(extraBytes?: number): (encoded: string) => void
+  /** Makes later commands wait until the current command has its reply. Call it after `replyLater`. */
+  holdInput(): void
   /** Sends data ahead of the replies of incomplete commands. Disconnects a client that reads too slowly. */
   push(encoded: string): void
   /** Charges request memory until `release` or the end of the connection. Returns an error if it is full. */

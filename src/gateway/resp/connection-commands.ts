@@ -1,5 +1,6 @@
 import { VERSION } from '../../base/version.ts'
 import { type RespCall, wrongArity } from '../../endpoint/resp-command.ts'
+import { DATABASE_COUNT, parseDatabase } from '../../endpoint/resp-database.ts'
 import { mapReply, OK, type Reply, respError } from '../../endpoint/resp-reply.ts'
 import { type RespClient, type RespServerCommand, truncateForError } from './resp-command-table.ts'
 
@@ -10,7 +11,7 @@ const SETTINGS = {
   appendonly: 'yes',
   appendfsync: 'always',
   save: '',
-  databases: '1',
+  databases: String(DATABASE_COUNT),
   'maxmemory-policy': 'noeviction',
 }
 const PONG: Reply = { status: 'PONG' }
@@ -68,14 +69,15 @@ export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
     name: 'SELECT',
     arity: 2,
     usage: 'index',
-    summary: 'Selects a database; only database 0 exists',
+    summary: 'Selects a database of the keyspace, from 0 to 15',
     requires: 'nothing',
-    handle(call) {
-      if (call.text(0) === '0') return OK
-      const isInteger = String(call.integer(0)) === call.text(0)
-      return respError(
-        isInteger ? 'ERR DB index is out of range' : 'ERR value is not an integer or out of range',
-      )
+    // The pipelined commands after a shed SELECT would run in the wrong database.
+    isNeverShed: true,
+    handle(call, client) {
+      const database = parseDatabase(call.latin1(0))
+      if (typeof database !== 'number') return database
+      client.database = database
+      return OK
     },
   },
   {
@@ -128,6 +130,7 @@ export const CONNECTION_COMMANDS: readonly RespServerCommand[] = [
     async handle(_call, client) {
       await client.session?.reset()
       client.protocol = 2
+      client.database = 0
       client.name = ''
       return client.login.logOut() ?? { status: 'RESET' }
     },
@@ -191,8 +194,8 @@ function clientCommand(call: RespCall, client: RespClient): Reply {
     case 'ID 0':
       return client.id
     case 'INFO 0': {
-      const { id, address, name, library, libraryVersion, protocol } = client
-      return `id=${id} addr=${address} name=${name} db=0 resp=${protocol} lib-name=${library} lib-ver=${libraryVersion}\n`
+      const { id, address, name, library, libraryVersion, protocol, database } = client
+      return `id=${id} addr=${address} name=${name} db=${database} resp=${protocol} lib-name=${library} lib-ver=${libraryVersion}\n`
     }
     default:
       return respError(

@@ -97,6 +97,7 @@ export class RespConnection implements RespClient, DirectReader {
   readonly login: RespLogin
   session: RespSession | null = null
   protocol: 2 | 3 = 2
+  database = 0
   name = ''
   library = ''
   libraryVersion = ''
@@ -196,6 +197,10 @@ export class RespConnection implements RespClient, DirectReader {
 
   replyLater(extraBytes = 0): (encoded: string) => void {
     return this.#startCommand(true, this.#context.reader.size + extraBytes)
+  }
+
+  holdInput(): void {
+    this.#isDraining = true
   }
 
   push(encoded: string): void {

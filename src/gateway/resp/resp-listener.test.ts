@@ -133,7 +133,7 @@ describe('RESP connection', () => {
       /^-ERR internal error while running the command/,
     )
     expect(await connection.send('AUTH secret\r\n', '\r\n')).toMatch(/without any password configured/)
-    expect(await connection.send('SELECT 1\r\nSELECT 0\r\n', 'OK\r\n')).toMatch(
+    expect(await connection.send('SELECT 16\r\nSELECT 0\r\n', 'OK\r\n')).toMatch(
       /^-ERR DB index is out of range/,
     )
   })

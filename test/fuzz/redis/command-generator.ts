@@ -14,6 +14,8 @@ const KEYS_BY_TYPE = {
 const PLAIN_KEYS = Object.values(KEYS_BY_TYPE).flat()
 /** Only the PF commands and DEL use these keys, because the bytes of a HyperLogLog differ from Redis's. */
 export const SKETCH_KEYS = ['p', 'p2', 'p3']
+/** The databases that sessions use. Most commands run in the first. */
+export const DATABASES = ['0', '1', '15']
 export const KEYS = [...PLAIN_KEYS, ...SKETCH_KEYS]
 
 const words = (text: string): string[] => text.trim().split(/\s+/)
@@ -56,6 +58,7 @@ const PLACEHOLDERS: Readonly<Record<string, (random: Random) => string | number>
   ),
   key: (random) => random.pick(PLAIN_KEYS),
   sketch: (random) => random.pick(SKETCH_KEYS),
+  database: (random) => (random.chance(0.6) ? '0' : random.pick([...DATABASES, '16', '2147483648'])),
   element: (random) => random.below(12),
   name: (random) => random.pick(NAMES),
   value: (random) =>
@@ -100,6 +103,7 @@ export const EXACT_TEMPLATES = [
   'PERSIST|TYPE key',
   'DEL|UNLINK key key|sketch?',
   'RENAME|RENAMENX string,string|hash,hash|list,list|zset,zset',
+  'MOVE key database',
   'HSET|HMSET hash name,value+',
   'HSETNX hash name value',
   'HGET|HEXISTS|HSTRLEN hash name',
@@ -138,7 +142,7 @@ export const EXACT_TEMPLATES = [
   'PFADD sketch element? element?',
   'PFMERGE sketch+',
   'PUBLISH channel value',
-  'PING|PING,value|ECHO,value|SELECT,0',
+  'PING|PING,value|ECHO,value|SELECT,database',
 ]
 
 /** Also has the templates that scripts must not use, because their results can differ from Redis's. */

@@ -11,7 +11,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   { name: 'a changed deadline is not logged', edits: [edit(STORE, 'this.#event.setAttributes(', 'void (')] },
   {
     name: 'a flush does not abort a watching transaction',
-    edits: [edit(STORE, 'this.#listener?.onFlush()', 'void 0')],
+    edits: [edit(STORE, 'this.#listener?.onFlush(database)', 'void 0')],
   },
   {
     name: 'RESP3 scores are bulk strings',

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import type { RespSocket } from '../../support/clients/resp-socket.ts'
 import { sleep } from '../../support/runtime/wait.ts'
 import { Random } from '../random.ts'
-import { type Args, expand, KEYS, randomCommand, SKETCH_KEYS } from './command-generator.ts'
+import { type Args, DATABASES, expand, KEYS, randomCommand, SKETCH_KEYS } from './command-generator.ts'
 import { type Comparison, ConnectionPair, Difference } from './comparison.ts'
 import { randomScript, randomScriptArguments } from './script-generator.ts'
 
@@ -60,7 +60,11 @@ export class Session {
         await this.#servers.restart()
         this.#comparison.count('restarts')
       }
-      await this.#compareState(await this.#connect(3))
+      const inspector = await this.#connect(3)
+      for (const database of DATABASES) {
+        await inspector.run([['SELECT', database]])
+        await this.#compareState(inspector)
+      }
     } finally {
       for (const connection of this.#connections) connection.close()
     }

@@ -145,6 +145,38 @@ describe('transactions', () => {
   })
 })
 
+describe('databases', () => {
+  it('selects a database for the rest of a pipeline, until RESET', async () => {
+    const { client } = await start()
+    const replies = await send(
+      client,
+      'INCR k; SELECT 1; INCRBY k 5; SELECT 16; GET k; CLIENT INFO; RESET; AUTH ann ann; GET k',
+    )
+    expect(replies.slice(4, 6)).toEqual(['5', expect.stringContaining(' db=1 ')])
+    expect(replies.at(-1)).toBe('1')
+  })
+
+  it.each([
+    ['MULTI; SELECT 1; SELECT 99; EXEC', '0'],
+    ['MULTI; SELECT 1; DISCARD', '1'],
+    ['WATCH k; INCR k; MULTI; SELECT 1; EXEC', '1'],
+    [`MULTI; SELECT 1; SET k ${LARGE}; APPEND k ${LARGE}; EXEC`, '1'],
+  ])('applies a queued SELECT only if its transaction runs (%#)', async (commands, exists) => {
+    const { client } = await start()
+    expect((await send(client, `INCR k; ${commands}; EXISTS k`)).at(-1)).toBe(exists)
+  })
+
+  it.each([
+    ['SELECT 0; INCR k; SELECT 1', '2'],
+    ['INCR k; SELECT 0', ''],
+  ])('watches a key in its own database: after "%s", EXEC returns "%s"', async (commands, result) => {
+    const { client } = await start()
+    expect((await send(client, `SELECT 1; INCR k; WATCH k; ${commands}; MULTI; INCR k; EXEC`)).at(-1)).toBe(
+      result,
+    )
+  })
+})
+
 it('holds back pipelined commands while their replies are unread', async () => {
   const { client, openUnread } = await start()
   await client.call('SET', 'k', LARGE)

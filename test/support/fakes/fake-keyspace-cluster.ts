@@ -66,7 +66,7 @@ export class FakeKeyspaceCluster {
   /** Returns a client. Its replies are RESP with spaces in place of line breaks. */
   connect(principal = ANONYMOUS) {
     const connection = this.#router.connect()
-    connection.identify(principal, '127.0.0.1', false)
+    connection.identify(principal, '127.0.0.1', false, 0)
     const reply = async (submit: (respond: (encoded: string) => void) => void) =>
       (await new Promise(submit)).replaceAll('\r\n', ' ').trim()
     return {

@@ -3499,12 +3499,24 @@ export type AttemptPage = {
   "next": string | null
 }
 
-/** The size of the Redis keyspace, for all users together. */
+/** The size of one Redis database. */
+export type RedisDatabase = {
+  /** The index that clients pass to `SELECT`. */
+  "database": number
+  /** The number of keys. */
+  "keys": number
+  /** The number of keys that have a TTL. */
+  "expiring_keys": number
+}
+
+/** The size of the Redis keyspace, for all users and databases together. */
 export type Keyspace = {
   /** The number of keys. */
   "keys": number
   /** The number of keys that have a TTL. */
   "expiring_keys": number
+  /** The databases that have keys. */
+  "databases": (RedisDatabase)[]
   /** The service memory that the keys use. */
   "memory_bytes": number
   /** The service memory that the keys may use. Omitted before the first write. */
@@ -7002,6 +7014,8 @@ export interface Paths {
     /** List Redis keys */
     get: {
       parameters: { query?: {
+        /** The Redis database. */
+        "database"?: number
         /** Return only keys that start with this prefix. `\xHH` stands for one byte. */
         "prefix"?: string
         /** The `next` value of the previous page. Omit it for the first page. */
@@ -7027,6 +7041,8 @@ export interface Paths {
       parameters: { query?: {
         /** The key as UTF-8 text, in which `\xHH` stands for one byte. */
         "name"?: string
+        /** The Redis database. */
+        "database"?: number
       }; header?: never; path?: never; cookie?: never }
       requestBody?: never
       responses: {
@@ -7043,6 +7059,8 @@ export interface Paths {
       parameters: { query?: {
         /** The key as UTF-8 text, in which `\xHH` stands for one byte. */
         "name"?: string
+        /** The Redis database. */
+        "database"?: number
       }; header?: {
         /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
         "Idempotency-Key"?: string

@@ -1,13 +1,14 @@
 import { Database } from 'lucide'
-import type { RedisKey, RedisKeySummary } from '../../../../sdk/javascript/src/client.ts'
+import type { RedisDatabase, RedisKey, RedisKeySummary } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { shellQuote } from '../../lib/cli-command.ts'
 import { formatBytes, formatCount, formatDuration, formatNumber, ifKnown } from '../../lib/format.ts'
 import { type Permission, useAllowed } from '../../lib/permissions.ts'
-import { href, navigate, parameter } from '../../lib/router.ts'
+import { bindParameter, href, navigate, parameter } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
 import { useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
+import { SelectField } from '../../ui/fields.tsx'
 import { Card, Page, Stat, Stats } from '../../ui/layout.tsx'
 import { Empty, Loaded } from '../../ui/status.tsx'
 import { EmptyList, Filter, listParameters, PagedTable, Table } from '../../ui/table.tsx'
@@ -15,6 +16,7 @@ import { Code } from '../../ui/values.tsx'
 
 const TYPE_LABELS = { string: 'String', hash: 'Hash', list: 'List', zset: 'Sorted set' }
 const NAME_HEADERS = { hash: 'Field', list: 'Index', zset: 'Member' }
+const DATABASE_COUNT = 16
 const NEARLY_FULL_RATIO = 0.9
 const EMPTY_KEY_LABEL = '(empty key)'
 /** How the API writes a byte that is not text. */
@@ -31,7 +33,7 @@ export const KEYSPACE_SECTION: Section = {
 
 function KeyList() {
   const { filter: prefix, ...page } = listParameters()
-  const query = useGet('/v1/keyspace/keys', { query: { prefix, ...page } })
+  const query = useGet('/v1/keyspace/keys', { query: { prefix, database: selectedDatabase(), ...page } })
   const seesTotals = useAllowed(['describe', 'cluster'])
   const next = query.data?.next
   return (
@@ -40,7 +42,10 @@ function KeyList() {
       description="The keys that Redis clients have stored, such as rate limits and locks."
     >
       {seesTotals && <Totals />}
-      <Filter label="Filter by key prefix" />
+      <div class="toolbar">
+        <Filter label="Filter by key prefix" />
+        {seesTotals ? <CountedDatabaseField /> : <DatabaseField />}
+      </div>
       <PagedTable
         label="Keys"
         query={query}
@@ -53,7 +58,7 @@ function KeyList() {
               {prefix && <a href={keyHref(prefix)}>Open the key with exactly this name</a>}
             </Empty>
           ) : (
-            <EmptyList title="No keys yet">
+            <EmptyList title={`No keys yet in database ${selectedDatabase()}`}>
               <p>
                 Set <code>resp.listener</code> on the broker, and connect a Redis client to that address.
               </p>
@@ -72,6 +77,17 @@ function KeyList() {
       />
     </Page>
   )
+}
+
+function CountedDatabaseField() {
+  return <DatabaseField sizes={useGet('/v1/keyspace', {}).data?.databases} />
+}
+
+function DatabaseField({ sizes }: { readonly sizes?: readonly RedisDatabase[] | undefined }) {
+  const labels: Record<string, string> = {}
+  for (let database = 0; database < DATABASE_COUNT; database++) labels[database] = `${database}`
+  for (const { database, keys } of sizes ?? []) labels[database] = `${database} (${formatCount(keys, 'key')})`
+  return <SelectField<string> label="Database" options={labels} {...bindParameter('database', '0')} />
 }
 
 function Totals() {
@@ -98,12 +114,13 @@ function Totals() {
 }
 
 function KeyPage({ name }: { readonly name: string }) {
-  const params = { query: { name } }
+  const params = { query: { name, database: selectedDatabase() } }
+  const list = { database: parameter('database') }
   const query = useGet('/v1/keyspace/key', params)
   return (
     <Page
       title={name || EMPTY_KEY_LABEL}
-      parents={[['Redis keys', href(['keyspace'])]]}
+      parents={[['Redis keys', href(['keyspace'], list)]]}
       actions={
         <Action
           label="Delete key"
@@ -113,7 +130,7 @@ function KeyPage({ name }: { readonly name: string }) {
           command={() => deleteCommand(name)}
           submit={() => api.DELETE('/v1/keyspace/key', { params })}
           success="Key deleted"
-          onDone={() => navigate(['keyspace'])}
+          onDone={() => navigate(['keyspace'], list)}
         />
       }
     >
@@ -121,6 +138,7 @@ function KeyPage({ name }: { readonly name: string }) {
         {(key) => (
           <>
             <Stats>
+              <Stat label="Database" value={String(selectedDatabase())} />
               <Stat label="Type" value={TYPE_LABELS[key.type]} />
               <Stat
                 label="Size"
@@ -156,8 +174,12 @@ function Value({ type, elements }: RedisKey) {
   )
 }
 
+function selectedDatabase(): number {
+  return Number(parameter('database', '0'))
+}
+
 function keyHref(name: string): string {
-  return href(['keyspace', 'key'], { name })
+  return href(['keyspace', 'key'], { name, database: parameter('database') })
 }
 
 /** An empty, escaped or very long key is not a valid ACL name, so only the request itself can check it. */
@@ -170,7 +192,8 @@ function formatExpiry({ expires_in_ms }: RedisKeySummary): string {
 }
 
 function deleteCommand(name: string): string {
-  if (!ESCAPE.test(name)) return `redis-cli DEL ${shellQuote(name)}`
+  const cli = selectedDatabase() === 0 ? 'redis-cli' : `redis-cli -n ${selectedDatabase()}`
+  if (!ESCAPE.test(name)) return `${cli} DEL ${shellQuote(name)}`
   const quoted = name.replace(/"|\\(?!x[0-9a-fA-F]{2})/g, '\\$&')
-  return `redis-cli --quoted-input DEL ${shellQuote(`"${quoted}"`)}`
+  return `${cli} --quoted-input DEL ${shellQuote(`"${quoted}"`)}`
 }

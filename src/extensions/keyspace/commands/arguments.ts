@@ -1,3 +1,4 @@
+import { parseDatabase } from '../../../endpoint/resp-database.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { CommandError } from './command.ts'
 import { type Integer, parseInteger } from './numbers.ts'
@@ -35,6 +36,13 @@ export function toCount(text: ByteString, error = 'ERR value is out of range, mu
   const value = parseInteger(text) ?? -1
   if (value < 0) throw new CommandError(error)
   return Number(value)
+}
+
+/** Parses the index of a database. */
+export function toDatabase(text: ByteString): number {
+  const database = parseDatabase(text)
+  if (typeof database !== 'number') throw new CommandError(database.error)
+  return database
 }
 
 /** Converts inclusive indexes, which count from the end if negative, to a range within `size`. */

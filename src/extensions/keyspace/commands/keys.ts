@@ -1,5 +1,6 @@
+import { DATABASE_COUNT } from '../../../endpoint/resp-database.ts'
 import { type ByteString, OK, type Reply } from '../../../endpoint/resp-reply.ts'
-import { countIf, keyword, NO_SUCH_KEY, SYNTAX_ERROR } from './arguments.ts'
+import { countIf, keyword, NO_SUCH_KEY, SYNTAX_ERROR, toDatabase } from './arguments.ts'
 import {
   type Arguments,
   accessError,
@@ -10,6 +11,7 @@ import {
   NO_KEYS,
   READ,
   READ_ALL,
+  READ_WRITE,
   type Usage,
   usage,
 } from './command.ts'
@@ -33,11 +35,12 @@ export const KEY_COMMANDS: readonly Command[] = [
   command('TYPE key', READ, (args, { store }) => ({ status: typeOf(store.get(args[1]!)) })),
   command('RENAME source destination', MOVE, rename),
   command('RENAMENX source destination', MOVE, renameIfMissing),
+  command('MOVE key index', READ_WRITE, moveToDatabase),
   command('SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]', NO_KEYS, scan),
   command('KEYS pattern', NO_KEYS, (args, context) => visibleKeys(args[1]!, context)),
   command('DBSIZE', NO_KEYS, countKeys),
   command('FLUSHDB [SYNC|ASYNC]', ALTER_CLUSTER, flush),
-  command('FLUSHALL [SYNC|ASYNC]', ALTER_CLUSTER, flush),
+  command('FLUSHALL [SYNC|ASYNC]', ALTER_CLUSTER, flushAll),
 ]
 
 function deleteKeys(args: Arguments, { store }: CommandContext): Reply {
@@ -58,6 +61,19 @@ function renameIfMissing(args: Arguments, { store }: CommandContext): Reply {
   if (!store.has(args[1]!)) throw NO_SUCH_KEY
   if (store.has(args[2]!)) return 0
   store.rename(args[1]!, args[2]!)
+  return 1
+}
+
+function moveToDatabase(args: Arguments, { store }: CommandContext): Reply {
+  const key = args[1]!
+  const source = store.database
+  const target = toDatabase(args[2]!)
+  if (target === source) return { error: 'ERR source and destination objects are the same' }
+  store.select(target)
+  const isTaken = store.has(key)
+  store.select(source)
+  if (isTaken || !store.has(key)) return 0
+  store.rename(key, key, target)
   return 1
 }
 
@@ -87,12 +103,29 @@ function visibleKeys(pattern: ByteString, context: CommandContext): ByteString[]
 
 /** The total is only for users who can change the ACLs, and so could read every key. */
 function countKeys(_: Arguments, context: CommandContext): Reply {
-  return context.allows('alter', 'cluster', '') ? context.store.keyCount : visibleKeys('*', context).length
+  const { databases, database } = context.store
+  return context.allows('alter', 'cluster', '')
+    ? databases[database]!.keyCount
+    : visibleKeys('*', context).length
 }
 
 function flush(args: Arguments, { store }: CommandContext): Reply {
   const mode = keyword(args[1] ?? 'sync')
   if (args.length > 2 || (mode !== 'sync' && mode !== 'async')) throw SYNTAX_ERROR
   store.flush()
+  return OK
+}
+
+function flushAll(args: Arguments, context: CommandContext): Reply {
+  const { store } = context
+  const selected = store.database
+  // The first call validates the arguments.
+  flush(args, context)
+  context.spend(1)
+  for (let database = 0; database < DATABASE_COUNT; database++) {
+    store.select(database)
+    store.flush()
+  }
+  store.select(selected)
   return OK
 }

@@ -1,5 +1,5 @@
 import { OK, type Reply } from '../../../endpoint/resp-reply.ts'
-import { arityError, toNumber } from './arguments.ts'
+import { arityError, toDatabase } from './arguments.ts'
 import {
   type Arguments,
   accessError,
@@ -22,9 +22,10 @@ export const SERVER_COMMANDS: readonly Command[] = [
   command('TIME', NO_KEYS, time),
   command('PING [message]', NO_KEYS, ping),
   command('ECHO message', NO_KEYS, (args) => args[1]!),
-  command('SELECT 0', NO_KEYS, (args) =>
-    toNumber(args[1]!) === 0 ? OK : { error: 'ERR DB index is out of range' },
-  ),
+  command('SELECT index', NO_KEYS, (args, { store }) => {
+    store.select(toDatabase(args[1]!))
+    return OK
+  }),
   command('UNWATCH', NO_KEYS, () => OK),
 ]
 

@@ -1,4 +1,5 @@
 import { precondition } from '../../../base/assert.ts'
+import { sumBy } from '../../../base/collections.ts'
 import { defineProblems, failWith, PERMISSION_DENIED } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import type { JsonOf } from '../../../endpoint/json-schemas.ts'
@@ -12,7 +13,8 @@ import { escapeBytes, escapeStart } from './escaped-text.ts'
 import { type KEY_SCHEMA, PREVIEW_BYTES_MAX, PREVIEW_ELEMENTS_MAX } from './schemas.ts'
 
 type KeyDetails = JsonOf<typeof KEY_SCHEMA>
-type Client = CommandOrigin & Pick<HttpRequest, 'clientHost' | 'traffic' | 'aborted'>
+type Client = CommandOrigin &
+  Pick<HttpRequest, 'clientHost' | 'traffic' | 'aborted'> & { readonly query: { readonly database: number } }
 
 /** One page examines about `SCAN_COUNT * SCANS_MAX` keys. */
 const SCAN_COUNT = 100
@@ -49,12 +51,17 @@ export class KeyBrowser {
   }
 
   async size() {
-    if (await this.#port.isUnused()) return { keys: 0, expiring_keys: 0, memory_bytes: 0 }
+    if (await this.#port.isUnused()) return { keys: 0, expiring_keys: 0, databases: [], memory_bytes: 0 }
     const reply = unwrap(await this.#port.query(MACHINE_KEY, { kind: 'size' }))
     precondition(reply.kind === 'size', 'unexpected keyspace reply')
     return {
-      keys: reply.keyCount,
-      expiring_keys: reply.expiringCount,
+      keys: sumBy(reply.databases, ({ keyCount }) => keyCount),
+      expiring_keys: sumBy(reply.databases, ({ expiringCount }) => expiringCount),
+      databases: reply.databases.map(({ database, keyCount, expiringCount }) => ({
+        database,
+        keys: keyCount,
+        expiring_keys: expiringCount,
+      })),
       memory_bytes: reply.bytes,
       memory_limit_bytes: reply.bytesMax,
     }
@@ -112,7 +119,8 @@ export class KeyBrowser {
     const { principal, clientHost, aborted } = client
     if (aborted.aborted) failWith(keyspaceProblem('bad-request', 'the client disconnected'))
     const caller = callerOf(principal, clientHost)
-    const reply = unwrap(await this.#port.submit(MACHINE_KEY, { kind: 'call', caller, commands }, client))
+    const call = { kind: 'call', caller, database: client.query.database, commands } as const
+    const reply = unwrap(await this.#port.submit(MACHINE_KEY, call, client))
     precondition(reply.kind === 'call', 'unexpected keyspace reply')
     const [first] = reply.replies
     if (isErrorReply(first))

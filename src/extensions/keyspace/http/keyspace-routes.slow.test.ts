@@ -64,6 +64,25 @@ it('returns the value of each type, and the totals', async () => {
   expect((await api.call('GET', '/v1/keyspace')).body).toMatchObject({ keys: 4, expiring_keys: 1 })
 })
 
+it('lists, inspects and deletes the keys of one database', async () => {
+  await redis.multi().set('a', 0).select(2).set('a', 2, 'EX', 900).set('b', 2).select(0).exec()
+  expect((await api.call('GET', '/v1/keyspace')).body).toMatchObject({
+    keys: 3,
+    databases: [
+      { database: 0, keys: 1, expiring_keys: 0 },
+      { database: 2, keys: 2, expiring_keys: 1 },
+    ],
+  })
+  const path = `${pathOf('a')}&database=2`
+  expect((await api.call('GET', path)).body).toMatchObject({ elements: [{ value: '2' }] })
+  await api.call('DELETE', path)
+  expect((await api.call('GET', '/v1/keyspace/keys?database=2')).body).toMatchObject({
+    keys: [{ name: 'b' }],
+  })
+  expect(await redis.get('a')).toBe('0')
+  expect((await api.call('GET', '/v1/keyspace/keys?database=16')).status).toBe(400)
+})
+
 it('shortens the largest string and hash', async () => {
   await redis.set('s', 'x'.repeat(2 ** 20))
   expect(await inspect('s')).toMatchObject({

@@ -7,13 +7,19 @@ export const KEYSPACE_ROUTE_DOCS = {
     summary: 'Get the size of the keyspace',
     description: 'Returns the number of Redis keys and the memory that they use.',
     example: {
-      response: { keys: 1_200, expiring_keys: 1_150, memory_bytes: 81_600, memory_limit_bytes: 73_987_522 },
+      response: {
+        keys: 1_200,
+        expiring_keys: 1_150,
+        databases: [{ database: 0, keys: 1_200, expiring_keys: 1_150 }],
+        memory_bytes: 81_600,
+        memory_limit_bytes: 73_987_522,
+      },
     },
   },
   listRedisKeys: {
     summary: 'List Redis keys',
     description:
-      'Scans a part of the keyspace, like the Redis command `SCAN`. A page can be empty, so continue until `next` is null. Includes only the keys on which you have the `read` permission.',
+      'Scans a part of one database, like the Redis command `SCAN`. A page can be empty, so continue until `next` is null. Includes only the keys on which you have the `read` permission.',
     example: { parameters: { prefix: 'login:' }, response: { keys: [KEY], next: null } },
   },
   getRedisKey: {

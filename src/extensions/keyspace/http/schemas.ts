@@ -9,6 +9,7 @@ import {
   string,
   withOptional,
 } from '../../../endpoint/json-schemas.ts'
+import { DATABASE_COUNT } from '../../../endpoint/resp-database.ts'
 
 export const PREVIEW_ELEMENTS_MAX = 100
 export const PREVIEW_BYTES_MAX = 32 * 1024
@@ -19,9 +20,12 @@ const EXPIRY = {
   expires_in_ms: nonNegativeInteger('The time until the key expires. Omitted if it never expires.'),
 }
 
-export const KEY_QUERY = { name: NAME }
+const DATABASE = integer('The Redis database.', { minimum: 0, maximum: DATABASE_COUNT - 1, default: 0 })
+
+export const KEY_QUERY = { name: NAME, database: DATABASE }
 
 export const LIST_QUERY = {
+  database: DATABASE,
   prefix: string('Return only keys that start with this prefix. `\\xHH` stands for one byte.', {
     default: '',
     maxLength: 1_024,
@@ -37,17 +41,27 @@ export const LIST_QUERY = {
   }),
 }
 
+const DATABASE_SCHEMA = object('RedisDatabase', {
+  description: 'The size of one Redis database.',
+  properties: {
+    database: nonNegativeInteger('The index that clients pass to `SELECT`.'),
+    keys: nonNegativeInteger('The number of keys.'),
+    expiring_keys: nonNegativeInteger('The number of keys that have a TTL.'),
+  },
+})
+
 export const KEYSPACE_SCHEMA = object('Keyspace', {
-  description: 'The size of the Redis keyspace, for all users together.',
+  description: 'The size of the Redis keyspace, for all users and databases together.',
   properties: {
     keys: nonNegativeInteger('The number of keys.'),
     expiring_keys: nonNegativeInteger('The number of keys that have a TTL.'),
+    databases: arrayOf(DATABASE_SCHEMA, 'The databases that have keys.'),
     memory_bytes: nonNegativeInteger('The service memory that the keys use.'),
     memory_limit_bytes: nonNegativeInteger(
       'The service memory that the keys may use. Omitted before the first write.',
     ),
   },
-  required: ['keys', 'expiring_keys', 'memory_bytes'],
+  required: ['keys', 'expiring_keys', 'databases', 'memory_bytes'],
 })
 
 const KEY_SUMMARY_SCHEMA = object('RedisKeySummary', {

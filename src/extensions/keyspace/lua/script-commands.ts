@@ -54,7 +54,11 @@ function evalCommand(name: string): Command<ScriptContext> {
       if (!isWrite && script.declaredAccess === 'write')
         return { error: 'ERR Can not execute a script with write flag using *_ro command.' }
       const isReadOnly = !isWrite || script.declaredAccess === 'read'
-      return scripting.vm.run(script, args.slice(3, keysEnd), args.slice(keysEnd), context, isReadOnly)
+      const { database } = context.store
+      const reply = scripting.vm.run(script, args.slice(3, keysEnd), args.slice(keysEnd), context, isReadOnly)
+      // A script's SELECT ends with the script.
+      context.store.select(database)
+      return reply
     },
   }
 }

@@ -1,4 +1,5 @@
 import type { RespCall, RespPeer, RespSession } from '../../../endpoint/resp-command.ts'
+import { parseDatabase } from '../../../endpoint/resp-database.ts'
 import { type ErrorReply, OK, type Reply, respError } from '../../../endpoint/resp-reply.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import type { Command } from '../commands/command.ts'
@@ -73,8 +74,7 @@ export class KeyspaceSession implements RespSession {
   exec(): ErrorReply | undefined {
     const transaction = this.#transaction
     if (transaction === null) return respError('ERR EXEC without MULTI')
-    if (!transaction.hasFailed)
-      this.#identified().exec(transaction.commands, this.#peer.replyLater(transaction.bytes))
+    if (!transaction.hasFailed) this.#submit(transaction)
     this.#endTransaction()
     return transaction.hasFailed
       ? respError('EXECABORT Transaction discarded because of previous errors.')
@@ -132,6 +132,20 @@ export class KeyspaceSession implements RespSession {
     if (this.isListening) this.subscriber.clear()
   }
 
+  #submit({ commands, bytes }: Transaction): void {
+    const peer = this.#peer
+    const respond = peer.replyLater(bytes)
+    const database = commands
+      .map(([name, index]) => name === 'select' && parseDatabase(index!))
+      .findLast((each) => typeof each === 'number')
+    // A queued SELECT takes effect only if the transaction runs, so later commands need its outcome.
+    if (database !== undefined) peer.holdInput()
+    this.#identified().exec(commands, (encoded) => {
+      if (database !== undefined && /^\*\d/.test(encoded)) peer.database = database
+      respond(encoded)
+    })
+  }
+
   #enqueue(transaction: Transaction, name: string, call: RespCall): ErrorReply | null {
     const command = this.#commands.get(name)
     if (command === undefined)
@@ -173,8 +187,8 @@ export class KeyspaceSession implements RespSession {
   }
 
   #identified(): RouterConnection {
-    const { login, protocol } = this.#peer
-    this.#connection.identify(login.principal, login.clientHost, protocol === 3)
+    const { login, protocol, database } = this.#peer
+    this.#connection.identify(login.principal, login.clientHost, protocol === 3, database)
     return this.#connection
   }
 }

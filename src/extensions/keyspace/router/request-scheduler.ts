@@ -23,9 +23,10 @@ const REVOKED = '-NOAUTH the credentials expired or were revoked: the command wa
 /** Receives a RESP-encoded reply. Must not throw. */
 export type Respond = (encoded: ByteString) => void
 
-/** The user and protocol of a request. `bytes` estimates the size of `caller`. */
+/** The user, database and protocol of a request. `bytes` estimates the size of `caller`. */
 export interface Identity {
   readonly caller: Owner
+  readonly database: number
   readonly isResp3: boolean
   readonly isRevoked: (() => boolean) | undefined
   readonly bytes: number
@@ -126,7 +127,8 @@ export class RequestScheduler {
       }
       bytes += identity.bytes
       count += requests.length
-      turns.push({ lane, pipeline: { caller: identity.caller, isResp3: identity.isResp3, requests } })
+      const { caller, database, isResp3 } = identity
+      turns.push({ lane, pipeline: { caller, database, isResp3, requests } })
     }
     return turns
   }

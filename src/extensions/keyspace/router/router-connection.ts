@@ -25,13 +25,15 @@ export class RouterConnection {
     this.#uniqueId = uniqueId
   }
 
-  /** Sets the user and the protocol of the requests that follow. Required before the first request. */
-  identify(principal: Principal, clientHost: string, isResp3: boolean): void {
-    if (principal === this.#principal && isResp3 === this.#identity!.isResp3) return
+  /** Sets the user, protocol and database of the requests that follow. Required before the first request. */
+  identify(principal: Principal, clientHost: string, isResp3: boolean, database: number): void {
+    const previous = this.#identity!
+    if (principal === this.#principal && isResp3 === previous.isResp3 && database === previous.database)
+      return
     const caller = callerOf(principal, clientHost)
     const bytes = sumBy(caller.scope ?? [], ({ name }) => name.length + ITEM_BYTES)
     this.#principal = principal
-    this.#identity = { caller, isResp3, bytes, isRevoked: principal.isRevoked }
+    this.#identity = { caller, database, isResp3, bytes, isRevoked: principal.isRevoked }
   }
 
   command(args: Args, respond: Respond): void {

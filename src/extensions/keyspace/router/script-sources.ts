@@ -47,7 +47,12 @@ export class ScriptSources {
   #add(caller: Owner, source: string | undefined): void {
     if (source === undefined || source.length > BYTES_MAX / 4 || this.#loads.get(caller.name, source)) return
     // SCRIPT LOAD needs no permission, so an API key's scope is not retained.
-    const load = { caller: { ...caller, scope: [] }, isResp3: false, requests: [['SCRIPT', 'LOAD', source]] }
+    const load = {
+      caller: { ...caller, scope: [] },
+      database: 0,
+      isResp3: false,
+      requests: [['SCRIPT', 'LOAD', source]],
+    }
     this.#loads.set(caller.name, source, load, source.length + ENTRY_OVERHEAD_BYTES)
   }
 }

@@ -26,6 +26,8 @@ export type Request =
 /** Consecutive requests of one connection. */
 export interface Pipeline {
   readonly caller: Owner
+  /** The database in which each request starts. */
+  readonly database: number
   readonly isResp3: boolean
   readonly requests: readonly Request[]
 }
@@ -59,7 +61,12 @@ export type KeyspaceCommand =
   | Batch
   | PubSubCommand
   /** Runs commands atomically for an HTTP route. They must not be scripts. */
-  | { readonly kind: 'call'; readonly caller: Owner; readonly commands: readonly Args[] }
+  | {
+      readonly kind: 'call'
+      readonly caller: Owner
+      readonly database: number
+      readonly commands: readonly Args[]
+    }
   | { readonly kind: 'tick' }
 
 export type KeyspaceQuery = { readonly kind: 'size' }
@@ -67,10 +74,17 @@ export type KeyspaceQuery = { readonly kind: 'size' }
 /** The number of keys of all users, and the service memory that they use and may use. */
 interface KeyspaceSize {
   readonly kind: 'size'
-  readonly keyCount: number
-  readonly expiringCount: number
+  /** The databases that have keys. */
+  readonly databases: readonly {
+    readonly database: number
+    readonly keyCount: number
+    readonly expiringCount: number
+  }[]
   readonly bytes: number
   readonly bytesMax: number
+  /** The expired keys and the commands since this leader took over. */
+  readonly expiredCount: number
+  readonly commandCount: number
 }
 
 export type KeyspaceReply =

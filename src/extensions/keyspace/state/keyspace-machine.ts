@@ -110,7 +110,7 @@ export class KeyspaceMachine
     this.store.seed(context)
     const runner = new RequestRunner(this, this.#clock, context)
     if (command.kind === 'batch') return this.#decideBatch(command, requestId, runner)
-    runner.setCaller(command.caller)
+    runner.setCaller(command.caller, command.database)
     const reply = runner.run({ kind: 'exec', commands: command.commands, watch: null }, (plain) => plain)
     const replies = Array.isArray(reply) ? reply : [reply]
     return {
@@ -120,9 +120,18 @@ export class KeyspaceMachine
   }
 
   query(): KeyspaceReply {
-    const { keyCount, expiringCount } = this.store
+    const databases = this.store.databases
+      .map(({ keyCount, expiringCount }, database) => ({ database, keyCount, expiringCount }))
+      .filter(({ keyCount }) => keyCount > 0)
     const { usedBytes: bytes, freeBytes } = this.#memory.state
-    return { kind: 'size', keyCount, expiringCount, bytes, bytesMax: Math.floor(bytes + freeBytes) }
+    return {
+      kind: 'size',
+      databases,
+      bytes,
+      bytesMax: Math.floor(bytes + freeBytes),
+      expiredCount: this.store.expiredCount,
+      commandCount: this.stats.commandCount,
+    }
   }
 
   samples(metric: string): ServiceSample[] {
@@ -179,13 +188,13 @@ export class KeyspaceMachine
     let replyBytes = 0
     const isFull = () =>
       runner.work >= BATCH_WORK_MAX || replyBytes + this.store.pendingBytes >= BATCH_BYTES_MAX
-    for (const { caller, isResp3, requests } of batch.pipelines) {
+    for (const { caller, database, isResp3, requests } of batch.pipelines) {
       if (isFull()) break
       const startWork = runner.work
       const startBytes = replyBytes + this.store.pendingBytes
       const encoded: ByteString[] = []
       const encode = (reply: Reply) => encodeWithinLimit(reply, isResp3)
-      runner.setCaller(caller)
+      runner.setCaller(caller, database)
       const position = replies.length
       try {
         for (const request of requests) {

@@ -55,6 +55,7 @@ export class RequestRunner implements ScriptContext {
   readonly #access: Access
   readonly #aclWork: number
   #caller!: Owner
+  #database = 0
   /** Whether ACLs may hide keys within the caller's readable prefixes. Determined on first use. */
   #hasExclusions: boolean | undefined
   /** Whether the running command has used the `alter` permission on the cluster. */
@@ -77,8 +78,9 @@ export class RequestRunner implements ScriptContext {
     this.#aclWork = aclState(access) === 'disabled' ? 0 : ACL_CHECK_WORK
   }
 
-  /** Sets the client of the requests that follow. */
-  setCaller(caller: Owner): void {
+  /** Sets the client and the database of the requests that follow. */
+  setCaller(caller: Owner, database: number): void {
+    this.#database = database
     this.user = caller.name
     this.#caller = caller
     this.#hasExclusions = undefined
@@ -93,6 +95,7 @@ export class RequestRunner implements ScriptContext {
       return encode(NULL_ARRAY)
     const publishedCount = published.length
     this.#workMax = this.work + REQUEST_WORK_MAX
+    store.select(this.#database)
     store.begin(this.user, this.nowMs, this)
     try {
       const reply = encode(Array.isArray(request) ? this.#execute(request) : this.#runCompound(request))
@@ -215,7 +218,7 @@ export class RequestRunner implements ScriptContext {
     // Commits the expiry of the keys first. Otherwise, it would count as a change after WATCH.
     store.commit()
     store.begin(this.user, this.nowMs, this)
-    this.#state.watches.add(this.user, token, keys, hasExistingKey)
+    this.#state.watches.add(this.user, token, this.#database, keys, hasExistingKey)
     return OK
   }
 
@@ -226,7 +229,8 @@ export class RequestRunner implements ScriptContext {
     store.begin(this.user, this.nowMs)
     for (const key of watches.keysOf(this.user, token)) {
       this.work++
-      store.has(key)
+      store.select(key.charCodeAt(0))
+      store.has(key.slice(1))
     }
     store.commit()
     return watches.remove(this.user, token)

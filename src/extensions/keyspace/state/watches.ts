@@ -1,7 +1,9 @@
 import { getOrCreate, sumBy } from '../../../base/collections.ts'
+import { DATABASE_COUNT } from '../../../endpoint/resp-database.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { FairCache } from '../fair-cache.ts'
 import { LimitError } from '../limit-error.ts'
+import { qualifiedKey } from '../store/byte-strings.ts'
 import type { WatchToken } from './keyspace-command.ts'
 
 const TOTAL_BYTES_MAX = 8 * 1024 * 1024
@@ -17,8 +19,8 @@ interface Watcher {
   /** The number of WATCH commands that were received. */
   count: number
   bytes: number
-  /** The number of flushes before the first WATCH of an existing key. A flush changes no missing key. */
-  flushCount?: number
+  /** By database, the flushes before the first WATCH of an existing key. A flush changes no missing key. */
+  readonly flushCounts: Map<number, number>
   /** The version of each key when it was first watched. */
   readonly versions: Map<ByteString, number>
 }
@@ -30,20 +32,29 @@ interface Watcher {
 export class Watches {
   readonly #keys = new Map<ByteString, WatchedKey>()
   readonly #watchers = new FairCache<Watcher>(TOTAL_BYTES_MAX, (watcher) => this.#release(watcher))
-  #flushCount = 0
+  readonly #flushCounts = new Array<number>(DATABASE_COUNT).fill(0)
 
   /**
    * Starts to watch `keys`. Repeating a call has no effect.
    * @throws LimitError if the connection watches too many keys
    */
-  add(user: string, { id, count }: WatchToken, keys: readonly ByteString[], hasExistingKey: boolean): void {
+  add(
+    user: string,
+    { id, count }: WatchToken,
+    database: number,
+    keys: readonly ByteString[],
+    hasExistingKey: boolean,
+  ): void {
     const watcher: Watcher = this.#watchers.get(user, id) ?? {
       count: 0,
       bytes: ENTRY_OVERHEAD_BYTES,
+      flushCounts: new Map(),
       versions: new Map(),
     }
     if (watcher.count !== count - 1) return
-    const added = [...new Set(keys)].filter((key) => !watcher.versions.has(key))
+    const added = [...new Set(keys)]
+      .map((key) => qualifiedKey(database, key))
+      .filter((key) => !watcher.versions.has(key))
     const bytes = watcher.bytes + sumBy(added, (key) => key.length + ENTRY_OVERHEAD_BYTES)
     if (bytes > CONNECTION_BYTES_MAX)
       throw new LimitError(
@@ -54,20 +65,20 @@ export class Watches {
       watched.watcherCount++
       watcher.versions.set(key, watched.version)
     }
-    if (hasExistingKey) watcher.flushCount ??= this.#flushCount
+    if (hasExistingKey) getOrCreate(watcher.flushCounts, database, () => this.#flushCounts[database]!)
     watcher.count = count
     watcher.bytes = bytes
     this.#watchers.set(user, id, watcher, bytes)
   }
 
   /** Records that a key was written, deleted or expired. */
-  onChange(key: ByteString): void {
-    const watched = this.#keys.size === 0 ? undefined : this.#keys.get(key)
+  onChange(database: number, key: ByteString): void {
+    const watched = this.#keys.size === 0 ? undefined : this.#keys.get(qualifiedKey(database, key))
     if (watched !== undefined) watched.version++
   }
 
-  onFlush(): void {
-    this.#flushCount++
+  onFlush(database: number): void {
+    this.#flushCounts[database]!++
   }
 
   /** Returns the keys that any connection watches. */
@@ -75,6 +86,7 @@ export class Watches {
     return this.#keys.keys()
   }
 
+  /** Returns the `qualifiedKey` of each key of a watch. */
   keysOf(user: string, { id }: WatchToken): Iterable<ByteString> {
     return this.#watchers.get(user, id)?.versions.keys() ?? []
   }
@@ -87,7 +99,9 @@ export class Watches {
       ([key, version]) => this.#keys.get(key)!.version === version,
     )
     this.#release(watcher)
-    const isFlushed = watcher.flushCount !== undefined && watcher.flushCount < this.#flushCount
+    const isFlushed = [...watcher.flushCounts].some(
+      ([database, flushCount]) => flushCount < this.#flushCounts[database]!,
+    )
     return isUnchanged && !isFlushed && watcher.count === count
   }
 

@@ -17,3 +17,8 @@ export function unsharedCopy(text: ByteString): ByteString {
   // Unlike `+`, `join` writes its parts into a new string.
   return text.length < SHARED_LENGTH_MIN ? text : [text[0], text.slice(1)].join('')
 }
+
+/** Returns a name that is unique across databases: one byte for the database, followed by the key. */
+export function qualifiedKey(database: number, key: ByteString): ByteString {
+  return String.fromCharCode(database) + key
+}

@@ -183,6 +183,38 @@ it.each([1, 2, 3])('matches a model through rollbacks, expiry and rolling checkp
   expect([store.keyCount, chargesOf(memory)]).toEqual([0, {}])
 })
 
+it('keeps databases apart through rollbacks, a flush and a rolling checkpoint', () => {
+  const store = new LoggedStore()
+  const inDatabase = (database: number, body: () => unknown, options = {}) => {
+    store.select(database)
+    return store.run(body, options)
+  }
+  for (const database of [0, 7, 15])
+    inDatabase(database, () => names('k', 500).map((key) => store.setString(key, `${database}`)))
+  store.log.length = 0
+  let step = 0
+  for (const event of store.checkpoint()) {
+    store.log.push(event)
+    inDatabase(7, () => store.rename(`k${step}`, `k${step++}`, 3), { isBatched: true })
+    const failing = () => {
+      store.flush()
+      store.select(15)
+      store.delete('k0')
+      throw new LimitError('failed')
+    }
+    inDatabase(0, failing, { isBatched: true })
+    inDatabase(15, () => store.setString('last', '', 5))
+  }
+  inDatabase(0, () => store.flush())
+  for (const each of [store, replay(store.log)]) {
+    each.sweep(6, 1_000)
+    const counts = each.databases.flatMap(({ keyCount }, database) =>
+      keyCount > 0 ? [[database, keyCount]] : [],
+    )
+    expect(Object.fromEntries(counts)).toEqual({ 3: step, 7: 500 - step, 15: 500 })
+  }
+})
+
 it('keeps the event format stable', () => {
   const store = new LoggedStore()
   store.run(
@@ -228,7 +260,7 @@ it('pads only the edits that are slow to replay', () => {
 it('reports only committed changes', () => {
   const changes: unknown[] = []
   const store = new LoggedStore(undefined, {
-    onChange: (key) => changes.push(key),
+    onChange: (_database, key) => changes.push(key),
     onFlush: () => changes.push('flush'),
   })
   store.run(() => store.setString('undone', ''), { workMax: 0 })

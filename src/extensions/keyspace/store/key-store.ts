@@ -1,7 +1,8 @@
 import { assert } from '../../../base/assert.ts'
-import { getOrCreate } from '../../../base/collections.ts'
+import { getOrCreate, sumBy } from '../../../base/collections.ts'
 import { MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { HashSecret } from '../../../base/rate/key-hash.ts'
+import { DATABASE_COUNT } from '../../../endpoint/resp-database.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { LimitError, type WorkMeter } from '../limit-error.ts'
 import { unsharedCopy } from './byte-strings.ts'
@@ -28,14 +29,18 @@ import {
 
 export { NO_DEADLINE }
 
+/** A database that no client can select, flush or count. It holds the records of blocked clients. */
+export const INTERNAL_DATABASE = DATABASE_COUNT
+
 /** Receives the committed changes of a store, including expiry. A replay does not call it. */
 interface ChangeListener {
-  onChange(key: ByteString): void
-  onFlush(): void
+  onChange(database: number, key: ByteString): void
+  onFlush(database: number): void
 }
 
 /** An entry of the undo log. `target` is the changed key, or null for a flush. */
 interface Change {
+  readonly database: number
   readonly target: ByteString | null
   /** A function that reverts the change, or the previous entry of the key, which is cheaper to record. */
   readonly undo: (() => void) | Entry | undefined
@@ -67,14 +72,19 @@ const SWEEP_PAGE_WORK = 4
  * `commit`, may throw a LimitError, after which you must call `rollback`.
  *
  * A method that changes a collection creates a missing key and deletes an empty one. The caller must first
- * check the type of the key.
+ * check the type of the key. A key refers to the database that `select` chose last.
  */
 export class KeyStore {
   readonly #memory: MemoryPool
   readonly #listener: ChangeListener | undefined
   readonly #event = new EventWriter()
   readonly #ownEvents = new WeakSet<Buffer>()
-  #table: EntryTable
+  /** The keys of each database. */
+  #tables: EntryTable[] = []
+  /** The table of the selected database. */
+  #table!: EntryTable
+  /** The database at which the next sweep starts. */
+  #sweepStart = 0
   #clockMs = 0
   #expiredCount = 0
   /** The bytes of changes that were logged since the last step of a checkpoint. */
@@ -94,7 +104,7 @@ export class KeyStore {
   constructor(memory = new MemoryPool(), listener?: ChangeListener) {
     this.#memory = memory
     this.#listener = listener
-    this.#table = new EntryTable(memory, NO_SECRET)
+    this.#createTables(NO_SECRET)
   }
 
   /** The latest time of a transaction, sweep or replayed event. It never decreases. */
@@ -102,14 +112,23 @@ export class KeyStore {
     return this.#clockMs
   }
 
-  /** The number of keys. As in Redis, it includes expired keys that have not been deleted yet. */
+  get database(): number {
+    return this.#event.database
+  }
+
+  /** The key counts of each database. As in Redis, they include expired keys that have not been deleted yet. */
+  get databases(): readonly Readonly<Pick<EntryTable, 'keyCount' | 'expiringCount'>>[] {
+    return this.#tables.slice(0, DATABASE_COUNT)
+  }
+
+  /** The number of keys in all databases. */
   get keyCount(): number {
-    return this.#table.keyCount
+    return sumBy(this.databases, (table) => table.keyCount)
   }
 
   /** The number of keys that have a deadline. */
   get expiringCount(): number {
-    return this.#table.expiringCount
+    return sumBy(this.#tables, (table) => table.expiringCount)
   }
 
   /** The number of expired keys that this instance has deleted. */
@@ -126,7 +145,13 @@ export class KeyStore {
   seed(source: { uniqueId(): string }): void {
     if (!this.#needsSecret) return
     const bytes = Buffer.alloc(8, source.uniqueId(), 'base64url')
-    this.#table = new EntryTable(this.#memory, { low: bytes.readInt32BE(0), high: bytes.readInt32BE(4) })
+    this.#createTables({ low: bytes.readInt32BE(0), high: bytes.readInt32BE(4) })
+  }
+
+  /** Selects a database. The selection is undefined after `rollback`. */
+  select(database: number): void {
+    this.#event.database = database
+    this.#table = this.#tables[database]!
   }
 
   /** Starts a transaction at the keyspace time `nowMs`. `user` is charged for the keys that it creates. */
@@ -148,16 +173,18 @@ export class KeyStore {
     this.#expiredCount += this.#uncommittedExpiries
     this.#end()
     for (let index = 0; index < changes.length; index++) {
-      const { target } = changes[index]!
-      if (typeof target === 'string') this.#listener?.onChange(target)
-      else this.#listener?.onFlush()
+      const { database, target } = changes[index]!
+      if (typeof target === 'string') this.#listener?.onChange(database, target)
+      else this.#listener?.onFlush(database)
     }
   }
 
   rollback(): void {
-    for (const { target, undo } of this.#changes.reverse())
+    for (const { database, target, undo } of this.#changes.reverse()) {
+      this.select(database)
       if (typeof undo === 'function') undo()
       else this.#table.set(target!, undo)
+    }
     this.#event.truncate(this.#committedBytes)
     this.#end()
   }
@@ -192,7 +219,10 @@ export class KeyStore {
       next = this.#table.scanBucket(next, visit)
     } while (next !== 0 && keys.length < Math.min(count, SCAN_KEYS_MAX) && bytes < SCAN_BYTES_MAX)
     for (const key of keys) this.#meter?.spend(workOf(key))
-    return { cursor: keys.length < this.keyCount ? next : 0, keys: keys.filter((key) => this.has(key)) }
+    return {
+      cursor: keys.length < this.#table.keyCount ? next : 0,
+      keys: keys.filter((key) => this.has(key)),
+    }
   }
 
   /** Examines all keys, but a key without the prefix costs far less than in `scan`. */
@@ -234,23 +264,24 @@ export class KeyStore {
   }
 
   /** Moves a value and its deadline, and overwrites `to`. Does nothing if `from` is missing. */
-  rename(from: ByteString, to: ByteString): void {
+  rename(from: ByteString, to: ByteString, toDatabase = this.database): void {
+    const { database } = this
     const entry = this.#find(from)
-    if (entry === undefined || from === to) return
+    if (entry === undefined || (from === to && database === toDatabase)) return
     this.#remove(from)
+    this.select(toDatabase)
     // The previous owner may have no permission to delete the new key.
     this.#put(to, { ...entry, owner: this.#user })
+    this.select(database)
   }
 
-  /** Deletes all keys, in time that does not depend on their number. */
+  /** Deletes all keys of the selected database, in time that does not depend on their number. */
   flush(): void {
     const previous = this.#table
     if (previous.keyCount === 0) return
-    this.#table = previous.replaceWith(new EntryTable(this.#memory, previous.secret))
+    this.#replaceTable(new EntryTable(this.#memory, previous.secret))
     this.#event.flush()
-    this.#record(null, 50, () => {
-      this.#table = this.#table.replaceWith(previous)
-    })
+    this.#record(null, 50, () => this.#replaceTable(previous))
   }
 
   /** Sets a field of a hash. Returns whether the field is new. */
@@ -343,12 +374,19 @@ export class KeyStore {
   /** Deletes expired keys for about `workMax` µs, in its own transaction. Returns true if more may remain. */
   sweep(nowMs: number, workMax: number): boolean {
     this.begin(NO_USER, nowMs)
+    const { database } = this
     let work = 0
-    for (const key of this.#table.expiredKeys(this.#clockMs)) {
-      if (key !== null) this.#expire(key)
-      work += key === null ? SWEEP_PAGE_WORK : 2 * workOf(key)
-      if (work >= workMax) break
+    for (let count = 0; count < DATABASE_COUNT && work < workMax; count++) {
+      this.select(this.#sweepStart)
+      this.#sweepStart = (this.#sweepStart + 1) % DATABASE_COUNT
+      if (this.#table.expiringCount === 0) continue
+      for (const key of this.#table.expiredKeys(this.#clockMs)) {
+        if (key !== null) this.#expire(key)
+        work += key === null ? SWEEP_PAGE_WORK : 2 * workOf(key)
+        if (work >= workMax) break
+      }
     }
+    this.select(database)
     this.commit()
     return work >= workMax
   }
@@ -372,9 +410,10 @@ export class KeyStore {
   apply(event: Buffer): void {
     if (this.#ownEvents.delete(event)) return
     const reader = new EventReader(event)
-    if (this.#needsSecret) this.#table = new EntryTable(this.#memory, reader.secret)
+    if (this.#needsSecret) this.#createTables(reader.secret)
     this.#clockMs = Math.max(this.#clockMs, reader.clockMs)
-    this.#table = reader.applyTo(this.#table, this.#memory)
+    reader.applyTo(this.#tables, this.#memory)
+    this.select(this.database)
   }
 
   /**
@@ -393,7 +432,8 @@ export class KeyStore {
     }
     let cursor = 0
     do {
-      cursor = this.#table.scanBucket(cursor, write)
+      const { database } = writer
+      cursor = this.#tables[database]!.keyCount === 0 ? 0 : this.#tables[database]!.scanBucket(cursor, write)
       while (postponed.length > 0) {
         this.#bytesSinceStep = 0
         yield writer.take(this.#clockMs, this.#table.secret)
@@ -401,15 +441,25 @@ export class KeyStore {
           CHECKPOINT_EVENT_BYTES_MIN + this.#bytesSinceStep / 2,
           CHECKPOINT_EVENT_BYTES_MAX,
         )
-        for (const key of postponed.splice(0)) write(key, this.#table.get(key))
+        for (const key of postponed.splice(0)) write(key, this.#tables[database]!.get(key))
       }
-    } while (cursor !== 0)
+    } while (cursor !== 0 || ++writer.database < this.#tables.length)
     yield writer.take(this.#clockMs, this.#table.secret)
   }
 
   get #needsSecret(): boolean {
-    const { secret, keyCount } = this.#table
-    return keyCount === 0 && secret.low === 0 && secret.high === 0
+    const { low, high } = this.#table.secret
+    return low === 0 && high === 0 && this.#tables.every(({ keyCount }) => keyCount === 0)
+  }
+
+  #createTables(secret: HashSecret): void {
+    this.#tables = Array.from({ length: INTERNAL_DATABASE + 1 }, () => new EntryTable(this.#memory, secret))
+    this.select(this.database)
+  }
+
+  #replaceTable(table: EntryTable): void {
+    this.#tables[this.database] = this.#table.replaceWith(table)
+    this.#table = table
   }
 
   #end(): void {
@@ -475,7 +525,7 @@ export class KeyStore {
     // Each element of a hash is two strings.
     const stringCount = typeof value === 'string' ? 0 : value.size * (value.type === 'hash' ? 2 : 1)
     this.#replace(key, entry, spliceWork(stringCount, 0) + ((this.#event.length - start) >> 10))
-    checkLimit('the keyspace', this.keyCount, 'keys', KEYS_MAX)
+    checkLimit('the database', this.#table.keyCount, 'keys', KEYS_MAX)
   }
 
   #setAttributes(key: ByteString, entry: Entry): void {
@@ -547,8 +597,9 @@ export class KeyStore {
   /** Adds a change to the undo log. Nothing may throw between the change and this call. */
   #record(target: Change['target'], work: number, undo: Change['undo']): void {
     // Most transactions have one change, and `push` would allocate space for 17.
-    if (this.#changes.length === 0) this.#changes = [{ target, undo }]
-    else this.#changes.push({ target, undo })
+    const change = { database: this.database, target, undo }
+    if (this.#changes.length === 0) this.#changes = [change]
+    else this.#changes.push(change)
     this.#meter?.spend(work)
     checkLimit(
       'the writes of the request',

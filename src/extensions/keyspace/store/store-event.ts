@@ -13,7 +13,7 @@ import { Hash, List, type ScoredMembers, SortedSet, type Value } from './values.
 const HEADER_BYTES = 16
 /** The key is a user name in UTF-8: the owner for the following operations that have a deadline field. */
 const OWNER = 0
-/** The key is empty. */
+/** The key is empty. Deletes the keys of one database. */
 const FLUSH = 1
 const DELETE = 2
 /** Deadline, value. */
@@ -32,11 +32,17 @@ const SPLICE_LIST = 10
 const SPLICE_SORTED_SET = 11
 /** The key is ignored. */
 const PADDING = 12
+/** The key is one byte: the database of the following operations. An event starts in database 0. */
+const SELECT = 20
 
 const BUFFER_BYTES_MIN = 64 * 1024
 
 /** Packs changes of the store into one event. */
 export class EventWriter {
+  /** The database of the next operation. */
+  database = 0
+  /** The database that a reader has selected at this position, or -1 if that is unknown. */
+  #selected = 0
   #buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES_MIN)
   #position = HEADER_BYTES
   #owner: string | null = null
@@ -50,6 +56,7 @@ export class EventWriter {
   truncate(length: number): void {
     this.#position = HEADER_BYTES + length
     this.#owner = null
+    this.#selected = length === 0 ? 0 : -1
   }
 
   /** Returns the event and starts the next one. */
@@ -132,6 +139,10 @@ export class EventWriter {
   }
 
   #start(code: number, key: ByteString): void {
+    if (this.database !== this.#selected) {
+      this.#selected = this.database
+      this.#start(SELECT, String.fromCharCode(this.database))
+    }
     this.#count(code)
     this.#string(key)
   }
@@ -169,15 +180,17 @@ export class EventReader extends Reader {
   readonly secret: HashSecret = { low: this.int32(), high: this.int32() }
   #owner = ''
 
-  /** Applies the operations, without checking limits or deadlines. Returns the table, which a flush replaces. */
-  applyTo(initial: EntryTable, memory: MemoryPool): EntryTable {
-    let table = initial
+  /** Applies the operations, without checking limits or deadlines. A flush replaces an entry of `tables`. */
+  applyTo(tables: EntryTable[], memory: MemoryPool): void {
+    let table = tables[0]!
     while (this.bytesLeft > 0) {
       const code = this.int8()
       const key = this.#string()
       // All keys of a user share the name string of the account.
       if (code === OWNER) this.#owner = memory.of(Buffer.from(key, 'latin1').toString()).user
-      else if (code === FLUSH) table = table.replaceWith(new EntryTable(memory, table.secret))
+      else if (code === SELECT) table = tables[key.charCodeAt(0)]!
+      else if (code === FLUSH)
+        table = tables[tables.indexOf(table)] = table.replaceWith(new EntryTable(memory, table.secret))
       else if (code === DELETE) table.set(key, undefined)
       else if (code >= PUT_STRING && code <= SET_ATTRIBUTES) {
         const deadlineMs = this.bool() ? this.float64() : NO_DEADLINE
@@ -193,7 +206,6 @@ export class EventReader extends Reader {
         }
       }
     }
-    return table
   }
 
   #newValue(code: number): Value {

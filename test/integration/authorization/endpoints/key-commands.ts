@@ -16,7 +16,7 @@ export const KEY_COMMANDS = {
     ZREMRANGEBYSCORE $ 0 1, ZREMRANGEBYLEX $ - +`),
   'read write': calls(`SET $ 1 GET, GETSET $ 1, GETDEL $, GETEX $, INCR $, DECR $, INCRBY $ 1, DECRBY $ 1,
     INCRBYFLOAT $ 1, HINCRBY $ f 1, HINCRBYFLOAT $ f 1, LPOP $, RPOP $, ZINCRBY $ 1 m, ZADD $ INCR 0 m,
-    ZPOPMIN $, ZPOPMAX $`),
+    ZPOPMIN $, ZPOPMAX $, MOVE $ 1`),
 }
 
 function calls(list: string): string[] {
