@@ -17,7 +17,8 @@ has the limit of \`KEYS *\`, unless you have \`alter\` on the cluster. With that
 total number of keys. \`FLUSHDB\` and \`FLUSHALL\` need \`alter\` on the cluster.`,
   Expiry: 'An expiry time is capped at 2^53 - 1 ms after 1970, which is about 285,000 years.',
   Hashes: '`HSCAN` ignores `COUNT` and returns all matching fields in one reply.',
-  Lists: 'Blocking commands, such as `BLPOP`, are not supported.',
+  Lists: `\`BLPOP\` and \`BRPOP\` [wait for an element](../guides/redis-clients.md#wait-for-a-list-element). The other blocking
+commands, such as \`BLMOVE\`, are not supported.`,
   'Sorted sets': `The \`INCR\` option of \`ZADD\` also needs \`read\`. A score of -0 is stored as 0. \`ZSCAN\` ignores \`COUNT\`, returns
 all matching members in one reply, and always uses exponent notation for scores of 1e17 and above. One request
 can read about 7,000 fractional scores. Read a larger set in pages with \`ZRANGE\`.`,

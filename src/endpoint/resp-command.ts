@@ -59,6 +59,17 @@ export interface RespCommand {
   handle(call: RespCall, peer: RespPeer): Reply | Promise<Reply> | undefined
 }
 
+/** Fields of the Redis INFO command, by the title of their section, such as `Memory`. */
+export type InfoSections = Readonly<Record<string, Readonly<Record<string, string | number>>>>
+
+/** A service's part of the Redis INFO command. */
+export interface RespInfoSource {
+  /** The titles of the sections that `read` can return. */
+  readonly sections: readonly string[]
+  /** Resolves to an error if the values are unknown, or if the client may not see them. */
+  read(peer: RespPeer): Promise<InfoSections | ErrorReply>
+}
+
 /** Returns Redis's error for a wrong number of arguments. */
 export function wrongArity(name: string): ErrorReply {
   return respError(`ERR wrong number of arguments for '${name.toLowerCase()}' command`)
@@ -85,8 +96,12 @@ export interface RespPeer {
    * A connection's functions must be called in the order in which they were returned.
    */
   replyLater(extraBytes?: number): (encoded: string) => void
-  /** Makes later commands wait until the current command has its reply. Call it after `replyLater`. */
-  holdInput(): void
+  /**
+   * Makes later commands wait until the current command has its reply. Call it after `replyLater`.
+   * @param interrupt For a command that may wait for ever. It is called, possibly repeatedly, if the connection
+   * must end first. `isGone` is true if the client has closed its side. The reply may then be empty.
+   */
+  holdInput(interrupt?: (isGone: boolean) => void): void
   /** Sends data ahead of the replies of incomplete commands. Disconnects a client that reads too slowly. */
   push(encoded: string): void
   /** Charges request memory until `release` or the end of the connection. Returns an error if it is full. */

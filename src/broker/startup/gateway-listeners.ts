@@ -59,6 +59,7 @@ export class GatewayListeners {
       const listener = await RespListener.open({
         ...respListener,
         commands,
+        infoSources: await loadEndpoints(services, 'infoSources'),
         connectionsMax: options.get('resp.max.connections'),
         security: createAuth('RESP'),
         encryption: await openListenerTls(settings, { name: 'RESP' }),

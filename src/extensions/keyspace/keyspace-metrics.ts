@@ -14,6 +14,11 @@ export const KEYSPACE_METRICS = [
       'counter',
       'Redis commands that the leader ran, including those for the HTTP API. A script counts as one command.',
     ],
+    blocked: [
+      'millrace_keyspace_blocked_clients',
+      'gauge',
+      'Redis clients that wait in `BLPOP` or `BRPOP`, on all brokers.',
+    ],
     subscriptions: [
       'millrace_keyspace_subscriptions',
       'gauge',

@@ -5,7 +5,7 @@ import { keyspaceRoutes } from './http/keyspace-routes.ts'
 import { SCRIPT_COMMANDS } from './lua/script-commands.ts'
 import { Scripting } from './lua/scripting.ts'
 import { keyspaceManifest } from './manifest.ts'
-import { keyspaceCommands } from './resp/keyspace-commands.ts'
+import { redisEndpoints } from './resp/keyspace-commands.ts'
 import type { KeyspaceCommand, KeyspaceQuery, KeyspaceReply } from './state/keyspace-command.ts'
 import { type KeyspaceEvent, keyspaceCodec } from './state/keyspace-event.ts'
 import { BrokerState, KeyspaceMachine } from './state/keyspace-machine.ts'
@@ -24,8 +24,10 @@ export const keyspaceService = defineService<
   codec: keyspaceCodec,
   createMachine: (_timerQueue, _tokenFloor, memory) =>
     new KeyspaceMachine(memory, new Scripting(systemEnvironment), broker),
+  cancellationOf: (command) =>
+    command.kind === 'lease-poll' ? { kind: 'lease-expire', sender: command.sender } : null,
   endpoints: (port) => ({
     routes: keyspaceRoutes(port),
-    commands: keyspaceCommands(port, [...COMMANDS, ...SCRIPT_COMMANDS]),
+    ...redisEndpoints(port, [...COMMANDS, ...SCRIPT_COMMANDS]),
   }),
 })

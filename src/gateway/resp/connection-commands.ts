@@ -1,11 +1,10 @@
-import { VERSION } from '../../base/version.ts'
 import { type RespCall, wrongArity } from '../../endpoint/resp-command.ts'
 import { DATABASE_COUNT, parseDatabase } from '../../endpoint/resp-database.ts'
 import { mapReply, OK, type Reply, respError } from '../../endpoint/resp-reply.ts'
 import { type RespClient, type RespServerCommand, truncateForError } from './resp-command-table.ts'
 
 /** The Redis version reported to clients, which check it before they use newer features. */
-const REDIS_VERSION = '7.0.0'
+export const REDIS_VERSION = '7.0.0'
 /** The Redis settings that tools and libraries check before they start. */
 const SETTINGS = {
   appendonly: 'yes',
@@ -213,34 +212,4 @@ function setInfo(client: RespClient, attribute: string, value: string): Reply {
       `ERR unrecognized option '${truncateForError(attribute)}' for CLIENT SETINFO; use LIB-NAME or LIB-VER`,
     )
   return OK
-}
-
-/**
- * Returns the reply to the Redis INFO command, in the format that clients check before they send other
- * commands.
- */
-export function serverInfo(port: number, uptimeMs: number, clientCount: number): string {
-  return [
-    '# Server',
-    `redis_version:${REDIS_VERSION}`,
-    'server_name:millrace',
-    `millrace_version:${VERSION}`,
-    'redis_mode:standalone',
-    `tcp_port:${port}`,
-    `uptime_in_seconds:${Math.floor(uptimeMs / 1000)}`,
-    '',
-    '# Clients',
-    `connected_clients:${clientCount}`,
-    '',
-    '# Memory',
-    'maxmemory_policy:noeviction',
-    '',
-    '# Persistence',
-    'loading:0',
-    '',
-    '# Replication',
-    'role:master',
-    'connected_slaves:0',
-    '',
-  ].join('\r\n')
 }

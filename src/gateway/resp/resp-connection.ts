@@ -40,6 +40,8 @@ const READ_AHEAD_MIN = 32
  * a whole pipeline first, and would otherwise deadlock with the broker.
  */
 const BLOCKED_INPUT_BYTES_MAX = 8 * 1024 * 1024
+/** The input that is buffered behind a blocking command, even if request memory is short. */
+const WATCHED_INPUT_BYTES_MIN = 16 * 1024
 const LONG_PIPELINE_BYTES = 1024 * 1024
 /** With less free request memory than this, each connection of a user runs one command at a time. */
 const PIPELINING_FREE_BYTES_MIN = 1024 * 1024
@@ -113,6 +115,8 @@ export class RespConnection implements RespClient, DirectReader {
   #respond: ((encoded: string) => void) | null = null
   /** Whether input waits until all earlier commands complete. See `RespCommand.isExclusive`. */
   #isDraining = false
+  /** Set while a blocking command is incomplete. See `RespPeer.holdInput`. */
+  #interrupt: ((isGone: boolean) => void) | null = null
   #skipping: SkipState | null = null
   /** The bytes of unsent replies that are charged to the user's request memory. */
   #chargedBytes = 0
@@ -199,8 +203,9 @@ export class RespConnection implements RespClient, DirectReader {
     return this.#startCommand(true, this.#context.reader.size + extraBytes)
   }
 
-  holdInput(): void {
+  holdInput(interrupt?: (isGone: boolean) => void): void {
     this.#isDraining = true
+    this.#interrupt = interrupt ?? null
   }
 
   push(encoded: string): void {
@@ -242,6 +247,7 @@ export class RespConnection implements RespClient, DirectReader {
     this.#replies.output = ''
     this.#stall?.stop()
     this.#socket.destroy()
+    this.#interrupt?.(true)
     this.session?.close()
     this.#onClosed(this)
   }
@@ -487,6 +493,7 @@ export class RespConnection implements RespClient, DirectReader {
   /** Writes buffered replies, updates the memory accounting, and pauses or resumes reading. */
   #flush(): void {
     if (this.#isClosed || this.#isEnded) return
+    if (this.#interrupt !== null) this.#checkBlockedCommand(this.#interrupt)
     if (this.#rejectedCount !== null) this.#queueRejections(this.#rejectedCount)
     if (this.#replies.output !== '') {
       this.#socket.write(this.#replies.output, 'latin1')
@@ -520,6 +527,15 @@ export class RespConnection implements RespClient, DirectReader {
     this.#setReading(wantsInput || this.#stall?.isStalled === true)
   }
 
+  /** As in Redis, a blocked client that half-closes counts as gone, and its later commands do not run. */
+  #checkBlockedCommand(interrupt: (isGone: boolean) => void): void {
+    if (this.#replies.count === 0) this.#interrupt = null
+    else if (this.#isInputEnded || !this.#isAcceptingCommands) {
+      this.#isAcceptingCommands = false
+      interrupt(this.#isInputEnded)
+    }
+  }
+
   /** After a stall, reading resumes. Further input shows that the client is blocked in a write. */
   #watchForStall(isBlocked: boolean): void {
     if (isBlocked && this.login.authError === null)
@@ -542,6 +558,8 @@ export class RespConnection implements RespClient, DirectReader {
 
   get #wantsInput(): boolean {
     if (this.#canProceed) return !this.#hasDeferredInput
+    // Only a read reveals that a blocked client has disconnected.
+    if (this.#interrupt !== null) return this.#input.length < WATCHED_INPUT_BYTES_MIN || this.#canBufferInput
     if (this.#socketBytes === 0 || this.login.authError !== null) return false
     return this.#canBufferInput && !this.#isBufferingReplies
   }

@@ -5,20 +5,23 @@ import { boundPort, listenOn } from '../../base/node-network.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import type { TlsClient } from '../../base/tls-termination-types.ts'
-import type { RespCommand } from '../../endpoint/resp-command.ts'
+import type { RespCommand, RespInfoSource } from '../../endpoint/resp-command.ts'
 import { ANONYMOUS } from '../../model/security/access-control.ts'
 import { LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import type { ClientSlot } from '../admission/client-slot.ts'
 import { Endpoint, type SocketListenerOptions } from '../admission/endpoint.ts'
 import { CommandReader } from './command-reader.ts'
-import { CONNECTION_COMMANDS, serverInfo } from './connection-commands.ts'
+import { CONNECTION_COMMANDS } from './connection-commands.ts'
+import { infoCommand } from './info-command.ts'
 import { introspectionCommand } from './introspection-command.ts'
-import { RespCommandTable, type RespServerCommand } from './resp-command-table.ts'
+import { RespCommandTable } from './resp-command-table.ts'
 import { RespConnection, type RespConnectionContext } from './resp-connection.ts'
 
 interface RespListenerOptions extends SocketListenerOptions {
   /** The Redis commands provided by the built-in services. */
   readonly commands: readonly RespCommand[]
+  /** The services' parts of the INFO command. */
+  readonly infoSources?: readonly RespInfoSource[]
   /** The maximum number of commands that await their result. One user can have half of them. */
   readonly pendingCommandsMax?: number
 }
@@ -38,7 +41,6 @@ export class RespListener {
   readonly #connections = new Set<RespConnection>()
   readonly #context: RespConnectionContext
   readonly #endpoint: Endpoint
-  readonly #startMs: number
   #lastId = 0
   readonly #sweep: PeriodicTask
   #onAllClosed: () => void = () => {}
@@ -46,13 +48,20 @@ export class RespListener {
   private constructor(options: RespListenerOptions) {
     const { environment, logger, commands } = options
     this.#options = options
-    this.#startMs = environment.monotonicMs()
+    const { connectionsMax = CONNECTIONS_MAX, pendingCommandsMax = PENDING_COMMANDS_MAX } = options
+    const startMs = environment.monotonicMs()
+    const statusOf = () => ({
+      port: this.port,
+      uptimeMs: environment.monotonicMs() - startMs,
+      clientCount: this.#connections.size,
+      clientsMax: connectionsMax,
+      acceptedCount: this.#lastId,
+    })
     const builtInCommands = [
       ...CONNECTION_COMMANDS,
-      this.#infoCommand(),
+      infoCommand(statusOf, options.infoSources ?? []),
       introspectionCommand(() => this.#context.commands),
     ]
-    const { connectionsMax = CONNECTIONS_MAX, pendingCommandsMax = PENDING_COMMANDS_MAX } = options
     this.#endpoint = new Endpoint('redis', options, {
       connectionsLimitName: 'resp.max.connections',
       connectionsMax,
@@ -155,19 +164,6 @@ export class RespListener {
       if (this.#connections.size === 0) this.#onAllClosed()
     })
     this.#connections.add(connection)
-  }
-
-  #infoCommand(): RespServerCommand {
-    return {
-      name: 'INFO',
-      usage: '[section] ...',
-      summary: 'Returns server and client information; the section argument is ignored',
-      requires: 'nothing',
-      handle: () => {
-        const uptimeMs = this.#options.environment.monotonicMs() - this.#startMs
-        return serverInfo(this.port, uptimeMs, this.#connections.size)
-      },
-    }
   }
 }
 

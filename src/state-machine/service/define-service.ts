@@ -4,7 +4,7 @@ import type { HttpSender } from '../../base/http-sender.ts'
 import type { GrpcMethod } from '../../endpoint/grpc-method.ts'
 import { defineProblems, failWith } from '../../endpoint/http-problem.ts'
 import type { HttpRequest, HttpRoute } from '../../endpoint/http-route.ts'
-import type { RespCommand } from '../../endpoint/resp-command.ts'
+import type { RespCommand, RespInfoSource } from '../../endpoint/resp-command.ts'
 import type { LockTokenLookup, LockTokenRange } from '../../model/broker/fencing-token.ts'
 import { Keyring } from '../../model/security/keyring.ts'
 import type { Owner } from '../../model/security/owner.ts'
@@ -132,6 +132,7 @@ interface ServiceEndpoints {
   readonly routes: readonly HttpRoute[]
   readonly methods: readonly GrpcMethod[]
   readonly commands: readonly RespCommand[]
+  readonly infoSources: readonly RespInfoSource[]
 }
 
 const problem = defineProblems({ 'not-ready': { status: 503, title: 'Service unavailable' } })
@@ -362,9 +363,14 @@ function createService<Command, Event, Reply, Query>(
   }
   const load = async (): Promise<ServiceEndpoints> => {
     if (isLazy) loaded = await codeOrLoader()
-    const { routes = [], methods = [], commands = [] } = code().endpoints?.(port) ?? {}
+    const { routes = [], methods = [], commands = [], infoSources = [] } = code().endpoints?.(port) ?? {}
     const allRoutes = [...routes, ...(code().routes?.(port) ?? [])]
-    return { routes: allRoutes.map((route) => ({ isIdempotent: true, ...route })), methods, commands }
+    return {
+      routes: allRoutes.map((route) => ({ isIdempotent: true, ...route })),
+      methods,
+      commands,
+      infoSources,
+    }
   }
   const createDigest: DigestFactory = (...args) => code().sources!.createDigest(...args)
   return {

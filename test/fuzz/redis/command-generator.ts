@@ -154,6 +154,9 @@ export const TEMPLATES = [
   'ZSCAN zset 0 MATCH,pattern? COUNT,index?',
 ]
 
+/** Blocking commands. A session sends them only where they cannot wait, or on connections that may wait. */
+export const BLOCKING_TEMPLATES = ['BLPOP|BRPOP list+ float']
+
 /**
  * Expands a template. Each word is a list of alternatives (`|`), each of which is a sequence (`,`) of
  * placeholders and literals. A word that ends in `?` is optional, and one that ends in `+` repeats.

@@ -3,11 +3,13 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { COMMANDS } from '../../../src/extensions/keyspace/commands/command-table.ts'
 import { packageRoot } from '../../support/runtime/package-root.ts'
-import { TEMPLATES } from './command-generator.ts'
+import { BLOCKING_TEMPLATES, TEMPLATES } from './command-generator.ts'
 import { TOLERATED_DIFFERENCES } from './tolerated-differences.ts'
 
 it('has a template for every command that a session does not send itself', () => {
-  const generated = new Set(TEMPLATES.flatMap((template) => template.split(' ')[0]!.split(/[|,]/)))
+  const generated = new Set(
+    [...TEMPLATES, ...BLOCKING_TEMPLATES].flatMap((template) => template.split(' ')[0]!.split(/[|,]/)),
+  )
   const missing = COMMANDS.map(({ name }) => name.toUpperCase()).filter((name) => !generated.has(name))
   expect(missing.sort()).toEqual(['DBSIZE', 'FLUSHALL', 'FLUSHDB', 'SCAN', 'UNWATCH'])
 })

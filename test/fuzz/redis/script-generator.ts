@@ -31,6 +31,7 @@ const RULES: Readonly<Record<string, readonly string[]>> = {
     'redis.call()',
     'a = redis.pcall("GET", {})',
     'a = redis.pcall("MULTI")',
+    'a = redis.pcall("BLPOP", KEYS[1], 0)',
     'a = redis.replicate_commands()',
     'return $any',
   ],

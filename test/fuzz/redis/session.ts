@@ -2,7 +2,15 @@ import { createHash } from 'node:crypto'
 import type { RespSocket } from '../../support/clients/resp-socket.ts'
 import { sleep } from '../../support/runtime/wait.ts'
 import { Random } from '../random.ts'
-import { type Args, DATABASES, expand, KEYS, randomCommand, SKETCH_KEYS } from './command-generator.ts'
+import {
+  type Args,
+  BLOCKING_TEMPLATES,
+  DATABASES,
+  expand,
+  KEYS,
+  randomCommand,
+  SKETCH_KEYS,
+} from './command-generator.ts'
 import { type Comparison, ConnectionPair, Difference } from './comparison.ts'
 import { randomScript, randomScriptArguments } from './script-generator.ts'
 
@@ -46,12 +54,14 @@ export class Session {
     try {
       const clients = [await this.#connect(2), await this.#connect(2), await this.#connect(3)]
       const subscribers = [await this.#connect(2), await this.#connect(3)]
+      const waiters = [await this.#connect(2), await this.#connect(2), await this.#connect(3)]
       await this.#reset(clients[0]!)
       for (let left = OPERATIONS_PER_SESSION; left > 0; ) {
         const length = Math.min(left, 1 + random.length(PIPELINE_MAX))
         left -= length
         await random.pick(clients).run(Array.from({ length }, () => this.#operation()).flat())
         if (random.chance(0.03)) await this.#expireKey(random.pick(clients))
+        if (random.chance(0.06)) await this.#block(waiters, random.pick(clients))
         if (random.chance(0.1))
           await random.pick(subscribers).runAsSubscriber([expand(random, random.pick(SUBSCRIBER_TEMPLATES))])
       }
@@ -97,6 +107,7 @@ export class Session {
     const random = this.#random
     const commands = Array.from({ length: random.below(6) }, () => {
       if (random.chance(0.02)) return expand(random, 'MULTI|WATCH,key|UNWATCH')
+      if (random.chance(0.05)) return randomCommand(random, BLOCKING_TEMPLATES)
       return random.chance(0.1) ? this.#script() : randomCommand(random)
     })
     return [['MULTI'], ...commands, [random.chance(0.95) ? 'EXEC' : 'DISCARD']]
@@ -118,6 +129,43 @@ export class Session {
     return random.chance(0.1)
       ? ['SCRIPT', 'LOAD', source]
       : [`EVAL${suffix}`, source, ...randomScriptArguments(random)]
+  }
+
+  /** Lets connections wait while random commands run, and then pushes an element for each that still waits. */
+  async #block(waiters: readonly ConnectionPair[], client: ConnectionPair): Promise<void> {
+    const random = this.#random
+    await client.run([expand(random, 'SELECT database'), expand(random, 'DEL list list list')])
+    await waiters[0]!.run([[...expand(random, 'BLPOP|BRPOP list+'), random.pick(['0.001', '-1', 'x'])]])
+    const waits: { database: string; key: string; replied: Promise<unknown> }[] = []
+    for (const waiter of waiters) {
+      const database = random.pick(['0', '0', ...DATABASES])
+      await waiter.run([['SELECT', database]])
+      const args = [...expand(random, 'BLPOP|BRPOP list+'), random.pick(['0', '1e3'])]
+      const counts = await blockedCounts(client)
+      let isDone = false
+      const replied = waiter.run([args]).finally(() => {
+        isDone = true
+      })
+      replied.catch(() => {})
+      // The order of the waiters must be the same on both servers.
+      while (!isDone && (await blockedCounts(client)).some((count, index) => count === counts[index]))
+        await sleep(1)
+      if (!isDone) this.#comparison.count('blocked pops')
+      waits.push({ database, key: args[1]!, replied })
+    }
+    await client.run(
+      Array.from({ length: random.below(40) }, () =>
+        random.chance(0.2) ? [expand(random, 'LPUSH|RPUSH list name+')] : this.#operation(),
+      ).flat(),
+    )
+    for (const { database, key } of waits)
+      await client.run([
+        ['SELECT', database],
+        ['DEL', key],
+        ['RPUSH', key, 'a', 'b', 'c'],
+        ['LLEN', key],
+      ])
+    await Promise.all(waits.map(({ replied }) => replied))
   }
 
   /** Lets a key expire. Later operations must treat it as missing. */
@@ -147,6 +195,15 @@ export class Session {
         ]),
     )
   }
+}
+
+/** Returns the number of blocked clients on each server. */
+function blockedCounts({ millrace, redis }: ConnectionPair): Promise<number[]> {
+  return Promise.all(
+    [millrace, redis].map(async (socket) =>
+      Number(/blocked_clients:(\d+)/.exec((await socket.call('INFO', 'clients')).text!)![1]),
+    ),
+  )
 }
 
 /** Returns the sorted keys of a full iteration. Cursors and page sizes are specific to a server. */

@@ -112,6 +112,7 @@ it('reports keys, commands, subscriptions and rollbacks as metrics', async () =>
       'expiring_keys 1',
       'expired_keys_total 1',
       'commands_total 6',
+      'blocked_clients 0',
       'subscriptions 3',
       'rollbacks_total{limit="work"} 1',
       'rollbacks_total{limit="size"} 1',

@@ -1,9 +1,9 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ManualEnvironment } from '../../../src/base/environment.ts'
 import { COMMANDS } from '../../../src/extensions/keyspace/commands/command-table.ts'
-import { keyspaceCommands } from '../../../src/extensions/keyspace/resp/keyspace-commands.ts'
+import { redisEndpoints } from '../../../src/extensions/keyspace/resp/keyspace-commands.ts'
 import { keyspaceService } from '../../../src/extensions/keyspace/service.ts'
 import { RespListener } from '../../../src/gateway/resp/resp-listener.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
@@ -43,17 +43,17 @@ async function start(limits: { readonly pendingCommandsMax?: number } = {}) {
     'ann write key n',
     'ann read channel *',
     'ann write channel *',
+    'ann describe cluster kafka-cluster',
     'bob read channel a*',
     'bob read channel a1',
   ])
   const environment = new ManualEnvironment()
   const { logger, lines } = recordingLogger('warn')
-  const commands = keyspaceCommands(service.port, COMMANDS)
   const security = fakeAccessControl(permissions)
   const listener = await RespListener.open({
     host: '127.0.0.1',
     port: 0,
-    commands,
+    ...redisEndpoints(service.port, COMMANDS),
     environment,
     logger,
     security,
@@ -76,7 +76,16 @@ async function start(limits: { readonly pendingCommandsMax?: number } = {}) {
     socket.write(`AUTH ann ann\r\n${input}`)
     return socket
   }
-  return { client: await open(), open, openUnread, permissions, environment, lines }
+  return {
+    client: await open(),
+    open,
+    openUnread,
+    permissions,
+    environment,
+    lines,
+    listener,
+    port: service.port,
+  }
 }
 
 async function untilReply(client: RespSocket, command: string, expected: string): Promise<void> {
@@ -174,6 +183,96 @@ describe('databases', () => {
     expect((await send(client, `SELECT 1; INCR k; WATCH k; ${commands}; MULTI; INCR k; EXEC`)).at(-1)).toBe(
       result,
     )
+  })
+})
+
+async function untilBlocked(client: RespSocket, count: number): Promise<void> {
+  while (!(await client.call('INFO', 'clients')).text!.includes(`blocked_clients:${count}\r`)) await settled()
+}
+
+describe('blocking pops', () => {
+  it('runs the rest of a pipeline after the wait, and never waits in a transaction', async () => {
+    const { client, open, environment } = await start()
+    const other = await open()
+    const replies = send(client, 'MULTI; BLPOP k 0; EXEC; BLPOP k 0; INCR n')
+    await untilBlocked(other, 1)
+    environment.advance(2 * 3_600_000)
+    expect(await send(await open(), 'EXISTS n; RPUSH k a')).toEqual(['0', '1'])
+    expect(await replies).toEqual(['OK', 'QUEUED', '', 'k a', '1'])
+  })
+
+  it.each(['end', 'resetAndDestroy'] as const)('ends the wait of a client after %s', async (close) => {
+    const { client, openUnread } = await start()
+    const socket = openUnread('BLPOP k 0\r\nINCR n\r\n')
+    await untilBlocked(client, 1)
+    socket.write('INCR n\r\n')
+    socket[close]()
+    await untilBlocked(client, 0)
+    expect(await send(client, 'RPUSH k a; LLEN k; EXISTS n')).toEqual(['1', '1', '0'])
+  })
+
+  it('does not delay a shutdown', async () => {
+    const { client, open, listener } = await start()
+    client.send([['BLPOP', 'k', '0']])
+    await untilBlocked(await open(), 1)
+    await listener.close(60_000)
+    await expect(client.read(1)).rejects.toThrow('closed')
+  })
+
+  it('keeps the order of waiters on different brokers across a failover', async () => {
+    const cluster = await MemoryCluster.start({ 'resp.listener': '127.0.0.1:0' }, 3, [keyspaceService])
+    onTestFinished(() => cluster.stop())
+    const openOn = ({ broker }: (typeof cluster.members)[number]) => openSocket(broker.broker.resp!.port)
+    await cluster.done(send(await openOn(cluster.members[0]!), 'SET creates-the-topic 1'))
+    await cluster.pass(6_000)
+    const leader = await cluster.leaderOf('__millrace_keyspace')
+    const [one, two] = cluster.members.filter((member) => member !== leader)
+    const waiters: RespSocket[] = []
+    for (const [member, count] of [
+      [leader, 1],
+      [one!, 1],
+      [two!, 1],
+      [one!, 2],
+    ] as const) {
+      waiters.push(await openOn(member))
+      waiters.at(-1)!.send([['BLPOP', 'q', '0']])
+      await cluster.done(untilBlocked(await openOn(member), count))
+    }
+    await cluster.done(leader.broker.stop())
+    await cluster.done(send(await openOn(two!), 'RPUSH q a b c'))
+    const replies = await cluster.done(Promise.all(waiters.slice(1).map((waiter) => waiter.read(1))))
+    expect(replies.flat().map(show)).toEqual(['q a', 'q b', 'q c'])
+  })
+})
+
+describe('INFO', () => {
+  it('returns the requested sections, with the effects of earlier commands', async () => {
+    const { client } = await start()
+    const replies = await send(
+      client,
+      'SET k 1 EX 99; SET n 1; SELECT 9; SET k 1; INFO keyspace; INFO MEMORY nope; INFO',
+    )
+    expect(replies[4]).toBe('# Keyspace\r\ndb0:keys=2,expires=1\r\ndb9:keys=1,expires=0\r\n')
+    expect(replies[5]).toMatch(
+      /^# Memory\r\n[^#]*used_memory:159\r\nused_memory_human:159B\r\nmaxmemory:[1-9][^#]*$/,
+    )
+    expect(replies[6]!.match(/^# /gm)).toHaveLength(7)
+  })
+
+  it('omits totals that the user may not see, or that are unknown', async () => {
+    const { client, open, port } = await start()
+    await send(client, 'SET k 1')
+    const denied = await send(await open('bob'), 'INFO keyspace; INFO')
+    vi.spyOn(port, 'query').mockResolvedValue({ rejected: 'loading' })
+    const unknown = await send(client, 'INFO memory; INFO all')
+    expect([denied[0], unknown[0]]).toEqual([
+      expect.stringMatching(/^NOPERM/),
+      expect.stringMatching(/^TRYAGAIN/),
+    ])
+    for (const all of [denied[1], unknown[1]]) {
+      expect(all).toContain('loading:0')
+      expect(all).not.toMatch(/used_memory|Keyspace/)
+    }
   })
 })
 

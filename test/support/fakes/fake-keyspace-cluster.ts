@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises'
-import { ManualEnvironment } from '../../../src/base/environment.ts'
+import { ManualEnvironment, type Timer } from '../../../src/base/environment.ts'
 import { Scripting } from '../../../src/extensions/keyspace/lua/scripting.ts'
 import { KeyspaceRouter } from '../../../src/extensions/keyspace/router/keyspace-router.ts'
 import type {
@@ -21,26 +21,38 @@ export class FakeKeyspaceCluster {
   machine!: KeyspaceMachine
   wallStepMs = 0
   isUnused = true
+  /** If true, the polls of blocked clients are lost. */
+  holdsPolls = false
   denialOf: DenialOf = () => null
-  /** Each entry replaces the delivery of one attempt. */
+  /** Each entry replaces the delivery of one attempt, other than a poll. */
   readonly faults: ((command: KeyspaceCommand) => KeyspaceReply | Promise<KeyspaceReply>)[] = []
   readonly port: KeyspacePort = new ServicePort()
   readonly #router = new KeyspaceRouter(this.port)
+  readonly #memory: typeof unlimitedMemory
+  readonly #timers = new Map<string, Timer>()
+  /** The polls that have no reply yet, by request ID. */
+  readonly #polls = new Map<number, (reply: KeyspaceReply) => void>()
+  #pollCount = 0
 
-  constructor() {
+  constructor(memory = unlimitedMemory) {
+    this.#memory = memory
     this.port.attach({
       environment: this.environment,
       isUnused: async () => this.isUnused,
       isLeaderFor: () => false,
       query: async () => ({ rejected: 'unavailable' }),
-      submit: async (_key, command) => this.faults.shift()?.(command) ?? this.deliver(command),
+      submit: async (_key, command) =>
+        command.kind === 'lease-poll'
+          ? this.#poll(command)
+          : (this.faults.shift()?.(command) ?? this.deliver(command)),
     })
     this.failOver()
   }
 
   /** Builds a new leader from the log, after `downtimeMs` without one. */
   failOver(downtimeMs = 0, broker = new BrokerState()): void {
-    this.machine = new KeyspaceMachine(unlimitedMemory(), new Scripting(this.environment), broker)
+    for (const respond of this.#polls.values()) respond({ rejected: 'not-leader' })
+    this.machine = new KeyspaceMachine(this.#memory(), new Scripting(this.environment), broker)
     this.environment.advance(downtimeMs)
     for (const event of this.log) this.machine.apply(copyOf(event))
     this.#commit(this.machine.resume(this.#context()))
@@ -52,9 +64,9 @@ export class FakeKeyspaceCluster {
     for (const event of this.machine.checkpoint()) if (event !== null) this.log.push(copyOf(event))
   }
 
-  deliver(command: KeyspaceCommand): KeyspaceReply {
+  deliver(command: KeyspaceCommand, requestId = 0): KeyspaceReply {
     this.isUnused = false
-    return this.#commit(this.machine.decide(command, 0, this.#context()))!
+    return this.#commit(this.machine.decide(command, requestId, this.#context()))!
   }
 
   /** Advances the clock in steps until `work` resolves. */
@@ -64,8 +76,8 @@ export class FakeKeyspaceCluster {
   }
 
   /** Returns a client. Its replies are RESP with spaces in place of line breaks. */
-  connect(principal = ANONYMOUS) {
-    const connection = this.#router.connect()
+  connect(principal = ANONYMOUS, router = this.#router) {
+    const connection = router.connect()
     connection.identify(principal, '127.0.0.1', false, 0)
     const reply = async (submit: (respond: (encoded: string) => void) => void) =>
       (await new Promise(submit)).replaceAll('\r\n', ' ').trim()
@@ -80,8 +92,23 @@ export class FakeKeyspaceCluster {
             respond,
           ),
         ),
+      block(line: string) {
+        let interrupt!: (isGone: boolean) => void
+        const replied = reply((respond) => {
+          interrupt = connection.block(line.split(' '), respond)
+        })
+        return { reply: replied, interrupt }
+      },
       watch: (...keys: string[]) => reply((respond) => connection.watch(keys, respond)),
     }
+  }
+
+  #poll(command: KeyspaceCommand): Promise<KeyspaceReply> {
+    return new Promise((resolve) => {
+      if (this.holdsPolls) return
+      this.#polls.set(++this.#pollCount, resolve)
+      this.deliver(command, this.#pollCount)
+    })
   }
 
   #commit({
@@ -94,12 +121,13 @@ export class FakeKeyspaceCluster {
       machine.apply(event)
       this.log.push(copyOf(event))
     }
-    for (const timer of timers)
-      if (timer.delayMs !== null)
-        this.environment.setTimer(
-          timer.delayMs,
-          () => machine === this.machine && this.deliver(timer.command),
-        )
+    for (const timer of timers) {
+      this.#timers.get(timer.key)?.cancel()
+      if (timer.delayMs === null) continue
+      const fire = () => machine === this.machine && this.deliver(timer.command, -1)
+      this.#timers.set(timer.key, this.environment.setTimer(timer.delayMs, fire))
+    }
+    for (const { requestId, reply } of replies ?? []) this.#polls.get(requestId)?.(reply)
     return replies?.find(({ requestId }) => requestId === 0)?.reply
   }
 

@@ -50,6 +50,8 @@ export interface Command<Context = CommandContext> {
   readonly keys: readonly KeyRange[]
   /** Whether read-only scripts must reject the command. */
   readonly isWrite: boolean
+  /** Whether a direct call waits if `run` returns a null array. Scripts must reject such a command. */
+  readonly isBlocking?: boolean | undefined
   /** Checks a permission that `keys` cannot express. */
   readonly checkOtherAccess?:
     | ((args: Arguments, context: Pick<CommandContext, 'denial'>) => ErrorReply | undefined)
@@ -68,7 +70,7 @@ export class CommandError {
 }
 
 /** The key usage of a command. A command that returns data from a key that it changes needs both permissions. */
-export type Usage = Pick<Command, 'keys' | 'isWrite' | 'checkOtherAccess'>
+export type Usage = Pick<Command, 'keys' | 'isWrite' | 'isBlocking' | 'checkOtherAccess'>
 
 /** Describes the keys of a command. A range covers one argument unless it specifies `last`. */
 export function usage(...ranges: (Partial<KeyRange> & Pick<KeyRange, 'access'>)[]): Usage {
@@ -89,13 +91,22 @@ export const MOVE = usage({ access: 'read-write' }, { access: 'write', first: 2 
 /** Defines a command. The name and arity follow from the synopsis, whose optional arguments are in brackets. */
 export function command(
   synopsis: string,
-  { keys, isWrite, checkOtherAccess }: Usage,
+  { keys, isWrite, isBlocking, checkOtherAccess }: Usage,
   run: Command['run'],
 ): Command {
   const [name, ...words] = synopsis.split(' ')
   const required = synopsis.replace(/ \[[^\]]*\]/g, '')
   const arity = required.split(' ').length * (required === synopsis ? 1 : -1)
-  return { name: name!.toLowerCase(), syntax: words.join(' '), arity, keys, isWrite, checkOtherAccess, run }
+  return {
+    name: name!.toLowerCase(),
+    syntax: words.join(' '),
+    arity,
+    keys,
+    isWrite,
+    isBlocking,
+    checkOtherAccess,
+    run,
+  }
 }
 
 /** Returns a NOPERM error if the ACLs deny the operation. */

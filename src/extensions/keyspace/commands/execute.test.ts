@@ -107,6 +107,7 @@ describe('permissions', () => {
     'incrby k 0',
     'hincrby k f 0',
     'lpop k',
+    'blpop mine k 0',
     'zadd k xx INCR 0 m',
     'zpopmin k',
     'rename k mine',

@@ -9,12 +9,15 @@ import {
   MOVE,
   READ,
   READ_WRITE,
+  usage,
   WRITE,
 } from './command.ts'
 import { lookUp } from './lookup.ts'
+import { parseDouble } from './numbers.ts'
 
 type Side = 'left' | 'right'
 
+const BLOCKING_POP = { ...usage({ access: 'read-write', last: -2 }), isBlocking: true }
 const ZERO_RANK = new CommandError(
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list",
 )
@@ -26,6 +29,8 @@ export const LIST_COMMANDS: readonly Command[] = [
   command('RPUSHX key item [item ...]', WRITE, push('right', 'skip')),
   command('LPOP key [count]', READ_WRITE, pop('left')),
   command('RPOP key [count]', READ_WRITE, pop('right')),
+  command('BLPOP key [key ...] timeout', BLOCKING_POP, popFirst('left')),
+  command('BRPOP key [key ...] timeout', BLOCKING_POP, popFirst('right')),
   command('LLEN key', READ, (args, context) => itemsOf(args, context).length),
   command('LINDEX key index', READ, getItem),
   command('LRANGE key first last', READ, getRange),
@@ -67,6 +72,28 @@ function pop(side: Side): Command['run'] {
     const items = context.store.splice(args[1]!, side === 'left' ? 0 : length - count, count)
     if (args.length === 2) return items[0]!
     return side === 'left' ? items : items.toReversed()
+  }
+}
+
+/** Converts a timeout in seconds, where 0 means none. The result is negative if the timeout is out of range. */
+export function parseTimeoutMs(text: ByteString): number | undefined {
+  const seconds = parseDouble(text, 'round')
+  if (seconds === undefined) return undefined
+  return seconds * 1_000 < 2 ** 63 ? Math.ceil(seconds * 1_000) : -1
+}
+
+/** Pops from the first list that exists. The waiting is in `../blocking/`. */
+function popFirst(side: Side): Command['run'] {
+  return (args, context) => {
+    const timeoutMs = parseTimeoutMs(args.at(-1)!)
+    if (timeoutMs === undefined) throw new CommandError('ERR timeout is not a float or out of range')
+    if (timeoutMs < 0) throw new CommandError('ERR timeout is negative')
+    for (const key of args.slice(1, -1)) {
+      const list = lookUp(context, key, 'list')
+      if (list !== undefined)
+        return [key, context.store.splice(key, side === 'left' ? 0 : list.size - 1, 1)[0]!]
+    }
+    return NULL_ARRAY
   }
 }
 

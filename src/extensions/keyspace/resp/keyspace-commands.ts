@@ -6,6 +6,7 @@ import type { Command } from '../commands/command.ts'
 import { HubPool } from '../pubsub/hub-pool.ts'
 import { KeyspaceRouter } from '../router/keyspace-router.ts'
 import { type KeyspacePort, MACHINE_KEY } from '../state/keyspace-command.ts'
+import { keyspaceInfo } from './keyspace-info.ts'
 import { KeyspaceSession, wordsOf } from './keyspace-session.ts'
 
 /** The leader runs these commands only inside a transaction or script. */
@@ -13,9 +14,17 @@ const LOCAL_COMMANDS = ['ping', 'echo', 'select', 'unwatch']
 
 type SessionOf = (peer: RespPeer) => KeyspaceSession
 
-/** Returns the keyspace's commands for the Redis listener. `table` lists those that the leader runs. */
-export function keyspaceCommands(port: KeyspacePort, table: readonly Command<never>[]): RespCommand[] {
+/** Returns the keyspace's part of the Redis listener. `table` lists the commands that the leader runs. */
+export function redisEndpoints(port: KeyspacePort, table: readonly Command<never>[]) {
   const router = new KeyspaceRouter(port)
+  return { commands: keyspaceCommands(port, router, table), infoSources: keyspaceInfo(port, router) }
+}
+
+function keyspaceCommands(
+  port: KeyspacePort,
+  router: KeyspaceRouter,
+  table: readonly Command<never>[],
+): RespCommand[] {
   const hubs = new HubPool(port)
   const byName = new Map(table.map((command) => [command.name.toUpperCase(), command]))
   const sessionOf: SessionOf = (peer) => {

@@ -61,7 +61,9 @@ export class KeyspaceSession implements RespSession {
     const args = argsOf(command.name, call)
     const denial = this.#checkAccess(command, args)
     if (denial !== null) return denial
-    this.#identified().command(args, this.#peer.replyLater())
+    const respond = this.#peer.replyLater()
+    if (command.isBlocking) this.#peer.holdInput(this.#identified().block(args, respond))
+    else this.#identified().command(args, respond)
     return undefined
   }
 

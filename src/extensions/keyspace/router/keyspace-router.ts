@@ -4,6 +4,7 @@ import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import { ALLOW_ALL_CHECK } from '../../../model/security/permissions.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
+import { BlockedClients } from '../blocking/blocked-clients.ts'
 import {
   type Batch,
   type BatchResult,
@@ -12,7 +13,7 @@ import {
   type Pipeline,
 } from '../state/keyspace-command.ts'
 import { readEmptyKeyspace } from '../state/read-empty-keyspace.ts'
-import { BATCH_REQUESTS_MAX, RequestScheduler } from './request-scheduler.ts'
+import { BATCH_REQUESTS_MAX, type Identity, Lane, RequestScheduler } from './request-scheduler.ts'
 import { RouterConnection } from './router-connection.ts'
 import { ScriptSources } from './script-sources.ts'
 
@@ -32,6 +33,15 @@ const ANONYMOUS_REQUEST = {
   isVisible: ALLOW_ALL_CHECK,
 }
 
+/** Sends requests that need no permission. */
+const BROKER_IDENTITY: Identity = {
+  caller: { name: '', clientHost: '', scope: [] },
+  database: 0,
+  isResp3: false,
+  isRevoked: undefined,
+  bytes: 0,
+}
+
 /** Why a batch has no replies. `isOutage` is true if the next batch would probably fail too. */
 interface Failure {
   readonly kind: 'failure'
@@ -48,6 +58,7 @@ export class KeyspaceRouter {
   readonly #scripts = new ScriptSources()
   /** Created for the first connection, because the port has no environment before the service starts. */
   #queue: RequestScheduler | null = null
+  #blocked: BlockedClients | null = null
   #sender = ''
   #sequence = 0
   #watchCount = 0
@@ -61,9 +72,19 @@ export class KeyspaceRouter {
     this.#port = port
   }
 
+  /** The number of this broker's clients that wait in a blocking command. */
+  get blockedCount(): number {
+    return this.#blocked?.count ?? 0
+  }
+
   connect(): RouterConnection {
     this.#queue ??= this.#start()
-    return new RouterConnection(this.#queue, this.#scripts, () => `${this.#sender} ${this.#watchCount++}`)
+    return new RouterConnection(
+      this.#queue,
+      this.#scripts,
+      this.#blocked!,
+      () => `${this.#sender} ${this.#watchCount++}`,
+    )
   }
 
   #start(): RequestScheduler {
@@ -75,6 +96,9 @@ export class KeyspaceRouter {
       count: () => queue.count(),
       commit: () => this.#commit(queue),
     })
+    this.#blocked = new BlockedClients(this.#port, this.#sender, (request, respond) =>
+      queue.add(new Lane(), { identity: BROKER_IDENTITY, request, bytes: 0, respond }),
+    )
     return queue
   }
 

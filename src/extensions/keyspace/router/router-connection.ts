@@ -1,6 +1,7 @@
 import { sumBy } from '../../../base/collections.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import type { Principal } from '../../../model/security/access-control.ts'
+import type { BlockedClients } from '../blocking/blocked-clients.ts'
 import { callerOf } from '../state/caller.ts'
 import type { Args, Request, WatchToken } from '../state/keyspace-command.ts'
 import { type Identity, Lane, type RequestScheduler, type Respond } from './request-scheduler.ts'
@@ -13,13 +14,20 @@ const ITEM_BYTES = 24
 export class RouterConnection {
   readonly #queue: RequestScheduler
   readonly #scripts: ScriptSources
+  readonly #blocked: BlockedClients
   readonly #uniqueId: () => string
   readonly #lane = new Lane()
   #principal: Principal | null = null
   #identity: Identity | null = null
   #watch: WatchToken | null = null
 
-  constructor(queue: RequestScheduler, scripts: ScriptSources, uniqueId: () => string) {
+  constructor(
+    queue: RequestScheduler,
+    scripts: ScriptSources,
+    blocked: BlockedClients,
+    uniqueId: () => string,
+  ) {
+    this.#blocked = blocked
     this.#scripts = scripts
     this.#queue = queue
     this.#uniqueId = uniqueId
@@ -41,6 +49,27 @@ export class RouterConnection {
       args,
       bytesOf(args),
       this.#scripts.isAffectedBy(args) ? this.#recording([args], respond) : respond,
+    )
+  }
+
+  /** Runs a command that may wait. Send no other request before its reply. See `BlockedClients.start`. */
+  block(args: Args, respond: Respond): (isGone: boolean) => void {
+    const identity = this.#identity!
+    const submitTo = (lane: Lane, as: Identity, request: Request, done: Respond) =>
+      this.#queue.add(lane, {
+        identity: as,
+        request,
+        bytes: bytesOf(Array.isArray(request) ? request : args),
+        respond: done,
+      })
+    return this.#blocked.start(
+      args,
+      {
+        submit: (request, done) => submitTo(this.#lane, identity, request, done),
+        cleanUp: (request, done) =>
+          submitTo(new Lane(), { ...identity, isRevoked: undefined }, request, done),
+      },
+      respond,
     )
   }
 

@@ -2,6 +2,7 @@ import type { ByteString, Reply } from '../../../endpoint/resp-reply.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
+import type { CancelRequest, LeaseCommand, LeaseState, WaitRequest } from '../blocking/messages.ts'
 import type { PubSubCommand, PubSubReply } from '../pubsub/messages.ts'
 
 /** A Redis command's name, followed by its arguments. */
@@ -19,6 +20,8 @@ export interface WatchToken {
 /** A unit of work that runs atomically and has one reply. */
 export type Request =
   | Args
+  | WaitRequest
+  | CancelRequest
   | { readonly kind: 'exec'; readonly commands: readonly Args[]; readonly watch: WatchToken | null }
   | { readonly kind: 'watch'; readonly keys: readonly ByteString[]; readonly watch: WatchToken }
   | { readonly kind: 'unwatch'; readonly watch: WatchToken }
@@ -60,6 +63,9 @@ export interface BatchResult {
 export type KeyspaceCommand =
   | Batch
   | PubSubCommand
+  | LeaseCommand
+  /** Continues to serve or cancel waiters, if that did not fit in one decision. */
+  | { readonly kind: 'serve-waiters' }
   /** Runs commands atomically for an HTTP route. They must not be scripts. */
   | {
       readonly kind: 'call'
@@ -91,6 +97,7 @@ export type KeyspaceReply =
   | BatchResult
   | KeyspaceSize
   | PubSubReply
+  | LeaseState
   | Rejected
   /** The batch has run before, and its replies were too large to store. */
   | { readonly kind: 'replies-lost' }

@@ -10,13 +10,16 @@ import {
 } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import type { DecisionContext, TimerChange } from '../../../state-machine/state-machine.ts'
+import { Leases } from '../blocking/leases.ts'
+import { isLeaseCommand } from '../blocking/messages.ts'
+import { Waiters } from '../blocking/waiters.ts'
 import { findCommand } from '../commands/command-table.ts'
 import { KEYSPACE_METRICS } from '../keyspace-metrics.ts'
 import { LimitError } from '../limit-error.ts'
 import { findScriptCommand } from '../lua/script-commands.ts'
 import type { Scripting } from '../lua/scripting.ts'
 import { Mailboxes } from '../pubsub/mailboxes.ts'
-import { isPubSubCommand } from '../pubsub/messages.ts'
+import { isPubSubCommand, type PubSubCommand } from '../pubsub/messages.ts'
 import { KeyStore } from '../store/key-store.ts'
 import { aclState } from './caller.ts'
 import { KeyspaceClock } from './keyspace-clock.ts'
@@ -76,6 +79,8 @@ export class KeyspaceMachine
   readonly store: KeyStore
   readonly scripting: Scripting
   readonly watches = new Watches()
+  /** Created by `resume`. */
+  waiters!: Waiters
   readonly mailboxes = new Mailboxes()
   readonly stats = { commandCount: 0, rollbacks: { work: 0, size: 0, memory: 0, lua: 0, acl: 0 } }
   readonly #memory: PartitionMemory
@@ -92,20 +97,41 @@ export class KeyspaceMachine
     this.scripting = scripting
     this.#broker = broker
     this.#memory = memory
-    this.store = new KeyStore(memory.state, this.watches)
+    this.store = new KeyStore(memory.state, {
+      onChange: (database, key) => {
+        this.watches.onChange(database, key)
+        this.waiters.onChange(database, key)
+      },
+      onFlush: (database) => this.watches.onFlush(database),
+    })
   }
 
   resume(context: Context): KeyspaceDecision {
     this.#leaderId = context.uniqueId()
     this.#clock = new KeyspaceClock(this.store.clockMs, context)
     this.#lastWriteMs = this.#lastLoggedMs = this.#clock.nowMs
-    return { events: [], timers: this.#scheduleTick() }
+    this.waiters = new Waiters(this.store, this.#memory.state, new Leases(this.#leaderId))
+    return this.#withWaiters({ events: [], timers: this.#scheduleTick() })
   }
 
   decide(command: KeyspaceCommand, requestId: number, context: Context): KeyspaceDecision {
     if (isPubSubCommand(command)) return this.mailboxes.decide(command, requestId)
+    return this.#withWaiters(this.#decideOnKeys(command, requestId, context))
+  }
+
+  #decideOnKeys(
+    command: Exclude<KeyspaceCommand, PubSubCommand>,
+    requestId: number,
+    context: Context,
+  ): KeyspaceDecision {
     this.#clock.advance(context)
     if (command.kind === 'tick') return this.#tick()
+    if (isLeaseCommand(command))
+      for (const id of this.waiters.leases.decide(command, requestId)) this.waiters.cancel(id)
+    if (isLeaseCommand(command) || command.kind === 'serve-waiters') {
+      this.#serveWaiters({ work: 0 })
+      return { events: this.#takeChanges(), timers: this.#scheduleTick() }
+    }
     if (aclState(context) === 'stale') return replyWith(requestId, { rejected: 'unavailable' })
     this.store.seed(context)
     const runner = new RequestRunner(this, this.#clock, context)
@@ -143,6 +169,7 @@ export class KeyspaceMachine
       expiring: this.store.expiringCount,
       expired: this.store.expiredCount,
       commands: this.stats.commandCount,
+      blocked: this.waiters.count,
       subscriptions: this.mailboxes.subscriptionCount,
     }
     return [{ labels: {}, value: values[field] }]
@@ -188,6 +215,7 @@ export class KeyspaceMachine
     let replyBytes = 0
     const isFull = () =>
       runner.work >= BATCH_WORK_MAX || replyBytes + this.store.pendingBytes >= BATCH_BYTES_MAX
+    this.#serveWaiters(runner)
     for (const { caller, database, isResp3, requests } of batch.pipelines) {
       if (isFull()) break
       const startWork = runner.work
@@ -203,6 +231,7 @@ export class KeyspaceMachine
           const reply = isSkipped ? INTERNAL_ERROR : runner.run(request, encode)
           replyBytes += reply.length
           encoded.push(reply)
+          this.#serveWaiters(runner)
         }
       } catch (error) {
         this.#broker.poisonPill = { sender, sequence, position, index: encoded.length }
@@ -216,6 +245,23 @@ export class KeyspaceMachine
       if (pill?.position === position) break
     }
     return result
+  }
+
+  /** Serves waiters until none is due or the batch is full. A full batch starts no further request. */
+  #serveWaiters(batch: { work: number }): void {
+    const { waiters, store } = this
+    while (waiters.hasWork && batch.work < BATCH_WORK_MAX && store.pendingBytes < BATCH_BYTES_MAX)
+      batch.work += waiters.step(this.#clock.nowMs)
+  }
+
+  /** Adds the replies and timers that changes of the waiters have caused. */
+  #withWaiters(decision: KeyspaceDecision): KeyspaceDecision {
+    const { leases, hasWork } = this.waiters
+    leases.notify()
+    if (leases.replies.length + leases.timers.length === 0 && !hasWork) return decision
+    const timers = [...(decision.timers ?? []), ...leases.timers.splice(0)]
+    if (hasWork) timers.push({ key: 'waiters', delayMs: 0, command: { kind: 'serve-waiters' } })
+    return { ...decision, replies: [...(decision.replies ?? []), ...leases.replies.splice(0)], timers }
   }
 
   /** Starts to load the Lua VM if the request needs it. After a failed load, the request runs and gets the error. */

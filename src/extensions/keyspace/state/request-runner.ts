@@ -7,6 +7,8 @@ import {
 import type { Owner } from '../../../model/security/owner.ts'
 import type { PermissionCheck } from '../../../model/security/permissions.ts'
 import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
+import type { WaitRequest } from '../blocking/messages.ts'
+import type { Waiters } from '../blocking/waiters.ts'
 import type { Command } from '../commands/command.ts'
 import { findCommand } from '../commands/command-table.ts'
 import { checkAccess, execute, hasValidArity } from '../commands/execute.ts'
@@ -36,6 +38,7 @@ export interface KeyspaceState {
   readonly store: KeyStore
   readonly scripting: Scripting
   readonly watches: Watches
+  readonly waiters: Waiters
   readonly stats: { commandCount: number; readonly rollbacks: Record<LimitError['limit'], number> }
   readonly mailboxes: Mailboxes
 }
@@ -194,7 +197,22 @@ export class RequestRunner implements ScriptContext {
       case 'unwatch':
         this.#state.watches.remove(this.user, request.watch)
         return OK
+      case 'wait':
+        return this.#wait(request)
+      case 'cancel-wait':
+        this.#state.waiters.cancel(request)
+        return OK
     }
+  }
+
+  #wait(request: WaitRequest): Reply {
+    const { waiters } = this.#state
+    const { args } = request
+    // The client may have lost a permission while it waited.
+    if (waiters.has(request))
+      return checkAccess(findCommand(args[0]!)!, args, this) ?? waiters.claim(request, this)
+    const reply = this.#execute(args)
+    return reply === NULL_ARRAY && request.mayBlock ? waiters.add(request, this.user, this) : reply
   }
 
   #exec(commands: readonly Args[]): Reply {

@@ -166,10 +166,12 @@ export class KeyStore {
   }
 
   /** Ends the transaction. Throws a LimitError if its net growth does not fit in the user's memory share. */
-  commit(): void {
+  commit(memory: 'checked' | 'unchecked' = 'checked'): void {
     const changes = this.#changes
-    if (changes.length > 0) this.#checkMemory()
-    if (this.#ownerBytesBefore !== null) this.#checkOwners(this.#ownerBytesBefore)
+    if (memory === 'checked') {
+      if (changes.length > 0) this.#checkMemory()
+      if (this.#ownerBytesBefore !== null) this.#checkOwners(this.#ownerBytesBefore)
+    }
     this.#expiredCount += this.#uncommittedExpiries
     this.#end()
     for (let index = 0; index < changes.length; index++) {

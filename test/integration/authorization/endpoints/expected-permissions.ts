@@ -133,6 +133,8 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['WATCH $', 'read key $', { endsSession: true }],
     ['MGET second $', 'read key second, read key $'],
     ['SET $ 1', 'write key $'],
+    ['BLPOP $ 0.01', 'read key $, write key $', { error: '-WRONGTYPE' }],
+    ['BRPOP $ 0.01', 'read key $, write key $', { error: '-WRONGTYPE' }],
     ['RENAME $ second', MOVE_NEEDS],
     ['RENAMENX $ second', MOVE_NEEDS],
     ['LMOVE $ second LEFT LEFT', MOVE_NEEDS, { error: '-WRONGTYPE' }],

@@ -16,6 +16,7 @@ const COMMAND_WORK = 1
 const HASH_WORK = 3
 const CONNECTION_COMMAND =
   /^(?:auth|client|config|discard|eval(?:sha)?(?:_ro)?|exec|hello|multi|p?(?:un)?subscribe|quit|reset|script|(?:un)?watch)$/i
+const NOT_ALLOWED = { error: 'ERR This Redis command is not allowed from script' }
 const BAD_REPLY_ARGUMENTS = 'ERR wrong number or type of arguments'
 
 /** The state of one script execution that is outside the VM's memory. */
@@ -99,10 +100,11 @@ function callCommand(lua: LuaStack, run: ScriptRun): Reply {
   const command = findCommand(args[0]!)
   if (command === undefined || command.name === 'unwatch')
     return CONNECTION_COMMAND.test(args[0]!)
-      ? { error: 'ERR This Redis command is not allowed from script' }
+      ? NOT_ALLOWED
       : { error: 'ERR Unknown Redis command called from script' }
   if (!hasValidArity(command, args.length))
     return { error: 'ERR Wrong number of args calling Redis command from script' }
+  if (command.isBlocking) return NOT_ALLOWED
   if (run.isReadOnly && command.isWrite)
     return { error: 'ERR Write commands are not allowed from read-only scripts.' }
   return execute(args, run.context, command)
