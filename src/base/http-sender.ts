@@ -39,6 +39,8 @@ export interface OutboundRequest {
    */
   readonly responseBytesMax: number
   readonly identity?: TlsIdentity
+  /** Set if an application's customer controls the URL. `egress.allowed.networks` then does not apply. */
+  readonly isForTenant?: boolean
 }
 
 /** The response to an outbound HTTP request, with any status. Redirects are returned, not followed. */
@@ -73,7 +75,7 @@ export interface HttpSender {
    * Returns a user-facing message if the URL is invalid or blocked, otherwise null. Resolves the host name,
    * as `send` does.
    */
-  validateUrl(url: string): Promise<string | null>
+  validateUrl(url: string, isForTenant?: boolean): Promise<string | null>
   /** Closes all connections. In-flight requests fail. */
   close(): Promise<void>
 }

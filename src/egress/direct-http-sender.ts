@@ -20,6 +20,8 @@ interface DirectHttpSenderOptions {
   readonly environment: Environment
   /** The networks that may be reached with any scheme and port. See `EgressPolicy`. */
   readonly allowed: readonly IpNetwork[]
+  /** Replaces `allowed` for requests with `isForTenant`. Default: none. */
+  readonly tenantAllowed?: readonly IpNetwork[]
   readonly listeners: BrokerListeners
   /** Resolves when broker startup has finished, so that the ports of `listeners` are known. */
   readonly started: Promise<void>
@@ -48,22 +50,25 @@ export class DirectHttpSender implements HttpSender {
   readonly #environment: Environment
   readonly #descriptors: DescriptorBudget | undefined
   readonly #policy: EgressPolicy
+  readonly #tenantPolicy: EgressPolicy
   readonly #started: Promise<void>
   readonly #dnsCache: DnsCache
   readonly #deferredResponses: DeferredResponses
   /** A cache of parsed URLs, keyed by the original text. */
   readonly #destinations = new Map<string, Destination>()
-  /** The connection pools, keyed by origin and TLS identity. */
+  /** The connection pools, keyed by origin, TLS identity and egress policy. */
   readonly #pools = new Map<string, OriginPool>()
   /** Pools that accept no new requests and are finishing those in flight. */
   readonly #closing = new Set<OriginPool>()
   readonly #sweepTask: PeriodicTask
 
-  constructor({ environment, descriptors, allowed, listeners, started, lookup }: DirectHttpSenderOptions) {
+  constructor(options: DirectHttpSenderOptions) {
+    const { environment, descriptors, allowed, tenantAllowed = [], listeners, started, lookup } = options
     this.#environment = environment
     this.#descriptors = descriptors
     this.#deferredResponses = new DeferredResponses(environment)
     this.#policy = new EgressPolicy(allowed, listeners)
+    this.#tenantPolicy = new EgressPolicy(tenantAllowed, listeners, 'egress.tenant.allowed.networks')
     this.#started = started
     this.#dnsCache = new DnsCache(lookup, environment)
     this.#sweepTask = new PeriodicTask(environment, IDLE_MS, () => this.#closeIdle())
@@ -77,7 +82,7 @@ export class DirectHttpSender implements HttpSender {
     const destination = this.#destinationOf(request.url)
     if (typeof destination === 'string') exchange.fail('blocked')
     else {
-      const pool = this.#pools.get(poolKey(destination, request.identity))
+      const pool = this.#pools.get(poolKey(destination, request))
       const isChecked = pool !== undefined && pool.addresses === this.#dnsCache.cached(destination.host)
       if (isChecked) this.#dispatch(request, exchange, destination, pool)
       else void this.#resolveAndDispatch(request, exchange, destination)
@@ -85,7 +90,7 @@ export class DirectHttpSender implements HttpSender {
     return exchange.response
   }
 
-  async validateUrl(url: string): Promise<string | null> {
+  async validateUrl(url: string, isForTenant = false): Promise<string | null> {
     const destination = this.#destinationOf(url)
     if (typeof destination === 'string') return destination
     const addresses = await this.#dnsCache.resolve(destination.host)
@@ -93,7 +98,8 @@ export class DirectHttpSender implements HttpSender {
     if (addresses === null) return null
     if (addresses.length === 0)
       return `the webhook host ${destination.host} does not resolve to an IP address`
-    return (await this.#isAllowed(destination, addresses)) ? null : this.#policy.blockedReason(destination)
+    const policy = isForTenant ? this.#tenantPolicy : this.#policy
+    return (await this.#isAllowed(policy, destination, addresses)) ? null : policy.blockedReason(destination)
   }
 
   async close(): Promise<void> {
@@ -117,10 +123,14 @@ export class DirectHttpSender implements HttpSender {
    * Checks the egress policy. During startup the policy blocks every port of this host, so a denial is
    * checked again after startup.
    */
-  async #isAllowed(destination: Destination, addresses: readonly string[]): Promise<boolean> {
-    if (this.#policy.isAllowed(destination, addresses)) return true
+  async #isAllowed(
+    policy: EgressPolicy,
+    destination: Destination,
+    addresses: readonly string[],
+  ): Promise<boolean> {
+    if (policy.isAllowed(destination, addresses)) return true
     await this.#started
-    return this.#policy.isAllowed(destination, addresses)
+    return policy.isAllowed(destination, addresses)
   }
 
   /** Resolves the host name, checks its addresses against the egress policy, and sends the request. */
@@ -131,12 +141,13 @@ export class DirectHttpSender implements HttpSender {
   ): Promise<void> {
     const addresses = await this.#dnsCache.resolve(destination.host)
     if (addresses === null || addresses.length === 0) return exchange.fail('dns_error')
-    if (!(await this.#isAllowed(destination, addresses))) return exchange.fail('blocked')
+    const policy = request.isForTenant === true ? this.#tenantPolicy : this.#policy
+    if (!(await this.#isAllowed(policy, destination, addresses))) return exchange.fail('blocked')
     // Load undici lazily, on the first request.
     const { OriginPool } = await import('./origin-pool.ts')
     if (exchange.isSettled) return
     if (this.#sweepTask.isClosed) return exchange.fail('network_error')
-    const key = poolKey(destination, request.identity)
+    const key = poolKey(destination, request)
     const pool =
       this.#pools.get(key) ??
       OriginPool.create({
@@ -195,9 +206,11 @@ export class DirectHttpSender implements HttpSender {
   }
 }
 
-/** Returns the connection pool key. URLs share a pool if they have the same origin and TLS identity. */
-function poolKey({ origin }: Destination, identity: TlsIdentity = NO_IDENTITY): string {
-  const { certificate, key, ca } = identity
-  if (identity === NO_IDENTITY) return origin
-  return [origin, certificate, key, ca].join('\0')
+/**
+ * Returns the connection pool key. Requests share a pool if they have the same origin, TLS identity and egress
+ * policy, because a pool's addresses are not checked again.
+ */
+function poolKey({ origin }: Destination, { identity, isForTenant }: OutboundRequest): string {
+  const key = isForTenant === true ? `tenant ${origin}` : origin
+  return identity === undefined ? key : [key, identity.certificate, identity.key, identity.ca].join('\0')
 }

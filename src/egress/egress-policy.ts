@@ -105,8 +105,11 @@ export interface TargetPort {
 export class EgressPolicy {
   readonly #allowed: readonly IpNetwork[]
   readonly #listeners: BrokerListeners
+  readonly #option: string
 
-  constructor(allowed: readonly IpNetwork[], listeners: BrokerListeners) {
+  /** `option` is the broker option that `allowed` comes from, for error messages. */
+  constructor(allowed: readonly IpNetwork[], listeners: BrokerListeners, option = 'egress.allowed.networks') {
+    this.#option = option
     this.#allowed = allowed
     this.#listeners = listeners
   }
@@ -131,7 +134,7 @@ export class EgressPolicy {
     if (address !== null && isIn(address, this.#allowed) && this.#isBrokerListener(port, address))
       return `webhook URL blocked: port ${port} on ${host} is one of this broker's own listeners (SSRF protection)`
     const network = address === null ? '<cidr>' : isIn(address, LOOPBACK) ? '127.0.0.0/8' : host
-    return `webhook URL blocked: only HTTPS on port 443 to public addresses is allowed (SSRF protection). To allow ${host}, start the broker with --set egress.allowed.networks=${network}`
+    return `webhook URL blocked: only HTTPS on port 443 to public addresses is allowed (SSRF protection). To allow ${host}, start the broker with --set ${this.#option}=${network}`
   }
 
   #isAddressAllowed(target: TargetPort, original: IpAddress): boolean {

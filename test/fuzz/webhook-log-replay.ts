@@ -159,6 +159,7 @@ async function runWorker(machine: WebhookMachine): Promise<ReadonlyMap<string, R
       read: async () => null,
       endOf: async () => null,
       passBarrier: async () => true,
+      findByKeys: async () => null,
       offsetAt: async () => null,
     },
     lookups: {

@@ -46,6 +46,7 @@ import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ServiceHooks } from '../partition/service-hooks.ts'
 import { SourceRemovalGuard } from './drain-input-on-config-removal.ts'
+import { registerKeySearch } from './key-index.ts'
 import type { EffectWriter } from './outbox-record-writer.ts'
 import type { LeaderRouting, SourceDependencies } from './partition-leader-query.ts'
 import { PausedDefinitionMonitor } from './paused-definition-monitor.ts'
@@ -60,6 +61,9 @@ import { WorkerRetentionGuard } from './worker-retention-guard.ts'
 
 /** The services that a broker hosts by default. Each one loads its code on first use. */
 export const BUILT_IN_SERVICES = SERVICES.map(({ manifest, load }) => lazyService(manifest, load))
+
+/** The memory for the index of a history topic, as a fraction of `service.memory.bytes` and in addition to it. */
+const KEY_INDEX_SHARE = 0.05
 
 /** The broker components that the built-in services depend on. */
 interface HostedServicesDependencies extends SourceDependencies, LeaderRouting {
@@ -112,7 +116,11 @@ export class HostedServices implements ServiceHooks {
     this.owners = new OwnerAuthorizer(dependencies)
     this.pauseMonitor = new PausedDefinitionMonitor(this.owners, environment, logger)
     this.#truncationMonitor = new TruncatedServiceMonitor(this.hosts, options, metadata)
-    this.#queries = registerSourceQueries(dependencies)
+    const indexBytesMax = () => options.get('service.memory.bytes') * KEY_INDEX_SHARE
+    this.#queries = {
+      ...registerSourceQueries(dependencies),
+      findByKeys: registerKeySearch(dependencies, indexBytesMax),
+    }
     this.#records = new RecordLookup(dependencies)
   }
 

@@ -28,7 +28,7 @@ const PAGE_BYTES_MAX = 1024 * 1024
  */
 export function registerSourceQueries(
   dependencies: LeaderRouting & SourceDependencies,
-): Omit<SourceTopics, 'find'> {
+): Omit<SourceTopics, 'find' | 'findByKeys'> {
   const { metadata, environment } = dependencies
   const readers = new SourcePartitionCache(dependencies)
   const register = <Result>(

@@ -410,6 +410,7 @@ function createEgressSender(
     environment,
     descriptors,
     allowed: options.get('egress.allowed.networks').map((text) => new IpNetwork(text)),
+    tenantAllowed: options.get('egress.tenant.allowed.networks').map((text) => new IpNetwork(text)),
     listeners: { ports, addresses: localAddresses },
     started,
     lookup: createSystemDnsLookup(),

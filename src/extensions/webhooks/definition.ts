@@ -151,6 +151,11 @@ export const WEBHOOK_FIELDS = {
     description:
       'The dead-letter topic for records whose last webhook delivery attempt failed. Default: the source topic name followed by `.dlq`.',
   },
+  status_topic: {
+    ...WEBHOOK_TOPIC_SCHEMA,
+    description:
+      'The topic that gets an event when the webhook starts failing, recovers, is disabled or dead-letters a record. Default: for a webhook with a `tenant`, its first topic followed by `.status`; otherwise none.',
+  },
   disable_after_ms: nullableInteger(
     'Disables the webhook after all requests have failed for this many milliseconds. Set to null to never disable it for failures. Default: 5 days.',
     { minimum: 60_000, maximum: 366 * DAY_MS },
@@ -171,6 +176,9 @@ export function subscribedTopics({ topics }: WebhookDefinition): readonly string
 
 /** The maximum number of bytes of a receiver's response body that are stored in the attempt log. */
 export const LOGGED_RESPONSE_BYTES_MAX = 1_024
+
+/** The maximum number of webhooks that a tenant can create in the portal. */
+export const TENANT_WEBHOOKS_MAX = 20
 
 export const WEBHOOK_DEFAULTS = {
   concurrency: 10,

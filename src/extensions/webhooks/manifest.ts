@@ -10,7 +10,10 @@ export const webhookManifest = {
   memoryWeight: 12,
   historyTopic: WEBHOOK_ATTEMPTS_TOPIC,
   callsTopic: WEBHOOK_CALLS_TOPIC,
-  resourceTypes: [{ name: 'webhook', description: 'webhook name', order: 4 }],
+  resourceTypes: [
+    { name: 'webhook', description: 'webhook name', order: 4 },
+    { name: 'tenant', description: 'webhook tenant name', order: 4 },
+  ],
   openApiTags: [
     {
       name: 'Webhooks',
@@ -31,5 +34,6 @@ export const webhookManifest = {
 declare module '../../model/security/access-control.ts' {
   interface ServiceResourceTypes {
     webhook: true
+    tenant: true
   }
 }

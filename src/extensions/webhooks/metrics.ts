@@ -20,6 +20,18 @@ export const WEBHOOK_METRICS: readonly ServiceMetric[] = [
     help: 'Records that were deleted from their topic before a webhook delivered them.',
   },
   {
+    name: 'millrace_webhook_dropped_status_events_total',
+    type: 'counter',
+    labels: [],
+    help: 'Events about webhooks that were dropped because their status topic was unavailable for too long.',
+  },
+  {
+    name: 'millrace_webhook_portal_links',
+    type: 'gauge',
+    labels: [],
+    help: 'Stored links to the webhook portal, including expired links that have not been removed yet.',
+  },
+  {
     name: 'millrace_webhook_failing',
     type: 'gauge',
     labels: [],

@@ -4,6 +4,7 @@ import type { DenialOf } from '../../state-machine/service/service-access.ts'
 import { webhookDeadLetterTopic } from './dead-letter-topic.ts'
 import type { WebhookDefinition } from './definition.ts'
 import type { Webhook } from './state/commands.ts'
+import { statusTopicOf } from './status-events.ts'
 
 /**
  * Returns the permission to create or replace one webhook of a bulk request. The route checks
@@ -13,15 +14,18 @@ export function putWebhookPermission({ id = '' }: { readonly id?: string }): Per
   return { operation: 'alter', type: 'webhook', name: id }
 }
 
-/** Returns the permissions that a webhook's owner needs on its source topics and their dead-letter topics. */
+/** Returns the permissions that a webhook's owner needs: on its tenant, and on the topics that it reads and writes. */
 export function webhookOwnerPermissions(
-  definition: Pick<WebhookDefinition, 'topics' | 'dead_letter'>,
+  definition: Pick<WebhookDefinition, 'topics' | 'dead_letter' | 'status_topic' | 'tenant'>,
 ): readonly Permission[] {
-  const { topics } = definition
+  const { topics, tenant } = definition
   const deadLetterTopics = new Set(topics.map((topic) => webhookDeadLetterTopic(definition, topic)))
+  const statusTopic = statusTopicOf(definition)
   return [
+    ...(tenant === undefined ? [] : [{ operation: 'alter', type: 'tenant', name: tenant } as const]),
     ...topics.map((name): Permission => ({ operation: 'read', type: 'topic', name })),
     ...[...deadLetterTopics].flatMap(autoCreatedTopicPermissions),
+    ...(statusTopic === null ? [] : autoCreatedTopicPermissions(statusTopic)),
   ]
 }
 

@@ -1,9 +1,11 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { messagePackCodec } from '../../state-machine/service/message-pack-codec.ts'
 import { deliveryRoutes } from './http/delivery-routes.ts'
+import { tenantRoutes } from './http/tenant-routes.ts'
 import { WebhookFacade } from './http/webhook-facade.ts'
 import { webhookRoutes } from './http/webhook-routes.ts'
 import { webhookManifest } from './manifest.ts'
+import { portalApi } from './portal/portal-routes.ts'
 import type { WebhookCommand, WebhookEvent, WebhookQuery, WebhookReply } from './state/commands.ts'
 import { WebhookMachine } from './state/webhook-machine.ts'
 import { WebhookWorker } from './worker/webhook-worker.ts'
@@ -20,8 +22,9 @@ export const webhooks = defineService<
   codec: messagePackCodec(),
   createMachine: (_timerQueue, _tokenMin, memory) => new WebhookMachine(memory),
   startWorker: ({ store }, context) => new WebhookWorker(store, context),
-  routes(port) {
+  endpoints(port) {
     const webhooks = new WebhookFacade(port)
-    return [...webhookRoutes(webhooks), ...deliveryRoutes(webhooks)]
+    const routes = [...webhookRoutes(webhooks), ...deliveryRoutes(webhooks), ...tenantRoutes(webhooks)]
+    return { routes, portals: [portalApi(webhooks)] }
   },
 })

@@ -12,6 +12,7 @@ import {
   type WebhookMode,
 } from './message/settings.ts'
 import { validateSigningSecret } from './message/signing-secret.ts'
+import { statusTopicOf } from './status-events.ts'
 import { RETRY_PROFILES } from './worker/retry-policy.ts'
 
 /**
@@ -77,12 +78,16 @@ export function validateWebhook(
 
 function validateTopics(definition: WebhookDefinition): string | null {
   const { topics, dead_letter: configuredTopic } = definition
-  for (const name of configuredTopic === undefined ? topics : [...topics, configuredTopic]) {
+  const statusTopic = statusTopicOf(definition)
+  for (const name of [...topics, configuredTopic, statusTopic]) {
+    if (name === undefined || name === null) continue
     if (!TOPIC_NAME.test(name))
       return `invalid topic name '${name}': use up to 249 letters, digits, dots, hyphens and underscores`
     if (name.startsWith(INTERNAL_TOPIC_PREFIX))
       return `a webhook cannot use topic ${name}: names that start with __ are reserved for internal topics`
   }
+  if (statusTopic !== null && topics.includes(statusTopic))
+    return `the status topic ${statusTopic} is also a source topic of this webhook: set status_topic to a different topic`
   if (new Set(topics).size < topics.length)
     return 'the webhook field topics lists the same topic more than once'
   for (const topic of topics) {

@@ -6,6 +6,7 @@ import { defineProblems, failWith } from '../../endpoint/http-problem.ts'
 import type { HttpRequest, HttpRoute } from '../../endpoint/http-route.ts'
 import type { RespCommand, RespInfoSource } from '../../endpoint/resp-command.ts'
 import type { LockTokenLookup, LockTokenRange } from '../../model/broker/fencing-token.ts'
+import type { Authenticator } from '../../model/security/access-control.ts'
 import { Keyring } from '../../model/security/keyring.ts'
 import type { Owner } from '../../model/security/owner.ts'
 import type { Permission } from '../../model/security/permissions.ts'
@@ -133,6 +134,16 @@ interface ServiceEndpoints {
   readonly methods: readonly GrpcMethod[]
   readonly commands: readonly RespCommand[]
   readonly infoSources: readonly RespInfoSource[]
+  readonly portals: readonly PortalApi[]
+}
+
+/**
+ * HTTP routes for an application's customers. They are served only on `webhook.portal.listener`, to clients that
+ * `authenticator` admits. These clients are not users of the cluster, so ACLs do not apply to them.
+ */
+export interface PortalApi {
+  readonly routes: readonly HttpRoute[]
+  readonly authenticator: Authenticator
 }
 
 const problem = defineProblems({ 'not-ready': { status: 503, title: 'Service unavailable' } })
@@ -151,6 +162,7 @@ export class ServicePort<Command, Reply, Query = never> {
   #access: ServiceAccess | null = null
   #keyring = new Keyring()
   #validateRecord: ServiceDependencies['validateRecord']
+  #portalUrl: ServiceDependencies['portalUrl']
 
   /**
    * Submits a command to the state machine that owns `key`, and resolves when the result is committed.
@@ -234,11 +246,19 @@ export class ServicePort<Command, Reply, Query = never> {
     return this.#validateRecord?.(topic, record) ?? null
   }
 
+  /** The URL at which customers reach the webhook portal, without a final slash, or null if none is configured. */
+  get portalUrl(): string | null {
+    return this.#portalUrl?.() ?? null
+  }
+
   /** Connects the port to the router that handles its requests from now on. */
   attach(
     router: AttachedRouter<Command, Reply, Query>,
     dependencies: Partial<
-      Pick<ServiceDependencies, 'access' | 'sourceTopics' | 'sender' | 'keyring' | 'validateRecord'>
+      Pick<
+        ServiceDependencies,
+        'access' | 'sourceTopics' | 'sender' | 'keyring' | 'validateRecord' | 'portalUrl'
+      >
     > = {},
   ): void {
     this.#router = router
@@ -250,6 +270,7 @@ export class ServicePort<Command, Reply, Query = never> {
     this.#sender = dependencies.sender ?? null
     this.#keyring = dependencies.keyring ?? this.#keyring
     this.#validateRecord = dependencies.validateRecord
+    this.#portalUrl = dependencies.portalUrl
   }
 }
 
@@ -268,6 +289,7 @@ export interface RoutePort<Command, Reply, Query = never>
     | 'sender'
     | 'keyring'
     | 'validateRecord'
+    | 'portalUrl'
   > {
   /**
    * Submits a command to the state machine that owns `key` (see `ServicePort.submit`). A request may submit
@@ -286,6 +308,8 @@ type AttachedRouter<Command, Reply, Query> = Pick<
 interface ServiceDependencies
   extends Omit<ServiceRouterOptions<never, never, never, never>, 'name' | 'codec' | 'createMachine'> {
   readonly memory: MemoryConfig
+  /** See `ServicePort.portalUrl`. */
+  readonly portalUrl?: (() => string | null) | undefined
 }
 
 /**
@@ -356,20 +380,27 @@ function createService<Command, Event, Reply, Query>(
   const port = new ServicePort<Command, Reply, Query>()
   const isLazy = typeof codeOrLoader === 'function'
   let loaded = isLazy ? null : codeOrLoader
-  let loading: Promise<ServiceEndpoints> | null = null
+  const loading: Promise<ServiceEndpoints> | null = null
   const code = () => {
     assert(loaded !== null, 'a service must be loaded before its code runs')
     return loaded
   }
   const load = async (): Promise<ServiceEndpoints> => {
     if (isLazy) loaded = await codeOrLoader()
-    const { routes = [], methods = [], commands = [], infoSources = [] } = code().endpoints?.(port) ?? {}
+    const {
+      routes = [],
+      methods = [],
+      commands = [],
+      infoSources = [],
+      portals = [],
+    } = code().endpoints?.(port) ?? {}
     const allRoutes = [...routes, ...(code().routes?.(port) ?? [])]
     return {
       routes: allRoutes.map((route) => ({ isIdempotent: true, ...route })),
       methods,
       commands,
       infoSources,
+      portals,
     }
   }
   const createDigest: DigestFactory = (...args) => code().sources!.createDigest(...args)

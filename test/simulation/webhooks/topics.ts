@@ -101,6 +101,7 @@ export class Topics {
         offsetAt: async () => null,
         endOf: () => Promise.resolve(null),
         read: () => Promise.resolve(null),
+        findByKeys: () => Promise.resolve(null),
       },
       lookups: {
         find: (source, offsets) => this.#findRecords(process, source, offsets),

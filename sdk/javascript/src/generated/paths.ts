@@ -117,7 +117,7 @@ export type RecordPage = {
 /** An ACL: allows or denies one operation on matching resources for a principal. */
 export type AccessRule = {
   /** The resource type of the ACL. */
-  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock" | "key" | "channel"
+  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "tenant" | "lock" | "key" | "channel"
   /** Whether `name` is an exact name (`literal`) or a prefix (`prefixed`). */
   "pattern": "literal" | "prefixed"
   /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
@@ -142,7 +142,7 @@ export type AccessRulePage = {
 /** An ACL to add. */
 export type NewAccessRule = {
   /** The resource type of the ACL. */
-  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock" | "key" | "channel"
+  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "tenant" | "lock" | "key" | "channel"
   /** Whether `name` is an exact name (`literal`) or a prefix (`prefixed`). */
   "pattern"?: "literal" | "prefixed"
   /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
@@ -198,7 +198,7 @@ export type RoleMember = {
 /** An operation that the API key can perform on a resource, provided that the key's owner can too. */
 export type ApiKeyPermission = {
   /** The resource type of the ACL. */
-  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock" | "key" | "channel"
+  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "tenant" | "lock" | "key" | "channel"
   /** Whether `name` is an exact name (`literal`) or a prefix (`prefixed`). */
   "pattern"?: "literal" | "prefixed"
   /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
@@ -306,7 +306,7 @@ export type AccessCheck = {
   /** The operation. */
   "operation": "read" | "write" | "create" | "delete" | "alter" | "describe" | "cluster-action" | "describe-configs" | "alter-configs" | "idempotent-write" | "create-tokens" | "describe-tokens" | "two-phase-commit"
   /** The resource type. */
-  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock" | "key" | "channel"
+  "type": "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "tenant" | "lock" | "key" | "channel"
   /** The resource name. If omitted, any resource of the type is sufficient. */
   "name"?: string
 }
@@ -3149,7 +3149,7 @@ export type WebhookBreaker = {
   "window"?: number
   /** The minimum number of webhook requests before the circuit breaker can open. It also opens when this many different records fail in a row, unless the receiver rejects them with a status such as 400 or 422. Capped at `window`, the number of recent requests it tracks. Default: 10. */
   "min_requests"?: number
-  /** How long the webhook's circuit breaker stays open before a probe request, in milliseconds. The time doubles after each failed probe, up to ten times this value. Default: 30 seconds. */
+  /** How long the webhook's circuit breaker stays open before a probe request, in milliseconds. The time doubles after each failed probe, up to ten times this value. A new record is tried sooner, unless the connection failed. Default: 30 seconds. */
   "open_ms"?: number
 } | null
 
@@ -3214,6 +3214,8 @@ export type Webhook = {
   "description"?: string
   /** Where to start in a topic that is new to this webhook: `latest` delivers only new records, and `earliest` also delivers existing ones. Default: `latest`. */
   "starts_at"?: "latest" | "earliest"
+  /** The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none, and the webhook gets the records of all tenants. */
+  "tenant"?: string
   /** The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
   "event_types"?: (string)[]
   /** The webhook delivers only records that match all of these conditions. Default: all records. */
@@ -3247,6 +3249,8 @@ export type Webhook = {
   "when_parked_full"?: "shorten_retries" | "wait" | "dead_letter"
   /** The dead-letter topic for records whose last webhook delivery attempt failed. Default: the source topic name followed by `.dlq`. */
   "dead_letter"?: string
+  /** The topic that gets an event when the webhook starts failing, recovers, is disabled or dead-letters a record. Default: for a webhook with a `tenant`, its first topic followed by `.status`; otherwise none. */
+  "status_topic"?: string
   /** Disables the webhook after all requests have failed for this many milliseconds. Set to null to never disable it for failures. Default: 5 days. */
   "disable_after_ms"?: number | null
   "tls"?: WebhookTls
@@ -3276,6 +3280,8 @@ export type WebhookBatchItem = {
   "description"?: string
   /** Where to start in a topic that is new to this webhook: `latest` delivers only new records, and `earliest` also delivers existing ones. Default: `latest`. */
   "starts_at"?: "latest" | "earliest"
+  /** The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none, and the webhook gets the records of all tenants. */
+  "tenant"?: string
   /** The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
   "event_types"?: (string)[]
   /** The webhook delivers only records that match all of these conditions. Default: all records. */
@@ -3309,6 +3315,8 @@ export type WebhookBatchItem = {
   "when_parked_full"?: "shorten_retries" | "wait" | "dead_letter"
   /** The dead-letter topic for records whose last webhook delivery attempt failed. Default: the source topic name followed by `.dlq`. */
   "dead_letter"?: string
+  /** The topic that gets an event when the webhook starts failing, recovers, is disabled or dead-letters a record. Default: for a webhook with a `tenant`, its first topic followed by `.status`; otherwise none. */
+  "status_topic"?: string
   /** Disables the webhook after all requests have failed for this many milliseconds. Set to null to never disable it for failures. Default: 5 days. */
   "disable_after_ms"?: number | null
   "tls"?: WebhookTls
@@ -3355,6 +3363,8 @@ export type NewWebhook = {
   "description"?: string
   /** Where to start in a topic that is new to this webhook: `latest` delivers only new records, and `earliest` also delivers existing ones. Default: `latest`. */
   "starts_at"?: "latest" | "earliest"
+  /** The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none, and the webhook gets the records of all tenants. */
+  "tenant"?: string
   /** The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records. */
   "event_types"?: (string)[]
   /** The webhook delivers only records that match all of these conditions. Default: all records. */
@@ -3388,6 +3398,8 @@ export type NewWebhook = {
   "when_parked_full"?: "shorten_retries" | "wait" | "dead_letter"
   /** The dead-letter topic for records whose last webhook delivery attempt failed. Default: the source topic name followed by `.dlq`. */
   "dead_letter"?: string
+  /** The topic that gets an event when the webhook starts failing, recovers, is disabled or dead-letters a record. Default: for a webhook with a `tenant`, its first topic followed by `.status`; otherwise none. */
+  "status_topic"?: string
   /** Disables the webhook after all requests have failed for this many milliseconds. Set to null to never disable it for failures. Default: 5 days. */
   "disable_after_ms"?: number | null
   "tls"?: WebhookTls
@@ -3460,10 +3472,16 @@ export type WebhookReplayResult = {
 
 /** A delivery attempt, or another event in the webhook's history. */
 export type WebhookAttempt = {
+  /** The ID of this entry in the webhook's history, with which you can get the request of an attempt. */
+  "id": string
   /** The type of event in the webhook's history. `attempt`: a delivery attempt. `missed`: records were deleted before they were delivered. `breaker`: the circuit breaker opened or closed. `disabled`: the webhook was disabled. */
   "type": "attempt" | "missed" | "breaker" | "disabled"
   /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
   "webhook": string
+  /** The tenant name: up to 200 letters, digits, dots, hyphens and underscores. */
+  "tenant"?: string
+  /** The event type in the record's `event-type` or `ce_type` header, if it has one. */
+  "event_type"?: string
   /** The message ID, sent in the `webhook-id` header. It is the same for every attempt to deliver a record. */
   "message"?: string
   "topic"?: string
@@ -3497,6 +3515,89 @@ export type AttemptPage = {
   "attempts": (WebhookAttempt)[]
   /** The `cursor` for the next page, or null on the last page. If few webhook delivery attempts match, a page can be empty even though more pages follow. */
   "next": string | null
+}
+
+/** The webhook request, rebuilt from the source record with the webhook's current settings. Null if the record was deleted, or the entry is not a delivery attempt. */
+export type WebhookRequest = {
+  /** The headers of the webhook request, without signatures. Credentials are redacted. */
+  "headers": {
+    [name: string]: string
+  }
+  /** The body of the webhook request, as text. */
+  "body": string
+  /** Whether the body of the webhook request was cut off after 256 KiB. */
+  "is_truncated": boolean
+} | null
+
+/** A webhook delivery attempt and its request. */
+export type WebhookAttemptDetail = {
+  "attempt": WebhookAttempt
+  "request": WebhookRequest
+}
+
+/** The delivery settings of the webhooks that the tenant creates with this portal link. */
+export type PortalEndpointSettings = {
+  /** The webhook request body. `json` sends a JSON value unchanged and wraps tombstones and other values in a JSON envelope, because signature libraries parse the body. `as_is` never wraps the value, and `envelope` always does. Default: `json`, or `as_is` in mode `raw`. */
+  "body"?: "json" | "as_is" | "envelope"
+  /** The webhook's delivery order. With `key` or `partition`, a record is sent only after the previous record of the same key or partition was delivered or dead-lettered. Default: `none`. */
+  "ordering"?: "none" | "key" | "partition"
+  /** The maximum number of concurrent requests to the webhook receiver. Default: 10. */
+  "concurrency"?: number
+  "rate_limit"?: WebhookRateLimit
+  /** The timeout for each webhook request, including the response, in milliseconds. Default: 15 seconds. */
+  "timeout_ms"?: number
+  "retry"?: WebhookRetry
+  /** The dead-letter topic for records whose last webhook delivery attempt failed. Default: the source topic name followed by `.dlq`. */
+  "dead_letter"?: string
+  /** The topic that gets an event when the webhook starts failing, recovers, is disabled or dead-letters a record. Default: for a webhook with a `tenant`, its first topic followed by `.status`; otherwise none. */
+  "status_topic"?: string
+  /** Disables the webhook after all requests have failed for this many milliseconds. Set to null to never disable it for failures. Default: 5 days. */
+  "disable_after_ms"?: number | null
+}
+
+/** The settings of a link to the webhook portal. */
+export type NewPortalLink = {
+  /** The topics that hold your events. The tenant's new webhooks read them, and the portal shows only webhooks that read no other topics. Default: `webhook-events`. */
+  "topics"?: (string)[]
+  /** The event types that the portal offers to the tenant. This is not a restriction: a tenant can subscribe to all of its events. Default: the tenant types them in. */
+  "event_types"?: (string)[]
+  /** How long the portal link is valid, in milliseconds. Default: 1 hour. */
+  "ttl_ms"?: number
+  "endpoint_settings"?: PortalEndpointSettings
+}
+
+/** A new portal link. Give `url` only to a signed-in user of that tenant. */
+export type CreatedPortalLink = {
+  /** The ID with which you revoke the portal link. It is not secret. */
+  "id": string
+  /** The tenant name: up to 200 letters, digits, dots, hyphens and underscores. */
+  "tenant": string
+  /** The portal link. It contains a secret token, so only the response that creates it includes it. */
+  "url": string
+  /** When the portal link expires. */
+  "expires": string
+  /** The user who created the portal link. Omitted without authentication. */
+  "owner"?: string
+}
+
+/** A link with which one tenant manages its webhooks in a browser. */
+export type PortalLink = {
+  /** The ID with which you revoke the portal link. It is not secret. */
+  "id": string
+  /** The tenant name: up to 200 letters, digits, dots, hyphens and underscores. */
+  "tenant": string
+  /** The portal link. It contains a secret token, so only the response that creates it includes it. */
+  "url"?: string
+  /** When the portal link expires. */
+  "expires": string
+  /** The user who created the portal link. Omitted without authentication. */
+  "owner"?: string
+}
+
+/** The portal links of a tenant. */
+export type PortalLinks = {
+  /** The portal links, oldest first. */
+  "links": (PortalLink)[]
 }
 
 /** The size of one Redis database. */
@@ -3785,7 +3886,7 @@ export interface Paths {
     get: {
       parameters: { query?: {
         /** The resource type of the ACL. */
-        "type"?: "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock" | "key" | "channel"
+        "type"?: "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "tenant" | "lock" | "key" | "channel"
         /** How the `name` filter is compared with ACL resource names. `match` selects every ACL that applies to the named resource, including prefix and wildcard ACLs. The other values select ACLs with exactly this name. */
         "pattern"?: "literal" | "prefixed" | "any" | "match"
         /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
@@ -3827,7 +3928,7 @@ export interface Paths {
     delete: {
       parameters: { query?: {
         /** The resource type of the ACL. */
-        "type"?: "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "lock" | "key" | "channel"
+        "type"?: "topic" | "group" | "cluster" | "transactional-id" | "delegation-token" | "user" | "limit" | "counter" | "schedule" | "queue" | "webhook" | "tenant" | "lock" | "key" | "channel"
         /** How the `name` filter is compared with ACL resource names. `match` selects every ACL that applies to the named resource, including prefix and wildcard ACLs. The other values select ACLs with exactly this name. */
         "pattern"?: "literal" | "prefixed" | "any" | "match"
         /** The resource name, or a name prefix if `pattern` is `prefixed`. The literal name `*` matches every resource of the type. */
@@ -6739,6 +6840,8 @@ export interface Paths {
         "limit"?: number
         /** Return only webhooks whose latest request failed, or that the broker has stopped. Omits those that a user has paused. */
         "only"?: "failing"
+        /** Return only the webhooks of this tenant. */
+        "tenant"?: string
       }; header?: never; path?: never; cookie?: never }
       requestBody?: never
       responses: {
@@ -6993,6 +7096,137 @@ export interface Paths {
     put?: never
     post?: never
     delete?: never
+  }
+  "/v1/webhooks/{id}/attempts/{attempt}": {
+    /** Get a delivery attempt with its request */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The webhook name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "id": string
+        /** The `id` of a webhook delivery attempt. */
+        "attempt": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": WebhookAttemptDetail } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/tenants/{tenant}/attempts": {
+    /** List the delivery attempts of a tenant */
+    get: {
+      parameters: { query?: {
+        /** Return only webhook delivery attempts in this state, or only other webhook events of this type, such as `disabled`. */
+        "state"?: "delivered" | "failed" | "throttled" | "gone" | "dead" | "missed" | "breaker" | "disabled"
+        /** Return only webhook delivery attempts for this message ID. */
+        "message"?: string
+        /** Return only webhook delivery attempts at or after this RFC 3339 timestamp. */
+        "since"?: string
+        /** The `next` value from the previous page. */
+        "cursor"?: string
+        /** The maximum number of webhook delivery attempts per page. */
+        "limit"?: number
+      }; header?: never; path: {
+        /** The tenant name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "tenant": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": AttemptPage } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/tenants/{tenant}/portal-links": {
+    /** List the portal links of a tenant */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The tenant name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "tenant": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": PortalLinks } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    /** Create a portal link for a tenant */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The tenant name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "tenant": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": NewPortalLink } }
+      responses: {
+        201: { headers: { [name: string]: unknown }; content: { "application/json": CreatedPortalLink } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    /** Revoke all portal links of a tenant */
+    delete: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path: {
+        /** The tenant name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "tenant": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": PortalLinks } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+  }
+  "/v1/tenants/{tenant}/portal-links/{link}": {
+    get?: never
+    put?: never
+    post?: never
+    /** Revoke a portal link */
+    delete: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path: {
+        /** The tenant name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "tenant": string
+        /** The `id` of the portal link. */
+        "link": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": PortalLink } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
   }
   "/v1/keyspace": {
     /** Get the size of the keyspace */

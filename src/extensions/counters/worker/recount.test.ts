@@ -26,6 +26,7 @@ function topicOf(amounts: readonly number[], startOffset = 0): SourceTopics {
     find: () => SOURCE,
     endOf: async () => null,
     passBarrier: async () => true,
+    findByKeys: async () => null,
     offsetAt: async () => null,
     longPoll: async () => null,
     read: async (_source, offset) => {

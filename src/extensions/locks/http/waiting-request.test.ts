@@ -19,6 +19,7 @@ function locksOf(
     authorize: () => undefined,
     sourceTopics: null,
     validateRecord: () => null,
+    portalUrl: null,
     sender: null,
     keyring: new Keyring(),
     query: () => new Promise(() => {}),

@@ -1,6 +1,7 @@
 import {
   arrayOf,
   boolean,
+  definitionName,
   documentedAs,
   exactObject,
   number,
@@ -67,8 +68,17 @@ export const FILTER_CONDITION_SCHEMA = exactObject('WebhookCondition', {
   required: [],
 })
 
+/** The record header that names the tenant to which an event belongs. */
+export const TENANT_HEADER = 'tenant'
+export const TENANT_SCHEMA = definitionName('tenant')
+
 /** The schemas of the webhook settings that select records and project their fields. */
 export const RECORD_FILTER_FIELDS = {
+  tenant: {
+    ...TENANT_SCHEMA,
+    description:
+      'The customer that the webhook belongs to. It then delivers only records whose `tenant` header has this value, reaches only public addresses, and appears in the portal of that tenant. You cannot change it later. Default: none, and the webhook gets the records of all tenants.',
+  },
   event_types: arrayOf(
     { type: 'string', minLength: 1, maxLength: TEXT_LENGTH_MAX },
     'The webhook delivers only these event types, such as `invoice.paid` or `invoice.*`. The type comes from the `event-type` or `ce_type` record header, or else from the `type` field of the JSON value. Default: all records.',

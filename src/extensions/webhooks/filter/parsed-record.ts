@@ -54,10 +54,15 @@ export function eventTypeOf(
   value: Buffer | null,
   parseJson: () => unknown = () => parseRecordJson(value)?.json,
 ): string | null {
-  const headerType = headerText(headers, 'event-type') || headerText(headers, 'ce_type')
-  if (headerType) return headerType
+  const headerType = eventTypeHeaderOf(headers)
+  if (headerType !== null) return headerType
   const object = parseJson()
   if (typeof object !== 'object' || object === null || !Object.hasOwn(object, 'type')) return null
   const { type } = object as { readonly type: unknown }
   return typeof type === 'string' && type !== '' ? type : null
+}
+
+/** Returns the event type in the `event-type` or `ce_type` header, or null if neither has a value. */
+export function eventTypeHeaderOf(headers: readonly RecordHeader[]): string | null {
+  return headerText(headers, 'event-type') || headerText(headers, 'ce_type') || null
 }

@@ -1,8 +1,10 @@
 import { invalidJsonPathMessage, type JsonPath, parseJsonPath, valueAt } from '../../../base/json-path.ts'
 import { extractRecordJson } from '../../../base/record-json.ts'
 import type { FieldsOf, JsonOf } from '../../../endpoint/json-schemas.ts'
-import { FILTER_CONDITION_SCHEMA, type RECORD_FILTER_FIELDS } from './filter-schemas.ts'
-import type { ParsedRecord } from './parsed-record.ts'
+import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
+import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
+import { FILTER_CONDITION_SCHEMA, type RECORD_FILTER_FIELDS, TENANT_HEADER } from './filter-schemas.ts'
+import { ParsedRecord } from './parsed-record.ts'
 
 /**
  * Selects the records that a webhook receives and the fields that are sent. Default: all records, unchanged.
@@ -39,16 +41,19 @@ export class RecordFilter {
    * `SubscriptionIndex` uses it to avoid evaluating every webhook's filter.
    */
   readonly headerKey: HeaderKey | null
+  readonly #tenant: string | undefined
   readonly #predicates: RecordPredicate[]
   readonly #projection: Projection | null
 
   private constructor(
+    tenant: string | undefined,
     predicates: RecordPredicate[],
     headerKey: HeaderKey | null,
     projection: Projection | null,
   ) {
+    this.#tenant = tenant
     this.#predicates = predicates
-    this.headerKey = headerKey
+    this.headerKey = tenant === undefined ? headerKey : { name: TENANT_HEADER, values: [tenant] }
     this.#projection = projection
   }
 
@@ -57,7 +62,7 @@ export class RecordFilter {
    * they are invalid.
    */
   static compile(settings: RecordFilterSettings): RecordFilter | string {
-    const { event_types: types, filter = [], projection } = settings
+    const { tenant, event_types: types, filter = [], projection } = settings
     const predicates: RecordPredicate[] = []
     for (const condition of filter) {
       const predicate = compileCondition(condition)
@@ -73,11 +78,24 @@ export class RecordFilter {
     const compiled = projection === undefined ? null : compileProjection(projection)
     return typeof compiled === 'string'
       ? compiled
-      : new RecordFilter(predicates, headerKeyOf(filter), compiled)
+      : new RecordFilter(tenant, predicates, headerKeyOf(filter), compiled)
   }
 
   matches(record: ParsedRecord): boolean {
-    return this.#predicates.every((predicate) => predicate(record))
+    return (
+      (this.#tenant === undefined || record.header(TENANT_HEADER) === this.#tenant) &&
+      this.#predicates.every((predicate) => predicate(record))
+    )
+  }
+
+  /**
+   * Returns whether a record must be hidden from the webhook, because it does not belong to the webhook's tenant.
+   * Check this for every record that is sent or shown: redrives and replays bypass `matches`, and an offset in the
+   * history refers to another record once its topic is recreated. A schedule's call has no tenant.
+   */
+  isForeign(record: Pick<SourceRecord, 'topic' | 'headers' | 'value'>): boolean {
+    if (this.#tenant === undefined || record.topic === WEBHOOK_CALLS_TOPIC) return false
+    return new ParsedRecord(record).header(TENANT_HEADER) !== this.#tenant
   }
 
   /**

@@ -31,6 +31,7 @@ export async function performCloudEventsHandshake(
   const response = await sender.send({
     method: 'OPTIONS',
     url,
+    isForTenant: definition.tenant !== undefined,
     headers: {
       ...headers,
       'webhook-request-origin': origin,

@@ -1,29 +1,27 @@
-import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
 import { bindRoutes, defineRoute } from '../../../endpoint/define-route.ts'
-import { requireAccess } from '../../../endpoint/http-problem.ts'
+import { permissionDeniedResponse, requireAccess } from '../../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
-import { AttemptLog, type AttemptLogEntry } from './attempt-log.ts'
+import { getAttempt, listAttempts, rebuildRequest, requireOwnerAccess } from './delivery-operations.ts'
 import {
+  ATTEMPT_DETAIL_SCHEMA,
   ATTEMPT_PAGE_SCHEMA,
+  ATTEMPT_PARAMETERS,
   ATTEMPTS_QUERY,
   WEBHOOK_REPLAY_RESULT_SCHEMA,
   WEBHOOK_REPLAY_SCHEMA,
   WEBHOOK_TEST_REQUEST_SCHEMA,
   WEBHOOK_TEST_RESULT_SCHEMA,
 } from './delivery-schemas.ts'
-import { expectReply, stateOf, webhookProblem } from './problems.ts'
+import { expectReply, stateOf } from './problems.ts'
 import { needsAttemptSearch, resolveReplays } from './resolve-replays.ts'
 import { WEBHOOK_ROUTE_DOCS } from './route-docs.ts'
 import { sendTestEvent } from './send-test-event.ts'
 import type { WebhookFacade } from './webhook-facade.ts'
 import { webhookAccess } from './webhook-routes.ts'
 
-/** The time limit for searching the attempt log in one request. */
-const SEARCH_TIMEOUT_MS = 1_000
-
 /** Returns the HTTP routes that test a webhook, replay records to it and list its delivery attempts. */
 export function deliveryRoutes(webhooks: WebhookFacade): readonly HttpRoute[] {
-  const routes = { testWebhook, replayWebhook, listWebhookAttempts }
+  const routes = { testWebhook, replayWebhook, listWebhookAttempts, getWebhookAttempt }
   return bindRoutes('Webhooks', WEBHOOK_ROUTE_DOCS, webhooks, routes)
 }
 
@@ -36,14 +34,8 @@ const testWebhook = defineRoute('POST', '/v1/webhooks/:id/test', {
   isIdempotent: false,
   async handle({ parameters, body }, webhooks: WebhookFacade) {
     const state = stateOf(await webhooks.get(parameters.id))
-    if (state.denial !== undefined) return webhookProblem('owner-denied', state.denial)
-    const webhook = webhooks.cipher.decrypt(state.webhook)
-    if (webhook === null)
-      return webhookProblem(
-        'secrets-unavailable',
-        "this broker does not have the secrets key that encrypted the webhook's secrets: restore the key, or set the secrets again",
-      )
-    return jsonResponse(200, await sendTestEvent(webhook, body, webhooks))
+    requireOwnerAccess(state)
+    return jsonResponse(200, await sendTestEvent(webhooks.decrypt(state.webhook), body, webhooks))
   },
 })
 
@@ -55,10 +47,13 @@ const replayWebhook = defineRoute('POST', '/v1/webhooks/:id/replay', {
   async handle(request, webhooks: WebhookFacade) {
     const { id } = request.parameters
     const state = stateOf(await webhooks.get(id))
-    if (state.denial !== undefined) return webhookProblem('owner-denied', state.denial)
-    const { environment, sourceTopics } = webhooks.components
-    const log = new AttemptLog(sourceTopics, environment)
-    const replays = await resolveReplays(request.body, state, sourceTopics, log)
+    requireOwnerAccess(state)
+    const replays = await resolveReplays(
+      request.body,
+      state,
+      webhooks.components.sourceTopics,
+      webhooks.attemptLog,
+    )
     if (replays.length === 0) return jsonResponse(200, { offsets: 0 })
     requireAccess(request, { operation: 'write', type: 'webhook', name: id })
     const reply = await webhooks.submit({ kind: 'replay', id, replays }, request)
@@ -72,23 +67,21 @@ const listWebhookAttempts = defineRoute('GET', '/v1/webhooks/:id/attempts', {
   query: ATTEMPTS_QUERY,
   responseSchemas: { 200: ATTEMPT_PAGE_SCHEMA },
   async handle(request, webhooks: WebhookFacade) {
-    const { state, message, since, cursor, limit } = request.query
-    const sinceMs = parseRfc3339(since)
-    if (since !== undefined && sinceMs === null)
-      return webhookProblem('bad-request', `since must ${TIMESTAMP_REQUIREMENT}; got '${since}'`)
     const { webhook } = stateOf(await webhooks.get(request.parameters.id))
-    const { environment, sourceTopics } = webhooks.components
-    const entries: AttemptLogEntry[] = []
-    const beforeOffset = cursor === '' ? null : Number(cursor)
-    const search = { webhook, sinceMs, beforeOffset, timeoutMs: SEARCH_TIMEOUT_MS }
-    const next = await new AttemptLog(sourceTopics, environment).search(search, (event) => {
-      const isAttempt = event.type === 'attempt'
-      const isMatch =
-        (state === undefined || state === (isAttempt ? event.state : event.type)) &&
-        (message === undefined || (isAttempt && message === event.message))
-      if (isMatch) entries.push(event)
-      return entries.length < limit
-    })
-    return jsonResponse(200, { attempts: entries, next: next === null ? null : String(next) })
+    return jsonResponse(200, await listAttempts(webhooks, [webhook], request.query))
+  },
+})
+
+const getWebhookAttempt = defineRoute('GET', '/v1/webhooks/:id/attempts/:attempt', {
+  ...webhookAccess('read'),
+  parameters: ATTEMPT_PARAMETERS,
+  responseSchemas: { 200: ATTEMPT_DETAIL_SCHEMA },
+  async handle(request, webhooks: WebhookFacade) {
+    const state = stateOf(await webhooks.get(request.parameters.id))
+    const attempt = await getAttempt(webhooks, state.webhook, request.parameters.attempt)
+    // The request holds the content of a record.
+    if (attempt.type === 'attempt' && !request.isAllowed('read', 'topic', attempt.topic))
+      return permissionDeniedResponse(request, { operation: 'read', type: 'topic', name: attempt.topic })
+    return jsonResponse(200, { attempt, request: await rebuildRequest(webhooks, state, attempt) })
   },
 })

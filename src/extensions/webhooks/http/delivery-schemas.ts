@@ -1,5 +1,6 @@
 import {
   arrayOf,
+  boolean,
   COUNT_SCHEMA,
   enumOf,
   exactObject,
@@ -11,6 +12,7 @@ import {
   string,
 } from '../../../endpoint/json-schemas.ts'
 import { WEBHOOK_TOPIC_SCHEMA } from '../definition.ts'
+import { TENANT_SCHEMA } from '../filter/filter-schemas.ts'
 import { ATTEMPT_STATES } from '../worker/attempt-record.ts'
 import { NON_ATTEMPT_EVENT_TYPES } from './attempt-log.ts'
 import { WEBHOOK_ID_SCHEMA } from './webhook-schemas.ts'
@@ -107,11 +109,16 @@ export const ATTEMPTS_QUERY = {
 const ATTEMPT = exactObject('WebhookAttempt', {
   description: "A delivery attempt, or another event in the webhook's history.",
   properties: {
+    id: string(
+      "The ID of this entry in the webhook's history, with which you can get the request of an attempt.",
+    ),
     type: enumOf(
       ['attempt', ...NON_ATTEMPT_EVENT_TYPES],
       "The type of event in the webhook's history. `attempt`: a delivery attempt. `missed`: records were deleted before they were delivered. `breaker`: the circuit breaker opened or closed. `disabled`: the webhook was disabled.",
     ),
     webhook: WEBHOOK_ID_SCHEMA,
+    tenant: TENANT_SCHEMA,
+    event_type: string("The event type in the record's `event-type` or `ce_type` header, if it has one."),
     message: string(
       'The message ID, sent in the `webhook-id` header. It is the same for every attempt to deliver a record.',
     ),
@@ -133,7 +140,7 @@ const ATTEMPT = exactObject('WebhookAttempt', {
       'For a `disabled` event, why the webhook was disabled: `gone` (410 response) or `failing` (requests failed for too long).',
     ),
   },
-  required: ['type', 'webhook', 'at'],
+  required: ['id', 'type', 'webhook', 'at'],
 })
 
 export const ATTEMPT_PAGE_SCHEMA = exactObject('AttemptPage', {
@@ -144,6 +151,34 @@ export const ATTEMPT_PAGE_SCHEMA = exactObject('AttemptPage', {
       ...NEXT_PAGE_SCHEMA,
       description:
         'The `cursor` for the next page, or null on the last page. If few webhook delivery attempts match, a page can be empty even though more pages follow.',
+    },
+  },
+})
+
+export const ATTEMPT_PARAMETERS = {
+  id: WEBHOOK_ID_SCHEMA,
+  attempt: string('The `id` of a webhook delivery attempt.', { pattern: '^\\d{1,15}$' }),
+} as const
+
+export const ATTEMPT_DETAIL_SCHEMA = exactObject('WebhookAttemptDetail', {
+  description: 'A webhook delivery attempt and its request.',
+  properties: {
+    attempt: ATTEMPT,
+    request: {
+      ...exactObject('WebhookRequest', {
+        properties: {
+          headers: {
+            type: 'object',
+            additionalProperties: { type: 'string' },
+            description: 'The headers of the webhook request, without signatures. Credentials are redacted.',
+          },
+          body: string('The body of the webhook request, as text.'),
+          is_truncated: boolean('Whether the body of the webhook request was cut off after 256 KiB.'),
+        },
+      }),
+      type: ['object', 'null'],
+      description:
+        "The webhook request, rebuilt from the source record with the webhook's current settings. Null if the record was deleted, or the entry is not a delivery attempt.",
     },
   },
 })

@@ -1,6 +1,7 @@
 import { defineProblems, ProblemError } from '../../../endpoint/http-problem.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
+import { TENANT_WEBHOOKS_MAX } from '../definition.ts'
 import type { WebhookReply, WebhookState } from '../state/commands.ts'
 
 const REJECTION_MESSAGES = rejectionMessages(
@@ -10,6 +11,12 @@ const REJECTION_MESSAGES = rejectionMessages(
 
 export const webhookProblem = defineProblems({
   'not-found': { status: 404, title: 'Webhook not found' },
+  'attempt-not-found': { status: 404, title: 'Webhook delivery attempt not found' },
+  'link-not-found': { status: 404, title: 'Portal link not found' },
+  'link-expired': { status: 401, title: 'Portal link expired or revoked' },
+  'portal-disabled': { status: 409, title: 'The webhook portal is not configured' },
+  'tenant-changed': { status: 409, title: 'The tenant of a webhook cannot change' },
+  'too-many-changes': { status: 429, title: 'Too many requests' },
   'handshake-rejected': { status: 409, title: 'CloudEvents handshake rejected by the webhook receiver' },
   'owner-denied': { status: 409, title: 'The webhook is paused because its owner lacks a permission' },
   'secrets-unavailable': { status: 409, title: "The webhook's secrets cannot be decrypted" },
@@ -21,10 +28,12 @@ export const webhookProblem = defineProblems({
 
 /** An error of the webhook API. It ends the request, or fails only one item of a batch. */
 export class WebhookError extends ProblemError {
+  readonly type: Parameters<typeof webhookProblem>[0]
   readonly detail: string
 
   constructor(type: Parameters<typeof webhookProblem>[0], detail: string) {
     super(webhookProblem(type, detail))
+    this.type = type
     this.detail = detail
   }
 }
@@ -50,6 +59,13 @@ export function expectReply<Kind extends WebhookReply['kind']>(reply: WebhookRep
       throw new WebhookError('precondition-failed', reply.error)
     case 'too-many':
       throw new WebhookError('too-many-webhooks', `${reply.limit}: delete unused webhooks`)
+    case 'too-many-for-tenant':
+      throw badRequest(`you can have at most ${TENANT_WEBHOOKS_MAX} endpoints: delete one first`)
+    case 'tenant-changed':
+      throw new WebhookError(
+        'tenant-changed',
+        'cannot add, change or remove the tenant of an existing webhook: delete it and create a new one',
+      )
     case 'too-many-replays':
       throw new WebhookError(
         'too-many-replays',

@@ -5,9 +5,9 @@ import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import { credentialsOf, REDACTED, restoreRedactedCredentials } from '../credentials.ts'
 import type { WebhookDefinition } from '../definition.ts'
-import { formatSigningSecret } from '../message/signing-secret.ts'
+import { formatSigningSecret, validateSigningSecret } from '../message/signing-secret.ts'
 import { putWebhookPermission, webhookOwnerPermissions } from '../permissions.ts'
-import type { Webhook } from '../state/commands.ts'
+import type { Webhook, WebhookChange } from '../state/commands.ts'
 import { definitionFromInput, validateWebhook, type WebhookInput } from '../validate-webhook.ts'
 import type { WebhookCipher } from '../webhook-cipher.ts'
 import { performCloudEventsHandshake } from './cloudevents-handshake.ts'
@@ -21,9 +21,15 @@ const GENERATED_SECRET_BYTES = 32
  */
 const NEW_PARTITIONS_MAX = 2_000
 
+/** On whose behalf, and under which conditions, a webhook is saved. */
+interface SaveOptions
+  extends Pick<Extract<WebhookChange, { kind: 'put' }>, 'owner' | 'condition' | 'asTenant'> {
+  /** Throws if the client has lost its access. Called last, because the handshake and DNS can take long. */
+  recheck(): void | Promise<unknown>
+}
+
 /**
- * Creates or replaces a webhook after validating its definition and URL, and performing the CloudEvents
- * handshake if enabled.
+ * Authorizes a user and saves a webhook as that user.
  * @throws WebhookError if the webhook cannot be saved
  */
 export async function putWebhook(
@@ -32,10 +38,26 @@ export async function putWebhook(
   input: WebhookInput,
   request: HttpRequest,
 ) {
-  const { environment, sender } = webhooks.components
   // Check again: in a bulk request, permissions may have changed during the handshakes of earlier webhooks.
-  requireAccess(request, putWebhookPermission({ id }))
+  const recheck = () => requireAccess(request, putWebhookPermission({ id }))
+  recheck()
   const owner = webhooks.port.authorize(request, webhookOwnerPermissions(input))
+  return saveWebhook(webhooks, id, input, request, { owner, recheck, ...parseVersionCondition(request) })
+}
+
+/**
+ * Creates or replaces a webhook after validating its definition and URL, and performing the CloudEvents
+ * handshake if enabled.
+ * @throws WebhookError if the webhook cannot be saved
+ */
+export async function saveWebhook(
+  webhooks: WebhookFacade,
+  id: string,
+  input: WebhookInput,
+  request: HttpRequest,
+  { recheck, ...options }: SaveOptions,
+) {
+  const { environment, sender } = webhooks.components
   const existing = await webhooks.get(id)
   if (isRejected(existing)) throw notReady(existing)
   const previous = existing.kind === 'webhook' ? existing.state.webhook : null
@@ -43,7 +65,7 @@ export async function putWebhook(
   const checked = resolveInput(input, previous, cipher)
   const { secret } = checked
   let { definition } = checked
-  const error = await sender.validateUrl(definition.url)
+  const error = await sender.validateUrl(definition.url, definition.tenant !== undefined)
   if (error !== null) throw badRequest(error)
   if (
     definition.handshake === true &&
@@ -66,13 +88,12 @@ export async function putWebhook(
     kind: 'put',
     id,
     definition: cipher.encryptDefinition(id, definition),
-    owner,
     secret: secret === null ? null : cipher.encryptSecret(id, secret),
     ...fallback,
     starts,
-    ...parseVersionCondition(request),
+    ...options,
   } as const
-  requireAccess(request, putWebhookPermission({ id }))
+  await recheck()
   return expectReply(await webhooks.submit(command, request), 'webhook')
 }
 
@@ -107,6 +128,32 @@ function isSameDefinition(a: WebhookDefinition, b: WebhookDefinition | undefined
   return JSON.stringify(a) === JSON.stringify(b)
 }
 
-export function generateSecret(environment: Environment): string {
+/**
+ * Gives a webhook a new signing secret, which is generated unless `rotation` has one.
+ * @throws WebhookError if the secret is invalid or cannot be stored
+ */
+export async function rotateSecret(
+  webhooks: WebhookFacade,
+  { id, definition }: Webhook,
+  rotation: { readonly secret?: string; readonly grace_ms: number },
+  request: HttpRequest,
+  scope: Pick<WebhookChange, 'asTenant'> = {},
+) {
+  const { secret = generateSecret(webhooks.components.environment), grace_ms: graceMs } = rotation
+  if (secret === REDACTED) throw badRequest(`the new signing secret cannot be the placeholder ${REDACTED}`)
+  const error = validateSigningSecret(secret, definition.mode ?? 'standard')
+  if (error !== null) throw badRequest(error)
+  webhooks.requireSecretsKey()
+  const command = {
+    kind: 'rotate',
+    id,
+    secret: webhooks.cipher.encryptSecret(id, secret),
+    graceMs,
+    ...scope,
+  } as const
+  return expectReply(await webhooks.submit(command, request), 'webhook')
+}
+
+function generateSecret(environment: Environment): string {
   return formatSigningSecret(environment.randomBytes(GENERATED_SECRET_BYTES))
 }

@@ -15,6 +15,7 @@ const TOPICS: SourceTopics = {
   passBarrier: async () => true,
   offsetAt: async (_, atMs) => Math.min(10, Math.max(3, atMs)),
   read: async () => null,
+  findByKeys: async () => null,
   longPoll: async () => null,
 }
 

@@ -146,7 +146,7 @@ async function findAttemptedOffsets(
   /** The messages whose latest attempt has been visited. */
   const seenIds = new Set<string>()
   const nextOffset = await log.search(
-    { webhook, sinceMs, beforeOffset: null, timeoutMs: SEARCH_TIMEOUT_MS },
+    { webhooks: [webhook], sinceMs, beforeOffset: null, timeoutMs: SEARCH_TIMEOUT_MS },
     (attempt) => {
       if (attempt.type !== 'attempt' || seenIds.has(attempt.message)) return true
       const { message, offset, state } = attempt
@@ -155,7 +155,9 @@ async function findAttemptedOffsets(
       if (status === 'failed' && state !== 'delivered' && untilMs !== null && atMs >= untilMs) return true
       seenIds.add(message)
       remainingIds?.delete(message)
-      const isStatusMatch = status === undefined || state === 'dead' || state === 'failed'
+      // A failure without a next attempt was in flight while a replay succeeded.
+      const isStatusMatch =
+        status === undefined || state === 'dead' || (state === 'failed' && attempt.next !== null)
       const isPartitionMatch =
         (topic ?? attempt.topic) === attempt.topic && (partition ?? attempt.partition) === attempt.partition
       if (isStatusMatch && isPartitionMatch)

@@ -28,7 +28,9 @@ const NEW_STATE = {
 const STATE = { ...NEW_STATE, breaker: 'closed', delivered: 1204, failed: 3 }
 const WEBHOOK = { id: 'shop', ...DEFINITION, secrets: [{ ends_with: 'LaSw', until: null }], state: STATE }
 const CREATED = { ...WEBHOOK, secret: SECRET, state: NEW_STATE }
+const LINK = { id: '8d1f0c6e5b7a4c2d9e3f1a0b6c5d4e7f', tenant: 'acme', expires: EXAMPLE_TIME }
 const ATTEMPT = {
+  id: '5120',
   type: 'attempt',
   webhook: 'shop',
   message: 'msg_5Y7xb2VtsWjNzbLzFLeGUD_0_H_1',
@@ -144,5 +146,52 @@ export const WEBHOOK_ROUTE_DOCS = {
     description:
       'Returns the delivery attempts of a webhook, newest first. The list also includes events for the circuit breaker, records deleted before delivery, and automatic disabling.',
     example: { parameters, response: { attempts: [ATTEMPT], next: null } },
+  },
+  getWebhookAttempt: {
+    summary: 'Get a delivery attempt with its request',
+    description:
+      'Returns one delivery attempt of a webhook, and the request that it sent. The request is rebuilt from the source record, so you also need the `read` permission on its topic.',
+    example: {
+      parameters: { ...parameters, attempt: ATTEMPT.id },
+      response: {
+        attempt: ATTEMPT,
+        request: { headers: { 'webhook-id': ATTEMPT.message }, body: '{"order":17}', is_truncated: false },
+      },
+    },
+  },
+  listTenantAttempts: {
+    summary: 'List the delivery attempts of a tenant',
+    description: 'Returns the delivery attempts of all current webhooks of a tenant, newest first.',
+    example: {
+      parameters: { tenant: 'acme' },
+      response: { attempts: [{ ...ATTEMPT, tenant: 'acme' }], next: null },
+    },
+  },
+  createPortalLink: {
+    summary: 'Create a portal link for a tenant',
+    description:
+      "Returns a short-lived link with which a tenant manages its webhooks and reads its delivery attempts. The tenant's new webhooks act with your permissions, so you also need `read` on the topics, and `write` on their dead-letter and status topics.",
+    example: {
+      parameters: { tenant: 'acme' },
+      request: { event_types: ['invoice.paid', 'invoice.voided'] },
+      response: { ...LINK, url: 'https://webhooks.example.com/#token=acme~kq3VbXh0pM2cR8uZ' },
+    },
+  },
+  listPortalLinks: {
+    summary: 'List the portal links of a tenant',
+    description: 'Returns the portal links of a tenant that have not expired, without their tokens.',
+    example: { parameters: { tenant: 'acme' }, response: { links: [LINK] } },
+  },
+  revokePortalLinks: {
+    summary: 'Revoke all portal links of a tenant',
+    description: "Ends all portal sessions of a tenant at once. The tenant's webhooks continue to deliver.",
+    responses: { 200: 'The links that were revoked.' },
+    example: { parameters: { tenant: 'acme' }, response: { links: [LINK] } },
+  },
+  revokePortalLink: {
+    summary: 'Revoke a portal link',
+    description: 'Ends the portal session of one link at once.',
+    responses: { 200: 'The link was revoked.' },
+    example: { parameters: { tenant: 'acme', link: LINK.id }, response: LINK },
   },
 } satisfies Readonly<Record<string, RouteDocs>>

@@ -5,18 +5,25 @@ import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-re
 import { keyPerPartition } from '../../../state-machine/partition-of-key.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
+import { KEY_SEARCH_KEYS_MAX } from '../../../state-machine/service/input/source-topics.ts'
 import type { ItemPage } from '../../../state-machine/service/requests/acl-filtered-pagination.ts'
 import { subscribedTopics, type WebhookDefinition } from '../definition.ts'
 import { webhookManifest } from '../manifest.ts'
 import type {
+  PortalLink,
+  PortalLinkCommand,
+  Webhook,
+  WebhookChange,
   WebhookCommand,
   WebhookQuery,
   WebhookReply,
   WebhookStartOffset,
   WebhookState,
+  WebhookSubset,
 } from '../state/commands.ts'
 import { WebhookCipher } from '../webhook-cipher.ts'
-import { expectReply, notReady, WebhookError } from './problems.ts'
+import { AttemptLog } from './attempt-log.ts'
+import { badRequest, expectReply, notReady, WebhookError } from './problems.ts'
 
 /** The number of partitions of the webhook service. Webhooks are assigned to them by name. */
 export const WEBHOOK_PARTITION_COUNT = webhookManifest.partitionCount
@@ -25,7 +32,6 @@ export const WEBHOOK_PARTITION_COUNT = webhookManifest.partitionCount
 const LAG_PARTITIONS_MAX = 1_000
 
 type Port = RoutePort<WebhookCommand, WebhookReply, WebhookQuery>
-type ClientCommand = Exclude<WebhookCommand, { kind: 'progress' }>
 
 /**
  * The interface through which HTTP handlers send commands and queries to the webhook state machines of the
@@ -49,6 +55,21 @@ export class WebhookFacade {
     return { environment, sender, sourceTopics }
   }
 
+  get attemptLog(): AttemptLog {
+    const { sourceTopics, environment } = this.components
+    return new AttemptLog(sourceTopics, environment)
+  }
+
+  /** Returns a webhook with its secrets in plaintext. Throws a `WebhookError` if this broker lacks the key. */
+  decrypt(webhook: Webhook): Webhook {
+    const decrypted = this.cipher.decrypt(webhook)
+    if (decrypted !== null) return decrypted
+    throw new WebhookError(
+      'secrets-unavailable',
+      "this broker does not have the secrets key that encrypted the webhook's secrets: restore the key, or set the secrets again",
+    )
+  }
+
   /** Throws a `WebhookError` if this broker cannot encrypt new secrets. */
   requireSecretsKey(): void {
     const { unavailableReason } = this.port.keyring
@@ -56,7 +77,7 @@ export class WebhookFacade {
       throw new WebhookError('not-ready', `cannot store the webhook's secrets: ${unavailableReason}`)
   }
 
-  async submit(command: ClientCommand, request: HttpRequest | null): Promise<WebhookReply | Rejected> {
+  async submit(command: WebhookChange, request: HttpRequest | null): Promise<WebhookReply | Rejected> {
     // Changing a missing webhook must not create the service's topic.
     if (command.kind !== 'put' && (await this.port.isUnused())) return { kind: 'unknown' }
     const hasSecrets = command.kind === 'put' || command.kind === 'rotate'
@@ -82,9 +103,17 @@ export class WebhookFacade {
    * Returns one page of webhooks from all partitions, sorted by name. `next` is the last name if more follow,
    * and otherwise null.
    */
-  async list(page: PageRequest, request: HttpRequest, only?: 'failing'): Promise<ItemPage<WebhookState>> {
+  async list(
+    page: PageRequest,
+    request: HttpRequest,
+    subset: WebhookSubset,
+  ): Promise<ItemPage<WebhookState>> {
     if (await this.port.isUnused()) return { items: [], next: null }
-    const query = { kind: 'list', page: { ...page, limit: page.limit + 1 }, ...(only && { only }) } as const
+    const query = {
+      kind: 'list',
+      page: { ...page, limit: page.limit + 1 },
+      ...definedFields(subset),
+    } as const
     const queries = keyPerPartition(WEBHOOK_PARTITION_COUNT).map((key) =>
       this.port.query(key, query, request),
     )
@@ -103,6 +132,35 @@ export class WebhookFacade {
     const items = states.filter(({ webhook }) => end === undefined || webhook.id <= end).slice(0, page.limit)
     const hasMore = end !== undefined || states.length > items.length
     return { items, next: hasMore ? items.at(-1)!.webhook.id : null }
+  }
+
+  /** Returns all webhooks of a tenant, sorted by name. */
+  async listTenant(tenant: string, request: HttpRequest): Promise<readonly WebhookState[]> {
+    const states: WebhookState[] = []
+    for (let after: string | null = ''; after !== null; ) {
+      const page = await this.list({ prefix: '', after, limit: KEY_SEARCH_KEYS_MAX }, request, { tenant })
+      states.push(...page.items)
+      after = page.next
+      if (states.length > KEY_SEARCH_KEYS_MAX)
+        throw badRequest(
+          `tenant ${tenant} has more than ${KEY_SEARCH_KEYS_MAX} webhooks: query them individually`,
+        )
+    }
+    return states
+  }
+
+  /** Returns the valid portal links of a tenant, or only the one with `linkId`. */
+  async links(tenant: string, linkId?: string): Promise<readonly PortalLink[]> {
+    if (await this.port.isUnused()) return []
+    const query = { kind: 'links', tenant, ...definedFields({ linkId }) } as const
+    return expectReply(await this.port.query(tenant, query), 'links').links
+  }
+
+  /** Creates or revokes portal links, and returns them. */
+  async changeLinks(command: PortalLinkCommand, request: HttpRequest): Promise<readonly PortalLink[]> {
+    if (command.kind === 'revoke-links' && (await this.port.isUnused())) return []
+    const tenant = command.kind === 'create-link' ? command.link.template.tenant : command.tenant
+    return expectReply(await this.port.submit(tenant, command, request), 'links').links
   }
 
   /**
@@ -163,4 +221,9 @@ export class WebhookFacade {
     const starts = await Promise.all(queries)
     return starts.includes(null) ? null : (starts as WebhookStartOffset[])
   }
+}
+
+/** Omits undefined fields, which the encoding between brokers might not preserve. */
+function definedFields<Fields extends object>(fields: Fields): Fields {
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as Fields
 }

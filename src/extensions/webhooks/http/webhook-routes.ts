@@ -4,12 +4,11 @@ import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/defin
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { enumOf } from '../../../endpoint/json-schemas.ts'
 import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
-import { REDACTED } from '../credentials.ts'
-import { validateSigningSecret } from '../message/signing-secret.ts'
+import { TENANT_SCHEMA } from '../filter/filter-schemas.ts'
 import { putWebhookPermission, webhookOwnerPermissions } from '../permissions.ts'
 import type { WebhookInput } from '../validate-webhook.ts'
-import { expectReply, stateOf, WebhookError, webhookProblem } from './problems.ts'
-import { generateSecret, putWebhook } from './put-webhook.ts'
+import { stateOf, WebhookError, webhookProblem } from './problems.ts'
+import { putWebhook, rotateSecret } from './put-webhook.ts'
 import { WEBHOOK_ROUTE_DOCS } from './route-docs.ts'
 import type { WebhookFacade } from './webhook-facade.ts'
 import { webhookJson } from './webhook-json.ts'
@@ -51,7 +50,9 @@ const listWebhooks = defineListRoute('/v1/webhooks', {
     ['failing'],
     'Return only webhooks whose latest request failed, or that the broker has stopped. Omits those that a user has paused.',
   ),
-  read: (webhooks: WebhookFacade, page, request, only) => webhooks.list(page, request, only),
+  filters: { tenant: { ...TENANT_SCHEMA, description: 'Return only the webhooks of this tenant.' } },
+  read: (webhooks: WebhookFacade, page, request, only) =>
+    webhooks.list(page, request, { only, tenant: request.query['tenant'] as string | undefined }),
   nameOf: ({ webhook }) => webhook.id,
   toJson: (state, webhooks) => webhookJson(state, webhooks, { isListItem: true }),
 })
@@ -132,18 +133,8 @@ const rotateWebhookSecret = defineRoute('POST', '/v1/webhooks/:id/rotate', {
   isBodyOptional: true,
   responseSchemas: { 200: WEBHOOK_SCHEMA },
   async handle(request, webhooks: WebhookFacade) {
-    const { secret: providedSecret, grace_ms: graceMs } = request.body
-    const { id } = request.parameters
-    const { webhook } = stateOf(await webhooks.get(id))
-    if (providedSecret === REDACTED)
-      return webhookProblem('bad-request', `the new signing secret cannot be the placeholder ${REDACTED}`)
-    const secret = providedSecret ?? generateSecret(webhooks.components.environment)
-    const error = validateSigningSecret(secret, webhook.definition.mode ?? 'standard')
-    if (error !== null) return webhookProblem('bad-request', error)
-    webhooks.requireSecretsKey()
-    const { cipher } = webhooks
-    const command = { kind: 'rotate', id, secret: cipher.encryptSecret(id, secret), graceMs } as const
-    const reply = expectReply(await webhooks.submit(command, request), 'webhook')
+    const { webhook } = stateOf(await webhooks.get(request.parameters.id))
+    const reply = await rotateSecret(webhooks, webhook, request.body, request)
     return jsonResponse(200, webhookJson(reply.state, webhooks, { secret: reply.secret }))
   },
 })

@@ -1,7 +1,7 @@
 import type { OutboundRequest } from '../../../base/http-sender.ts'
 import { contentBytes, headerText } from '../../../protocol/record-fields.ts'
 import { LOGGED_RESPONSE_BYTES_MAX, WEBHOOK_DEFAULTS } from '../definition.ts'
-import { eventTypeOf } from '../filter/parsed-record.ts'
+import { eventTypeHeaderOf, eventTypeOf } from '../filter/parsed-record.ts'
 import type { Webhook } from '../state/commands.ts'
 import {
   binaryCloudEvent,
@@ -133,9 +133,7 @@ function addMetadataHeaders(
 ): void {
   const encodedKey = encodeHeaderIfShort(key)
   if (encodedKey !== null) headers['webhook-key'] = encodedKey
-  const type = encodeHeaderIfShort(
-    headerText(recordHeaders, 'event-type') || headerText(recordHeaders, 'ce_type'),
-  )
+  const type = encodeHeaderIfShort(eventTypeHeaderOf(recordHeaders))
   if (type !== null) headers['webhook-event-type'] = type
   if (value === null) headers['webhook-tombstone'] = 'true'
 }
@@ -173,6 +171,7 @@ export class WebhookSigner {
       ...buildWebhookRequest(definition, this.#secrets, message, nowMs, id),
       timeoutMs,
       responseBytesMax: LOGGED_RESPONSE_BYTES_MAX,
+      isForTenant: definition.tenant !== undefined,
       ...(tls === undefined ? {} : { identity: tls }),
     }
   }

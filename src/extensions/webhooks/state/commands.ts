@@ -42,7 +42,41 @@ export interface Webhook {
   readonly pause: WebhookPause | null
   /** When the current streak of failed requests began, or null if the last request did not fail. */
   readonly failingSinceMs: number | null
+  /** Whether the webhook was reported as failing or disabled, and has not delivered a record since. */
+  readonly isReportedFailing?: boolean
 }
+
+/** An event about a webhook, for its status topic. `data` holds the fields that are specific to the type. */
+export interface StatusEvent {
+  readonly id: string
+  readonly instance: string | undefined
+  readonly type: 'endpoint.failing' | 'endpoint.recovered' | 'endpoint.disabled' | 'message.dead_lettered'
+  readonly data: object
+}
+
+/** A grant that lets one tenant manage its webhooks in the portal for a limited time. */
+export interface PortalLink {
+  /** A hash of the link's token. The token itself is not stored. */
+  readonly id: string
+  /** The settings of the webhooks that the tenant creates. The link shows only webhooks on these topics. */
+  readonly template: Omit<WebhookDefinition, 'url' | 'tenant'> & { readonly tenant: string }
+  /** The event types that the portal offers. */
+  readonly eventTypes: readonly string[]
+  /** The user who created the link. The link works only while this user could save `template`. */
+  readonly owner?: Owner | undefined
+  readonly createdMs: number
+  readonly expiresMs: number
+}
+
+/** A command on portal links. It goes to the partition that the tenant's name selects. */
+export type PortalLinkCommand =
+  | {
+      readonly kind: 'create-link'
+      readonly link: Omit<PortalLink, 'createdMs' | 'expiresMs'>
+      readonly ttlMs: number
+    }
+  /** Revokes one link of a tenant, or all if `linkId` is absent. */
+  | { readonly kind: 'revoke-links'; readonly tenant: string; readonly linkId?: string | undefined }
 
 /** The offset at which a webhook starts reading a partition. */
 export interface WebhookStartOffset {
@@ -77,9 +111,11 @@ export interface ProgressCommand {
   /** The records to write to the webhook attempts topic. */
   readonly historyRecords: readonly EffectRecord[]
   readonly deadLetters: readonly DeadLetter[]
+  readonly statusEvents: readonly StatusEvent[]
 }
 
-export type WebhookCommand =
+/** A client's command on one webhook. With `asTenant`, it comes from the portal and fails for other webhooks. */
+export type WebhookChange = { readonly asTenant?: string } & (
   | {
       readonly kind: 'put'
       readonly id: string
@@ -97,7 +133,9 @@ export type WebhookCommand =
   | { readonly kind: 'pause' | 'resume'; readonly id: string }
   | { readonly kind: 'rotate'; readonly id: string; readonly secret: string; readonly graceMs: number }
   | { readonly kind: 'replay'; readonly id: string; readonly replays: readonly PartitionReplay[] }
-  | ProgressCommand
+)
+
+export type WebhookCommand = WebhookChange | PortalLinkCommand | ProgressCommand
 
 /**
  * The offset up to which a partition has been read for all caught-up webhooks (those whose cursors are not
@@ -117,15 +155,26 @@ export type WebhookEvent =
    * reports this itself, so it is not notified.
    */
   | { readonly kind: 'failing'; readonly id: string; readonly sinceMs: number | null }
+  | { readonly kind: 'reported'; readonly id: string; readonly isFailing: boolean }
   | { readonly kind: 'cursor-updated'; readonly update: CursorUpdate }
   | { readonly kind: 'cursor-dropped'; readonly id: string; readonly cursor: string }
   | { readonly kind: 'shared-offset'; readonly sharedOffset: SharedOffset }
   | { readonly kind: 'source-removed'; readonly source: PartitionId }
   | { readonly kind: 'deleted'; readonly id: string }
+  | { readonly kind: 'link'; readonly link: PortalLink }
+  | { readonly kind: 'link-removed'; readonly id: string }
 
 export type WebhookQuery =
   | { readonly kind: 'show'; readonly id: string }
-  | { readonly kind: 'list'; readonly page: PageRequest; readonly only?: 'failing' }
+  | ({ readonly kind: 'list'; readonly page: PageRequest } & WebhookSubset)
+  /** Returns the valid links of a tenant, or only the one with `linkId`. */
+  | { readonly kind: 'links'; readonly tenant: string; readonly linkId?: string | undefined }
+
+/** Narrows a list of webhooks. */
+export interface WebhookSubset {
+  readonly only?: 'failing' | undefined
+  readonly tenant?: string | undefined
+}
 
 /** A webhook's committed read position in a partition. */
 interface PartitionPosition extends SharedOffset {
@@ -175,9 +224,13 @@ export type WebhookReply =
   /** The webhook command was rejected because it would exceed the memory limit that `limit` names. */
   | { readonly kind: 'too-many'; readonly limit: string }
   | { readonly kind: 'too-many-replays' }
+  | { readonly kind: 'too-many-for-tenant' }
+  | { readonly kind: 'tenant-changed' }
+  /** The links that were found, created or revoked. */
+  | { readonly kind: 'links'; readonly links: readonly PortalLink[] }
   /** The replay was accepted, and covers `offsetCount` offsets. */
   | { readonly kind: 'replayed'; readonly offsetCount: number }
   /** The batch of webhook delivery results was applied. */
-  | { readonly kind: 'accepted' }
+  | { readonly kind: 'accepted'; readonly droppedEventCount: number }
   /** The batch of webhook delivery results was rejected because these target topics do not exist. */
   | { readonly kind: 'missing-topics'; readonly topics: readonly string[] }

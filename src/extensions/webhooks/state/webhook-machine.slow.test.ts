@@ -25,6 +25,7 @@ const EMPTY_PROGRESS: ProgressCommand = {
   failing: [],
   historyRecords: [],
   deadLetters: [],
+  statusEvents: [],
 }
 const DEAD_LETTER_PARTITION = { topicId: 'topic of letters' as Uuid, partition: 0 }
 
@@ -189,7 +190,10 @@ describe('delivery progress', () => {
     })
     expect(fixture.state('a').webhook.failingSinceMs).toBeNull()
     fixture.hasTopics = true
-    expect(fixture.commitProgress({ failing, deadLetters: [deadLetter] })).toEqual({ kind: 'accepted' })
+    expect(fixture.commitProgress({ failing, deadLetters: [deadLetter] })).toEqual({
+      kind: 'accepted',
+      droppedEventCount: 0,
+    })
     expect(fixture.effects).toEqual([{ target: DEAD_LETTER_PARTITION, records: [deadLetter.record] }])
   })
 

@@ -26,14 +26,17 @@ import {
 import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../attempts-topic.ts'
 import { deadLetterOrigin, webhookDeadLetterTopic } from '../dead-letter-topic.ts'
-import { subscribedTopics } from '../definition.ts'
+import { subscribedTopics, TENANT_WEBHOOKS_MAX } from '../definition.ts'
 import { webhookDenialReason } from '../permissions.ts'
+import { isStatusEventOf, statusEffect, statusTopicOf } from '../status-events.ts'
 import { disabledRecord } from '../worker/attempt-record.ts'
 import type {
   PartitionReplay,
   ProgressCommand,
   SigningSecret,
+  StatusEvent,
   Webhook,
+  WebhookChange,
   WebhookCommand,
   WebhookEvent,
   WebhookQuery,
@@ -61,6 +64,9 @@ const SECRETS_MAX = 5
 
 /** The maximum number of partition replays in progress per webhook. */
 const REPLAYS_MAX = 1_000
+/** A tenant's replays and webhooks up to these sizes need no spare memory. */
+const SMALL_REPLAY_RECORDS_MAX = 100
+const SMALL_TENANT_BYTES_MAX = 16_000
 
 /**
  * The state machine that stores one partition's webhooks and their delivery positions. `WebhookWorker` sends
@@ -80,6 +86,8 @@ export class WebhookMachine
 
   decide(command: WebhookCommand, requestId: number, context: ServiceContext): Decision {
     if (command.kind === 'progress') return this.#commitProgress(command, requestId, context)
+    if (command.kind === 'create-link' || command.kind === 'revoke-links')
+      return this.store.links.decide(command, requestId, context)
     const { replies = [], ...decision } = this.#decide(command, requestId, context)
     return {
       ...decision,
@@ -87,17 +95,24 @@ export class WebhookMachine
     }
   }
 
-  #decide(
-    command: Exclude<WebhookCommand, ProgressCommand>,
-    requestId: number,
-    context: ServiceContext,
-  ): Decision {
+  #decide(command: WebhookChange, requestId: number, context: ServiceContext): Decision {
     const stored = this.store.get(command.id)
+    const tenant = stored?.webhook.definition.tenant
+    if (stored !== undefined && command.asTenant !== undefined && command.asTenant !== tenant)
+      return replyWith(requestId, { kind: 'unknown' })
     if ('condition' in command && command.condition !== undefined) {
       const error = validateVersionCondition(command.condition, stored?.webhook.version ?? null)
       if (error !== null) return replyWith(requestId, { kind: 'version-conflict', error })
     }
-    if (command.kind === 'put') return this.#put(command, stored, requestId, context)
+    if (command.kind === 'put') {
+      // Another tenant must not inherit the pending deliveries and the history.
+      if (stored !== undefined && command.definition.tenant !== tenant)
+        return replyWith(requestId, { kind: 'tenant-changed' })
+      const rejection = this.#tenantRejection(command, stored)
+      return rejection === null
+        ? this.#put(command, stored, requestId, context)
+        : replyWith(requestId, rejection)
+    }
     if (stored === undefined) return replyWith(requestId, { kind: 'unknown' })
     const { id } = command
     switch (command.kind) {
@@ -116,21 +131,47 @@ export class WebhookMachine
         const secrets = rotateSecrets(stored.webhook.secrets, command.secret, context.wallMs, command.graceMs)
         return this.#update(stored.webhook, { secrets }, requestId, context, [], command.secret)
       }
-      case 'replay': {
-        if (stored.replays.size + command.replays.length > REPLAYS_MAX)
-          return replyWith(requestId, { kind: 'too-many-replays' })
-        const listedCount = sumBy(command.replays, ({ offsets }) => offsets.length)
-        const bytes = CURSOR_BYTES * command.replays.length + UNFINISHED_DELIVERY_BYTES * listedCount
-        const limit = this.store.memoryOf(stored.webhook).rejection(bytes)
-        if (limit !== null) return replyWith(requestId, { kind: 'too-many', limit })
-        const updates = command.replays.map((replay) => replayCursorUpdate(id, replay, context.uniqueId()))
-        const events = updates.map((update): WebhookEvent => ({ kind: 'cursor-updated', update }))
-        // An empty `changed` event makes the worker pick up the new cursors.
-        events.push({ kind: 'changed', id, change: {} })
-        const offsetCount = listedCount + sumBy(command.replays, (item) => item.endOffset - item.startOffset)
-        return replyWith(requestId, { kind: 'replayed', offsetCount }, events)
-      }
+      case 'replay':
+        return this.#replay(command, stored, requestId, context)
     }
+  }
+
+  /** Limits the number and size of the webhooks that a tenant saves in the portal. */
+  #tenantRejection(command: PutCommand, stored: StoredWebhook | undefined): WebhookReply | null {
+    if (command.asTenant === undefined) return null
+    const names = [...this.store.namesOf(command.asTenant)]
+    if (stored === undefined && names.length >= TENANT_WEBHOOKS_MAX) return { kind: 'too-many-for-tenant' }
+    const addedBytes = webhookBytes(command) - (stored?.byteLength ?? 0)
+    const bytes = addedBytes + sumBy(names, (name) => this.store.get(name)!.byteLength)
+    const fits =
+      addedBytes <= 0 || bytes <= SMALL_TENANT_BYTES_MAX || this.store.hasSpareMemory(command, bytes)
+    return fits ? null : { kind: 'too-many', limit: 'the tenant has used its share of the memory' }
+  }
+
+  #replay(
+    { id, replays, asTenant }: Extract<WebhookChange, { kind: 'replay' }>,
+    stored: StoredWebhook,
+    requestId: number,
+    context: ServiceContext,
+  ): Decision {
+    const listedCount = sumBy(replays, ({ offsets }) => offsets.length)
+    const bytes = CURSOR_BYTES * replays.length + UNFINISHED_DELIVERY_BYTES * listedCount
+    const isSmall = stored.replays.size === 0 && listedCount <= SMALL_REPLAY_RECORDS_MAX
+    if (
+      stored.replays.size + replays.length > REPLAYS_MAX ||
+      (asTenant !== undefined &&
+        !isSmall &&
+        !this.store.hasSpareMemory(stored.webhook, stored.cursorBytes + bytes))
+    )
+      return replyWith(requestId, { kind: 'too-many-replays' })
+    const limit = this.store.memoryOf(stored.webhook).rejection(bytes)
+    if (limit !== null) return replyWith(requestId, { kind: 'too-many', limit })
+    const updates = replays.map((replay) => replayCursorUpdate(id, replay, context.uniqueId()))
+    const events = updates.map((update): WebhookEvent => ({ kind: 'cursor-updated', update }))
+    // An empty `changed` event makes the worker pick up the new cursors.
+    events.push({ kind: 'changed', id, change: {} })
+    const offsetCount = listedCount + sumBy(replays, (item) => item.endOffset - item.startOffset)
+    return replyWith(requestId, { kind: 'replayed', offsetCount }, events)
   }
 
   apply(event: WebhookEvent): void {
@@ -142,6 +183,8 @@ export class WebhookMachine
   }
 
   query(query: WebhookQuery, context: ServiceContext): WebhookReply {
+    if (query.kind === 'links')
+      return { kind: 'links', links: this.store.links.find(query.tenant, query.linkId, context) }
     return withDenials(this.#query(query), context)
   }
 
@@ -158,7 +201,7 @@ export class WebhookMachine
     return failingSinceMs !== null || this.store.denied.has(id) || this.store.undecryptable.has(id)
   }
 
-  #query(query: WebhookQuery): WebhookReply {
+  #query(query: Exclude<WebhookQuery, { kind: 'links' }>): WebhookReply {
     if (query.kind === 'show') {
       const stored = this.store.get(query.id)
       return stored === undefined
@@ -166,8 +209,11 @@ export class WebhookMachine
         : { kind: 'webhook', state: this.#stateOf(stored.webhook) }
     }
     const names = new PageCollector(query.page)
-    for (const [id, { webhook }] of this.store.entries())
-      if (query.only === undefined || this.#isFailing(webhook)) names.add(id)
+    const consider = ({ webhook }: StoredWebhook): void => {
+      if (query.only === undefined || this.#isFailing(webhook)) names.add(webhook.id)
+    }
+    if (query.tenant === undefined) for (const [, stored] of this.store.entries()) consider(stored)
+    else for (const id of this.store.namesOf(query.tenant)) consider(this.store.get(id)!)
     const states: WebhookState[] = []
     let byteLength = 0
     for (const id of names.sortedNames()) {
@@ -188,18 +234,25 @@ export class WebhookMachine
   }
 
   /**
-   * Sends a dead letter whose topic was deleted to the topic that has the name now, which is created if
-   * necessary.
+   * Sends a dead letter or status event whose topic is missing to the topic that has the name now, which is
+   * created if necessary.
    */
   undeliverable({ target, records }: Effect, context: ServiceContext): Decision {
     const record = records[0]!
     const origin = deadLetterOrigin(record)
-    const stored = origin === null ? undefined : this.store.get(origin.id)
-    if (origin === null || stored === undefined) return NO_CHANGE
-    const { definition, owner } = stored.webhook
+    const webhook = this.store.get(origin?.id ?? String(record.key))?.webhook
+    if (webhook === undefined) return NO_CHANGE
+    const { definition, owner } = webhook
     // The webhook may have a new owner, who is authorized only for its current topics.
-    if (!subscribedTopics(definition).includes(origin.topic)) return NO_CHANGE
-    const topic = webhookDeadLetterTopic(definition, origin.topic)
+    if (
+      origin === null
+        ? !isStatusEventOf(webhook, record)
+        : !subscribedTopics(definition).includes(origin.topic)
+    )
+      return NO_CHANGE
+    const topic =
+      origin === null ? statusTopicOf(definition) : webhookDeadLetterTopic(definition, origin.topic)
+    if (topic === null) return NO_CHANGE
     const effect = routeDeadLetter({ topic, record, origin: target, owner }, context)
     return typeof effect === 'string'
       ? { events: [], missingTopic: { name: topic, actor: owner } }
@@ -326,7 +379,39 @@ export class WebhookMachine
         return { kind: 'changed', id, change: { pause: { reason, atMs: context.wallMs }, version } }
       }),
     ]
-    return { events, effects, replies: [{ requestId, reply: { kind: 'accepted' } }] }
+    const disabled = pauses.map(({ id, reason }): StatusEvent => {
+      const { instance } = this.store.get(id)!.webhook
+      return { id, instance, type: 'endpoint.disabled', data: { reason } }
+    })
+    const status = this.#reportStatus([...progress.statusEvents, ...disabled], context)
+    return {
+      events: [...events, ...status.events],
+      effects: [...effects, ...status.effects],
+      replies: [{ requestId, reply: { kind: 'accepted', droppedEventCount: status.droppedCount } }],
+    }
+  }
+
+  /**
+   * Converts status events to records. `endpoint.failing` and `endpoint.recovered` are written only if they change
+   * the stored flag, so they alternate, also across failovers.
+   */
+  #reportStatus(statusEvents: readonly StatusEvent[], context: ServiceContext) {
+    const flags = new Map<string, boolean>()
+    const effects: Effect[] = []
+    let droppedCount = 0
+    for (const event of statusEvents) {
+      const { id, instance, type } = event
+      const webhook = this.store.get(id)?.webhook
+      if (webhook === undefined || webhook.instance !== instance) continue
+      const wasFailing = flags.get(id) ?? webhook.isReportedFailing === true
+      if (type === (wasFailing ? 'endpoint.failing' : 'endpoint.recovered')) continue
+      if (type !== 'message.dead_lettered') flags.set(id, type !== 'endpoint.recovered')
+      const effect = statusEffect(webhook, event, context)
+      if (effect === 'blocked') droppedCount++
+      else if (effect !== null) effects.push(effect)
+    }
+    const events = Array.from(flags, ([id, isFailing]): WebhookEvent => ({ kind: 'reported', id, isFailing }))
+    return { events, effects, droppedCount }
   }
 }
 
@@ -399,6 +484,9 @@ function webhookMetricSamples(metric: string, store: WebhookStore): readonly Ser
   if (metric === 'millrace_webhook_attempts_total')
     return Object.entries(states).map(([state, value]) => ({ labels: { state }, value }))
   if (metric === 'millrace_webhook_missed_total') return [{ labels: {}, value: missed }]
+  if (metric === 'millrace_webhook_dropped_status_events_total')
+    return [{ labels: {}, value: store.droppedEventCount }]
+  if (metric === 'millrace_webhook_portal_links') return [{ labels: {}, value: store.links.size }]
   const statuses = { active: 0, paused: 0, disabled: 0 }
   const sums = { failing: 0, in_flight_requests: 0, pending_records: 0, open_circuit_breakers: 0 }
   for (const [id, { webhook }] of store.entries()) {

@@ -1,4 +1,5 @@
 import { textBytes } from '../../../base/byte-account.ts'
+import { getOrCreate } from '../../../base/collections.ts'
 import type { MemoryAccount } from '../../../base/memory-pool.ts'
 import { type PartitionMemory, unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import { partitionKey } from '../../../state-machine/service/outbox/outbox.ts'
@@ -13,6 +14,7 @@ import {
   firstOffsetNeededBy,
   isCursorFinished,
 } from './delivery-cursor.ts'
+import { PortalLinks } from './portal-links.ts'
 
 /** A webhook and its delivery cursors. Each cursor is named after its partition or its replay. */
 export interface StoredWebhook {
@@ -34,6 +36,8 @@ export const CURSOR_BYTES = 1_000
 export const UNFINISHED_DELIVERY_BYTES = 300
 /** This many of a webhook's unfinished deliveries may use the reserve, so that a few retries do not stop it. */
 const RESERVED_DELIVERIES_MAX = 100
+/** The part of an owner's memory that optional state leaves free. See `WebhookStore.hasSpareMemory`. */
+const FREE_SHARE_MIN = 1 / 4
 
 /** Returns the estimated memory use of a webhook, excluding its cursors. */
 export function webhookBytes({ definition, owner }: Pick<Webhook, 'definition' | 'owner'>): number {
@@ -51,6 +55,9 @@ function cursorBytesOf(cursor: DeliveryCursor | undefined): number {
 export class WebhookStore {
   readonly #webhooks = new StateMap<string, StoredWebhook>()
   readonly #sharedOffsets = new StateMap<string, SharedOffset>()
+  /** The names of each tenant's webhooks. */
+  readonly #tenants = new Map<string, Set<string>>()
+  readonly links: PortalLinks
   readonly memory: PartitionMemory
   /** Called when a webhook is created, changed or deleted. Set by the worker. */
   onChange: (id: string) => void = () => {}
@@ -59,6 +66,8 @@ export class WebhookStore {
    * (`missed`).
    */
   readonly counts = { delivered: 0, failed: 0, throttled: 0, gone: 0, dead: 0, missed: 0 }
+  /** The number of status events that were dropped. Updated by the worker. */
+  droppedEventCount = 0
   /** Set by the worker: the webhooks that it has paused because their owner lacks a permission. */
   readonly denied = new Set<string>()
   /** Set by the worker: the webhooks that it has paused because it cannot decrypt their secrets. */
@@ -70,6 +79,7 @@ export class WebhookStore {
 
   constructor(memory = unlimitedMemory()) {
     this.memory = memory
+    this.links = new PortalLinks(memory.state)
   }
 
   get(id: string): StoredWebhook | undefined {
@@ -78,6 +88,11 @@ export class WebhookStore {
 
   entries(): IterableIterator<[string, StoredWebhook]> {
     return this.#webhooks.entries()
+  }
+
+  /** Returns the names of a tenant's webhooks in this partition. */
+  namesOf(tenant: string): ReadonlySet<string> {
+    return this.#tenants.get(tenant) ?? new Set()
   }
 
   /**
@@ -98,6 +113,9 @@ export class WebhookStore {
       case 'webhook': {
         const { webhook } = event
         this.#releaseMemory(webhook.id)
+        this.#removeFromTenant(webhook.id)
+        const { tenant } = webhook.definition
+        if (tenant !== undefined) getOrCreate(this.#tenants, tenant, () => new Set()).add(webhook.id)
         const byteLength = webhookBytes(webhook)
         this.#charge(webhook, byteLength)
         const stored = { webhook, byteLength, cursorBytes: 0, cursors: new Map(), replays: new Set<string>() }
@@ -120,11 +138,30 @@ export class WebhookStore {
         if (stored !== undefined) stored.webhook = { ...stored.webhook, failingSinceMs: event.sinceMs }
         return
       }
+      case 'reported': {
+        const stored = this.#webhooks.get(event.id)
+        if (stored !== undefined) stored.webhook = { ...stored.webhook, isReportedFailing: event.isFailing }
+        return
+      }
       case 'deleted':
         this.#releaseMemory(event.id)
+        this.#removeFromTenant(event.id)
         this.#webhooks.delete(event.id)
         this.onChange(event.id)
         return
+      case 'link':
+        this.links.add(event.link)
+        return
+      case 'link-removed':
+        this.links.remove(event.id)
+        return
+      default:
+        this.#applyPosition(event)
+    }
+  }
+
+  #applyPosition(event: WebhookEvent): void {
+    switch (event.kind) {
       case 'cursor-updated': {
         const stored = this.#webhooks.get(event.update.id)
         if (stored !== undefined) this.#updateCursor(stored, event.update)
@@ -144,6 +181,14 @@ export class WebhookStore {
       case 'source-removed':
         this.#sharedOffsets.delete(partitionKey(event.source))
     }
+  }
+
+  #removeFromTenant(id: string): void {
+    const tenant = this.#webhooks.get(id)?.webhook.definition.tenant
+    if (tenant === undefined) return
+    const names = this.#tenants.get(tenant)!
+    names.delete(id)
+    if (names.size === 0) this.#tenants.delete(tenant)
   }
 
   #updateCursor(stored: StoredWebhook, update: CursorUpdate): void {
@@ -173,9 +218,23 @@ export class WebhookStore {
   /** Returns whether a webhook that has `count` unfinished deliveries has the memory for another. */
   canGrow(webhook: Webhook, count: number): boolean {
     const account = this.memoryOf(webhook)
-    return count < RESERVED_DELIVERIES_MAX
-      ? account.canGrow(UNFINISHED_DELIVERY_BYTES)
-      : account.rejection(UNFINISHED_DELIVERY_BYTES) === null
+    if (count < RESERVED_DELIVERIES_MAX) return account.canGrow(UNFINISHED_DELIVERY_BYTES)
+    if (
+      webhook.definition.tenant !== undefined &&
+      !this.hasSpareMemory(webhook, count * UNFINISHED_DELIVERY_BYTES)
+    )
+      return false
+    return account.rejection(UNFINISHED_DELIVERY_BYTES) === null
+  }
+
+  /**
+   * Returns whether a webhook or tenant may hold `bytes` of optional state, such as deliveries that could also wait in
+   * their topic. Each may take half of the owner's free memory above `FREE_SHARE_MIN`, so that any number of them
+   * leave memory for new webhooks.
+   */
+  hasSpareMemory({ owner }: Pick<Webhook, 'owner'>, bytes: number): boolean {
+    const { freeBytes, usedBytes } = this.memory.state.of(owner?.name)
+    return bytes < freeBytes - (freeBytes + usedBytes) * FREE_SHARE_MIN
   }
 
   #releaseMemory(id: string): void {
@@ -185,6 +244,7 @@ export class WebhookStore {
 
   /** Yields the events that rebuild this store. See `ServiceMachine.checkpoint`. */
   *checkpoint(): Generator<WebhookEvent, void, undefined> {
+    yield* this.links.checkpoint()
     for (const [, sharedOffset] of this.#sharedOffsets.checkpointEntries())
       yield { kind: 'shared-offset', sharedOffset }
     for (const [id, { webhook, cursors }] of this.#webhooks.checkpointEntries()) {

@@ -1,6 +1,7 @@
 import type { OutboundResponse, SendErrorCode } from '../../../base/http-sender.ts'
 import type { EffectRecord } from '../../../state-machine/service/service-machine.ts'
 import type { Webhook, WebhookPauseReason } from '../state/commands.ts'
+import { INSTANCE_HEADER } from '../status-events.ts'
 import type { PartitionProgress, WebhookDelivery } from './partition-progress.ts'
 
 /**
@@ -25,6 +26,8 @@ export type AttemptOutcome = OutboundResponse | { readonly error: SendErrorCode 
 /** An attempt to deliver a message. */
 export interface DeliveryAttempt {
   readonly messageId: string
+  /** The event type in the record's headers, if any. */
+  readonly eventType?: string | undefined
   /** The attempt number, starting at 1. */
   readonly number: number
   readonly state: AttemptState
@@ -41,6 +44,7 @@ export function attemptRecord({ progress, offset }: WebhookDelivery, attempt: De
   const { outcome, atMs, durationMs, nextMs } = attempt
   return historyRecord(progress.dispatcher.webhook, 'attempt', {
     message: attempt.messageId,
+    event_type: attempt.eventType,
     topic: progress.topic,
     partition: progress.source.partition,
     offset,
@@ -76,11 +80,13 @@ export function disabledRecord(webhook: Webhook, reason: WebhookPauseReason, atM
   return historyRecord(webhook, 'disabled', { reason, at: new Date(atMs).toISOString() })
 }
 
-/** The header that holds `Webhook.instance` in the records of the attempts topic. */
-export const INSTANCE_HEADER = 'webhook-instance'
-
-function historyRecord({ id, instance }: Webhook, type: string, fields: object): EffectRecord {
-  const value = { type, webhook: id, ...fields }
+function historyRecord({ id, instance, definition }: Webhook, type: string, fields: object): EffectRecord {
+  const value = { type, webhook: id, tenant: definition.tenant, ...fields }
   const headers = instance === undefined ? [] : [{ key: INSTANCE_HEADER, value: Buffer.from(instance) }]
   return { key: Buffer.from(id), value: Buffer.from(JSON.stringify(value)), headers }
+}
+
+/** Returns the fields that describe a failure in a status event. */
+export function failureFields(outcome: AttemptOutcome): object {
+  return 'error' in outcome ? { error: outcome.error } : { status: outcome.status }
 }

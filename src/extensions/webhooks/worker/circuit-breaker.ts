@@ -19,7 +19,7 @@ export const CIRCUIT_BREAKER_SCHEMA = exactObject('WebhookBreaker', {
       { minimum: 1, maximum: 1_000 },
     ),
     open_ms: integer(
-      "How long the webhook's circuit breaker stays open before a probe request, in milliseconds. The time doubles after each failed probe, up to ten times this value. Default: 30 seconds.",
+      "How long the webhook's circuit breaker stays open before a probe request, in milliseconds. The time doubles after each failed probe, up to ten times this value. A new record is tried sooner, unless the connection failed. Default: 30 seconds.",
       { minimum: 100, maximum: HOUR_MS },
     ),
   },
@@ -48,6 +48,8 @@ export type FailureEvidence = 'strong' | 'weak' | 'none'
 
 /** The longest time that the circuit breaker stays open, as a multiple of `open_ms`. */
 const OPEN_DURATION_FACTOR_MAX = 10
+/** The shortest time between two early probes. */
+const EARLY_PROBE_MS_MIN = 1_000
 
 /**
  * Stops requests to a failing receiver. The breaker opens when the failure ratio is reached, or after
@@ -72,6 +74,10 @@ export class CircuitBreaker {
   #generation = 0
   #currentOpenMs: number
   #probeAtMs = 0
+  /** When the breaker last opened after being closed, and when it last opened for any reason. */
+  #openedMs = 0
+  #reopenedMs = 0
+  #isProbeEarly = false
   #concurrencyLimit = Number.POSITIVE_INFINITY
 
   constructor(settings: CircuitBreakerSettings) {
@@ -111,6 +117,26 @@ export class CircuitBreaker {
     return this.#state === 'open' ? this.#probeAtMs : Number.POSITIVE_INFINITY
   }
 
+  /**
+   * Shortens the wait of an open breaker, because a record that may succeed is available. The probe follows the last
+   * failure by as long as the breaker had been open then, but by at least a second and at most `open_ms`.
+   */
+  probeEarly(): void {
+    const waitMs = Math.min(this.#openMs, Math.max(EARLY_PROBE_MS_MIN, this.#reopenedMs - this.#openedMs))
+    this.#shortenWait(waitMs)
+  }
+
+  /** Ends the wait of an open breaker, because a user has requested deliveries. */
+  probeNow(): void {
+    this.#shortenWait(EARLY_PROBE_MS_MIN)
+  }
+
+  #shortenWait(waitMs: number): void {
+    if (this.#state !== 'open' || this.#reopenedMs + waitMs >= this.#probeAtMs) return
+    this.#probeAtMs = this.#reopenedMs + waitMs
+    this.#isProbeEarly = true
+  }
+
   /** Records the start of a request. Call it only if `availablePermits` is positive. */
   acquire(): BreakerPermit {
     assert(
@@ -142,8 +168,8 @@ export class CircuitBreaker {
   }
 
   /**
-   * Records a failed request. A failed probe reopens the breaker, and doubles the wait unless its evidence is
-   * `none`.
+   * Records a failed request. A failed probe reopens the breaker, and doubles the wait unless it was early or its
+   * evidence is `none`.
    */
   recordFailure(
     { generation }: BreakerPermit,
@@ -156,9 +182,12 @@ export class CircuitBreaker {
       if (evidence === 'strong') this.#recordOutcome(1)
       else this.#consecutiveFailures++
       if (!this.#isFailing()) return null
-    } else if (evidence !== 'none')
+      this.#openedMs = nowMs
+    } else if (evidence !== 'none' && !this.#isProbeEarly)
       this.#currentOpenMs = Math.min(2 * this.#currentOpenMs, OPEN_DURATION_FACTOR_MAX * this.#openMs)
     this.#transitionTo('open')
+    this.#reopenedMs = nowMs
+    this.#isProbeEarly = false
     this.#probeAtMs = nowMs + this.#currentOpenMs
     return 'opened'
   }

@@ -28,6 +28,10 @@ export interface WebhookDelivery {
   orderingKey: string | null
   /** The record, or null if it must be reloaded from its partition before it is sent. */
   record: SourceRecord | null
+  /** Whether a newer record was delivered while this one waited behind the circuit breaker. See `ReadyQueue`. */
+  isSuspect: boolean
+  /** Whether a replay, or the delivery that this one replays, has succeeded, so that no retry is needed. */
+  isSuperseded: boolean
   /** The user that is charged for `record`. The webhook's owner can change meanwhile. */
   chargedUser?: string
 }
@@ -48,6 +52,8 @@ export function createDelivery(
     dueMonotonicMs: 0,
     orderingKey,
     record: null,
+    isSuspect: false,
+    isSuperseded: false,
   }
 }
 

@@ -5,10 +5,22 @@ import type { EffectRecord, PartitionId } from '../../../state-machine/service/s
 import type { WorkerContext } from '../../../state-machine/service/service-worker.ts'
 import { webhookDeadLetterTopic } from '../dead-letter-topic.ts'
 import { subscribedTopics } from '../definition.ts'
-import type { Webhook, WebhookCommand, WebhookPauseReason, WebhookReply } from '../state/commands.ts'
+import type {
+  StatusEvent,
+  Webhook,
+  WebhookCommand,
+  WebhookPauseReason,
+  WebhookReply,
+} from '../state/commands.ts'
 import type { CursorUpdate } from '../state/delivery-cursor.ts'
 import type { WebhookStore } from '../state/webhook-store.ts'
-import { attemptRecord, breakerRecord, type DeliveryAttempt, missedRecord } from './attempt-record.ts'
+import {
+  attemptRecord,
+  breakerRecord,
+  type DeliveryAttempt,
+  failureFields,
+  missedRecord,
+} from './attempt-record.ts'
 import { webhookDeadLetter } from './dead-letter.ts'
 import type { PartitionProgress, WebhookDelivery } from './partition-progress.ts'
 import type { PartitionScanManager } from './partition-scan.ts'
@@ -32,6 +44,7 @@ interface PendingDeadLetter {
    * the record may be sent again.
    */
   readonly historyRecord: EffectRecord
+  readonly statusEvent: StatusEvent
   readonly byteLength: number
   /** Marks the delivery as finished. Called once, when the dead letter is first included in a command. */
   onSubmitted: () => void
@@ -41,6 +54,7 @@ interface PendingDeadLetter {
 interface PendingChanges {
   readonly historyRecords: EffectRecord[]
   readonly deadLetters: PendingDeadLetter[]
+  readonly statusEvents: StatusEvent[]
   readonly pauses: Map<string, WebhookPauseReason>
   readonly failing: Map<string, number | null>
   readonly droppedCursors: { readonly id: string; readonly cursor: string }[]
@@ -68,6 +82,7 @@ const CURSOR_UPDATES_BYTES_MAX = 2 * 1024 * 1024
  */
 const DEAD_LETTER_BYTES_MAX = 6 * 1024 * 1024
 const DROPPED_CURSORS_MAX = 5_000
+const STATUS_EVENTS_MAX = 500
 /**
  * An upper estimate of the encoded size of a cursor update, excluding the webhook name and the deliveries.
  */
@@ -143,6 +158,12 @@ export class ProgressCommitter {
     this.#pendingHistoryBytes += record.value!.length
   }
 
+  /** Queues an event for a webhook's status topic. */
+  reportStatus({ id, instance }: Webhook, type: StatusEvent['type'], data: object = {}): void {
+    this.#pending.statusEvents.push({ id, instance, type, data })
+    this.#scheduleCommit()
+  }
+
   disableWebhook(id: string, reason: WebhookPauseReason): void {
     this.#pending.pauses.set(id, reason)
     this.#scheduleCommit()
@@ -189,7 +210,11 @@ export class ProgressCommitter {
     const { id, webhook } = progress.dispatcher
     const record = webhookDeadLetter(delivery.record!, id, attempt.outcome, this.#dependencies.keyring)
     const historyRecord = attemptRecord(delivery, attempt)
-    const byteLength = decodedBytes(record) + contentBytes(historyRecord)
+    // The status event is about as large as the history record.
+    const byteLength = decodedBytes(record) + 2 * contentBytes(historyRecord)
+    const { messageId: message, eventType, number, outcome } = attempt
+    const data = { message, event_type: eventType, attempts: number, ...failureFields(outcome) }
+    const statusEvent = { id, instance: webhook.instance, type: 'message.dead_lettered', data } as const
     this.#dependencies.store.counts.dead++
     // A webhook that no longer has the topic may belong to a user who cannot read it.
     if (
@@ -197,10 +222,18 @@ export class ProgressCommitter {
       !subscribedTopics(webhook.definition).includes(progress.topic)
     ) {
       this.#addHistoryRecord(historyRecord)
+      this.#pending.statusEvents.push(statusEvent)
       onSubmitted()
     } else {
       const deadLetter = addressDeadLetter(progress, record)
-      this.#pending.deadLetters.push({ progress, deadLetter, historyRecord, byteLength, onSubmitted })
+      this.#pending.deadLetters.push({
+        progress,
+        deadLetter,
+        historyRecord,
+        statusEvent,
+        byteLength,
+        onSubmitted,
+      })
     }
     this.#scheduleCommit()
   }
@@ -268,10 +301,12 @@ export class ProgressCommitter {
       failing: [...failing].map(([id, sinceMs]) => ({ id, sinceMs })),
       historyRecords: [...historyRecords, ...deadLetters.map((entry) => entry.historyRecord)],
       deadLetters: deadLetters.map(({ deadLetter }) => deadLetter),
+      statusEvents: [...batch.statusEvents, ...deadLetters.map((entry) => entry.statusEvent)],
     })
     const isAccepted = decided?.kind === 'accepted'
     for (const progress of partitions) progress.completeUpdate(isAccepted)
     if (isAccepted) {
+      this.#dependencies.store.droppedEventCount += decided.droppedEventCount
       if (dueScans !== null && isComplete) this.#sharedOffsetsCommittedMs = nowMs
       for (const [index, scan] of committedScans.entries())
         scan.committedOffset = sharedOffsets[index]!.offset
@@ -321,7 +356,8 @@ export class ProgressCommitter {
   get #hasMore(): boolean {
     const { historyRecords, deadLetters, pauses, failing, droppedCursors, removedSources } = this.#pending
     const queuedCount = historyRecords.length + droppedCursors.length + removedSources.length
-    const count = this.#dirty.size + pauses.size + failing.size + queuedCount
+    const count =
+      this.#dirty.size + pauses.size + failing.size + queuedCount + this.#pending.statusEvents.length
     if (count > 0 || deadLetters.length === 0) return count > 0
     const accepts = this.#createCapacityCheck()
     return deadLetters.some(({ deadLetter }) => accepts(deadLetter) === true && this.#canWrite(deadLetter))
@@ -332,7 +368,7 @@ export class ProgressCommitter {
    * capacity and is writable by their owner.
    */
   #takeBatch(): CommitBatch {
-    const { historyRecords, deadLetters, droppedCursors, ...rest } = this.#pending
+    const { historyRecords, deadLetters, droppedCursors, statusEvents, ...rest } = this.#pending
     const included: PendingDeadLetter[] = []
     const deferred: PendingDeadLetter[] = []
     const partitions = new Set<PartitionProgress>()
@@ -369,12 +405,14 @@ export class ProgressCommitter {
       ...emptyChanges(),
       historyRecords: historyRecords.slice(historyCount),
       deadLetters: deferred,
+      statusEvents: statusEvents.slice(STATUS_EVENTS_MAX),
       droppedCursors: droppedCursors.slice(DROPPED_CURSORS_MAX),
     }
     return {
       ...rest,
       historyRecords: historyRecords.slice(0, historyCount),
       deadLetters: included,
+      statusEvents: statusEvents.slice(0, STATUS_EVENTS_MAX),
       droppedCursors: droppedCursors.slice(0, DROPPED_CURSORS_MAX),
       // Cursors must not advance before the history records are committed. After a crash, an entry may be
       // duplicated but is never lost.
@@ -428,6 +466,7 @@ export class ProgressCommitter {
     this.#pending = {
       historyRecords: [...batch.historyRecords, ...newer.historyRecords],
       deadLetters: [...batch.deadLetters, ...newer.deadLetters],
+      statusEvents: [...batch.statusEvents, ...newer.statusEvents],
       pauses: new Map([...batch.pauses, ...newer.pauses]),
       failing: new Map([...batch.failing, ...newer.failing]),
       droppedCursors: [...batch.droppedCursors, ...newer.droppedCursors],
@@ -445,6 +484,7 @@ function emptyChanges(): PendingChanges {
   return {
     historyRecords: [],
     deadLetters: [],
+    statusEvents: [],
     pauses: new Map(),
     failing: new Map(),
     droppedCursors: [],

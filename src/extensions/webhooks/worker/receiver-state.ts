@@ -3,6 +3,7 @@ import { createMeter, type LimitDefinition, windowMsOf } from '../../../base/rat
 import { createEmptyRow, type Meter, type MeterRow } from '../../../base/rate/meter.ts'
 import { WEBHOOK_DEFAULTS, type WebhookDefinition } from '../definition.ts'
 import type { Webhook } from '../state/commands.ts'
+import { type AttemptOutcome, failureFields } from './attempt-record.ts'
 import {
   type BreakerPermit,
   type BreakerTransition,
@@ -14,7 +15,10 @@ import { type AttemptResult, type FailureCause, throttleBackoffMs } from './retr
 
 interface ReceiverDependencies {
   readonly environment: Environment
-  readonly committer: Pick<ProgressCommitter, 'recordBreakerChange' | 'setFailingSince' | 'disableWebhook'>
+  readonly committer: Pick<
+    ProgressCommitter,
+    'recordBreakerChange' | 'setFailingSince' | 'disableWebhook' | 'reportStatus'
+  >
 }
 
 /** A handle for a request in flight, to be passed to `recordOutcome`. */
@@ -33,6 +37,11 @@ interface RequestOutcome {
   readonly cause: FailureCause | null
   /** Whether the record has failed or been throttled before. */
   readonly isRetry: boolean
+  /** See `WebhookDelivery.isSuspect`. */
+  readonly isSuspect: boolean
+  /** Whether this was the record's last attempt. */
+  readonly isLast: boolean
+  readonly response: AttemptOutcome
   /** The delay in the response's Retry-After header, or null. */
   readonly requestedDelayMs: number | null
 }
@@ -43,6 +52,8 @@ interface RequestOutcome {
  */
 const THROTTLE_MS_MIN = 1_000
 const THROTTLE_MS_MAX = 60_000
+/** A webhook is reported as failing after this many failed requests in a row. */
+const REPORTED_FAILURES_MIN = 5
 
 /**
  * Tracks the health of a webhook's HTTP endpoint. Decides when the next request may start (circuit breaker,
@@ -68,6 +79,13 @@ export class ReceiverState {
   #isGone = false
   /** When the current failure streak began, or null if there is none. The value may not be committed yet. */
   #failingSinceMs: number | null
+  #failureCount = 0
+  /** Whether `endpoint.recovered` is due after the next delivery. */
+  #isReportedFailing: boolean
+  /** Whether the latest failure may have been caused by its record. */
+  #mayBeRecordFault = false
+  /** Whether the webhook has read a record since the last probe. */
+  #hasNewRecord = false
 
   /**
    * Starts tracking the health of a webhook's HTTP endpoint. `isNew` means that the webhook has never sent a
@@ -77,6 +95,7 @@ export class ReceiverState {
     this.#dependencies = dependencies
     this.#webhook = webhook
     this.#failingSinceMs = webhook.failingSinceMs
+    this.#isReportedFailing = webhook.isReportedFailing === true
     this.#breaker = createBreaker(webhook.definition)
     this.#rateLimiter = this.#createRateLimiter(isNew)
   }
@@ -101,6 +120,25 @@ export class ReceiverState {
     return this.breakerState !== 'closed' || this.#backoff.count > 0
   }
 
+  /** Whether the circuit breaker has opened for failures that other records might not have. */
+  get needsNewerRecords(): boolean {
+    return this.#mayBeRecordFault && this.breakerState !== 'closed'
+  }
+
+  onNewRecord(): void {
+    this.#hasNewRecord = true
+  }
+
+  /** Lets an open circuit breaker probe early if a record has arrived since the last probe. */
+  probeEarly(): void {
+    if (this.#hasNewRecord && this.needsNewerRecords) this.#breaker!.probeEarly()
+  }
+
+  /** Lets an open circuit breaker probe now, because a user has resumed the webhook or started a replay. */
+  probeNow(): void {
+    this.#breaker?.probeNow()
+  }
+
   /** The sequence number of the last request that has started. */
   get sequence(): number {
     return this.#sequence
@@ -117,6 +155,9 @@ export class ReceiverState {
     const { definition } = webhook
     this.#webhook = webhook
     if (webhook.version !== version) this.#isGone = false
+    // The state machine reports a disabled webhook itself.
+    if (webhook.pause !== null && webhook.pause.reason !== 'paused') this.#isReportedFailing = true
+    if (pause !== null && webhook.pause === null) this.probeNow()
     const hasUrlChanged = definition.url !== previous.url
     if (hasUrlChanged) {
       this.#throttledUntilMs = 0
@@ -153,16 +194,20 @@ export class ReceiverState {
   /** Records the start of a request. Call it only if `waitMs` returns 0. */
   startRequest(): StartedRequest {
     this.#rateLimiter?.consume()
+    if (this.breakerState === 'open') this.#hasNewRecord = false
     const permit = this.#breaker?.acquire()
     return { url: this.#webhook.definition.url, sequence: ++this.#sequence, breaker: this.#breaker, permit }
   }
 
-  /** Records the result of a request. */
-  recordOutcome({ url, sequence, breaker, permit }: StartedRequest, outcome: RequestOutcome): void {
+  /** Records the result of a request. Returns how it has changed the circuit breaker, if at all. */
+  recordOutcome(
+    { url, sequence, breaker, permit }: StartedRequest,
+    outcome: RequestOutcome,
+  ): BreakerTransition | null {
     // Ignore a response from the webhook's previous URL.
-    if (url !== this.#webhook.definition.url) return
+    if (url !== this.#webhook.definition.url) return null
     const { environment, committer } = this.#dependencies
-    const { result, cause, isRetry } = outcome
+    const { result, cause, isRetry, isSuspect } = outcome
     const nowMs = environment.monotonicMs()
     const throttleMs = this.#nextThrottleMs(sequence, outcome)
     this.#throttledUntilMs = Math.max(this.#throttledUntilMs, nowMs + throttleMs)
@@ -173,11 +218,34 @@ export class ReceiverState {
     if (result === 'gone') {
       this.#isGone = true
       committer.disableWebhook(this.#webhook.id, 'gone')
-    } else if (result !== 'throttled') this.#updateFailureStreak(result === 'delivered')
-    if (permit === undefined || breaker !== this.#breaker) return
+    } else if (result !== 'throttled') {
+      this.#updateFailureStreak(result === 'delivered')
+      this.#reportHealth(outcome)
+    }
+    if (cause !== null) this.#mayBeRecordFault = cause !== 'connection'
+    if (permit === undefined || breaker !== this.#breaker) return null
     // A receiver that throttles or rejects a record is up.
-    if (cause === null || cause === 'record') this.#logTransition(breaker!.recordSuccess(permit))
-    else this.#logTransition(breaker!.recordFailure(permit, nowMs, evidenceOf(cause, isRetry)))
+    if (cause === null || cause === 'record') return this.#logTransition(breaker!.recordSuccess(permit))
+    return this.#logTransition(breaker!.recordFailure(permit, nowMs, evidenceOf(cause, isRetry || isSuspect)))
+  }
+
+  /** Reports when a webhook starts to fail persistently, and its first delivery after that. */
+  #reportHealth({ result, isLast, response }: RequestOutcome): void {
+    const { committer } = this.#dependencies
+    const isDelivered = result === 'delivered'
+    this.#failureCount = isDelivered ? 0 : this.#failureCount + 1
+    // A short retry schedule can end before the count is reached.
+    const isPersistent = this.#failureCount >= REPORTED_FAILURES_MIN || (isLast && this.#failureCount > 1)
+    if (this.#isReportedFailing ? !isDelivered : !isPersistent) return
+    this.#isReportedFailing = !isDelivered
+    if (isDelivered) committer.reportStatus(this.#webhook, 'endpoint.recovered')
+    else {
+      const data = {
+        failing_since: new Date(this.#failingSinceMs!).toISOString(),
+        ...failureFields(response),
+      }
+      committer.reportStatus(this.#webhook, 'endpoint.failing', data)
+    }
   }
 
   /** Returns how long all requests pause after this result, and advances the backoff. */
@@ -195,8 +263,9 @@ export class ReceiverState {
     return throttleBackoffMs(retry, Math.max(1, this.#backoff.count), THROTTLE_MS_MAX, random)
   }
 
-  #logTransition(transition: BreakerTransition | null): void {
+  #logTransition(transition: BreakerTransition | null): BreakerTransition | null {
     if (transition !== null) this.#dependencies.committer.recordBreakerChange(this.#webhook, transition)
+    return transition
   }
 
   /**
@@ -221,12 +290,12 @@ export class ReceiverState {
 }
 
 /**
- * Returns how much a failure counts toward opening the circuit breaker. A failed retry does not count, unless
- * the connection itself failed.
+ * Returns how much a failure counts toward opening the circuit breaker. The failure of a retried or suspect record does not
+ * count, unless the connection itself failed.
  */
-function evidenceOf(cause: Exclude<FailureCause, 'record'>, isRetry: boolean): FailureEvidence {
+function evidenceOf(cause: Exclude<FailureCause, 'record'>, isDoubted: boolean): FailureEvidence {
   if (cause === 'connection') return 'strong'
-  if (isRetry) return 'none'
+  if (isDoubted) return 'none'
   return cause === 'overload' ? 'strong' : 'weak'
 }
 

@@ -88,6 +88,15 @@ export class RetryQueue {
     return removed
   }
 
+  /** Removes a delivery, whether it is due or not. Returns false if it is not queued. */
+  delete(delivery: WebhookDelivery): boolean {
+    const isWaiting = this.isWaiting(delivery)
+    const index = isWaiting ? -1 : this.#due.indexOf(delivery)
+    if (index >= 0) this.#due.splice(index, 1)
+    this.cancel(delivery)
+    return isWaiting || index >= 0
+  }
+
   #markDue(delivery: WebhookDelivery): void {
     this.cancel(delivery)
     this.#due.push(delivery)

@@ -5,6 +5,7 @@ import type { RoundRobin } from '../../../base/round-robin.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
 import type { SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import { WEBHOOK_DEFAULTS, type WebhookDefinition } from '../definition.ts'
+import { eventTypeHeaderOf } from '../filter/parsed-record.ts'
 import { RecordFilter } from '../filter/record-filter.ts'
 import { WebhookSigner } from '../message/build-request.ts'
 import { messageIdOf } from '../message/message-id.ts'
@@ -20,6 +21,7 @@ import {
   type WebhookDelivery,
 } from './partition-progress.ts'
 import type { ProgressCommitter } from './progress-committer.ts'
+import { ReadyQueue } from './ready-queue.ts'
 import { ReceiverState } from './receiver-state.ts'
 import type { DeliveryRecordCache } from './record-cache.ts'
 import { type RecordLoader, RecordPrefetcher } from './record-loader.ts'
@@ -43,6 +45,10 @@ interface DispatcherDependencies {
   readonly records: DeliveryRecordCache
   /** Returns whether a webhook that has `count` unfinished deliveries has the memory for another. */
   canGrow(webhook: Webhook, count: number): boolean
+  /** Returns whether a webhook may hold `count` deliveries that could also wait in their topic. */
+  hasSpareMemory(webhook: Webhook, count: number): boolean
+  /** Returns the webhook's progress in all of its partitions and replays. */
+  partitions(): Iterable<PartitionProgress>
   /** Shares the event loop between webhooks, because one record can go to thousands of them. */
   readonly sends: RoundRobin
   /** Returns whether the webhook's owner is currently missing a required permission. */
@@ -61,7 +67,7 @@ interface RetryHints {
   readonly wasExpedited: boolean
 }
 
-/** A webhook stops accepting records when this many are queued for their first attempt. */
+/** A webhook stops accepting records when this many are queued for their first attempt, unless it reads ahead. */
 const READY_MAX = 200
 /** The number of records that are loaded at a time when an entire ordering queue is dead-lettered. */
 const DEAD_LETTER_CHUNK_SIZE = 100
@@ -71,6 +77,9 @@ const DEAD_LETTER_CHUNK_SIZE = 100
  */
 const THROTTLE_MS_MAX = 300_000
 const THROTTLES_MAX = 288
+
+/** A longer event type is truncated in the attempt log. */
+const EVENT_TYPE_LENGTH_MAX = 200
 
 const PARKED_FULL = { error: 'parked_full' } as const
 
@@ -84,8 +93,7 @@ export class WebhookDispatcher {
   #webhook: Webhook
   readonly #dependencies: DispatcherDependencies
   readonly #receiver: ReceiverState
-  /** Deliveries that wait for their first attempt. */
-  #ready: WebhookDelivery[] = []
+  readonly #ready = new ReadyQueue()
   readonly #orderingQueues = new OrderingQueues()
   readonly #retries: RetryQueue
   readonly #prefetcher: RecordPrefetcher
@@ -136,7 +144,7 @@ export class WebhookDispatcher {
     return {
       breaker: this.#receiver.breakerState,
       inFlight: this.#inFlight,
-      waiting: this.#ready.length + this.#parkedCount,
+      waiting: this.#ready.size + this.#parkedCount,
       ...this.#counts,
     }
   }
@@ -146,14 +154,27 @@ export class WebhookDispatcher {
    * it can.
    */
   get isFull(): boolean {
-    const count = this.#ready.length + this.#parkedCount
+    const count = this.#ready.size + this.#parkedCount
     const isFull =
       this.#restoring > 0 ||
-      this.#ready.length >= READY_MAX ||
+      (this.#ready.size >= READY_MAX && !this.#mayReadAhead(count)) ||
       this.#parkedCount >= this.#parkedMax ||
       (count > 0 && !this.#dependencies.canGrow(this.#webhook, count))
     this.#wasFull ||= isFull
     return isFull
+  }
+
+  /** Whether the webhook reads past the records that it holds, to find some that the receiver accepts. */
+  get #isReadingAhead(): boolean {
+    return this.#receiver.needsNewerRecords || this.#ready.isBypassing
+  }
+
+  #mayReadAhead(count: number): boolean {
+    return (
+      this.#isReadingAhead &&
+      count < this.#parkedMax &&
+      this.#dependencies.hasSpareMemory(this.#webhook, count)
+    )
   }
 
   /**
@@ -174,10 +195,11 @@ export class WebhookDispatcher {
     if (progress.deliveries.has(offset)) return
     const { definition } = this.#webhook
     const delivery = createDelivery(progress, offset, orderingKeyOf(definition, progress, record))
-    if (this.#dependencies.records.canRetain(this.#webhook, record))
-      this.#dependencies.records.retain(delivery, record)
+    const { records } = this.#dependencies
+    if (!this.#isReadingAhead && records.canRetain(this.#webhook, record)) records.retain(delivery, record)
     progress.add(delivery)
     this.#enqueue(delivery)
+    this.#receiver.onNewRecord()
     this.#enforceParkedLimit()
     this.dispatch()
   }
@@ -186,6 +208,7 @@ export class WebhookDispatcher {
   restore(progress: PartitionProgress, unfinished: DeliveryCursor['unfinished']): void {
     const deliveries = restoreDeliveries(progress, unfinished, this.#dependencies.environment)
     for (const delivery of deliveries) progress.add(delivery, true)
+    if (progress.endOffset !== null) this.#receiver.probeNow()
     if (this.#webhook.definition.ordering === 'key') void this.#restoreKeyed(progress, deliveries)
     else for (const delivery of deliveries) this.#enqueueRestored(delivery)
     this.#enforceParkedLimit()
@@ -247,8 +270,7 @@ export class WebhookDispatcher {
     const isDiscarded = (delivery: WebhookDelivery): boolean =>
       progress === null || delivery.progress === progress
     const { records } = this.#dependencies
-    for (const delivery of this.#ready) if (isDiscarded(delivery)) records.release(delivery)
-    this.#ready = this.#ready.filter((delivery) => !isDiscarded(delivery))
+    for (const delivery of this.#ready.remove(isDiscarded)) records.release(delivery)
     for (const delivery of this.#retries.remove(isDiscarded)) records.release(delivery)
     for (const delivery of this.#orderingQueues.clear(progress)) records.release(delivery)
   }
@@ -263,7 +285,8 @@ export class WebhookDispatcher {
    */
   #schedule(delivery: WebhookDelivery, canExpedite = delivery.attempts >= GUARANTEED_ATTEMPTS): void {
     if (delivery.progress.isRemoved) return
-    if (isRetry(delivery)) this.#retries.add(delivery, canExpedite)
+    if (delivery.isSuperseded) this.#finish(delivery)
+    else if (isRetry(delivery)) this.#retries.add(delivery, canExpedite)
     else this.#ready.push(delivery)
   }
 
@@ -275,7 +298,7 @@ export class WebhookDispatcher {
    */
   #next(): WebhookDelivery | undefined {
     const { concurrency, isProbing } = this.#receiver
-    const untried = this.#ready.at(isProbing ? -1 : 0)
+    const untried = this.#ready.peek(isProbing)
     const [retry] = this.#retries.due
     if (retry === undefined || this.#retriesInFlight >= Math.max(1, Math.floor(concurrency / 2)))
       return untried
@@ -302,6 +325,7 @@ export class WebhookDispatcher {
     if (this.#dependencies.isDenied(this.#webhook)) return false
     const delivery = this.#next()
     if (delivery === undefined) return false
+    if (!isRetry(delivery)) this.#receiver.probeEarly()
     const waitMs = this.#receiver.waitMs(this.#inFlight, this.#retriesInFlight)
     if (waitMs > 0) {
       this.#wakeIn(waitMs)
@@ -310,9 +334,9 @@ export class WebhookDispatcher {
     // Dead-lettered records also use memory until they are submitted.
     if (this.#inFlight + this.#pendingDeadLetters > 0 && records.isExhausted(this.#webhook)) return false
     if (isRetry(delivery)) this.#retries.shift()
-    else if (delivery === this.#ready[0]) this.#ready.shift()
-    else this.#ready.pop()
+    else this.#ready.take(delivery)
     if (delivery.record === null) void this.#load(delivery)
+    else if (this.filter.isForeign(delivery.record)) this.#skipDeletedRecord(delivery)
     else void this.#send(delivery, delivery.record)
     return true
   }
@@ -340,7 +364,8 @@ export class WebhookDispatcher {
     this.#countInFlight(delivery, 1)
     const reading = this.#dependencies.loader.load(delivery)
     this.#prefetcher.prefetch(this.#orderingQueues.queueOf(delivery))
-    this.#prefetcher.prefetch(isRetry(delivery) ? this.#retries.due : this.#ready)
+    if (isRetry(delivery)) this.#prefetcher.prefetch(this.#retries.due)
+    else if (!this.#isReadingAhead) this.#prefetcher.prefetch(this.#ready.deliveries)
     const record = await reading
     this.#countInFlight(delivery, -1)
     if (this.#isClosed) return
@@ -355,9 +380,9 @@ export class WebhookDispatcher {
 
   /** Requeues an unsent webhook delivery so that it is the next one taken from its queue. */
   #putBack(delivery: WebhookDelivery): void {
-    if (isRetry(delivery)) this.#retries.putBack(delivery)
-    else if (this.#receiver.isProbing) this.#ready.push(delivery)
-    else this.#ready.unshift(delivery)
+    if (delivery.isSuperseded) this.#finish(delivery)
+    else if (isRetry(delivery)) this.#retries.putBack(delivery)
+    else this.#ready.putBack(delivery, this.#receiver.isProbing)
   }
 
   #countInFlight(delivery: WebhookDelivery, change: 1 | -1): void {
@@ -369,6 +394,7 @@ export class WebhookDispatcher {
     const { environment, sender, pending } = this.#dependencies
     const wasRetry = isRetry(delivery)
     this.#wasRetry = wasRetry
+    if (!wasRetry) this.#ready.onSent()
     this.#countInFlight(delivery, 1)
     const started = this.#receiver.startRequest()
     const atMs = calendarMs(environment)
@@ -383,7 +409,14 @@ export class WebhookDispatcher {
     const wasExpedited = this.#retries.endAttempt(delivery)
     if (this.#isClosed) return this.#dependencies.records.release(delivery)
     const durationMs = environment.monotonicMs() - startMs
-    const attempt = { messageId, outcome, atMs, durationMs, number: delivery.attempts + 1 }
+    const attempt = {
+      messageId,
+      eventType: loggedEventType(record),
+      outcome,
+      atMs,
+      durationMs,
+      number: delivery.attempts + 1,
+    }
     const retryAfter = 'error' in outcome ? undefined : outcome.headers['retry-after']
     const requestedDelayMs = parseRetryAfterMs(retryAfter, calendarMs(environment))
     const result =
@@ -395,11 +428,22 @@ export class WebhookDispatcher {
       (cause !== 'connection' && this.#receiver.hasDeliveredAfter(delivery.failedAtSequence))
     const hints = { requestedDelayMs: requestedDelayMs ?? 0, isRecordSpecific, wasExpedited }
     this.#counts[result === 'delivered' ? 'delivered' : 'failed']++
+    const deadCount = this.#counts.dead
     if (result === 'delivered') this.#handleDelivered(delivery, attempt)
     else if (result === 'gone') this.#handleGone(delivery, attempt)
     else if (result === 'throttled') this.#handleThrottled(delivery, attempt, hints)
     else this.#handleFailed(delivery, attempt, hints)
-    this.#receiver.recordOutcome(started, { result, cause, isRetry: wasRetry, requestedDelayMs })
+    const transition = this.#receiver.recordOutcome(started, {
+      result,
+      cause,
+      isRetry: wasRetry,
+      isSuspect: delivery.isSuspect,
+      isLast: this.#counts.dead > deadCount,
+      response: outcome,
+      requestedDelayMs,
+    })
+    if (transition === 'closed') this.#ready.onBreakerClosed()
+    else if (!wasRetry) this.#ready.onResult(delivery, result !== 'failed')
     if (result !== 'delivered' || wasExpedited) this.#enforceParkedLimit()
     this.dispatch()
   }
@@ -407,6 +451,22 @@ export class WebhookDispatcher {
   #handleDelivered(delivery: WebhookDelivery, attempt: CompletedAttempt): void {
     this.#dependencies.committer.recordAttempt(delivery, { ...attempt, state: 'delivered', nextMs: null })
     this.#finish(delivery)
+    if (delivery.progress.endOffset !== null || isRetry(delivery)) this.#cancelRetries(delivery)
+  }
+
+  /**
+   * Cancels the retries of a delivered record in the webhook's other cursors: its partition and any replays. A
+   * retry that is being loaded or sent ends when it would be queued again.
+   */
+  #cancelRetries({ progress: { source }, offset }: WebhookDelivery): void {
+    for (const progress of this.#dependencies.partitions()) {
+      if (progress.source.partition !== source.partition || progress.source.topicId !== source.topicId)
+        continue
+      const other = progress.deliveries.get(offset)
+      if (other === undefined || !isRetry(other)) continue
+      other.isSuperseded = true
+      if (this.#retries.delete(other)) this.#finish(other)
+    }
   }
 
   /** Handles a 410 response. The record is sent again when the webhook is resumed. */
@@ -442,6 +502,11 @@ export class WebhookDispatcher {
     const { environment, committer, records } = this.#dependencies
     const { retry = {} } = this.#webhook.definition
     delivery.attempts++
+    if (delivery.isSuperseded) {
+      committer.recordAttempt(delivery, { ...attempt, state: 'failed', nextMs: null })
+      this.#finish(delivery)
+      return
+    }
     const plannedDelayMs =
       wasExpedited && isRecordSpecific
         ? null
@@ -508,7 +573,13 @@ export class WebhookDispatcher {
     }
     if (delivery.record === null) records.retain(delivery, record)
     const messageId = messageIdOf(record)
-    const attempt = { messageId, atMs: environment.wallMs(), durationMs: 0, number: delivery.attempts }
+    const attempt = {
+      messageId,
+      eventType: loggedEventType(record),
+      atMs: environment.wallMs(),
+      durationMs: 0,
+      number: delivery.attempts,
+    }
     await this.#submitDeadLetter(delivery, { ...attempt, nextMs: null, state: 'dead', outcome: PARKED_FULL })
   }
 
@@ -544,6 +615,10 @@ export class WebhookDispatcher {
     this.#schedule(next)
     this.dispatch()
   }
+}
+
+function loggedEventType({ headers }: SourceRecord): string | undefined {
+  return eventTypeHeaderOf(headers)?.slice(0, EVENT_TYPE_LENGTH_MAX)
 }
 
 function compileFilter(definition: WebhookDefinition): RecordFilter {

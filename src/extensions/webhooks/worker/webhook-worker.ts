@@ -6,13 +6,15 @@ import { PeriodicTask } from '../../../base/timing.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
 import { partitionKey } from '../../../state-machine/service/outbox/outbox.ts'
+import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
 import type { ServiceWorker, WorkerContext } from '../../../state-machine/service/service-worker.ts'
+import { WEBHOOK_ATTEMPTS_TOPIC } from '../attempts-topic.ts'
 import { redactingSender } from '../credentials.ts'
 import { subscribedTopics } from '../definition.ts'
 import { webhookDenialReason } from '../permissions.ts'
 import type { Webhook, WebhookCommand, WebhookReply } from '../state/commands.ts'
-import type { StoredWebhook, WebhookStore } from '../state/webhook-store.ts'
+import { type StoredWebhook, UNFINISHED_DELIVERY_BYTES, type WebhookStore } from '../state/webhook-store.ts'
 import { unsupportedSetting } from '../validate-webhook.ts'
 import { WebhookCipher } from '../webhook-cipher.ts'
 import { PartitionProgress } from './partition-progress.ts'
@@ -45,6 +47,7 @@ interface NamedPartition {
 
 /** The interval between checks for new topics and added partitions. */
 const POLL_INTERVAL_MS = 500
+const POLLS_PER_INDEX_UPDATE = 4
 
 /**
  * Delivers the webhooks of one service partition while this broker is its leader. Progress is tracked in
@@ -72,6 +75,7 @@ export class WebhookWorker implements ServiceWorker {
   /** Whether a webhook was changed or deleted, which may have left a topic without subscribers. */
   #shouldPruneTopics = false
   readonly #pollTask: PeriodicTask
+  #pollCount = 0
   /**
    * Topics that cursors refer to and that are missing from this broker's metadata. They may be new or
    * deleted.
@@ -152,6 +156,16 @@ export class WebhookWorker implements ServiceWorker {
     this.#reconcileChanged()
     if (this.#shouldPruneTopics) this.#pruneUnusedTopics()
     this.#committer.poll()
+    if (this.#running.size > 0 && this.#pollCount++ % POLLS_PER_INDEX_UPDATE === 0) this.#updateAttemptIndex()
+  }
+
+  /** Keeps the index of the attempts topic current, so that a search does not have to wait for it. */
+  #updateAttemptIndex(): void {
+    const { sourceTopics } = this.#context
+    const topicId = sourceTopics.find(WEBHOOK_ATTEMPTS_TOPIC)?.topicId
+    const search = { keys: [], startOffset: 0, endOffset: 0, limit: 1 }
+    if (topicId !== undefined)
+      void sourceTopics.findByKeys({ topicId, partition: 0 }, search, () => [SERVICE_ACTOR])
   }
 
   /**
@@ -363,6 +377,9 @@ export class WebhookWorker implements ServiceWorker {
       committer: this.#committer,
       records: this.#records,
       canGrow: (webhook, count) => this.#store.canGrow(webhook, count),
+      hasSpareMemory: (webhook, count) =>
+        this.#store.hasSpareMemory(webhook, count * UNFINISHED_DELIVERY_BYTES),
+      partitions: () => this.#running.get(webhook.id)?.partitions.values() ?? [],
       sends: this.#sends,
       isDenied: this.#isDenied,
     })

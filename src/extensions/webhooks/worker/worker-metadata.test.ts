@@ -56,6 +56,7 @@ it.each<[string, SourceTopic | null, boolean, boolean]>([
       longPoll: never,
       read: never,
       endOf: never,
+      findByKeys: async () => null,
       offsetAt: never,
     },
     // This barrier also passes without a metadata quorum.

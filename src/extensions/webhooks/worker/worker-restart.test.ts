@@ -72,6 +72,7 @@ function startWorker(store: WebhookStore, senderOverrides: Partial<HttpSender> =
       read: async () => null,
       endOf: async () => null,
       passBarrier: async () => true,
+      findByKeys: async () => null,
       offsetAt: async () => null,
     },
     lookups: {

@@ -34,6 +34,8 @@ export function authorizedTopics(topics: SourceTopics, access: ServiceAccess): S
       readIfAuthorized(access, readers, source, () => topics.read(source, offset, readers)),
     longPoll: (source, offset, readers) =>
       readIfAuthorized(access, readers, source, () => topics.longPoll(source, offset, readers)),
+    findByKeys: (source, search, readers) =>
+      readIfAuthorized(access, readers, source, () => topics.findByKeys(source, search, readers)),
   }
 }
 

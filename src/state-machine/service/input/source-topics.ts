@@ -40,6 +40,24 @@ export interface SourcePage {
   readonly records: readonly StoredRecord[]
 }
 
+export const KEY_SEARCH_KEYS_MAX = 1_000
+export const KEY_SEARCH_RECORDS_MAX = 250
+
+/** Selects the newest `limit` records with one of `keys` in the offset range [`startOffset`, `endOffset`). */
+export interface KeySearch {
+  readonly keys: readonly string[]
+  readonly startOffset: number
+  readonly endOffset: number
+  readonly limit: number
+}
+
+/** The records that a key search has found, newest first. There can be fewer than its limit although more exist. */
+export interface KeySearchResult {
+  readonly records: readonly StoredRecord[]
+  /** The `endOffset` with which to continue, or null if the whole range was searched. */
+  readonly nextOffset: number | null
+}
+
 /**
  * Gives a service's endpoints and workers access to the metadata, offsets and records of the topics that the
  * service consumes.
@@ -73,6 +91,11 @@ export interface SourceTopics {
   read(source: PartitionId, offset: number, readers: Readers): Promise<SourcePage | null>
   /** Reads committed records from `offset` like `read`, but waits up to about 30 s if there are none yet. */
   longPoll(source: PartitionId, offset: number, readers: Readers): Promise<SourcePage | null>
+  /**
+   * Searches a history topic, whose records are at most 16 KiB, by key. Resolves to null like `read`. The first
+   * call makes the leader index the partition, and each call updates the index, even if it has no keys.
+   */
+  findByKeys(source: PartitionId, search: KeySearch, readers: Readers): Promise<KeySearchResult | null>
 }
 
 /** The result of reading records from a partition by offset. */

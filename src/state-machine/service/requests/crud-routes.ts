@@ -106,6 +106,8 @@ interface ListDefinition<Plural extends string, Schema, Item, Context, Subset> {
   readonly schema: { readonly properties: Record<NoInfer<Plural>, unknown> } & Schema
   /** The schema of the query parameter `only`, which selects a subset of the items. */
   readonly only?: { readonly type: 'string'; readonly enum: readonly Subset[] }
+  /** The schemas of further query parameters, which `read` takes from the request. */
+  readonly filters?: Readonly<Record<string, JsonSchema>>
   /** Reads one page. If the service is unavailable, it ends the request with `failWith`. */
   read(
     context: Context,
@@ -128,7 +130,11 @@ export function defineListRoute<Plural extends string, Schema, Item, Context, Su
 ): UnboundRoute<Context> {
   return defineRoute('GET', path, {
     requires: 'authentication',
-    query: { ...pageQuery(list.plural), ...((list.only && { only: list.only }) as object) },
+    query: {
+      ...pageQuery(list.plural),
+      ...((list.only && { only: list.only }) as object),
+      ...(list.filters as object),
+    },
     responseSchemas: { 200: list.schema as unknown },
     async handle(request, context: Context) {
       const { prefix, cursor: after, limit } = request.query

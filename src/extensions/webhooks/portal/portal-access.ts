@@ -1,0 +1,130 @@
+import { addTo } from '../../../base/collections.ts'
+import type { HttpRequest, HttpResponse } from '../../../endpoint/http-route.ts'
+import type { Authenticator, Principal } from '../../../model/security/access-control.ts'
+import { stateOf, WebhookError, webhookProblem } from '../http/problems.ts'
+import type { WebhookFacade } from '../http/webhook-facade.ts'
+import type { PortalLink, WebhookState } from '../state/commands.ts'
+import { parseLinkToken } from './link-token.ts'
+
+/** A tenant may send this many requests other than GET to one broker per `CHANGE_WINDOW_MS`. */
+const CHANGES_MAX = 60
+const CHANGE_WINDOW_MS = 60_000
+
+const UNAVAILABLE = 'the endpoint is unavailable at the moment: try again later, or contact support'
+/** Replaces the error messages that are written for operators, and can name topics, users and broker options. */
+const TENANT_MESSAGES: Partial<Record<WebhookError['type'], string>> = {
+  'not-found': 'this endpoint does not exist',
+  'not-ready': 'the service is unavailable at the moment: try again',
+  'owner-denied': UNAVAILABLE,
+  'secrets-unavailable': UNAVAILABLE,
+  'too-many-webhooks': 'the service has no capacity for this change at the moment: contact support',
+  'too-many-replays': 'too many messages are being sent again: wait for them, or select a shorter time range',
+  'precondition-failed': 'the endpoint was changed by another request: try again',
+}
+
+/** The webhooks that the holder of a portal link may see and change, during one request. */
+export class TenantSession {
+  readonly webhooks: WebhookFacade
+  readonly link: PortalLink
+  /** Throws if the link is no longer valid. Call it before a change that follows a long wait. */
+  readonly recheck: () => Promise<unknown>
+
+  constructor(webhooks: WebhookFacade, link: PortalLink, recheck: TenantSession['recheck']) {
+    this.webhooks = webhooks
+    this.link = link
+    this.recheck = recheck
+  }
+
+  /** The field that restricts a command to the tenant's webhooks. */
+  get scope(): { readonly asTenant: string } {
+    return { asTenant: this.link.template.tenant }
+  }
+
+  /** Returns the webhooks that the link grants access to. */
+  async list(request: HttpRequest): Promise<readonly WebhookState[]> {
+    const states = await this.webhooks.listTenant(this.link.template.tenant, request)
+    return states.filter((state) => this.#isGranted(state))
+  }
+
+  /** Returns one of the tenant's webhooks. Throws the same error for another tenant's as for a missing one. */
+  async get(id: string): Promise<WebhookState> {
+    const state = stateOf(await this.webhooks.get(id))
+    return this.#isGranted(state) ? state : stateOf({ kind: 'unknown' })
+  }
+
+  /** The link's owner may read only the link's topics, so it cannot grant access to a webhook on others. */
+  #isGranted({ webhook: { definition } }: WebhookState): boolean {
+    const { tenant, topics } = this.link.template
+    return definition.tenant === tenant && definition.topics.every((topic) => topics.includes(topic))
+  }
+}
+
+/** Authenticates portal requests by their link token, and limits each tenant's changes. */
+export class PortalAccess implements Authenticator {
+  readonly #webhooks: WebhookFacade
+  readonly #changeCounts = new Map<string, number>()
+  #windowEndMs = 0
+
+  constructor(webhooks: WebhookFacade) {
+    this.#webhooks = webhooks
+  }
+
+  async verifyPassword(): Promise<null> {
+    return null
+  }
+
+  async verifyToken(token: string): Promise<Principal | null> {
+    const link = await this.#findLink(token).catch(rethrowForTenant)
+    return link && { name: `tenant:${link.template.tenant}`, scope: null }
+  }
+
+  async #findLink(token: string): Promise<PortalLink | null> {
+    const parsed = parseLinkToken(token)
+    return parsed && ((await this.#webhooks.links(parsed.tenant, parsed.linkId))[0] ?? null)
+  }
+
+  /** Runs a handler for the tenant of a request. The link is looked up again, because the body may have been slow. */
+  async serve(
+    request: HttpRequest,
+    isChange: boolean,
+    handle: (session: TenantSession) => HttpResponse | Promise<HttpResponse>,
+  ): Promise<HttpResponse> {
+    const token = request.headers?.['authorization']?.split(' ').at(-1) ?? ''
+    const requireLink = async (): Promise<PortalLink> => {
+      const link = await this.#findLink(token)
+      if (link === null) throw new WebhookError('link-expired', 'this link has expired or was revoked')
+      return link
+    }
+    try {
+      const link = await requireLink()
+      if (isChange && !this.#admitChange(link.template.tenant))
+        return webhookProblem(
+          'too-many-changes',
+          `you can make ${CHANGES_MAX} changes per minute: wait, then try again`,
+        )
+      return await handle(new TenantSession(this.#webhooks, link, requireLink))
+    } catch (error) {
+      return rethrowForTenant(error)
+    }
+  }
+
+  /** Changes are written to the log, and test events reach other people's servers. */
+  #admitChange(tenant: string): boolean {
+    const nowMs = this.#webhooks.components.environment.monotonicMs()
+    if (nowMs >= this.#windowEndMs) {
+      this.#changeCounts.clear()
+      this.#windowEndMs = nowMs + CHANGE_WINDOW_MS
+    }
+    addTo(this.#changeCounts, tenant, 1)
+    return this.#changeCounts.get(tenant)! <= CHANGES_MAX
+  }
+}
+
+function rethrowForTenant(error: unknown): never {
+  if (!(error instanceof WebhookError)) throw error
+  const isBlockedUrl = error.detail.startsWith('webhook URL blocked')
+  const detail = isBlockedUrl
+    ? 'the URL must use HTTPS, port 443 and a public address'
+    : TENANT_MESSAGES[error.type]
+  throw new WebhookError(error.type, detail ?? error.detail)
+}
