@@ -380,7 +380,7 @@ function createService<Command, Event, Reply, Query>(
   const port = new ServicePort<Command, Reply, Query>()
   const isLazy = typeof codeOrLoader === 'function'
   let loaded = isLazy ? null : codeOrLoader
-  const loading: Promise<ServiceEndpoints> | null = null
+  let loading: Promise<ServiceEndpoints> | null = null
   const code = () => {
     assert(loaded !== null, 'a service must be loaded before its code runs')
     return loaded
